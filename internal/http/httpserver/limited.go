@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"strconv"
-	"sync"
 	"time"
 
 	"holdfast/internal/platform/logs"
@@ -18,7 +17,7 @@ import (
 type limitedListener struct {
 	net.Listener
 	server   *Server
-	refusals chan struct{} // has an element for each connection that is being refused
+	refusals *refusals
 	logged   logs.Throttle // of refused connections
 }
 
@@ -27,7 +26,7 @@ func (s *Server) limited(l net.Listener) net.Listener {
 	if s.connections == nil {
 		return l
 	}
-	return &limitedListener{Listener: l, server: s, refusals: make(chan struct{}, maxRefusals), logged: logs.Throttle{Interval: time.Minute}}
+	return &limitedListener{Listener: l, server: s, refusals: newRefusals(), logged: logs.Throttle{Interval: time.Minute}}
 }
 
 func (l *limitedListener) Accept() (net.Conn, error) {
@@ -42,7 +41,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	if l.logged.Allow() {
 		l.server.log.Warn("connections are refused", "address", accepted.RemoteAddr().String(), "reason", tooMany)
 	}
-	return l.refuse(accepted, tooMany), nil
+	return l.refusals.add(accepted, tooMany), nil
 }
 
 // serveWithinLimits passes a request to the handler. It refuses those on a connection beyond the limits, except for health probes and
@@ -56,7 +55,7 @@ func (s *Server) serveWithinLimits(w http.ResponseWriter, r *http.Request) {
 	case c == nil || isProbe(r):
 		s.handler.ServeHTTP(w, r)
 	case isAboutHolds(r):
-		c.end.Reset(spareTime)
+		c.protect(spareTime)
 		s.handler.ServeHTTP(w, r)
 	default:
 		_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, DefaultHeader)) // otherwise curl does not read the answer
@@ -92,37 +91,6 @@ func (c *limitedConn) Close() error {
 }
 
 func (c *limitedConn) CloseWrite() error { return CloseWrite(c.Conn) }
-
-const (
-	// maxRefusals limits the connections that are being refused at the same time.
-	maxRefusals = 128
-
-	// refusalTime is how long a client has to send its request while there are many of them: a health probe is answered although many
-	// clients connect again and again.
-	refusalTime = 100 * time.Millisecond
-
-	// spareTime is the time for each while there are few, and for a request that extends or releases holds.
-	spareTime = 5 * time.Second
-)
-
-// refused is a connection beyond the limits.
-type refused struct {
-	limitedConn
-	tooMany string      // which limit it exceeds
-	end     *time.Timer // closes it
-}
-
-// refuse returns a connection beyond the limits that is closed after a while. If there are too many, it waits until one has ended.
-func (l *limitedListener) refuse(c net.Conn, tooMany string) *refused {
-	l.refusals <- struct{}{}
-	r := &refused{limitedConn: limitedConn{c, sync.OnceFunc(func() { <-l.refusals })}, tooMany: tooMany}
-	lasts := spareTime
-	if len(l.refusals) > maxRefusals/2 {
-		lasts = refusalTime
-	}
-	r.end = time.AfterFunc(lasts, func() { r.Close() })
-	return r
-}
 
 // refusedConn returns the connection of the request of ctx if it is beyond the limits, and nil otherwise.
 func refusedConn(ctx context.Context) *refused {

@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -13,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/access/certs"
 	"holdfast/internal/test/memnet"
 )
 
@@ -155,5 +158,137 @@ func TestHealthProbesAreAnsweredWhileManyClientsReconnect(t *testing.T) {
 			t.Error(err)
 		}
 		<-served
+	})
+}
+
+// fullWithTLS starts a TLS server that is at its connection limit. It returns the listener and the
+// TLS configuration for clients.
+func fullWithTLS(t *testing.T) (*memnet.Listener, *tls.Config) {
+	ca, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := ca.New(certs.ForServer, "server", []string{"localhost"}, time.Now(), time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	certificate, err := tls.X509KeyPair(pair.Cert, pair.Key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	client := &tls.Config{ServerName: "localhost", RootCAs: x509.NewCertPool()}
+	client.RootCAs.AppendCertsFromPEM(ca.Cert)
+
+	l := memnet.Listen("localhost")
+	s := New(healthy{}, Limits{Connections: 1, HeaderTime: time.Hour}, 1, slog.New(slog.DiscardHandler))
+	served := make(chan error, 1)
+	go func() {
+		served <- s.ServeTLS(l, &tls.Config{Certificates: []tls.Certificate{certificate}, SessionTicketsDisabled: true})
+	}()
+	only, err := l.Dial(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		only.Close()
+		if err := s.Shutdown(context.Background()); err != nil {
+			t.Error(err)
+		}
+		<-served
+	})
+	return l, client
+}
+
+// distantConn delays the first write after a read by one round trip, as a slow link does.
+type distantConn struct {
+	net.Conn
+	roundTrip time.Duration
+	hasRead   bool
+}
+
+func (c *distantConn) Read(p []byte) (int, error) {
+	c.hasRead = true
+	return c.Conn.Read(p)
+}
+
+func (c *distantConn) Write(p []byte) (int, error) {
+	if c.hasRead {
+		time.Sleep(c.roundTrip)
+		c.hasRead = false
+	}
+	return c.Conn.Write(p)
+}
+
+// requestOverTLS sends one request on a new connection, and returns an error unless the status is 200.
+func requestOverTLS(ctx context.Context, l *memnet.Listener, config *tls.Config, roundTrip time.Duration, request string) error {
+	raw, err := l.Dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer raw.Close()
+	conn := tls.Client(&distantConn{Conn: raw, roundTrip: roundTrip}, config)
+	if _, err := io.WriteString(conn, request+" HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n"); err != nil {
+		return err
+	}
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		return err
+	}
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("got status %s, want 200", response.Status)
+	}
+	return nil
+}
+
+func TestFullServerServesRenewalsFromDistantClients(t *testing.T) {
+	for _, test := range []struct {
+		name      string
+		version   uint16
+		clients   int
+		roundTrip time.Duration
+	}{
+		{"fewer clients than slots", tls.VersionTLS13, maxRefusals - 1, 3 * time.Second},
+		{"more clients than slots", tls.VersionTLS13, maxRefusals + 20, 400 * time.Millisecond},
+		{"more clients than slots with TLS 1.2", tls.VersionTLS12, maxRefusals + 20, 400 * time.Millisecond},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, config := fullWithTLS(t)
+				config.MaxVersion = test.version
+				var clients sync.WaitGroup
+				for i := range test.clients {
+					clients.Go(func() {
+						if err := requestOverTLS(t.Context(), l, config, test.roundTrip, "POST /extend"); err != nil {
+							t.Errorf("renewal %d: %v", i, err)
+						}
+					})
+				}
+				clients.Wait()
+			})
+		})
+	}
+}
+
+// The extra time for a TLS handshake must not let idle clients delay a health probe.
+func TestIdleTLSConnectionsMakeRoomForAHealthProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, config := fullWithTLS(t)
+		for range maxRefusals {
+			raw, err := l.Dial(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer raw.Close()
+			if err := tls.Client(raw, config).Handshake(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		began := time.Now()
+		if err := requestOverTLS(t.Context(), l, config, 0, "GET /healthz"); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took > refusalTime {
+			t.Errorf("the probe took %v, want at most %v", took, refusalTime)
+		}
 	})
 }

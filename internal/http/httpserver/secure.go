@@ -78,6 +78,9 @@ func (s *secureListener) handshake(raw net.Conn) {
 		raw.Close()
 		return
 	}
+	if overLimit, ok := raw.(*refused); ok {
+		overLimit.handshakeDone()
+	}
 	ready := net.Conn(secured)
 	if secured.ConnectionState().NegotiatedProtocol != "h2" {
 		ready = &secureConn{conn{Conn: secured, header: s.server.limits.Header, closing: &s.server.closing}, secured}

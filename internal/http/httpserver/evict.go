@@ -1,0 +1,129 @@
+package httpserver
+
+import (
+	"net"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A server keeps at most maxRefusals connections open beyond its limits. It evicts one of them only
+// when a new connection needs the slot, and only after the connection has had the minimum time for
+// its current phase. Idle clients therefore make room quickly for health probes, while distant
+// clients have the time to renew their locks.
+const (
+	maxRefusals = 128
+
+	// refusalTime is the minimum time for a client to send its first bytes. These follow the TCP
+	// handshake immediately, however distant the client is.
+	refusalTime = 100 * time.Millisecond
+
+	// handshakeTime is the minimum time, after the first bytes, to complete the TLS handshake or the
+	// request header.
+	handshakeTime = time.Second
+
+	// spareTime is the minimum time for a request that extends or releases holds.
+	spareTime = 5 * time.Second
+)
+
+// refusals is the set of open connections beyond the limits.
+type refusals struct {
+	changed chan struct{} // wakes add after a removal or a change of protectedUntil
+
+	mu   sync.Mutex
+	open []*refused
+}
+
+func newRefusals() *refusals {
+	return &refusals{changed: make(chan struct{}, 1)}
+}
+
+// refused is a connection beyond the limits.
+type refused struct {
+	limitedConn
+	set     *refusals
+	tooMany string // which limit it exceeds
+
+	firstRead      time.Time // when the first bytes arrived; only the reading goroutine uses it
+	protectedUntil time.Time // the connection is not evicted before this time; guarded by set.mu
+}
+
+// add registers c. If all slots are taken, it blocks until a connection has been closed or can be
+// evicted. Only one goroutine may call it at a time.
+func (r *refusals) add(c net.Conn, tooMany string) *refused {
+	r.makeRoom()
+	added := &refused{set: r, tooMany: tooMany, protectedUntil: time.Now().Add(refusalTime)}
+	added.limitedConn = limitedConn{c, func() { r.remove(added) }}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.open = append(r.open, added)
+	return added
+}
+
+// makeRoom returns when a slot is free.
+func (r *refusals) makeRoom() {
+	for {
+		victim, wait := r.nextVictim()
+		if victim == nil {
+			return
+		}
+		if wait <= 0 {
+			victim.Close()
+			continue
+		}
+		select {
+		case <-r.changed:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// nextVictim returns the connection whose protection ends first, and the time until then. It
+// returns nil if a slot is free.
+func (r *refusals) nextVictim() (*refused, time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.open) < maxRefusals {
+		return nil, 0
+	}
+	victim := slices.MinFunc(r.open, func(a, b *refused) int { return a.protectedUntil.Compare(b.protectedUntil) })
+	return victim, time.Until(victim.protectedUntil)
+}
+
+// remove frees the slot of c. It is idempotent.
+func (r *refusals) remove(c *refused) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.open = slices.DeleteFunc(r.open, func(other *refused) bool { return other == c })
+	r.notify()
+}
+
+func (r *refusals) notify() {
+	select {
+	case r.changed <- struct{}{}:
+	default:
+	}
+}
+
+// protect prevents the eviction of c for the duration d, counted from now.
+func (c *refused) protect(d time.Duration) {
+	c.set.mu.Lock()
+	defer c.set.mu.Unlock()
+	c.protectedUntil = time.Now().Add(d)
+	c.set.notify()
+}
+
+func (c *refused) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 && c.firstRead.IsZero() {
+		c.firstRead = time.Now()
+		c.protect(handshakeTime)
+	}
+	return n, err
+}
+
+// handshakeDone gives the client one more round trip to send its request, which it needs with TLS
+// 1.2. The duration of the handshake serves as the estimate of a round trip.
+func (c *refused) handshakeDone() {
+	c.protect(min(time.Since(c.firstRead), handshakeTime) + refusalTime)
+}
