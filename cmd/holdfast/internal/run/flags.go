@@ -20,7 +20,7 @@ type Command struct {
 	AtLeast   time.Duration  `placeholder:"DURATION" help:"Keep the keys locked for so long after the grant, also if the command ends earlier."`
 	Quiet     bool           `short:"q" help:"Do not print which owner holds the keys; only exit with the status for it."`
 	KeepGoing bool           `xor:"keep-going" help:"Run the command on while no server answers, also from its start. Other owners may have the keys then."`
-	KillAfter time.Duration  `placeholder:"DURATION" help:"How long the command may run after SIGTERM before it is killed. (default: without limit)"`
+	KillAfter time.Duration  `placeholder:"DURATION" help:"How long the command and its descendants may run after SIGTERM before they are killed. (default: without limit)"`
 	Command   []string       `arg:"" passthrough:"partial" help:"The command and its arguments, preferably after --."`
 
 	Path             []string             `sep:"none" xor:"shared,limit,uid" placeholder:"PATH" help:"Lock a file or directory in the tree whose key is --key: the holder of a directory has everything in it. Repeatable."`
@@ -43,9 +43,14 @@ func (Command) Help() string {
 A second one waits until the first has ended. With -n it prints which owner holds
 the key and exits with status 75 (or -E). The exit status is that of the
 command, or 128 plus the number of the signal that ended it. If the hold is lost,
-holdfast ends the command and all processes in its group, and exits with status
+holdfast terminates the command and its descendants, and exits with status
 76. If no server is available, the status is 69; --keep-going runs the command
 all the same.
+
+If the command is signaled, or exits with status 124 (timeout) or above 128,
+holdfast signals its descendants too, and keeps the lock until they have exited.
+After any other exit they keep running, so the command can start a daemon. On
+systems other than Linux, only the command's process group is covered.
 
 The environment of the command has HOLDFAST_UID, HOLDFAST_KEYS (one per line),
 HOLDFAST_VERSION, and HOLDFAST_TOKEN_1 and so on (KEY@VERSION, in the order

@@ -1,0 +1,250 @@
+//go:build unix
+
+package run
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// A job is the command and all its descendants. On Linux this process is a subreaper, so every
+// process of the job stays in its process tree, even after setsid or a double fork. On other
+// systems, and without /proc, the job is the command's process group.
+
+// tracker finds the processes of a job.
+type tracker struct {
+	// inherited has the descendants that this process had before it started the command, such as
+	// the tee in "holdfast run … > >(tee log)". They are not part of the job.
+	inherited map[processID]bool
+}
+
+// newTracker must be called before the command starts. It returns nil if this system cannot track
+// descendants.
+func newTracker() *tracker {
+	if err := becomeSubreaper(); err != nil {
+		return nil
+	}
+	t := &tracker{inherited: map[processID]bool{}}
+	_, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
+	if errors.Is(err, syscall.ECHILD) {
+		return t
+	}
+	snapshot, err := listProcesses()
+	if err != nil {
+		return nil
+	}
+	walk(childrenOf(os.Getpid(), snapshot), func(p *process) bool {
+		t.inherited[p.processID] = true
+		return true
+	})
+	return t
+}
+
+// roots returns the children of this process that belong to the job, with their descendants: the
+// command, and adopted orphans.
+func (t *tracker) roots() ([]*process, error) {
+	snapshot, err := listProcesses()
+	if err != nil {
+		return nil, err
+	}
+	ownGroup := syscall.Getpgrp()
+	return slices.DeleteFunc(childrenOf(os.Getpid(), snapshot), func(p *process) bool {
+		// The job starts in a new process group, so an orphan in the group of this process
+		// descends from an inherited process.
+		return t.inherited[p.processID] || len(t.inherited) > 0 && p.group == ownGroup
+	}), nil
+}
+
+// roots returns the process trees of the job, or nil if they cannot be listed. Callers then reach
+// only the process group. g.mu must be held.
+func (g *group) roots() []*process {
+	if g.tracker == nil {
+		return nil
+	}
+	roots, err := g.tracker.roots()
+	if err != nil {
+		return nil
+	}
+	return roots
+}
+
+// signalJob sends s once to every process of the job. A nested holdfast run forwards the signal to
+// its own job, which is therefore skipped: many programs abort their cleanup at a second signal.
+func (g *group) signalJob(s syscall.Signal) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	roots := g.roots()
+	signaledGroup := g.killGroup(s, roots)
+	walk(roots, func(p *process) bool {
+		p.signal(s, signaledGroup)
+		switch {
+		case s == syscall.SIGTERM:
+			p.signal(syscall.SIGCONT, signaledGroup)
+			g.signaled[p.processID] = s
+		case !p.running || p.ignores(s): // it still needs SIGTERM if the command exits
+		case g.signaled[p.processID] != syscall.SIGTERM:
+			g.signaled[p.processID] = s
+		}
+		return !isHoldfast(p.pid)
+	})
+	if s == syscall.SIGTERM {
+		g.killGroup(syscall.SIGCONT, roots) // a stopped process cannot handle SIGTERM
+	}
+}
+
+// killJob sends SIGKILL to every process of the job. A process that is forked meanwhile may be
+// missed, so the caller must call it again until the job has exited.
+func (g *group) killJob() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.killedAt.IsZero() {
+		g.killedAt = time.Now()
+	}
+	g.killGroup(syscall.SIGKILL, nil) // before the slower search for other processes
+	roots := g.roots()
+	g.killGroup(syscall.SIGKILL, roots)
+	walk(roots, func(p *process) bool {
+		p.signal(syscall.SIGKILL, noGroup)
+		return true
+	})
+}
+
+// terminateOrphans sends SIGTERM to the processes that outlive the command, unless they are
+// already shutting down: they have received SIGTERM, or the signal cause, which ended the command.
+// The children of a process that is shutting down may be part of its cleanup, so they are only
+// signaled once they are orphans themselves.
+func (g *group) terminateOrphans(cause syscall.Signal) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.tracker == nil {
+		if !g.groupTerminated {
+			g.killGroup(syscall.SIGTERM, nil)
+			g.killGroup(syscall.SIGCONT, nil)
+		}
+		return
+	}
+	walk(g.roots(), func(p *process) bool {
+		s, signaled := g.signaled[p.processID]
+		if signaled && (s == syscall.SIGTERM || s == cause) {
+			return false
+		}
+		g.signaled[p.processID] = syscall.SIGTERM
+		nested := isHoldfast(p.pid)
+		p.signal(syscall.SIGTERM, noGroup)
+		p.signal(syscall.SIGCONT, noGroup)
+		return !nested
+	})
+}
+
+// jobExited reports whether all processes of the job have exited. The command must have exited.
+func (g *group) jobExited() bool {
+	// zombieDelay is how long after SIGKILL a process group is assumed to contain only zombies
+	// whose parents do not reap them.
+	const zombieDelay = 200 * time.Millisecond
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	hasChildren := g.reap()
+	switch {
+	case g.tracker == nil:
+		onlyZombies := !g.killedAt.IsZero() && time.Since(g.killedAt) > zombieDelay
+		return onlyZombies || g.killGroup(0, nil) == noGroup
+	case !hasChildren:
+		return true
+	case len(g.tracker.inherited) == 0:
+		return false
+	}
+	// No child is reaped while g.mu is held. A process that forks and exits during the search is
+	// therefore still found, as a zombie.
+	roots, err := g.tracker.roots()
+	return err == nil && len(roots) == 0
+}
+
+// describeJob names the first processes of the job, for a message.
+func (g *group) describeJob() string {
+	const maxNamed = 5
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	var names []string
+	walk(g.roots(), func(p *process) bool {
+		names = append(names, fmt.Sprintf("%q (PID %d)", p.name, p.pid))
+		return true
+	})
+	switch {
+	case len(names) == 0:
+		return fmt.Sprintf("the processes started by PID %d", g.pid)
+	case len(names) > maxNamed:
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
+	}
+	return strings.Join(names, ", ")
+}
+
+// awaitGroupStop gives the members of the command's process group time to handle a stop signal,
+// for example to restore the settings of the terminal.
+func (g *group) awaitGroupStop() {
+	const limit, pause = 300 * time.Millisecond, 10 * time.Millisecond
+	for deadline := time.Now().Add(limit); !g.groupStopped() && time.Now().Before(deadline); {
+		time.Sleep(pause)
+	}
+}
+
+// groupStopped reports whether all members of the command's process group are known to be stopped.
+func (g *group) groupStopped() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	stopped := g.tracker != nil
+	walk(g.roots(), func(p *process) bool {
+		if p.running && p.group == g.pid {
+			stopped = false
+		}
+		return stopped
+	})
+	return stopped
+}
+
+// freeze stops the running processes of the job with SIGSTOP, which they cannot ignore. It must be
+// called before this process stops, since nothing renews the lock then.
+func (g *group) freeze() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.killGroup(syscall.SIGSTOP, nil)
+	seen := map[processID]bool{}
+	// A process may fork before it stops, so search until no new process appears. The limit is
+	// for processes of other users, which cannot be stopped, and may keep forking.
+	const maxSearches = 20
+	for range maxSearches {
+		before := len(g.frozen)
+		walk(g.roots(), func(p *process) bool {
+			if p.running && !seen[p.processID] && p.signal(syscall.SIGSTOP, noGroup) {
+				g.frozen = append(g.frozen, p)
+			}
+			seen[p.processID] = true
+			return true
+		})
+		if len(g.frozen) == before {
+			return
+		}
+	}
+}
+
+// resume continues the command's process group, and the processes that freeze has stopped.
+func (g *group) resume() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	// Children continue first, so that their parents do not see them stopped.
+	for _, p := range slices.Backward(g.frozen) {
+		p.signal(syscall.SIGCONT, noGroup)
+	}
+	g.frozen = nil
+	g.signalMembers(syscall.SIGCONT)
+	select {
+	case <-g.stopped: // this stop is over
+	default:
+	}
+}

@@ -1,0 +1,93 @@
+package run
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// becomeSubreaper makes this process adopt its orphaned descendants, so that none of them can
+// leave its process tree. It fails if /proc cannot be used to list that tree.
+func becomeSubreaper() error {
+	self, err := os.Readlink("/proc/self")
+	if err != nil {
+		return err
+	}
+	if self != strconv.Itoa(os.Getpid()) {
+		return errors.New("/proc belongs to another PID namespace")
+	}
+	return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+}
+
+// listProcesses returns a snapshot of all processes that this process may see.
+func listProcesses() ([]*process, error) {
+	entries, err := os.ReadDir("/proc")
+	if err != nil {
+		return nil, err
+	}
+	var snapshot []*process
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue // not a process
+		}
+		p, err := readProcess(pid)
+		switch {
+		case err == nil:
+			snapshot = append(snapshot, p)
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ESRCH): // it has exited
+		case errors.Is(err, fs.ErrPermission): // the mount option hidepid hides it
+		default:
+			return nil, err
+		}
+	}
+	return snapshot, nil
+}
+
+func readProcess(pid int) (*process, error) {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return nil, err
+	}
+	return parseStat(pid, string(stat))
+}
+
+// parseStat parses the content of /proc/PID/stat; see proc_pid_stat(5).
+func parseStat(pid int, stat string) (*process, error) {
+	// The indexes of the fields that follow the name.
+	const state, parent, group, start, ignored = 0, 1, 2, 19, 30
+
+	// The name is in parentheses, and may itself contain parentheses and spaces.
+	nameStart, nameEnd := strings.IndexByte(stat, '('), strings.LastIndexByte(stat, ')')
+	fields := strings.Fields(stat[nameEnd+1:])
+	if nameStart < 0 || nameEnd < nameStart || len(fields) <= ignored {
+		return nil, fmt.Errorf("/proc/%d/stat has an unknown format", pid)
+	}
+	p := &process{
+		processID: processID{pid: pid},
+		name:      stat[nameStart+1 : nameEnd],
+		running:   !strings.ContainsAny(fields[state], "TtZX"),
+	}
+	var errs [4]error
+	p.parent, errs[0] = strconv.Atoi(fields[parent])
+	p.group, errs[1] = strconv.Atoi(fields[group])
+	p.start, errs[2] = strconv.ParseUint(fields[start], 10, 64)
+	p.ignored, errs[3] = strconv.ParseUint(fields[ignored], 10, 64)
+	return p, errors.Join(errs[:]...)
+}
+
+// isHoldfast reports whether the process runs the same binary as this process.
+func isHoldfast(pid int) bool {
+	own, err := os.Stat("/proc/self/exe")
+	if err != nil {
+		return false
+	}
+	other, err := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
+	return err == nil && os.SameFile(own, other)
+}

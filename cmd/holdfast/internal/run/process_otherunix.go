@@ -1,0 +1,15 @@
+//go:build unix && !linux
+
+package run
+
+import "errors"
+
+// Only Linux tracks the descendants of a job. On other systems, a job is its process group.
+
+func becomeSubreaper() error { return errors.ErrUnsupported }
+
+func listProcesses() ([]*process, error) { return nil, errors.ErrUnsupported }
+
+func readProcess(int) (*process, error) { return nil, errors.ErrUnsupported }
+
+func isHoldfast(int) bool { return false }

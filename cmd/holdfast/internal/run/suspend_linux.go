@@ -1,0 +1,56 @@
+package run
+
+import (
+	"os"
+	"os/signal"
+	"runtime"
+	"strings"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// catchTTIN returns a channel that receives SIGTTIN, which then no longer stops this process. It
+// returns nil if the signal is ignored, so that the command also ignores it.
+func catchTTIN() chan os.Signal {
+	self, err := readProcess(os.Getpid())
+	if err == nil && self.ignores(syscall.SIGTTIN) {
+		return nil
+	}
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTTIN)
+	return signals
+}
+
+// withDefaultTTIN calls stop while SIGTTIN has its default action, which stops this process.
+// Package os/signal cannot restore that action once the signal has been caught. SIGSTOP is no
+// substitute: a parent such as sudo or an outer holdfast run hands over the terminal only after
+// SIGTTIN, and SIGSTOP also stops a process that no shell can continue.
+func withDefaultTTIN(stop func()) {
+	var defaultAction, previous sigaction
+	if err := setSigaction(syscall.SIGTTIN, &defaultAction, &previous); err != nil {
+		return // this process keeps running, and renews the lock
+	}
+	stop()
+	if err := setSigaction(syscall.SIGTTIN, &previous, nil); err != nil {
+		signal.Ignore(syscall.SIGTTIN)
+	}
+}
+
+// sigaction has room for the kernel's struct sigaction on every architecture. Its zero value is
+// the default action.
+type sigaction [8]uint64
+
+func setSigaction(s syscall.Signal, action, previous *sigaction) error {
+	maskSize := uintptr(8)
+	if strings.HasPrefix(runtime.GOARCH, "mips") {
+		maskSize = 16
+	}
+	_, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(s),
+		uintptr(unsafe.Pointer(action)), uintptr(unsafe.Pointer(previous)), maskSize, 0, 0)
+	if errno != 0 {
+		return errno
+	}
+	return nil
+}
