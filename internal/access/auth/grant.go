@@ -3,6 +3,8 @@ package auth
 import (
 	"slices"
 	"strings"
+
+	"holdfast/internal/locks/storeapi"
 )
 
 // Grant allows verbs on the keys with a prefix. If several rights of an entry match a key, only
@@ -46,17 +48,16 @@ func (g grants) everywhere(verb Verbs, prefix string) bool {
 
 // within returns prefixes that cover all keys with the given prefix on which the verb is allowed.
 // They are in order, and none contains another. They may cover other keys, too.
-func (g grants) within(verb Verbs, prefix string) []string {
-	if g.allow(verb, prefix) {
-		return []string{prefix}
+func (g grants) within(verb Verbs, prefix string) []string { return g.scope(verb).Roots(prefix) }
+
+// scope returns the set of keys on which verb is allowed.
+func (g grants) scope(verb Verbs) storeapi.Scope {
+	scope := make(storeapi.Scope, 0, len(g)+1)
+	for _, grant := range g {
+		scope = append(scope, storeapi.Area{Prefix: grant.Prefix, Allowed: grant.Verbs&verb != 0})
 	}
-	var found []string
-	for _, grant := range slices.Backward(g) { // the shortest first
-		inside := strings.HasPrefix(grant.Prefix, prefix) && grant.Verbs&verb != 0
-		if inside && !slices.ContainsFunc(found, func(outer string) bool { return strings.HasPrefix(grant.Prefix, outer) }) {
-			found = append(found, grant.Prefix)
-		}
+	if len(g) == 0 || g[len(g)-1].Prefix != "" {
+		scope = append(scope, storeapi.Area{Prefix: "", Allowed: false}) // an empty scope would allow all keys
 	}
-	slices.Sort(found)
-	return found
+	return scope
 }

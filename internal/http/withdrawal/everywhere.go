@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/access/auth"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/wire"
 )
@@ -31,9 +30,9 @@ func Share(here *Registry, store storeapi.Store) *Everywhere {
 
 // Withdrawal withdraws a request, if it asks only for keys within the scope.
 type Withdrawal struct {
-	UID     string     `json:"uid"`
-	Request string     `json:"request"`
-	Scope   auth.Scope `json:"scope,omitempty"`
+	UID     string         `json:"uid"`
+	Request string         `json:"request"`
+	Scope   storeapi.Scope `json:"scope,omitempty"`
 }
 
 // at carries out the withdrawal at one server.

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"holdfast"
-	"holdfast/internal/access/auth"
 	"holdfast/internal/locks/delivery"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/platform/lists"
@@ -76,7 +75,7 @@ type record struct {
 	uncertain bool // a request may have left something
 
 	withdrawn bool
-	scope     auth.Scope // of the withdrawal
+	scope     storeapi.Scope // of the withdrawal
 
 	element *list.Element // in Registry.past; nil while a request is in flight
 	expires time.Time
@@ -168,7 +167,7 @@ func (q *Request) remove() {
 // Withdraw withdraws the requests with an id that ask only for keys within the scope: those in flight, those that were answered
 // within the last minute, and those that arrive within the next one. undone reports that one of them has left nothing, and
 // uncertain that one of them may have left something.
-func (r *Registry) Withdraw(ctx context.Context, id ID, scope auth.Scope) (undone, uncertain bool) {
+func (r *Registry) Withdraw(ctx context.Context, id ID, scope storeapi.Scope) (undone, uncertain bool) {
 	r.mu.Lock()
 	r.update(r.markWithdrawn(id, scope))
 	r.mu.Unlock()
@@ -209,7 +208,7 @@ func (r *Registry) Withdraw(ctx context.Context, id ID, scope auth.Scope) (undon
 
 // markWithdrawn lets the requests with an id end that arrive or are answered from now on. The caller must hold the mutex, and call
 // update.
-func (r *Registry) markWithdrawn(id ID, scope auth.Scope) *record {
+func (r *Registry) markWithdrawn(id ID, scope storeapi.Scope) *record {
 	rec := r.record(id)
 	if !rec.withdrawn {
 		r.withdrawn.Add(1)

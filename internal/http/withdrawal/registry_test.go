@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"holdfast"
-	"holdfast/internal/access/auth"
 	"holdfast/internal/locks/delivery"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/wire"
@@ -59,7 +58,7 @@ func tokensOf(key string, version uint64) []holdfast.Token {
 	return []holdfast.Token{{Key: key, Version: version}}
 }
 
-func withdraw(t *testing.T, r *Registry, id ID, scope ...auth.Area) bool {
+func withdraw(t *testing.T, r *Registry, id ID, scope ...storeapi.Area) bool {
 	undone, uncertain := r.Withdraw(t.Context(), id, scope)
 	return undone && !uncertain
 }
@@ -240,7 +239,7 @@ func TestWithdrawalBeyondItsScope(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var revoked revocations
 		r := New(revoked.revoke)
-		scope := auth.Scope{{Prefix: "mine/secret/"}, {Prefix: "mine/", Allowed: true}, {Prefix: ""}}
+		scope := storeapi.Scope{{Prefix: "mine/secret/"}, {Prefix: "mine/", Allowed: true}, {Prefix: ""}}
 		_, answered := begin(t, r, request, "a")
 		answered.End(tokensOf("a", 1), nil)
 		ctx, q := begin(t, r, request, "mine/secret/a")

@@ -1,0 +1,97 @@
+package storeapi
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+
+	"holdfast"
+)
+
+// Locks yields the locks in the scope that req selects, ordered by key, and ends after the first
+// error. It reads pages of req.Limit locks from service, and at most one page in each excluded
+// area, however many keys that area has.
+func (s Scope) Locks(ctx context.Context, service holdfast.Service, req holdfast.ListRequest) iter.Seq2[holdfast.Lock, error] {
+	return func(yield func(holdfast.Lock, error) bool) {
+		for cursor := s.Cursor(req.Prefix, req.After); !cursor.Done(); {
+			part := req
+			part.Prefix, part.After = cursor.Range()
+			page, err := service.List(ctx, part)
+			if err != nil {
+				yield(holdfast.Lock{}, err)
+				return
+			}
+			for _, lock := range page.Locks {
+				if s.Allows(lock.Key) && !yield(lock, nil) {
+					return
+				}
+			}
+			cursor.Advance(page.Next)
+		}
+	}
+}
+
+// Cursor guides an ordered scan through the keys of a scope, and skips the excluded areas. Until
+// Done reports true, the caller reads the first keys of Range, drops those that the scope does not
+// allow, and calls Advance.
+type Cursor struct {
+	scope  Scope
+	ranges []keyRange // a stack of the ranges that remain; the last one is read next
+}
+
+// keyRange is the set of keys that begin with prefix and sort after the string after.
+type keyRange struct{ prefix, after string }
+
+// Cursor returns a cursor over the keys in the scope that begin with prefix and sort after the
+// string after.
+func (s Scope) Cursor(prefix, after string) *Cursor {
+	c := &Cursor{scope: s}
+	c.push(prefix, after)
+	return c
+}
+
+// push adds ranges for the allowed keys under prefix, to be read before all other ranges.
+func (c *Cursor) push(prefix, after string) {
+	for _, root := range slices.Backward(c.scope.Roots(prefix)) {
+		c.ranges = append(c.ranges, keyRange{root, after})
+	}
+}
+
+// Done reports whether all keys have been read.
+func (c *Cursor) Done() bool { return len(c.ranges) == 0 }
+
+// Range returns the keys to read next: those that begin with prefix and sort after the string
+// after.
+func (c *Cursor) Range() (prefix, after string) {
+	r := c.ranges[len(c.ranges)-1]
+	return r.prefix, r.after
+}
+
+// Advance moves the cursor past last, the last key that the caller has read from Range. An empty
+// last means that the caller has read the whole range, like an empty [holdfast.Page.Next].
+func (c *Cursor) Advance(last string) {
+	top := len(c.ranges) - 1
+	if last == "" {
+		c.ranges = c.ranges[:top]
+		return
+	}
+	area := c.scope.areaOf(last)
+	if area.Allowed {
+		c.ranges[top].after = last
+		return
+	}
+	// Continue after the excluded area, but first read the allowed areas nested in it.
+	c.ranges[top].after = greatestKey(area.Prefix)
+	c.push(area.Prefix, last)
+}
+
+// greatestKey returns a string that begins with prefix, and after which no valid key with that
+// prefix sorts. It is valid UTF-8 of the maximum key length, so that every server accepts it as
+// [holdfast.ListRequest.After].
+func greatestKey(prefix string) string {
+	// The greatest character that a key may contain, indexed by the length of its encoding.
+	greatest := [...]string{"", "~", "\u07FF", "\uFFFF", "\U0010FFFF"}
+	room := max(0, holdfast.MaxKey-len(prefix))
+	return prefix + strings.Repeat(greatest[4], room/4) + greatest[room%4]
+}
