@@ -292,6 +292,56 @@ func TestListWithoutAnyAllowedKeyIsForbidden(t *testing.T) {
 	}
 }
 
+func TestListSkipsForbiddenPrefixAtOnce(t *testing.T) {
+	long := strings.Repeat("b", holdfast.MaxKey-5)
+	for name, test := range map[string]struct {
+		grants    []string
+		forbidden string   // the prefix of the many forbidden keys
+		allowed   []string // the keys that the list must return
+	}{
+		"one exception":             {[]string{"=list", "b/="}, "b/", []string{"a", "c"}},
+		"a grant in the exception":  {[]string{"=list", "b/=", "b/mine/=list"}, "b/", []string{"b/mine/x", "c"}},
+		"an exception in the grant": {[]string{"=list", "b/=", "b/mine/=list", "b/mine/not/="}, "b/mine/not/", []string{"b/mine/x", "c"}},
+		"a long prefix":             {[]string{"=list", long + "="}, long, []string{"a", "c"}},
+		"the greatest character":    {[]string{"=list", "b/="}, "b/\U0010FFFF", []string{"a", "c"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			listCalls := func(forbiddenKeys int) int {
+				h := newGuardedStore(t)
+				caller := h.addCaller("some", "", test.grants...).caller
+				for i := range forbiddenKeys {
+					hold(t, h.store, "u", fmt.Sprint(test.forbidden, i))
+				}
+				hold(t, h.store, "u", test.allowed...)
+				counted := &countingStore{Store: h.store}
+				page, err := asCaller{Guard(counted), caller}.List(t.Context(), holdfast.ListRequest{Limit: 2})
+				var got []string
+				for _, lock := range page.Locks {
+					got = append(got, lock.Key)
+				}
+				if err != nil || !slices.Equal(got, test.allowed) || page.Next != "" {
+					t.Fatalf("got %q with next %q, %v; want %q", got, page.Next, err, test.allowed)
+				}
+				return counted.lists
+			}
+			if few, many := listCalls(100), listCalls(1000); many > few {
+				t.Errorf("the store was listed %d times with 100 forbidden keys and %d times with 1000, want no growth", few, many)
+			}
+		})
+	}
+}
+
+// countingStore counts the calls of List.
+type countingStore struct {
+	storeapi.Store
+	lists int
+}
+
+func (c *countingStore) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
+	c.lists++
+	return c.Store.List(ctx, req)
+}
+
 func TestEventsOnForbiddenKeysAreLeftOut(t *testing.T) {
 	for _, grants := range [][]string{
 		{"a/=watch"},

@@ -29,30 +29,19 @@ func (e *entry) noneUnder(verb Verbs, prefix string) error {
 	return forbidden("prefix %q: %q has no right to %v any key that begins so", prefix, e.Name, verb)
 }
 
-// list returns a page of the keys on which a verb is allowed. It lists only prefixes that can have
-// such keys, and filters the result. Other keys do not influence whether there is a next page.
+// list returns a page of the keys on which verb is allowed. Other keys do not influence whether
+// there is a next page.
 func (g *guard) list(ctx context.Context, e *entry, verb Verbs, req holdfast.ListRequest) (holdfast.Page, error) {
 	var page holdfast.Page
-	for _, root := range e.grants.within(verb, req.Prefix) {
-		part := req
-		part.Prefix = root
-		for more := true; more; more = part.After != "" {
-			some, err := g.store.List(ctx, part)
-			if err != nil {
-				return holdfast.Page{}, err
-			}
-			for _, lock := range some.Locks {
-				if !e.grants.allow(verb, lock.Key) {
-					continue
-				}
-				if len(page.Locks) == req.Limit {
-					page.Next = page.Locks[req.Limit-1].Key
-					return page, nil
-				}
-				page.Locks = append(page.Locks, lock)
-			}
-			part.After = some.Next
+	for lock, err := range e.grants.scope(verb).Locks(ctx, g.store, req) {
+		if err != nil {
+			return holdfast.Page{}, err
 		}
+		if len(page.Locks) == req.Limit {
+			page.Next = page.Locks[req.Limit-1].Key
+			break
+		}
+		page.Locks = append(page.Locks, lock)
 	}
 	return page, nil
 }
