@@ -3,8 +3,10 @@ package redisapi
 import (
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/redis/redislua"
 )
 
@@ -59,8 +61,8 @@ func (v *view) matching(pattern, kind string) (list, error) {
 		return nil, err
 	}
 	for _, lock := range locks {
-		if e := v.known(lock.Key); e == nil && hasKind(valueIn(&lock.Holders[0])) || e != nil && e.exists && hasKind(e.value) {
-			add(lock.Key)
+		if e := v.known(lock.name); e == nil && hasKind(lock.value) || e != nil && e.exists && hasKind(e.value) {
+			add(lock.name)
 		}
 	}
 	for _, e := range v.entries { // which a script has taken before
@@ -71,8 +73,11 @@ func (v *view) matching(pattern, kind string) (list, error) {
 	return found, nil
 }
 
+// listedLock is the part of a lock that KEYS and SCAN need.
+type listedLock struct{ name, value string }
+
 // listed returns the locks of the database whose keys begin with prefix.
-func (v *view) listed(prefix string) ([]holdfast.Lock, error) {
+func (v *view) listed(prefix string) ([]listedLock, error) {
 	encoded := encodedKey(v.database, prefix)
 	if v.database != 0 || strings.HasPrefix(prefix, keyMark) || prefix != "" && !isText(prefix) {
 		return v.appendListed(nil, encoded, prefix)
@@ -88,35 +93,38 @@ func (v *view) listed(prefix string) ([]holdfast.Lock, error) {
 	return all, err
 }
 
-// appendListed adds the locks whose names begin with start. If that is not encoded itself, it leaves out names
-// that are: see keyMark.
-func (v *view) appendListed(locks []holdfast.Lock, start, prefix string) ([]holdfast.Lock, error) {
+// plainNames is the set of lock names that are not encoded; see keyMark.
+var plainNames = storeapi.Scope{{Prefix: keyMark, Allowed: false}, {Prefix: "", Allowed: true}}
+
+// appendListed appends the locks whose names begin with start. Unless start is encoded itself, it
+// skips the encoded names, which include all keys of other databases.
+func (v *view) appendListed(locks []listedLock, start, prefix string) ([]listedLock, error) {
+	var scope storeapi.Scope
+	if !strings.HasPrefix(start, keyMark) {
+		scope = plainNames
+	}
 	req := holdfast.ListRequest{Prefix: start, Limit: holdfast.MaxPage, Waiters: 1}
-	plain := !strings.HasPrefix(start, keyMark)
-	for more := true; more; more = req.After != "" {
-		page, err := v.server.service.List(v.ctx, req)
+	for lock, err := range scope.Locks(v.ctx, v.server.service, req) {
 		if err != nil {
 			return nil, err
 		}
-		for _, lock := range page.Locks {
-			if len(lock.Holders) == 0 || plain && strings.HasPrefix(lock.Key, keyMark) {
-				continue
-			}
-			if locks = append(locks, lock); len(locks) > maxListed {
-				return nil, redislua.Unsupportedf("more than %d keys begin with '%s': use a pattern with a longer beginning", maxListed, shown(prefix))
-			}
+		if len(lock.Holders) == 0 {
+			continue
 		}
-		req.After = page.Next
+		if len(locks) == maxListed {
+			return nil, redislua.Unsupportedf("more than %d keys begin with '%s': use a pattern with a longer beginning", maxListed, shown(prefix))
+		}
+		locks = append(locks, listedLock{lock.Key, valueIn(&lock.Holders[0])})
 	}
 	return locks, nil
 }
 
 const special = `*?[\` // the special characters of patterns
 
-// literal returns the beginning of a pattern that every matching key has, up to a character that is not ASCII: part of
-// one would be encoded in another way than the whole.
+// literal returns the prefix that every key matching pattern has. The prefix ends before a byte
+// that is not valid UTF-8: in a key, that byte may begin a character, which is encoded differently.
 func literal(pattern string) string {
-	end := strings.IndexFunc(pattern, func(r rune) bool { return strings.ContainsRune(special, r) || r >= 0x80 })
+	end := strings.IndexFunc(pattern, func(r rune) bool { return strings.ContainsRune(special, r) || r == utf8.RuneError })
 	if end < 0 {
 		return pattern
 	}

@@ -1,11 +1,14 @@
 package redisapi
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 )
 
 func TestKeysAreListed(t *testing.T) {
@@ -58,6 +61,53 @@ func TestTooManyKeysAreNotListed(t *testing.T) {
 	}
 	c.expect("SELECT 1", "+OK")
 	c.expect("KEYS *", "[]")
+}
+
+// listCounter counts the locks that List returns.
+type listCounter struct {
+	storeapi.Store
+	locks atomic.Int64
+}
+
+func (c *listCounter) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
+	page, err := c.Store.List(ctx, req)
+	c.locks.Add(int64(len(page.Locks)))
+	return page, err
+}
+
+func TestListingDoesNotReadExcludedKeys(t *testing.T) {
+	for _, test := range []struct {
+		database      int // of the many keys that the command excludes
+		command, want string
+	}{
+		{3, "KEYS *", "[a z é:1 redis-x é:\xff]"},
+		{3, "KEYS re*", "[redis-x]"},
+		{3, "SCAN 0 MATCH *z", "[0 [z]]"},
+		{0, "KEYS é:*", "[é:1 é:\xff]"},
+	} {
+		locksRead := func(excludedKeys int) int64 {
+			store := &listCounter{Store: newMemory(t)}
+			for i := range excludedKeys {
+				if _, err := store.Lock(t.Context(), lockRequest("other", lockKey(test.database, fmt.Sprint("k", i)), "")); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c := dial(t, serve(t, store, Options{}))
+			c.command("1", "MSETNX", "a", "1", "z", "1", "é:1", "1", "é:\xff", "1", "redis-x", "1")
+			c.expect(test.command, test.want)
+			return store.locks.Load()
+		}
+		const size = holdfast.MaxPage + 100
+		if few, many := locksRead(size), locksRead(10*size); many > few {
+			t.Errorf("%s read %d locks next to %d excluded keys and %d next to %d, want no growth", test.command, few, size, many, 10*size)
+		}
+	}
+}
+
+func TestPatternMayEndInsideACharacter(t *testing.T) {
+	c := dial(t, serve(t, newMemory(t), Options{}))
+	c.command("1", "MSETNX", "é", "1", "\xc3", "1", "e", "1")
+	c.command("[é \xc3]", "KEYS", "\xc3*")
 }
 
 func TestPatterns(t *testing.T) {
