@@ -100,10 +100,10 @@ func (h *Handler) list(x *exchange) error {
 	ctx := x.request.Context()
 	if key, given := x.query["key"]; given {
 		page, err = h.listKey(ctx, key, req)
-	} else if req.Search != "" || req.Sort != "" || req.UID != "" && req.Waiters > 0 {
+	} else if req.Search != "" || req.Sort != "" {
 		page, err = h.find(ctx, req)
 	} else {
-		page, err = h.service.List(ctx, req)
+		page, err = h.listPage(ctx, req)
 	}
 	if err != nil {
 		return err

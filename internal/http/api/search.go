@@ -8,8 +8,8 @@ import (
 	"holdfast"
 )
 
-// search is a list of locks that contain a text, that are not ordered by key, or that show an owner wherever it waits. The stores know
-// none of these, so it reads the list of the store page by page.
+// search is a list of locks that contain a text, or that are not ordered by key. The stores support
+// neither, so a search reads the store's list page by page.
 type search struct {
 	holdfast.ListRequest
 	text string // Search in lower case; "" matches every lock
@@ -53,6 +53,33 @@ func (h *Handler) find(ctx context.Context, req holdfast.ListRequest) (holdfast.
 		part.After = some.Next
 	}
 	return found, nil
+}
+
+// listPage returns a page for a request that needs no search. If the request names an owner whose
+// waiting request may have been cut from a queue, listPage reads that queue in full to show it.
+func (h *Handler) listPage(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
+	page, err := h.service.List(ctx, req)
+	if err != nil || req.UID == "" {
+		return page, err
+	}
+	isOwner := func(w holdfast.Waiter) bool { return w.UID == req.UID }
+	// An owner with a shared hold may be waiting for an upgrade.
+	isExclusiveOwner := func(h holdfast.Holder) bool { return h.UID == req.UID && h.Mode == holdfast.Exclusive }
+	for i, lock := range page.Locks {
+		truncated := lock.QueueLength > 0
+		if !truncated || slices.ContainsFunc(lock.Waiters, isOwner) || slices.ContainsFunc(lock.Holders, isExclusiveOwner) {
+			continue
+		}
+		whole, err := h.service.Get(ctx, lock.Key)
+		if err != nil {
+			return holdfast.Page{}, err
+		}
+		if slices.ContainsFunc(whole.Waiters, isOwner) {
+			keepWaiters(&whole, req.Waiters, isOwner)
+			page.Locks[i] = whole
+		}
+	}
+	return page, nil
 }
 
 // listKey returns a page with the lock of one key, or none if the key is free or the other filters exclude it. The caller

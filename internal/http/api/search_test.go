@@ -1,12 +1,15 @@
 package api
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/test/apitest"
 )
 
@@ -81,6 +84,80 @@ func TestWaiterIsFoundInALongQueue(t *testing.T) {
 	} {
 		if got := queueOf(s.Do("GET", "/locks?"+query, "")); got != want+" of 20" {
 			t.Errorf("%s: %s, want %s of 20", query, got, want)
+		}
+	}
+}
+
+func TestUpgradeIsFoundInALongQueue(t *testing.T) {
+	t.Parallel()
+	s := open(t)
+	s.Post("/lock", `{"uid":"reader","keys":"k","mode":"shared","exp":3600000}`).WantStatus(200)
+	s.Post("/lock", `{"uid":"other","keys":"k","mode":"shared","exp":3600000}`).WantStatus(200)
+	s.enqueue("k", 3)
+	s.PostAsync(t.Context(), "/lock", `{"uid":"reader","keys":"k","wait":3600000}`)
+	s.AwaitQueue("k", "w-0", "w-1", "w-2", "reader")
+	if got, want := queueOf(s.Do("GET", "/locks?uid=reader&waiters=2", "")), "w-0 reader=4 of 4"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// waiterCounter counts the waiters that List and Get return.
+type waiterCounter struct {
+	storeapi.Store
+	waiters atomic.Int64
+}
+
+func (c *waiterCounter) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
+	page, err := c.Store.List(ctx, req)
+	for _, lock := range page.Locks {
+		c.waiters.Add(int64(len(lock.Waiters)))
+	}
+	return page, err
+}
+
+func (c *waiterCounter) Get(ctx context.Context, key string) (holdfast.Lock, error) {
+	lock, err := c.Store.Get(ctx, key)
+	c.waiters.Add(int64(len(lock.Waiters)))
+	return lock, err
+}
+
+func TestListByOwnerReadsOnlyTheQueuesOnItsPage(t *testing.T) {
+	t.Parallel()
+	waitersRead := func(keyCount int, uid, wantQueue string) int64 {
+		var keys []string
+		for i := range keyCount {
+			keys = append(keys, fmt.Sprintf("k%03d", i))
+		}
+		store := &waiterCounter{Store: openStore(t)}
+		s := openOver(t, store, Options{})
+		body := func(uid string) string {
+			return fmt.Sprintf(`{"uid":%q,"keys":["%s"],"exp":3600000,"wait":3600000}`, uid, strings.Join(keys, `","`))
+		}
+		s.Post("/lock", body("holder")).WantStatus(200)
+		var queue []string
+		for i := range 10 {
+			queue = append(queue, fmt.Sprint("w-", i))
+			s.PostAsync(t.Context(), "/lock", body(queue[i]))
+			s.AwaitQueue(keys[0], queue...)
+		}
+		store.waiters.Store(0)
+		if got := queueOf(s.Do("GET", "/locks?waiters=2&limit=1&uid="+uid, "")); got != wantQueue {
+			t.Errorf("uid %s: got %s, want %s", uid, got, wantQueue)
+		}
+		return store.waiters.Load()
+	}
+	for _, test := range []struct {
+		uid, queue string
+		read       int64
+	}{
+		{"holder", "w-0 w-1 of 10", 2},
+		{"w-1", "w-0 w-1 of 10", 2},
+		{"w-8", "w-0 w-8=9 of 10", 2 + 10},
+	} {
+		for _, keyCount := range []int{20, 200} {
+			if got := waitersRead(keyCount, test.uid, test.queue); got != test.read {
+				t.Errorf("uid %s with %d keys: %d waiters were read, want %d", test.uid, keyCount, got, test.read)
+			}
 		}
 	}
 }
