@@ -280,6 +280,56 @@ func TestListForOwnerOfManyWaitersTakesSeveralScripts(t *testing.T) {
 	}
 }
 
+// holdMany gives the owner "other" count keys that begin with prefix, and moves them to the index.
+func holdMany(t *testing.T, s *Store, prefix string, count int) {
+	t.Helper()
+	var keys []string
+	for i := range count {
+		keys = append(keys, fmt.Sprint(prefix, i))
+	}
+	for some := range slices.Chunk(keys, holdfast.MaxKeys) {
+		put(t, s, "other", statusGranted, holdfast.Keys(some...)...)
+	}
+	if _, err := s.List(t.Context(), holdfast.ListRequest{Limit: 1}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// An owner with more waiting requests than one script can read takes a separate path in a list.
+func TestListForBusyOwnerDoesNotReadKeysOfOthers(t *testing.T) {
+	s, keysRead := counting(t, "key(name)")
+	want := []string{"a0", "a1", "z0000"}
+	awaited := []string{"a0", "a1"}
+	for i := range 1100 {
+		awaited = append(awaited, fmt.Sprintf("z%04d", i))
+	}
+	for _, key := range awaited {
+		put(t, s, "holder", statusGranted, holdfast.Ask{Key: key})
+		put(t, s, "busy", statusWaiting, holdfast.Ask{Key: key})
+	}
+	cost := func() (scripts uint64, keys int) {
+		keysRead()
+		before := s.counts.answered.Read().Count()
+		page, err := s.List(t.Context(), holdfast.ListRequest{UID: "busy", Limit: 3})
+		var got []string
+		for _, lock := range page.Locks {
+			got = append(got, lock.Key)
+		}
+		if err != nil || !slices.Equal(got, want) || page.Next != "z0000" {
+			t.Fatalf("got %q with next %q, %v; want %q and a next page", got, page.Next, err, want)
+		}
+		return uint64(s.counts.answered.Read().Count() - before), keysRead()
+	}
+	holdMany(t, s, "m/", 200)
+	fewScripts, fewKeys := cost()
+	holdMany(t, s, "n/", 1800)
+	manyScripts, manyKeys := cost()
+	if manyScripts > fewScripts || manyKeys > fewKeys {
+		t.Errorf("a page took %d scripts and %d key reads next to 200 other keys, and %d and %d next to 2000; want no growth",
+			fewScripts, fewKeys, manyScripts, manyKeys)
+	}
+}
+
 // An owner may wait for very many keys. Another request must not read the others, and a repeated one must find its queue
 // position.
 func TestRequestOfBusyOwnerReadsFewOthers(t *testing.T) {

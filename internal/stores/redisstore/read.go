@@ -92,49 +92,97 @@ func (s *Store) runLong(ctx context.Context, script *script, args ...string) ([]
 	}
 }
 
-// page reads a page, with several scripts if necessary, since each reads a limited number of holds.
-func (s *Store) page(ctx context.Context, req holdfast.ListRequest) (page holdfast.Page, err error) {
+// page reads one page of a list. It may run several scripts, because each script reads a limited
+// number of holds and waiters.
+func (s *Store) page(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
 	waited := "0"
 	if req.Waited {
 		waited = "1"
 	}
 	maxWaiters := cmp.Or(req.Waiters, math.MaxInt32)
-	uid, readWaiters := req.UID, maxWaiters
-	for how, after := "", req.After; how != "done"; {
-		// One lock more than fits into the page tells whether there is another page.
-		limit := strconv.Itoa(req.Limit + 1 - len(page.Locks))
-		answer, err := s.runLong(ctx, s.scripts.list, req.Prefix, uid, after, waited, limit, strconv.Itoa(readWaiters))
-		if err == nil && len(answer) < 2 {
-			err = answerError(answer)
+	var (
+		page      holdfast.Page
+		after     = req.After
+		busyOwner bool     // the owner has too many waiting requests for one script
+		awaited   []string // the keys that a busy owner waits for, sorted
+	)
+	for {
+		args := []string{req.Prefix, req.UID, after, waited, strconv.Itoa(req.Limit - len(page.Locks)), strconv.Itoa(maxWaiters)}
+		if busyOwner {
+			args = appendAwaited(args, awaited, after, req.Limit)
 		}
+		answer, err := s.runLong(ctx, s.scripts.list, args...)
 		if err != nil {
 			return holdfast.Page{}, err
 		}
-		f := fields{answer}
-		if how, after = f.text(), f.text(); how == "busy" { // the owner has very many waiters: look for it at all keys
-			uid, readWaiters = "", math.MaxInt32
+		if len(answer) < 2 {
+			return holdfast.Page{}, answerError(answer)
 		}
-		for _, state := range f.rest {
-			fields, _ := state.ToArray()
-			lock, err := s.readLock(ctx, fields, readWaiters)
+		f := fields{answer}
+		outcome := f.text()
+		after = f.text()
+		if outcome == "asked" {
+			busyOwner = true
+			awaited, err = s.awaitedKeys(ctx, req.UID, req.Prefix)
 			if err != nil {
 				return holdfast.Page{}, err
 			}
-			if len(lock.Holders)+len(lock.Waiters) == 0 || uid != req.UID && !concerns(lock, req.UID) {
-				continue
-			}
-			if length := len(lock.Waiters); length > maxWaiters {
-				lock.QueueLength, lock.Waiters = length, lock.Waiters[:maxWaiters]
-			}
-			page.Locks = append(page.Locks, lock)
+			continue
 		}
-		if len(page.Locks) > req.Limit {
-			page.Locks = page.Locks[:req.Limit]
+		for len(f.rest) > 0 {
+			lock, err := s.readLock(ctx, f.list().rest, maxWaiters)
+			if err != nil {
+				return holdfast.Page{}, err
+			}
+			// The state may have changed between two scripts.
+			free := len(lock.Holders)+len(lock.Waiters) == 0
+			ownerLeft := busyOwner && lock.QueueLength == 0 && !concerns(lock, req.UID)
+			if !free && !ownerLeft {
+				page.Locks = append(page.Locks, lock)
+			}
+		}
+		switch {
+		case outcome == "done":
+			return page, nil
+		case outcome == "more" && len(page.Locks) == req.Limit:
 			page.Next = page.Locks[req.Limit-1].Key
-			break
+			return page, nil
 		}
 	}
-	return page, nil
+}
+
+// awaitedKeys returns the keys with prefix that uid waits for, sorted.
+func (s *Store) awaitedKeys(ctx context.Context, uid, prefix string) ([]string, error) {
+	var keys []string
+	for position := "0"; position != ""; {
+		answer, err := s.runLong(ctx, s.scripts.asked, uid, position)
+		if err != nil {
+			return nil, err
+		}
+		f := fields{answer}
+		position = f.text()
+		for len(f.rest) > 0 {
+			if key := f.text(); strings.HasPrefix(key, prefix) {
+				keys = append(keys, key)
+			}
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys), nil
+}
+
+// appendAwaited appends the arguments REST and KEY… of list.lua: up to limit of the sorted keys,
+// starting with the first one that follows after.
+func appendAwaited(args, keys []string, after string, limit int) []string {
+	first, found := slices.BinarySearch(keys, after)
+	if found {
+		first++
+	}
+	keys = keys[first:]
+	if len(keys) > limit {
+		return slices.Concat(args, []string{"1"}, keys[:limit])
+	}
+	return slices.Concat(args, []string{"0"}, keys)
 }
 
 // concerns reports whether an owner holds a key or waits for it.

@@ -1,8 +1,10 @@
--- list PREFIX UID AFTER WAITED LIMIT MOST: {how it ended, the last key that was considered,
+-- list PREFIX UID AFTER WAITED LIMIT MOST [REST KEY…]: {how it ended, the last key that was considered,
 -- state…}, each with at most MOST waiters. It ended as "done"; as "more", since there are more than LIMIT keys; or, after MANY holds and
 -- waiters, as "go on": the server continues after that key. With WAITED "1", only keys with a queue.
 --
--- If UID has more than MANY waiters, the answer is "busy", and the server looks for them among the keys of all owners.
+-- If UID has more than MANY waiters, one script cannot read them all, and the status is "asked". The
+-- server then reads the keys that UID waits for with asked.lua, and passes the next of them, sorted,
+-- as KEY…. REST is "1" if the server has further keys, and "0" otherwise.
 
 requirePrimary()
 local prefix, uid, after, waited, limit = ARGV[1], ARGV[2], ARGV[3], ARGV[4] == '1', tonumber(ARGV[5])
@@ -30,8 +32,12 @@ end
 -- The index has the keys with a queue among all others. If there are few waiters, it is faster
 -- to read those.
 local few = tonumber(call('GET', P .. 'waiters') or 0) <= MANY
-if uid ~= '' then
-  if waitCount(uid) > MANY then return {'busy', after} end
+-- If the server has further keys, this script must stop after the last one that it was given.
+local lastGiven = ARGV[7] == '1' and ARGV[#ARGV]
+if ARGV[7] then
+  for i = 8, #ARGV do names[i - 7], asked[ARGV[i]] = ARGV[i], true end
+elseif uid ~= '' then
+  if waitCount(uid) > MANY then return {'asked', after} end
   addAsked(positionsOf(uid))
 elseif waited and few then
   for _, server in ipairs(call('ZRANGE', P .. 'servers', 0, -1)) do
@@ -40,17 +46,23 @@ elseif waited and few then
 end
 table.sort(names, less)
 
-local function matches(k, state)
+-- Whether k passes the filters WAITED and UID. This reads neither its queue nor its other holders.
+local function selected(k)
   if waited and not k.queued then return false end
-  if uid ~= '' then
-    local own = hold(k, uid)
-    return asked[k.name] or own and not expired(own)
-  end
-  return #state == 3 or #state[4] > 0 or #state[5] > 0 -- else all holds have expired, and are not swept yet
+  if uid == '' or asked[k.name] then return true end
+  local own = hold(k, uid)
+  return own and not expired(own)
 end
+
+-- Whether a state from show() is that of a free key: its holds have expired, but are not swept yet.
+local function isFree(state) return #state == 5 and #state[4] == 0 and #state[5] == 0 end
 
 -- Adds a key to the page if it matches, and says whether the page is complete.
 local function add(name)
+  if lastGiven and less(lastGiven, name) then
+    answer[1] = 'go on'
+    return true
+  end
   if name:sub(1, #prefix) ~= prefix then return less(prefix, name) end
   if after ~= '' and not less(after, name) then return false end
   if read >= MANY then
@@ -58,14 +70,17 @@ local function add(name)
     return true
   end
   local k = key(name)
-  local state, size = show(k, tonumber(ARGV[6]))
-  read = read + 1 + size
-  if matches(k, state) then
-    if #answer - 2 == limit then
-      answer[1] = 'more'
-      return true
+  read = read + 1
+  if selected(k) then
+    local state, size = show(k, tonumber(ARGV[6]))
+    read = read + size
+    if not isFree(state) then
+      if #answer - 2 == limit then
+        answer[1] = 'more'
+        return true
+      end
+      answer[#answer + 1] = state
     end
-    answer[#answer + 1] = state
   end
   answer[2] = name
   return false
@@ -100,5 +115,6 @@ while not complete and names[at] do
   complete = add(names[at])
   at = at + 1
 end
+if lastGiven and not complete then answer[1] = 'go on' end
 finish()
 return answer
