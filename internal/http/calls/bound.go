@@ -42,8 +42,10 @@ type boundHolds struct {
 
 // Connection is a connection to which holds may be bound. The zero value has no holds.
 type Connection struct {
-	holds   map[ownedToken]struct{} // guarded by boundHolds.mu, like cleanAt
-	cleanAt int                     // len(holds) at which those that have ended are removed
+	// holds maps each bound hold to the earliest time at which it can expire. Like cleanAt, it is
+	// guarded by boundHolds.mu.
+	holds   map[ownedToken]time.Time
+	cleanAt int // len(holds) above which expired holds are removed
 }
 
 func newBoundHolds(options Options) *boundHolds {
@@ -52,13 +54,15 @@ func newBoundHolds(options Options) *boundHolds {
 	return b
 }
 
-// renewed must be called when a call has granted or extended holds. from is the connection of the call, or nil if it has none.
-func (b *boundHolds) renewed(from *Connection, bind bool, uid string, tokens []holdfast.Token) {
+// renewed must be called when a call has granted or extended holds, which now last for at least
+// ttl. from is the connection of the call, or nil if it has none.
+func (b *boundHolds) renewed(from *Connection, bind bool, uid string, tokens []holdfast.Token, ttl time.Duration) {
 	if !bind && b.count.Load() == 0 {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	deadline := time.Now().Add(ttl)
 	for _, token := range tokens {
 		hold := ownedToken{uid, token}
 		before, was := b.holds[hold]
@@ -68,9 +72,9 @@ func (b *boundHolds) renewed(from *Connection, bind bool, uid string, tokens []h
 		if from != nil && (was || bind) {
 			b.holds[hold] = from
 			if from.holds == nil {
-				from.holds = map[ownedToken]struct{}{}
+				from.holds = map[ownedToken]time.Time{}
 			}
-			from.holds[hold] = struct{}{}
+			from.holds[hold] = deadline
 			b.count.Add(1)
 		}
 	}
@@ -80,22 +84,52 @@ func (b *boundHolds) renewed(from *Connection, bind bool, uid string, tokens []h
 	}
 }
 
-// clean removes the holds that have expired from a connection. It is called each time the number of its holds has doubled.
+// clean removes expired holds from a connection. It is called each time the number of its holds has
+// doubled. It asks the store only about holds whose recorded deadline has passed: such a hold may
+// still exist, because it had a later deadline before it was bound, or was renewed elsewhere.
 func (b *boundHolds) clean(c *Connection) {
-	var expired []ownedToken
-	for _, hold := range b.of(c) {
-		_, held, err := b.leftOf(hold)
+	for key, holds := range byKey(b.overdue(c)) {
+		left, err := b.remainingTTLs(key)
 		if err != nil {
 			break // until the next time
 		}
-		if !held {
-			expired = append(expired, hold)
-		}
+		b.updateDeadlines(c, holds, left)
 	}
-	b.unbind(c, expired)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c.cleanAt = 2 * len(c.holds)
+}
+
+// overdue returns the holds of a connection whose recorded deadline has passed.
+func (b *boundHolds) overdue(c *Connection) []ownedToken {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var holds []ownedToken
+	now := time.Now()
+	for hold, deadline := range c.holds {
+		if deadline.Before(now) {
+			holds = append(holds, hold)
+		}
+	}
+	return holds
+}
+
+// updateDeadlines records the deadlines of holds from their remaining TTLs in left, and unbinds the
+// holds that left lacks. It ignores holds that are no longer bound to c.
+func (b *boundHolds) updateDeadlines(c *Connection, holds []ownedToken, left map[ownedToken]time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	for _, hold := range holds {
+		_, bound := c.holds[hold]
+		ttl, held := left[hold]
+		switch {
+		case bound && held:
+			c.holds[hold] = now.Add(ttl)
+		case bound:
+			b.remove(c, hold)
+		}
+	}
 }
 
 // ended must be called when holds have ended.
@@ -154,22 +188,26 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 	var done []ownedToken
 	unextended := map[string][]holdfast.Token{}
 	defer func() { b.unbind(c, done) }()
-	for _, hold := range b.of(c) {
+	for key, holds := range byKey(b.of(c)) {
 		asked := time.Now()
-		left, held, err := b.leftOf(hold)
+		ttls, err := b.remainingTTLs(key)
 		if err != nil {
 			return err // the owner may have extended it
 		}
-		deadline := time.Now().Add(left) // or earlier, by up to the time that the answer took
-		before, seen := deadlines[hold]
-		before = before.Add(extendedAfter)
-		switch {
-		case seen && held && deadline.Before(before):
-			unextended[hold.uid] = append(unextended[hold.uid], hold.token)
-		case !held, seen && asked.Add(left).After(before):
-			done = append(done, hold)
-		default: // seen for the first time, or the answer took too long to tell
-			deadlines[hold] = deadline
+		answered := time.Now()
+		for _, hold := range holds {
+			left, held := ttls[hold]
+			deadline := answered.Add(left) // or earlier, by up to the time that the answer took
+			before, seen := deadlines[hold]
+			before = before.Add(extendedAfter)
+			switch {
+			case seen && held && deadline.Before(before):
+				unextended[hold.uid] = append(unextended[hold.uid], hold.token)
+			case !held, seen && asked.Add(left).After(before):
+				done = append(done, hold)
+			default: // seen for the first time, or the answer took too long to tell
+				deadlines[hold] = deadline
+			}
 		}
 	}
 	for uid, tokens := range unextended {
@@ -217,15 +255,26 @@ func (b *boundHolds) of(c *Connection) []ownedToken {
 	return slices.Collect(maps.Keys(c.holds))
 }
 
-// leftOf returns the time until a hold expires, and reports whether it still exists.
-func (b *boundHolds) leftOf(hold ownedToken) (left time.Duration, held bool, err error) {
-	state, err := b.service.Get(b.ctx, hold.token.Key)
-	for _, holder := range state.Holders {
-		if holder.UID == hold.uid && holder.Version == hold.token.Version {
-			return holder.Exp, true, err
-		}
+// byKey groups holds by their key, so that a key with many shared holds is read only once.
+func byKey(holds []ownedToken) map[string][]ownedToken {
+	groups := map[string][]ownedToken{}
+	for _, hold := range holds {
+		groups[hold.token.Key] = append(groups[hold.token.Key], hold)
 	}
-	return 0, false, err
+	return groups
+}
+
+// remainingTTLs returns the time until each current hold on key expires.
+func (b *boundHolds) remainingTTLs(key string) (map[ownedToken]time.Duration, error) {
+	state, err := b.service.GetLimited(b.ctx, key, 1) // the queue is not needed; 0 would return all of it
+	if err != nil {
+		return nil, err
+	}
+	left := make(map[ownedToken]time.Duration, len(state.Holders))
+	for _, holder := range state.Holders {
+		left[ownedToken{holder.UID, holdfast.Token{Key: key, Version: holder.Version}}] = holder.Exp
+	}
+	return left, nil
 }
 
 // close stops releasing holds. Those that are still bound expire.

@@ -214,7 +214,7 @@ func (r *Runner) lockStarted(
 			return r.lockStarted(from, bind, req, out, storeapi.Call[holdfast.Grant]{Answer: grant}, err)
 		}}, nil
 	}
-	r.bound.renewed(from, bind, req.UID, lock.Answer.Tokens)
+	r.bound.renewed(from, bind, req.UID, lock.Answer.Tokens, max(req.Exp, lock.Answer.Exp))
 	return wire.AppendGrant(out, lock.Answer), Pending{Granted: lock.Answer.Tokens}, nil
 }
 
@@ -332,7 +332,7 @@ func (r *Runner) extend(ctx context.Context, from *Connection, body *wire.Reques
 	if err != nil {
 		return out, err
 	}
-	r.bound.renewed(from, body.Bind, req.UID, extension.Tokens)
+	r.bound.renewed(from, body.Bind, req.UID, extension.Tokens, max(req.Exp, extension.Exp))
 	r.bound.ended(req.UID, extension.Lost)
 	return wire.AppendExtension(out, extension), nil
 }

@@ -121,11 +121,11 @@ type unavailableStore struct {
 	available atomic.Bool
 }
 
-func (a *unavailableStore) Get(ctx context.Context, key string) (holdfast.Lock, error) {
+func (a *unavailableStore) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
 	if a.gets.Add(1) > a.failAfter && !a.available.Load() {
 		return holdfast.Lock{}, holdfast.Unavailable(nil, "no leader")
 	}
-	return a.Store.Get(ctx, key)
+	return a.Store.GetLimited(ctx, key, limit)
 }
 
 func (a *unavailableStore) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
@@ -178,8 +178,8 @@ type slowGet struct {
 	gets, slowGets int
 }
 
-func (s *slowGet) Get(ctx context.Context, key string) (holdfast.Lock, error) {
-	state, err := s.Store.Get(ctx, key)
+func (s *slowGet) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
+	state, err := s.Store.GetLimited(ctx, key, limit)
 	if s.gets++; s.gets > 1 && s.gets <= 1+s.slowGets {
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -281,15 +281,15 @@ func TestBoundHoldsThatAreAskedForAgainStayBound(t *testing.T) {
 	})
 }
 
-// pausedGet is a service whose Get returns when the test lets it proceed.
+// pausedGet is a service whose GetLimited returns when the test lets it proceed.
 type pausedGet struct {
 	storeapi.Store
 	gets    chan string
 	proceed chan struct{}
 }
 
-func (h pausedGet) Get(ctx context.Context, key string) (holdfast.Lock, error) {
-	state, err := h.Store.Get(ctx, key)
+func (h pausedGet) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
+	state, err := h.Store.GetLimited(ctx, key, limit)
 	select {
 	case h.gets <- key:
 		<-h.proceed

@@ -1,0 +1,88 @@
+package calls
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"holdfast"
+	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/stores/memory"
+	"holdfast/internal/wire"
+)
+
+// holderCounter counts the holders that reads of single keys return.
+type holderCounter struct {
+	storeapi.Store
+	holders atomic.Int64
+}
+
+func (c *holderCounter) Get(ctx context.Context, key string) (holdfast.Lock, error) {
+	return c.GetLimited(ctx, key, 0)
+}
+
+func (c *holderCounter) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
+	lock, err := c.Store.GetLimited(ctx, key, limit)
+	c.holders.Add(int64(len(lock.Holders)))
+	return lock, err
+}
+
+// withReaders runs test in virtual time, after count owners have locked one key in shared mode and
+// bound their holds to one connection.
+func withReaders(t *testing.T, count int, test func(t *testing.T, r *Runner, c *Connection, store *holderCounter)) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := memory.New()
+		defer locks.Close()
+		store := &holderCounter{Store: locks}
+		r := New(store, Options{
+			Trusted: store, NonBlocking: true, BindGrace: time.Second, Logger: slog.New(slog.DiscardHandler), Stopping: t.Context(),
+		})
+		defer r.Close()
+		var c Connection
+		for i := range count {
+			text := fmt.Appendf(nil, `{"uid":"reader-%d","keys":"config","mode":"shared","exp":3600000}`, i)
+			body, err := wire.Decode(text, wire.LockFields)
+			if err != nil {
+				t.Fatal(err)
+			}
+			body.Op, body.Bind = wire.OpLock, true
+			_, pending, err := r.Begin(t.Context(), &c, &body, nil)
+			if err != nil || len(pending.Granted) != 1 {
+				t.Fatalf("lock %d: got %v, %v, want a grant", i, pending.Granted, err)
+			}
+		}
+		synctest.Wait()
+		test(t, r, &c, store)
+	})
+}
+
+func TestUnexpiredBoundHoldsAreNotRead(t *testing.T) {
+	for _, count := range []int{150, 1500} {
+		withReaders(t, count, func(t *testing.T, r *Runner, _ *Connection, store *holderCounter) {
+			if read := store.holders.Load(); read != 0 || r.Bound() != count {
+				t.Errorf("%d holders were read and %d holds are bound, want 0 and %d", read, r.Bound(), count)
+			}
+		})
+	}
+}
+
+func TestReleaseOfBoundSharedHoldsTakesLinearWork(t *testing.T) {
+	for _, count := range []int{100, 1000} {
+		withReaders(t, count, func(t *testing.T, r *Runner, c *Connection, store *holderCounter) {
+			r.Ended(c)
+			time.Sleep(2 * r.BindGrace)
+			held, err := store.Check(t.Context(), []string{"config"})
+			if held || err != nil {
+				t.Fatalf("after the grace period: held %v, %v, want false", held, err)
+			}
+			// The key is read at the start and at the end of the grace period.
+			if read := store.holders.Load(); read > int64(2*count) {
+				t.Errorf("%d holders were read to release %d holds, want at most %d", read, count, 2*count)
+			}
+		})
+	}
+}
