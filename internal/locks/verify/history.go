@@ -77,19 +77,19 @@ func (p *Past) checkCounter(holds []holdfast.PastHold) {
 
 // checkOwners looks for second owners (rule 2). The holds are in the order of their versions.
 func (p *Past) checkOwners(holds []holdfast.PastHold) {
-	var current []*holdfast.PastHold // those that existed at the last grant
+	current := newOverlap(holds)
 	for i := range holds {
 		h := &holds[i]
-		current = slices.DeleteFunc(current, func(other *holdfast.PastHold) bool { return other.Newest < h.Version })
+		current.advance(h.Version)
 		if i > 0 && holds[i-1].Version == h.Version && holds[i-1].UID != h.UID {
 			p.find(VersionFell, h, "version %d was granted to %q and to %q", h.Version, holds[i-1].UID, h.UID)
-		} else if other := excluding(current, h); other != nil {
+		} else if other := current.excluding(h); other != nil {
 			p.find(SecondOwner, h, "%q was granted version %d, while %q held version %d of %s", h.UID, h.Version, other.UID, other.Version, clock(other.From))
-		} else if others := countOthers(current, h); h.Mode == holdfast.Shared && h.Limit > 0 && others >= h.Limit {
+		} else if others := current.others(h.UID); h.Mode == holdfast.Shared && h.Limit > 0 && others >= h.Limit {
 			p.find(SecondOwner, h, "%q was granted version %d with the limit %d, while %d others held the key", h.UID, h.Version, h.Limit, others)
 		}
+		current.add(h)
 		if h.Newest != 0 {
-			current = append(current, h)
 			continue
 		}
 		p.unordered++
@@ -98,26 +98,6 @@ func (p *Past) checkOwners(holds []holdfast.PastHold) {
 			p.seeming++
 		}
 	}
-}
-
-func excluding(current []*holdfast.PastHold, h *holdfast.PastHold) *holdfast.PastHold {
-	for _, other := range current {
-		if other.UID != h.UID && Excludes(other.Mode, h.Mode) {
-			return other
-		}
-	}
-	return nil
-}
-
-// countOthers returns the number of other owners. One may have several holds that look current: a shared one, and its upgrade.
-func countOthers(current []*holdfast.PastHold, h *holdfast.PastHold) int {
-	var uids []string
-	for _, other := range current {
-		if other.UID != h.UID && !slices.Contains(uids, other.UID) {
-			uids = append(uids, other.UID)
-		}
-	}
-	return len(uids)
 }
 
 // checkClocks looks for times that contradict the order of the versions, and sets the span of the report.

@@ -14,11 +14,12 @@ type hold struct {
 	mode     holdfast.Mode
 	at       time.Time // its grant, or the first event about it
 	disputed bool      // it was reported as one that should not exist, and does not count any more
+	order    int       // its rank in a holdSet, by when its owner was added
 }
 
 type key struct {
 	name  string
-	holds []hold
+	holds holdSet
 	whole bool // holds has all of them: an exclusive hold was seen
 	queue queue
 
@@ -32,48 +33,6 @@ type key struct {
 }
 
 const maxGrants = 4
-
-func (k *key) holdOf(uid string) *hold {
-	if i := slices.IndexFunc(k.holds, func(h hold) bool { return h.uid == uid }); i >= 0 {
-		return &k.holds[i]
-	}
-	return nil
-}
-
-// put adds a hold, or replaces the one of its owner.
-func (k *key) put(h hold) *hold {
-	if own := k.holdOf(h.uid); own != nil {
-		*own = h
-		return own
-	}
-	k.holds = append(k.holds, h)
-	return &k.holds[len(k.holds)-1]
-}
-
-func (k *key) remove(uid string) {
-	k.holds = slices.DeleteFunc(k.holds, func(h hold) bool { return h.uid == uid })
-}
-
-// excludes returns a hold of another owner that excludes one in this mode, or nil.
-func (k *key) excludes(uid string, mode holdfast.Mode) *hold {
-	for i := range k.holds {
-		if h := &k.holds[i]; !h.disputed && h.uid != uid && Excludes(h.mode, mode) {
-			return h
-		}
-	}
-	return nil
-}
-
-// others returns the number of other owners that hold the key.
-func (k *key) others(uid string) int {
-	n := 0
-	for i := range k.holds {
-		if h := &k.holds[i]; !h.disputed && h.uid != uid {
-			n++
-		}
-	}
-	return n
-}
 
 func (k *key) granted(h hold) {
 	if len(k.grants) == maxGrants {
@@ -94,7 +53,7 @@ func (k *key) grantedSince(h *hold) *hold {
 
 // forget drops what missing events may have changed.
 func (k *key) forget() {
-	k.holds, k.whole, k.queue, k.last = nil, false, queue{}, time.Time{}
+	k.holds, k.whole, k.queue, k.last = holdSet{}, false, queue{}, time.Time{}
 }
 
 // covers reports whether the owner of a hold needs no other one for a request.

@@ -46,13 +46,13 @@ func (s *keys) get(name string) *key {
 // resized updates the size of a key after a change, and drops others if there are too many.
 func (s *keys) resized(k *key) {
 	s.size -= k.size
-	k.size = keySize + len(k.name) + (len(k.holds)+len(k.grants))*itemSize + k.queue.size
+	k.size = keySize + len(k.name) + (k.holds.len()+len(k.grants))*itemSize + k.queue.size
 	s.size += k.size
 	for s.size > cmp.Or(s.limit, defaultLimit) && s.recent.Len() > 1 {
 		oldest := s.recent.Remove(s.recent.Back()).(*key)
 		delete(s.byName, oldest.name)
 		s.size -= oldest.size
-		if oldest.epoch == s.epoch && (len(oldest.holds) > 0 || oldest.queue.size > 0) {
+		if oldest.epoch == s.epoch && (oldest.holds.len() > 0 || oldest.queue.size > 0) {
 			s.forgotten++
 		}
 	}

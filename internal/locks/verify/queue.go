@@ -103,7 +103,7 @@ func (q *queue) grantedBy(e *holdfast.Event) *request {
 func (s *Stream) checkOrder(k *key) {
 	e := &s.now
 	own := k.queue.grantedBy(e)
-	free := k.whole && k.others(e.UID) == 0
+	free := k.whole && k.holds.others(e.UID) == 0
 	switch {
 	case k.queue.several[e.UID]:
 		return
@@ -131,7 +131,7 @@ func (s *Stream) checkPassed(k *key, own *request, free bool) {
 		if r == own {
 			return
 		}
-		if held := k.holdOf(r.uid); held != nil && covers(held.mode, r.mode) {
+		if held := k.holds.of(r.uid); held != nil && covers(held.mode, r.mode) {
 			continue // it waits for other keys
 		}
 		sameOrLess := r.mode == holdfast.Shared && e.Mode == holdfast.Shared && (r.limit == 0 || e.Limit > 0 && r.limit >= e.Limit)

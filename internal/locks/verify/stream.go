@@ -176,7 +176,7 @@ func (s *Stream) check() {
 		}
 	case holdfast.EventReleased, holdfast.EventExpired, holdfast.EventForced:
 		s.exists(k)
-		k.remove(e.UID)
+		k.holds.remove(e.UID)
 		k.whole = k.whole || e.Mode == holdfast.Exclusive
 	}
 	k.last = e.Time
@@ -191,16 +191,16 @@ func (s *Stream) find(rule Rule, format string, args ...any) {
 func (s *Stream) granted(k *key) {
 	e := &s.now
 	h := hold{uid: e.UID, version: e.Version, mode: e.Mode, at: e.Time}
-	own := k.holdOf(e.UID)
+	own := k.holds.of(e.UID)
 	if s.returned(k, own) {
-		k.put(h)
+		k.holds.put(h)
 		return
 	}
 	s.checkVersion(h)
-	if other := k.excludes(e.UID, e.Mode); other != nil {
+	if other := k.holds.excluding(e.UID, e.Mode); other != nil {
 		s.find(SecondOwner, "%q was granted version %d, while %q held version %d of %s", e.UID, e.Version, other.uid, other.version, clock(other.at))
-		other.disputed = true
-	} else if others := k.others(e.UID); e.Mode == holdfast.Shared && e.Limit > 0 && others >= e.Limit {
+		k.holds.dispute(other)
+	} else if others := k.holds.others(e.UID); e.Mode == holdfast.Shared && e.Limit > 0 && others >= e.Limit {
 		s.find(SecondOwner, "%q was granted version %d with the limit %d, while %d others held the key", e.UID, e.Version, e.Limit, others)
 	}
 	if own == nil {
@@ -209,7 +209,7 @@ func (s *Stream) granted(k *key) {
 	if k.queue.grantedBy(e) != nil {
 		k.queue.leave(e.UID)
 	}
-	k.put(h)
+	k.holds.put(h)
 	k.granted(h)
 	k.whole = k.whole || e.Mode == holdfast.Exclusive
 }
@@ -238,11 +238,11 @@ func (s *Stream) checkVersion(h hold) {
 // before the holds that were.
 func (s *Stream) exists(k *key) *hold {
 	e := &s.now
-	if own := k.holdOf(e.UID); own != nil && own.version == e.Version {
+	if own := k.holds.of(e.UID); own != nil && own.version == e.Version {
 		return own
 	}
 	h := hold{uid: e.UID, version: e.Version, mode: e.Mode, at: e.Time}
-	other := k.excludes(e.UID, e.Mode)
+	other := k.holds.excluding(e.UID, e.Mode)
 	if other == nil {
 		other = k.grantedSince(&h)
 	}
@@ -250,7 +250,7 @@ func (s *Stream) exists(k *key) *hold {
 		s.find(SecondOwner, "%q still held version %d, after %q was granted version %d at %s", e.UID, e.Version, other.uid, other.version, clock(other.at))
 		h.disputed = true
 	}
-	return k.put(h)
+	return k.holds.put(h)
 }
 
 // Report returns the result. No event can be added afterwards.

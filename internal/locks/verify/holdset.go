@@ -1,0 +1,126 @@
+package verify
+
+import "holdfast"
+
+// holdSet has the known holds on one key, at most one for each owner. Its methods take constant
+// time, except when excluding finds a conflict. A pointer to a hold is valid until the next call of
+// put or remove. The zero value is an empty set.
+type holdSet struct {
+	holds      []hold         // in no particular order
+	byUID      map[string]int // indexes into holds; nil until the set exceeds maxUnindexed
+	undisputed tally
+	added      int // the number of owners added so far; see hold.order
+	visited    int // the number of holds that searches have visited, for tests of the cost
+}
+
+// maxUnindexed is the size up to which a holdSet has no index. Most keys have a single hold, and a
+// map would multiply their memory.
+const maxUnindexed = 8
+
+func (s *holdSet) len() int { return len(s.holds) }
+
+// find returns the index of the hold of uid, if there is one.
+func (s *holdSet) find(uid string) (index int, found bool) {
+	if s.byUID != nil {
+		index, found = s.byUID[uid]
+		return index, found
+	}
+	for i := range s.holds {
+		s.visited++
+		if s.holds[i].uid == uid {
+			return i, true
+		}
+	}
+	return 0, false
+}
+
+// of returns the hold of uid, or nil.
+func (s *holdSet) of(uid string) *hold {
+	if i, found := s.find(uid); found {
+		return &s.holds[i]
+	}
+	return nil
+}
+
+// put adds h, or replaces the hold of its owner.
+func (s *holdSet) put(h hold) *hold {
+	s.count(&h, 1)
+	if own := s.of(h.uid); own != nil {
+		s.count(own, -1)
+		h.order = own.order
+		*own = h
+		return own
+	}
+	s.added++
+	h.order = s.added
+	s.holds = append(s.holds, h)
+	last := len(s.holds) - 1
+	switch {
+	case s.byUID != nil:
+		s.byUID[h.uid] = last
+	case len(s.holds) > maxUnindexed:
+		s.byUID = make(map[string]int, len(s.holds))
+		for i := range s.holds {
+			s.byUID[s.holds[i].uid] = i
+		}
+	}
+	return &s.holds[last]
+}
+
+// remove removes the hold of uid, if there is one.
+func (s *holdSet) remove(uid string) {
+	i, found := s.find(uid)
+	if !found {
+		return
+	}
+	s.count(&s.holds[i], -1)
+	last := len(s.holds) - 1
+	s.holds[i] = s.holds[last]
+	if s.byUID != nil {
+		s.byUID[s.holds[i].uid] = i
+		delete(s.byUID, uid)
+	}
+	s.holds[last] = hold{}
+	s.holds = s.holds[:last]
+}
+
+// dispute marks a hold in the set as one that should not exist. It no longer excludes others.
+func (s *holdSet) dispute(h *hold) {
+	s.count(h, -1)
+	h.disputed = true
+}
+
+func (s *holdSet) count(h *hold, change int) {
+	if !h.disputed {
+		s.undisputed.add(h.mode, change)
+	}
+}
+
+// tallyOfOthers counts the undisputed holds of all owners except uid.
+func (s *holdSet) tallyOfOthers(uid string) tally {
+	others := s.undisputed
+	if own := s.of(uid); own != nil && !own.disputed {
+		others.add(own.mode, -1)
+	}
+	return others
+}
+
+// others returns the number of owners except uid that have an undisputed hold.
+func (s *holdSet) others(uid string) int { return s.tallyOfOthers(uid).all }
+
+// excluding returns the earliest undisputed hold of another owner that excludes a hold of uid in
+// mode, or nil.
+func (s *holdSet) excluding(uid string, mode holdfast.Mode) *hold {
+	if s.tallyOfOthers(uid).excluding(mode) == 0 {
+		return nil
+	}
+	var first *hold
+	for i := range s.holds {
+		s.visited++
+		h := &s.holds[i]
+		if !h.disputed && h.uid != uid && Excludes(h.mode, mode) && (first == nil || h.order < first.order) {
+			first = h
+		}
+	}
+	return first
+}
