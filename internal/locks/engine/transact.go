@@ -40,8 +40,8 @@ func (s *Service) Transact(ctx context.Context, t storeapi.Transaction) (storeap
 }
 
 func (s *Service) transactCommand(t *storeapi.Transaction) (table.Command, error) {
-	if len(t.Changes) > holdfast.MaxKeys {
-		return table.Command{}, holdfast.Invalid("a transaction with %d keys; at most %d are allowed", len(t.Changes), holdfast.MaxKeys)
+	if err := t.CheckSize(); err != nil {
+		return table.Command{}, err
 	}
 	cmd := table.Command{Op: table.Transact, UID: t.Owner, Limits: s.limits, Changes: make([]table.Change, len(t.Changes))}
 	for i := range t.Changes {

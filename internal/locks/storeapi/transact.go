@@ -18,9 +18,16 @@ type Update struct {
 	Exp time.Duration `json:"exp,omitempty"`
 }
 
-// Transaction has the changes that are to be made together, one for each of at most [holdfast.MaxKeys] keys. An [Update] without an owner is about a free key: it
-// becomes a hold of Owner with the note NewNote if Exp is set, and is only compared otherwise. An Update with an owner but without a
-// change is only compared, too.
+// Takes reports whether u creates a hold on a free key.
+func (u Update) Takes() bool { return u.UID == "" && u.Exp > 0 }
+
+// MaxChanges is the maximum number of keys that one transaction compares or changes. With the
+// longest keys and notes, a transaction of this size still fits into one entry of the Raft log.
+const MaxChanges = 10_000
+
+// Transaction has the changes that are to be made together, one for each key. An [Update] without
+// an owner is about a free key: it becomes a hold of Owner with the note NewNote if Exp is set, and
+// is only compared otherwise. An Update with an owner but without a change is only compared, too.
 type Transaction struct {
 	Owner   string   `json:"owner"` // of the new holds; it must have no others
 	Changes []Update `json:"changes"`
@@ -29,9 +36,28 @@ type Transaction struct {
 	// credible.
 	Floor uint64 `json:"floor,omitempty"`
 
-	// Keep lets the new holds stay if the answer is lost: they only tell others of the releases. The releases are carried out even if
-	// there is no leader for a while, unless another change only compares a key.
+	// Keep lets the new holds stay if the response is lost: they only tell others of the releases.
+	// The releases are then applied even if there is no leader for a while, unless the transaction
+	// also compares a key or changes a hold that it does not release.
 	Keep bool `json:"keep,omitempty"`
+}
+
+// CheckSize rejects a transaction that is too large to be applied in one step. New holds have the
+// limit of a lock request, because they are revoked like one if the response is lost.
+func (t *Transaction) CheckSize() error {
+	if len(t.Changes) > MaxChanges {
+		return holdfast.Invalid("a transaction with %d keys; at most %d are allowed", len(t.Changes), MaxChanges)
+	}
+	taken := 0
+	for _, u := range t.Changes {
+		if u.Takes() {
+			taken++
+		}
+	}
+	if taken > holdfast.MaxKeys {
+		return holdfast.Invalid("a transaction that creates %d keys; at most %d are allowed", taken, holdfast.MaxKeys)
+	}
+	return nil
 }
 
 type Transacted struct {

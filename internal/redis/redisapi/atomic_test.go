@@ -12,7 +12,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// readMany is the beginning of a script that reads more keys than a transaction can compare.
+// readMany is the beginning of a script that reads as many keys as a lock request may have.
 const readMany = `for i = 1, 256 do redis.call("exists", "other" .. i) end `
 
 // slow is a store whose changes take a while, as those on a disk do.
@@ -126,7 +126,7 @@ func TestKeysThatAreOnlyReadCount(t *testing.T) {
 	}
 }
 
-// A transaction has room for 256 keys.
+// A script may change more keys than a lock request may have.
 func TestScriptEndsManyLocksAndTakesOne(t *testing.T) {
 	c := dial(t, serve(t, newMemory(t), Options{}))
 	for _, from := range []string{"1", "101", "201"} {

@@ -27,6 +27,9 @@ func (v *view) transact(read, free, held []*entry) error {
 		t.Changes = append(t.Changes, storeapi.Update{Token: holdfast.Token{Key: e.key}, NewNote: e.newNote(), Exp: e.exp})
 	}
 	t.Changes = append(t.Changes, lists.Map(held, (*entry).update)...)
+	if err := t.CheckSize(); err != nil {
+		return err
+	}
 	done, err := v.server.service.Transact(ctx, t)
 	if err == nil && !done.Done {
 		v.refuse(true, done.Queued...)

@@ -307,7 +307,8 @@ func (v *view) conclude(err error, turn *place) error {
 	return nil
 }
 
-// commit has the service make all changes. If a lock has changed since it was read, it returns errChanged.
+// commit makes all changes with one call of the service, so either all of them take effect or none.
+// If a lock has changed since it was read, commit returns errChanged.
 func (v *view) commit() error {
 	v.renewEndless()
 	if len(v.entries) > 1 {
@@ -325,16 +326,7 @@ func (v *view) commit() error {
 	case one:
 		return v.changeHeld(held)
 	}
-	// With more keys than a transaction may have, it compares only those that were read last, and some held locks are changed before it.
-	excess := max(0, len(v.entries)-holdfast.MaxKeys)
-	skipped := min(excess, len(read))
-	before := min(excess-skipped, len(held))
-	for part := range slices.Chunk(held[:before], holdfast.MaxKeys) {
-		if err := v.changeHeld(part); err != nil {
-			return err
-		}
-	}
-	return v.transact(read[skipped:], free, held[before:])
+	return v.transact(read, free, held)
 }
 
 // split returns the entries at the beginning with one kind of change, and the rest.

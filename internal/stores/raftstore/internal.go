@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"slices"
 	"time"
 
 	"holdfast"
@@ -44,12 +43,8 @@ func (l Leading) Internal() map[string]http.HandlerFunc {
 
 // update makes changes for a node of 6b439c89, which sends those that need no owner to updatePath.
 func (l Leading) update(ctx context.Context, updates []storeapi.Update) (bool, error) {
-	for part := range slices.Chunk(updates, holdfast.MaxKeys) {
-		if t, err := l.Transact(ctx, storeapi.Transaction{Changes: part, Keep: true}); err != nil || !t.Done {
-			return false, err
-		}
-	}
-	return true, nil
+	t, err := l.Transact(ctx, storeapi.Transaction{Changes: updates, Keep: true})
+	return t.Done, err
 }
 
 // leaderHandler returns the handler of a request to the leader. Its body and its answer are the JSON of Q and A.

@@ -13,12 +13,10 @@ import (
 )
 
 // Transact implements [storeapi.Store]. A follower forwards the transaction to the leader. An attempt without an answer is repeated
-// if that is [repeatable]. If the transaction creates only marks in addition to its releases, the releases take effect in any case,
-// like those of an unlock, unless they depend on another key.
+// if that is [repeatable]. Releases that are [independentReleases] take effect in any case, like those of an unlock.
 func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
 	r := request{arrived: time.Now(), harmless: repeatable(t.Changes), holds: turns.OfUpdates(t.Changes)}
-	releases := slices.DeleteFunc(slices.Clone(t.Changes), func(u storeapi.Update) bool { return !u.Release })
-	if t.Keep && len(releases) > 0 && !slices.ContainsFunc(t.Changes, onlyCompares) {
+	if releases := independentReleases(&t); len(releases) > 0 {
 		r.releases = func() []lateRelease { return lateReleases(releases) }
 	}
 	repeated := false // an earlier attempt may have had an effect
@@ -47,24 +45,45 @@ func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.
 // from 1 to 2. Only a new hold, whose owner has no other, shows whose change it was.
 func repeatable(changes []storeapi.Update) bool {
 	replaces := func(u storeapi.Update) bool { return u.UID != "" && u.NewNote != "" }
-	return slices.ContainsFunc(changes, takes) || !slices.ContainsFunc(changes, replaces)
+	return slices.ContainsFunc(changes, storeapi.Update.Takes) || !slices.ContainsFunc(changes, replaces)
 }
 
-func takes(u storeapi.Update) bool { return u.UID == "" && u.Exp > 0 }
-
-func onlyCompares(u storeapi.Update) bool { return !u.Release && u.NewNote == "" && u.Exp == 0 }
+// independentReleases returns the releases of t that may be retried in the background after its
+// outcome has been reported as unknown. That is allowed only if t does nothing else than leave
+// marks for the releases. Releases that depend on another key, or that go together with a change
+// of another hold, must not take effect without the rest of the transaction.
+func independentReleases(t *storeapi.Transaction) []storeapi.Update {
+	if !t.Keep {
+		return nil
+	}
+	var releases []storeapi.Update
+	for _, u := range t.Changes {
+		switch {
+		case u.Release:
+			releases = append(releases, u)
+		case !u.Takes():
+			return nil
+		}
+	}
+	return releases
+}
 
 // earlierAttempt returns the outcome of a transaction whose first attempt got no answer, and whose second one was refused. Either
 // the first one has taken effect, or another client was faster. Only the state can show that, for as long as nothing changes it.
 func earlierAttempt(ctx context.Context, l leader, t *storeapi.Transaction) (storeapi.Transacted, error) {
-	states, err := l.GetMulti(ctx, lists.Map(t.Changes, func(u storeapi.Update) string { return u.Token.Key }))
-	if err != nil {
-		return storeapi.Transacted{}, holdfast.Unknown(err)
+	keys := lists.Map(t.Changes, func(u storeapi.Update) string { return u.Token.Key })
+	var states []holdfast.Lock
+	for batch := range slices.Chunk(keys, holdfast.MaxKeys) {
+		locks, err := l.GetMulti(ctx, batch)
+		if err != nil {
+			return storeapi.Transacted{}, holdfast.Unknown(err)
+		}
+		states = append(states, locks...)
 	}
 	done := storeapi.Transacted{Done: true}
 	for i := range states {
 		u, holders := &t.Changes[i], states[i].Holders
-		taken := takes(*u)
+		taken := u.Takes()
 		held := slices.IndexFunc(holders, func(h holdfast.Holder) bool {
 			return taken && h.UID == t.Owner || h.UID == u.UID && h.Version == u.Token.Version && (u.Release || h.Note == cmp.Or(u.NewNote, u.Note))
 		})

@@ -104,3 +104,25 @@ func TestReplacedNoteIsNotRepeatedWithoutANewHold(t *testing.T) {
 		}
 	}
 }
+
+// A script that releases a permit and decrements its counter must not do only the former.
+func TestOnlyIndependentReleasesContinueInTheBackground(t *testing.T) {
+	held, free := holdfast.Token{Key: "x", Version: 1}, holdfast.Token{Key: "y"}
+	release := storeapi.Update{UID: "a", Token: held, Release: true}
+	for name, test := range map[string]struct {
+		other storeapi.Update
+		want  int
+	}{
+		"another release": {release, 2},
+		"a mark":          {storeapi.Update{Token: free, NewNote: "n", Exp: time.Second}, 1},
+		"a free key":      {storeapi.Update{Token: free}, 0},
+		"a compared hold": {storeapi.Update{UID: "a", Token: held}, 0},
+		"a counter":       {storeapi.Update{UID: "a", Token: held, Note: "2", NewNote: "1"}, 0},
+		"a renewal":       {storeapi.Update{UID: "a", Token: held, Exp: time.Second}, 0},
+	} {
+		got := independentReleases(&storeapi.Transaction{Keep: true, Changes: []storeapi.Update{release, test.other}})
+		if len(got) != test.want {
+			t.Errorf("a release together with %s: %d releases continue, want %d", name, len(got), test.want)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package servicetest
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ var transactions = []testCase{
 	{"a transaction that releases grants a waiting request", transactWakes},
 	{"a transaction raises the versions", transactRaisesVersions},
 	{"of several transactions about the same holds, one is done", transactRace},
+	{"a transaction has more keys than a lock request, and changes all or none", transactManyKeys},
 }
 
 // take returns the change of a free key: it is only compared if exp is zero.
@@ -142,4 +144,31 @@ func transactRace(c *fixture) {
 			c.t.Fatalf("%d transactions were done", won.Load())
 		}
 	}
+}
+
+func transactManyKeys(c *fixture) {
+	keys := make([]string, holdfast.MaxKeys+44)
+	for i := range keys {
+		keys[i] = fmt.Sprint("many-", i)
+	}
+	for batch := range slices.Chunk(keys, holdfast.MaxKeys) {
+		c.exp(time.Hour).note("n").lock("a", batch...)
+	}
+	var changes []storeapi.Update
+	for _, key := range keys {
+		changes = append(changes, c.change("a", key, "n", storeapi.Update{Release: true}))
+	}
+	first, last := keys[0], keys[len(keys)-1]
+
+	stale := slices.Clone(changes)
+	stale[len(stale)-1].Note = "other"
+	if c.transact("new", stale...).Done {
+		c.t.Fatal("the transaction was applied although its last hold has another note")
+	}
+	c.heldBy(first, "a")
+
+	if !c.transact("new", changes...).Done {
+		c.t.Fatal("the transaction was rejected although nothing has changed")
+	}
+	c.free(first, last)
 }
