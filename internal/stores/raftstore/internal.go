@@ -95,12 +95,18 @@ func (l *nodeClient) post(ctx context.Context, path string, body any) (answer []
 	return answer, response.StatusCode, nil
 }
 
+// errNoTransactions is the response of a leader of 6b439c89 to a transaction while it cannot raise
+// the level of the table, which it does only when every node is reachable.
+var errNoTransactions = errors.New("the leader does not accept transactions yet")
+
 // ask is post for a request whose answer is JSON too.
 func (l *nodeClient) ask(ctx context.Context, path string, body, answer any) error {
 	text, status, err := l.post(ctx, path, body)
 	switch {
 	case err != nil:
 		return err
+	case status == http.StatusNotImplemented && path == transactPath:
+		return errNoTransactions
 	case status != http.StatusOK:
 		refusal := wire.ReadError(text)
 		refusal.RetryAfter = time.Second

@@ -113,7 +113,26 @@ func errEarlierAttempt() error {
 	return errUnknown(nil, "the leader has changed, and then the locks; the transaction may have been carried out before")
 }
 
-func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (done storeapi.Transacted, _ error) {
-	err := r.ask(ctx, transactPath, t, &done)
-	return done, err
+// Transact forwards a transaction to the leader.
+func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
+	var result storeapi.Transacted
+	err := r.ask(ctx, transactPath, t, &result)
+	if err == errNoTransactions {
+		return r.transactAsUpdate(ctx, t)
+	}
+	return result, err
+}
+
+// transactAsUpdate sends the changes of t to a leader of 6b439c89 that has rejected them as a
+// transaction. Such a leader still accepts updates of existing holds, so Redis clients can renew
+// and release their locks during a rolling upgrade, when one node is down.
+func (r remoteLeader) transactAsUpdate(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
+	usesFreeKey := slices.ContainsFunc(t.Changes, func(u storeapi.Update) bool { return u.UID == "" })
+	if usesFreeKey || t.Floor > 0 {
+		return storeapi.Transacted{}, holdfast.Unavailable(nil,
+			"the leader runs an earlier version, which accepts this command only when every node is reachable")
+	}
+	var result storeapi.Transacted
+	err := r.ask(ctx, updatePath, t.Changes, &result.Done)
+	return result, err
 }
