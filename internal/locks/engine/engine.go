@@ -47,6 +47,8 @@ type Engine struct {
 	level         atomic.Uint32 // of the table, to be read without the mutex
 	outOfVersions atomic.Bool   // see OutOfVersions
 
+	wantedLevel chan table.Level // passes [table.Outcome.WantedLevel] to raiseWantedLevels
+
 	wakeAt time.Time     // when RunClock next ends expired holds; zero for never
 	wake   chan struct{} // tells RunClock that wakeAt has become earlier
 
@@ -123,6 +125,8 @@ func New(floor uint64) *Engine {
 		wake:  make(chan struct{}, 1),
 		feed:  feed.New(),
 
+		wantedLevel: make(chan table.Level, 1),
+
 		returned: new(returned),
 		history:  history.New(0),
 		counts:   stats.NewCounts(),
@@ -172,6 +176,9 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 		}
 		if cmd.Op == table.Unlock && len(out.Tokens) < len(cmd.Tokens) {
 			e.clock.Unlocked(cmd.UID, cmd.Tokens)
+		}
+		if out.WantedLevel != 0 {
+			e.wantLevel(out.WantedLevel)
 		}
 		e.wakeEarlier()
 		e.count(cmd.Op, out, e.table.Version()-before)

@@ -2,9 +2,15 @@ package engine
 
 import (
 	"context"
+	"time"
 
 	"holdfast/internal/locks/table"
+	"holdfast/internal/platform/timing"
 )
+
+// levelRetryInterval is the time between attempts to raise a wanted level. An attempt fails while a
+// node is unreachable or runs an earlier release.
+const levelRetryInterval = 5 * time.Second
 
 // needLevel raises the level of the table, unless it is high enough, so that commands may have the fields and kinds that need it. It
 // fails while a node does not know the level.
@@ -14,4 +20,35 @@ func (s *Service) needLevel(ctx context.Context, level table.Level) error {
 	}
 	_, err := s.propose(ctx, table.Command{Op: table.RaiseLevel, Level: level})
 	return err
+}
+
+// wantLevel asks raiseWantedLevels to raise the level. It does not block.
+func (e *Engine) wantLevel(level table.Level) {
+	select {
+	case e.wantedLevel <- level:
+	default: // a request is pending already
+	}
+}
+
+// raiseWantedLevels raises the level of the table whenever a command has been applied by a rule that
+// a higher level corrects, until ctx ends. The level is not raised in advance, because earlier
+// releases cannot open the data afterwards, and most tables never need the correction.
+func (e *Engine) raiseWantedLevels(ctx context.Context, log Log) {
+	for {
+		var level table.Level
+		select {
+		case level = <-e.wantedLevel:
+		case <-ctx.Done():
+			return
+		}
+		for e.Level() < level {
+			_, err := log.Propose(ctx, table.Command{Op: table.RaiseLevel, Level: level})
+			if err == nil {
+				break
+			}
+			if !timing.Sleep(ctx, levelRetryInterval) {
+				return
+			}
+		}
+	}
 }

@@ -21,8 +21,10 @@ const batch = 256
 // cancelBatch is the maximum number of unclaimed positions that are cancelled at the same time.
 const cancelBatch = 256
 
-// RunClock proposes the end of expired holds until ctx ends, and then stops the lease clock.
+// RunClock proposes the end of expired holds until ctx ends, and then stops the lease clock. For
+// that time it also raises the level of the table when a command wants a higher one.
 func (e *Engine) RunClock(ctx context.Context, log Log) {
+	go e.raiseWantedLevels(ctx, log) // not awaited: it may wait for a change of the cluster's members
 	defer func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()

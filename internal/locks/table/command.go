@@ -115,6 +115,10 @@ type Outcome struct {
 	// Past has the holds that the command ended or upgraded, and the requests that it removed from the queue.
 	Past []Past
 
+	// WantedLevel is not zero if the command was applied by a rule that this higher level corrects.
+	// The leader should then raise the level.
+	WantedLevel Level
+
 	LeaderSince int64 // see [Snapshot.LeaderSince]
 	ClockSet    int64 // by how much the leader's wall clock was set since its last command, in ms
 }

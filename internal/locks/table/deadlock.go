@@ -77,7 +77,7 @@ func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 	if len(s.r.within) > 0 {
 		end = "" // the owner of r may wait for an owner that waits for an outer hold
 	}
-	return !s.t.waitsFor(w, end, func(uid string, holds bool) bool {
+	return !s.t.waitsFor(w, s.r, end, func(uid string, holds bool) bool {
 		if holds && s.r.stalls(uid) {
 			return false
 		}
@@ -95,8 +95,8 @@ func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 
 // waitsFor yields the owners that w waits for if it does not pass over any waiter: those with a conflicting hold, and
 // those with a conflicting earlier request. It may leave out owners that are reached through another owner that it yields, except
-// through end, where the walk ends.
-func (t *Table) waitsFor(w *waiter, end string, yield func(uid string, holds bool) bool) bool {
+// through the owner end or the request r: the search for r visits neither.
+func (t *Table) waitsFor(w *waiter, r *request, end string, yield func(uid string, holds bool) bool) bool {
 	for i := range w.entries {
 		e := &w.entries[i]
 		first := t.firstHold(e.ask.Key)
@@ -113,7 +113,7 @@ func (t *Table) waitsFor(w *waiter, end string, yield func(uid string, holds boo
 			if !t.conflictingWaiters(w.request, e.ask, q, nil, func(c conflict) bool { return yield(c.uid(), false) }) {
 				return false
 			}
-		} else if !t.nearestConflicts(e, end, yield) {
+		} else if !t.nearestConflicts(e, r, end, yield) {
 			return false
 		}
 	}
@@ -123,7 +123,11 @@ func (t *Table) waitsFor(w *waiter, end string, yield func(uid string, holds boo
 // nearestConflicts yields the conflicting owners ahead of e in a queue without limits, from the nearest on, up
 // to the first that asks for an exclusive hold: every owner further ahead conflicts with that one, or is the same
 // owner. So a walk through a queue takes time in proportion to its length.
-func (t *Table) nearestConflicts(e *queueEntry, end string, yield func(uid string, holds bool) bool) bool {
+//
+// The walk cannot stop at a request of the owner end, nor at r, because the search does not continue
+// from them. Below Level3 it stops at r all the same, as the other nodes of the cluster may do. It
+// then misses the waiters ahead of r, and r may wait needlessly until the level is raised.
+func (t *Table) nearestConflicts(e *queueEntry, r *request, end string, yield func(uid string, holds bool) bool) bool {
 	for v := e.prev; v != nil; v = v.prev {
 		exclusive := v.ask.Mode == holdfast.Exclusive
 		if !exclusive && e.ask.Mode == holdfast.Shared || v.waiter.uid == e.waiter.uid || t.covered(v.waiter.uid, v.ask) {
@@ -132,7 +136,14 @@ func (t *Table) nearestConflicts(e *queueEntry, end string, yield func(uid strin
 		if !yield(v.waiter.uid, false) {
 			return false
 		}
-		if exclusive && v.waiter.uid != end {
+		if !exclusive || v.waiter.uid == end {
+			continue
+		}
+		if v.waiter.request != r {
+			return true
+		}
+		if t.level < Level3 {
+			t.out.WantedLevel = Level3
 			return true
 		}
 	}

@@ -52,6 +52,18 @@ func TestProperty(t *testing.T) {
 	}
 }
 
+// In the history of this seed, the search for a nested request passes its own queue position.
+func TestPropertyWithSeedOfNestedRequest(t *testing.T) {
+	longer(t)
+	seed := flag.Lookup("rapid.seed").Value
+	before := seed.String()
+	t.Cleanup(func() { _ = seed.Set(before) })
+	if err := seed.Set("6593593344473408432"); err != nil {
+		t.Fatal(err)
+	}
+	rapid.Check(t, func(t *rapid.T) { runHistory(t, &tally{}) })
+}
+
 // longer makes histories long enough to fill the table. It also makes checks so short that the test ends soon after the last
 // command. The command line can set other sizes.
 func longer(t *testing.T) {
@@ -96,6 +108,11 @@ func runHistory(t *rapid.T, tally *tally) {
 		sociable: rapid.Bool().Draw(t, "sociable"),
 		nested:   rapid.Bool().Draw(t, "nested"),
 		rash:     make(map[string]bool),
+	}
+	if h.nested { // the model does not have the fault of lower levels, which needs nested requests
+		h.model.level = Level3
+		h.fast.raiseLevel(Level3)
+		h.twin.raiseLevel(Level3)
 	}
 	defer h.dropOld()
 	t.Repeat(map[string]func(*rapid.T){"step": func(*rapid.T) { h.step() }})

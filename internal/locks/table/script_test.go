@@ -26,6 +26,7 @@ import (
 //	expire UID KEY@VERSION [ago=N] [forced=REASON]
 //	force KEY REASON
 //	raise VERSION
+//	level LEVEL                     raises the level of the table
 //	list [prefix=] [uid=] [after=] [limit=]
 //	state                           prints all keys with their holds and queues
 //	reload                          replaces the table by one read from its snapshot
@@ -109,6 +110,8 @@ func (s *script) run(d *datadriven.TestData) string {
 		return s.apply(&Command{Op: Force, Key: words[0], Reason: words[1]})
 	case "raise":
 		return s.apply(&Command{Op: RaiseVersion, Floor: s.number(words[0])})
+	case "level":
+		return s.apply(&Command{Op: RaiseLevel, Level: Level(s.number(words[0]))})
 	case "list":
 		limit := 100
 		if option("limit") != "" {
@@ -213,6 +216,9 @@ func (s *script) apply(cmd *Command) string {
 			how = "waits for"
 		}
 		fmt.Fprintf(&b, "  %s %s %s %s\n", blocker.UID, how, blocker.Key, facts(blocker.Mode, 0, blocker.Version, 0, blocker.Note))
+	}
+	if out.WantedLevel != 0 {
+		fmt.Fprintf(&b, "wants level %d\n", out.WantedLevel)
 	}
 	for _, grant := range out.Grants {
 		fmt.Fprintf(&b, "then %s is granted%s (position %d)\n", grant.UID, list(grant.Tokens), grant.Position)

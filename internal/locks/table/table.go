@@ -97,7 +97,7 @@ func (t *Table) Apply(cmd *Command) *Outcome {
 	case RaiseVersion:
 		t.version = max(t.version, cmd.Floor)
 	case RaiseLevel:
-		t.level = max(t.level, cmd.Level)
+		t.raiseLevel(cmd.Level)
 	case Shorten:
 		t.shorten(cmd)
 	case Transact:
@@ -111,6 +111,7 @@ func (t *Table) Apply(cmd *Command) *Outcome {
 // time of a command.
 func (o *Outcome) reset() {
 	o.Status, o.Position, o.Cycle, o.OverLimit, o.LeaderSince, o.ClockSet = 0, 0, nil, "", 0, 0
+	o.WantedLevel = 0
 	empty(&o.Tokens)
 	empty(&o.Lost)
 	empty(&o.Freed)

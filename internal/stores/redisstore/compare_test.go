@@ -70,6 +70,7 @@ func compare(t *testing.T, smallSteps, mixed bool) {
 			watched: rapid.Bool().Draw(rt, "watched"),
 			nested:  rapid.Bool().Draw(rt, "nested"),
 		}
+		p.table.Apply(&table.Command{Op: table.RaiseLevel, Level: table.KnownLevel})
 		p.do("FLUSHALL")
 		p.setClock()
 		if p.watched {

@@ -12,6 +12,7 @@ var nested = []testCase{
 	{"so does a queued request when its key is released", passesOuterWaiterInQueue},
 	{"so does a queued request when a waiter begins to wait for its outer hold", passesAfterOuterGrant},
 	{"so does a queued request when another nested request makes a waiter wait for its outer hold", passesAfterNestedRequest},
+	{"so does a queued request when the path to its outer hold leads past its own position", passesAlongPathThroughOwnPosition},
 	{"a request that lets an earlier one in, and so itself, is granted", letsItselfIn},
 	{"a request for a key of its outer hold waits", waitsForOuterHold},
 	{"a request inside another owner's hold needs its own hold", outerHoldIsAnotherOwner},
@@ -101,6 +102,21 @@ func passesAfterNestedRequest(c *fixture) {
 	a.granted()
 	c.unlock("a", "x")
 	v.granted()
+}
+
+// In the end, v waits for x, x queues behind inner and y, and y waits for outer. So inner passes
+// over both v and y.
+func passesAlongPathThroughOwnPosition(c *fixture) {
+	c.lock("outer", "o")
+	c.lock("x", "x")
+	c.lock("z", "z")
+	y := c.waits("y", "o", "b")
+	v := c.waits("v", "x", "a")
+	inner := c.within("outer").waits("inner", "a", "b")
+	c.waits("x", "z", "b")
+	inner.granted()
+	y.stillWaits()
+	v.stillWaits()
 }
 
 // letsItselfIn makes a request that conflicts with earlier ones when it arrives. Once it is queued, another request of its

@@ -72,9 +72,9 @@ local function eachConflictingEntry(r, k, a, passOver, yield)
 end
 
 -- Yields the owners whom w waits for, if it passes over no request, and whether each holds the
--- key. It may leave out waiters that are reached through one that it yields, except the last one,
--- if there is one.
-local function eachBlocker(w, last, yield)
+-- key. It may leave out waiters that are reached through one that it yields, except through the
+-- request r or the owner `last`: the search for r visits neither.
+local function eachBlocker(w, r, last, yield)
   for _, a in ipairs(w.asks) do
     local k = key(a.key)
     if not covered(w.uid, k, a) then
@@ -88,7 +88,7 @@ local function eachBlocker(w, last, yield)
         eachEntryAhead(k.name, w.position, function(e)
           if e.shared and a.shared or e.uid == w.uid or covered(e.uid, k, e) then return false end
           found = yield(e.uid, false)
-          return found or not e.shared and e.uid ~= last
+          return found or not e.shared and e.uid ~= last and e.position ~= r.position
         end)
       end
       if found then return true end
@@ -116,7 +116,7 @@ local function passingOver(r)
     if not blocksOthers(r) then return false end
     local visited = {}
     local function visit(w)
-      return eachBlocker(w, last, function(uid, holds)
+      return eachBlocker(w, r, last, function(uid, holds)
         if holds and stalls(r, uid) then return true end
         if uid == last then return false end
         if waits[uid] == nil then
