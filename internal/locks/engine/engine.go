@@ -31,6 +31,8 @@ type Engine struct {
 	clock *lease.Clock // nil unless this process runs the lease clock, as the leader does
 	ended *lease.Clock // the last clock, for a moment after this process has stopped leading; see formerlyUndelivered
 
+	gracePeriod time.Duration // that of the Service; it determines how long ended is kept
+
 	// inherited has the last version and the last queue position from before the lease clock. The times of these holds and
 	// waiters are known from the table only.
 	inherited struct{ version, position uint64 }

@@ -20,14 +20,15 @@ type successors interface {
 	RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token)
 }
 
-// endedClockTime is how long the last lease clock is kept after this process has stopped leading: longer than clients that may
-// reconnect have for that.
-const endedClockTime = 15 * time.Second
+// endedClockMargin is how much longer than the grace period the last lease clock is kept after this
+// process has stopped leading. An undelivered grant is revoked when the grace period of its client
+// ends, and only that clock knows whether another response has delivered the grant.
+const endedClockMargin = 15 * time.Second
 
 // forgetEndedClock lets the memory of the last clock be freed later. The caller must hold the mutex.
 func (e *Engine) forgetEndedClock() {
 	ended := e.ended
-	time.AfterFunc(endedClockTime, func() {
+	time.AfterFunc(e.gracePeriod+endedClockMargin, func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		if e.ended == ended {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -38,6 +39,54 @@ func TestHoldConfirmedAfterFailedRevocationStays(t *testing.T) {
 				f.Stop()
 				f.Wait()
 			})
+		})
+	}
+}
+
+// handoverLog applies commands immediately, and records the revocations for the next leader.
+type handoverLog struct {
+	engine  *Engine
+	revoked chan []holdfast.Token
+}
+
+func (l handoverLog) Propose(_ context.Context, cmd table.Command) (Result, error) {
+	return l.engine.Apply(&cmd), nil
+}
+
+func (handoverLog) Verify(context.Context) error { return nil }
+
+func (handoverLog) Term() uint64 { return 1 }
+
+func (l handoverLog) RevokeAtNextLeader(_ uint64, _ string, unconfirmed func() []holdfast.Token) {
+	l.revoked <- unconfirmed()
+}
+
+func TestFormerLeaderRevokesAfterAnyGracePeriod(t *testing.T) {
+	for _, grace := range []time.Duration{5 * time.Second, 20 * time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			log := handoverLog{New(0), make(chan []holdfast.Token, 1)}
+			s := NewService(log.engine, log, grace)
+			leading, stepDown := context.WithCancel(t.Context())
+			defer stepDown()
+			log.engine.StartClock()
+			go log.engine.RunClock(leading, log)
+			grant, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: 2 * time.Hour})
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			s.RevokeLater("u", grant.Tokens)
+			stepDown()
+			s.Wait()
+
+			select {
+			case got := <-log.revoked:
+				if !slices.Equal(got, grant.Tokens) {
+					t.Errorf("grace period %v: the next leader revokes %v, want %v", grace, got, grant.Tokens)
+				}
+			default:
+				t.Errorf("grace period %v: the revocation did not reach the next leader", grace)
+			}
 		})
 	}
 }

@@ -45,6 +45,9 @@ var _ storeapi.Store = (*Service)(nil)
 // NewService returns a service over an engine and its log. gracePeriod is the time for which a queue position is
 // reserved when the client has lost its server; see [storeapi.ErrMayReconnect].
 func NewService(e *Engine, log Log, gracePeriod time.Duration) *Service {
+	e.mu.Lock()
+	e.gracePeriod = gracePeriod
+	e.mu.Unlock()
 	s := &Service{engine: e, log: log, gracePeriod: gracePeriod}
 	s.closing, s.close = context.WithCancel(context.Background())
 	return s
