@@ -74,3 +74,70 @@ func TestFunctionsOfScriptsReturnWhatRedisReturns(t *testing.T) {
 		}
 	}
 }
+
+func TestScriptsCatchTheErrorsThatRedisRaises(t *testing.T) {
+	redis, ours := dialRedis(t), dial(t, serve(t, newMemory(t), Options{}))
+	for _, call := range []string{
+		`pcall(function() error({code = 7}) end)`,
+		`pcall(function() error({err = "BUSY now"}) end)`,
+		`pcall(function() error({err = 7}) end)`,
+		`pcall(function() error(redis.error_reply("BUSY now")) end)`,
+		`pcall(function() error("x") end)`,
+		`pcall(function() error("x", 0) end)`,
+		`pcall(function() error("x", 2) end)`,
+		`pcall(function() error("x", 3) end)`,
+		`pcall(function() error("x", 9) end)`,
+		"pcall(function()\nlocal function f()\nerror('x', 2)\nend\nf()\nend)",
+		`pcall(function() error("a\nb" .. string.rep("c", 600), 0) end)`,
+		`pcall(function() error(7) end)`,
+		`pcall(function() error(7, 0) end)`,
+		`pcall(function() error(true) end)`,
+		`pcall(function() error() end)`,
+		`pcall(error, "x")`,
+		`pcall(nil)`,
+		`pcall(assert, false, "gone")`,
+		`pcall(function() assert(false, "gone") end)`,
+		`pcall(function() assert(false, nil) end)`,
+		`pcall(function() assert(false, {}) end)`,
+		`pcall(function() local _, why = pcall(error, {code = 1}) error(why) end)`,
+		`pcall(function() pcall(type, 1) error("x") end)`,
+		`pcall(function() local _ = {} + 1 end)`,
+		`pcall(function() redis.call("incrby", "n", "x") end)`,
+		`xpcall(function() error({err = "BUSY now"}) end, function(why) return why end)`,
+		`xpcall(function() error({code = 7}) end, function(why) return why.code end)`,
+		`xpcall(function() redis.call("incrby", "n", "x") end, function(why) return why.err end)`,
+		`xpcall(function() error("x") end, function() error("y") end)`,
+	} {
+		script := `local ok, why = ` + call + `
+			return {tostring(ok), type(why), type(why) == "table" and cjson.encode(why) or tostring(why)}`
+		if want, got := redis.eval(script), ours.eval(script); got != want {
+			t.Errorf("%s: got %q, and Redis returns %q", call, got, want)
+		}
+	}
+}
+
+func TestStringFormatReturnsWhatRedisReturns(t *testing.T) {
+	redis, ours := dialRedis(t), dial(t, serve(t, newMemory(t), Options{}))
+	const script = `local all = {}
+		for _, size in ipairs({"", "4", "12", ".0", ".1", "9.3"}) do
+			for _, v in ipairs(VALUES) do all[#all + 1] = string.format("%" .. ARGV[1] .. size .. ARGV[2], v) end
+		end
+		return table.concat(all, "|")`
+	for verbs, values := range map[string]string{
+		"sq":     `{"", "ab", "äöü", "a\0b", string.rep("a\0", 60), 1.5}`,
+		"c":      `{0, 65, 200}`,
+		"diouxX": `{0, 7.9, 255, -1, 2^53, "12"}`,
+		"feEgG":  `{0, 1, -1.5, 0.0001234, 123456789, 1e-10, 100000, 1e20}`,
+	} {
+		for _, verb := range verbs {
+			for _, flags := range []string{"", "-", "+", " ", "#", "0", "-0", "+0", "+ ", "#0"} {
+				command := []string{"EVAL", strings.Replace(script, "VALUES", values, 1), "0", flags, string(verb)}
+				redis.send(command)
+				ours.send(command)
+				if want, got := redis.receive(), ours.receive(); got != want {
+					t.Errorf("%%%s%c:\n  got %q\nRedis %q", flags, verb, got, want)
+				}
+			}
+		}
+	}
+}

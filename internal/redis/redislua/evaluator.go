@@ -55,15 +55,18 @@ func (s *scope) find(name string) *value {
 	return nil
 }
 
-// evaluator runs a script. A function that fails panics, as in text/template: with an [Error], which pcall in a script recovers, or with
-// aborted, which ends the script. Run returns both as errors.
+// evaluator runs a script. A function that fails panics, as in text/template: with an [Error] or a
+// [*luaError], which pcall in a script recovers, or with aborted, which ends the script. Run returns
+// all of them as errors.
 type evaluator struct {
 	do     Do
 	steps  int
 	memory int
 	depth  int
-	line   int
 	random randomNumbers
+
+	line    int   // the line of the running statement; 0 while pcall itself is the running function
+	callers []int // the value of line in each function that waits for a call, the outermost first
 
 	returned value // what the last return statement returns
 }
@@ -90,6 +93,8 @@ func (s *Script) Run(do Do, keys, args []string) (result any, err error) {
 		case nil:
 		case Error:
 			err = failure
+		case *luaError:
+			err = failure.reply
 		case aborted:
 			err = failure.error
 		default:
@@ -104,28 +109,8 @@ func (s *Script) Run(do Do, keys, args []string) (result any, err error) {
 	return e.toReply(first(e.returned), 0), nil
 }
 
-// catch calls run, and returns the [Error] with which it fails, or nil.
-func (e *evaluator) catch(run func() value) (result value, failure error) {
-	depth, line := e.depth, e.line
-	defer func() {
-		switch thrown := recover().(type) {
-		case nil:
-		case Error:
-			failure = thrown
-			e.depth, e.line = depth, line
-		default:
-			panic(thrown)
-		}
-	}()
-	return run(), nil
-}
-
 func tableOf(texts []string) *table {
 	return &table{items: lists.Map(texts, func(text string) value { return text })}
-}
-
-func (e *evaluator) fail(format string, args ...any) Error {
-	return Errorf("script, line %d: %s", e.line, OneLine(fmt.Sprintf(format, args...), 512))
 }
 
 func (e *evaluator) check(is bool, format string, args ...any) {

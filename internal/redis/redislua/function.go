@@ -18,13 +18,23 @@ func (e *evaluator) define(x *ast.FunctionExpr, s *scope) value {
 		if x.ParList.HasVargs {
 			inner.declare("...", &unpacked{args[min(len(names), len(args)):]})
 		}
-		line := e.line
+		e.enterFunction()
 		how := e.block(x.Stmts, inner)
-		if e.line = line; how != returned {
+		e.leaveFunction()
+		if how != returned {
 			return &unpacked{}
 		}
 		return e.returned
 	}}
+}
+
+// enterFunction records the line of a call, for leaveFunction and for the level of error().
+func (e *evaluator) enterFunction() { e.callers = append(e.callers, e.line) }
+
+// leaveFunction returns to the line of the call.
+func (e *evaluator) leaveFunction() {
+	last := len(e.callers) - 1
+	e.line, e.callers = e.callers[last], e.callers[:last]
 }
 
 // method calls the method of a string, such as s:sub(1, 2). No other value has any.

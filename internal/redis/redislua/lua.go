@@ -160,42 +160,6 @@ func pairs(e *evaluator, args []value) value {
 	}}
 }
 
-// protect is pcall: it returns an error as a value.
-func protect(e *evaluator, args []value) value {
-	f, isFunction := at(args, 0).(*function)
-	if !isFunction {
-		return &unpacked{[]value{false, "attempt to call a " + typeName(at(args, 0)) + " value"}}
-	}
-	result, failure := e.catch(func() value { return f.call(e, args[1:]) })
-	if failure != nil {
-		return &unpacked{[]value{false, failure.Error()}}
-	}
-	if several, unpacks := result.(*unpacked); unpacks {
-		return &unpacked{append([]value{true}, several.values...)}
-	}
-	return &unpacked{[]value{true, result}}
-}
-
-// protectWith is xpcall(f, handler): the handler turns the error into the second result.
-func protectWith(e *evaluator, args []value) value {
-	result := protect(e, args[:min(len(args), 1)]).(*unpacked)
-	handler, isFunction := at(args, 1).(*function)
-	if !isFunction || result.values[0] == true {
-		return result
-	}
-	return &unpacked{[]value{false, first(handler.call(e, result.values[1:]))}}
-}
-
-// assert is assert(value, message, ...): it returns its arguments, or fails with the message if the value is nil or false.
-func assert(e *evaluator, args []value) value {
-	if isTrue(at(args, 0)) {
-		return &unpacked{args}
-	}
-	e.check(len(args) > 0, "bad argument: a value is needed")
-	e.check(len(args) > 1, "assertion failed!")
-	return raise(e, args[1:])
-}
-
 func rawGet(e *evaluator, args []value) value { return e.tableIn(args).get(at(args, 1)) }
 
 func rawSet(e *evaluator, args []value) value {
@@ -226,14 +190,4 @@ func selectArguments(e *evaluator, args []value) value {
 	}
 	e.check(n >= 1, "bad argument to 'select'")
 	return &unpacked{args[int(min(n, float64(len(args)))):]}
-}
-
-func raise(e *evaluator, args []value) value {
-	if t, isTable := at(args, 0).(*table); isTable {
-		if text, isText := t.get("err").(string); isText {
-			panic(Error(text))
-		}
-	}
-	text, _ := toText(at(args, 0))
-	panic(e.fail("%s", text))
 }

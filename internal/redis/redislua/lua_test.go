@@ -101,7 +101,7 @@ func TestFunctionsOfScripts(t *testing.T) {
 		`local function f() return f() end return f()`:                                               "-UNSUPPORTED script, line 1: it is nested more than 100 deep",
 		`local i = 0 repeat i = i + 1 local done = i > 4 until done return i`:                        "5",
 		`return {pcall(function(a) return a, 2 end, 1)}`:                                             "[1 1 2]",
-		`local ok, why = pcall(error, "x") return {ok == false, why}`:                                "[1 ERR script, line 1: x]",
+		`local ok, why = pcall(error, "x") return {ok == false, why}`:                                "[1 x]",
 		`return ("abc"):sub(2):upper()`:                                                              "BC",
 	} {
 		if got := run(script); got != want {
@@ -145,7 +145,7 @@ func TestAssert(t *testing.T) {
 		`assert(redis.sha1hex("") == "x", "no")`: "-ERR script, line 1: no",
 		`assert(nil)`:                            "-ERR script, line 1: assertion failed!",
 		`assert()`:                               "-ERR script, line 1: bad argument: a value is needed",
-		`return {pcall(assert, false, "gone")}`:  "[(nil) ERR script, line 1: gone]",
+		`return {pcall(assert, false, "gone")}`:  "[(nil) gone]",
 		`return {xpcall(function() error("x") end, function(why) return #why > 1 end)}`:      "[(nil) 1]",
 		`return {xpcall(function() return 1, 2 end, function() end)}`:                        "[1 1 2]",
 		`local t = rawset({}, "a", 1) return {rawget(t, "a"), rawequal(t, t), rawget(t, 1)}`: "[1 1]",

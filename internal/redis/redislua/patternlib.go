@@ -45,7 +45,7 @@ func (m *matcher) values(begin, end int) []value {
 
 // used returns a capture that is needed. It fails if the capture is unfinished.
 func used(capture value) value {
-	if failure, failed := capture.(Error); failed {
+	if failure, failed := capture.(*luaError); failed {
 		panic(failure)
 	}
 	return capture

@@ -12,7 +12,7 @@ var redisFunctions = map[string]call{
 	"pcall": func(e *evaluator, args []value) value {
 		result, failure := e.catch(func() value { return callRedis(e, args) })
 		if failure != nil {
-			return errorTable(failure.Error())
+			return errorTable(string(failure.reply))
 		}
 		return result
 	},

@@ -1,9 +1,7 @@
 package redislua
 
 import (
-	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -79,57 +77,6 @@ func mapBytes(text string, first, last byte) string {
 	}
 	return string(changed)
 }
-
-// directive matches a part of the first argument of string.format: a directive, or the text between two of them.
-var directive = regexp.MustCompile(`%[-+ #0]{0,5}[0-9]{0,2}(\.[0-9]{0,2})?[a-zA-Z%]|[^%]+|%`)
-
-// format is string.format.
-func format(e *evaluator, args []value) value {
-	parts := directive.FindAllString(e.text(at(args, 0)), -1)
-	var b strings.Builder
-	args = args[1:]
-	for _, part := range parts {
-		verb := part[len(part)-1]
-		switch {
-		case part[0] != '%':
-			b.WriteString(part)
-			continue
-		case part == "%%":
-			b.WriteByte('%')
-			continue
-		}
-		text, isText := toText(at(args, 0))
-		n, isNumber := toNumber(at(args, 0))
-		isNumber = isNumber && n-n == 0 // neither NaN nor infinite
-		switch {
-		case verb == 's' && isText:
-			fmt.Fprintf(&b, part, text)
-		case part == "%q" && isText:
-			b.WriteString(`"` + quoted(text) + `"`)
-		case part == "%c" && isNumber:
-			b.WriteByte(byte(int64(n)))
-		case (verb == 'd' || verb == 'i') && isNumber:
-			fmt.Fprintf(&b, part[:len(part)-1]+"d", int64(n))
-		case verb == 'u' && isNumber:
-			fmt.Fprintf(&b, part[:len(part)-1]+"d", uint64(int64(n)))
-		case strings.IndexByte("oxX", verb) >= 0 && isNumber:
-			fmt.Fprintf(&b, part, uint64(int64(n)))
-		case (verb == 'g' || verb == 'G') && isNumber && !strings.Contains(part, "."):
-			fmt.Fprintf(&b, part[:len(part)-1]+".6"+string(verb), n)
-		case strings.IndexByte("feEgG", verb) >= 0 && isNumber:
-			fmt.Fprintf(&b, part, n)
-		default:
-			panic(e.lacks("string.format with %s for a %s value", part, typeName(at(args, 0))))
-		}
-		args = args[1:]
-		e.checkLength(b.Len())
-	}
-	e.use(b.Len())
-	return b.String()
-}
-
-// quoted writes a string as Lua reads it in a script, for %q.
-var quoted = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", "\\\n", "\r", `\r`, "\x00", `\000`).Replace
 
 // position returns a position in a string, from 0 to one after its end. Positions begin with 1, and count from the end if negative.
 func position(text string, p float64) int {
