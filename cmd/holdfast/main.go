@@ -78,7 +78,7 @@ func execute(args []string) error {
 	args = withCommand(args)
 	command, err := parser.Parse(args)
 	if err != nil {
-		return settings.Explain(err)
+		return settings.Explain(cli.Run.Explain(err))
 	}
 	if err := restoreWords(cli, args); err != nil {
 		return err

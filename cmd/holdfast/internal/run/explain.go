@@ -1,0 +1,38 @@
+package run
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"holdfast/cmd/holdfast/internal/exit"
+)
+
+// Explain adds a hint to an error of the parser, if the command line looks like one for flock,
+// etcdctl or a shell. c has the flags that the parser has already read.
+func (c *Command) Explain(err error) error {
+	parse, ok := errors.AsType[*kong.ParseError](err)
+	if !ok || parse.Context == nil || parse.Context.Selected() == nil || !slices.Contains([]string{"run", "fence"}, parse.Context.Selected().Name) {
+		return err
+	}
+	switch text := err.Error(); {
+	case strings.HasPrefix(text, "missing flags: --key") && len(c.Command) > 2 && c.Command[1] == "--":
+		return exit.UsageError(fmt.Sprintf("%s; did you mean -k %s?", text, strings.Join(c.Command, " ")))
+	case strings.HasPrefix(text, "unknown flag --timeout") && parse.Context.Selected().Name == "run":
+		return exit.UsageError("unknown flag --timeout; did you mean --wait for the keys, or -- timeout 5s … for the command?")
+	case strings.HasPrefix(text, "unknown flag -c"):
+		return exit.UsageError("unknown flag -c; did you mean -- sh -c?")
+	}
+	return err
+}
+
+// didYouMeanShell returns a hint if the name of the command is a command line for a shell; otherwise "".
+func didYouMeanShell(name string) string {
+	if !strings.ContainsAny(name, " ;&|<>$") {
+		return ""
+	}
+	return "; did you mean sh -c '" + strings.ReplaceAll(name, "'", `'\''`) + "'?"
+}
