@@ -261,11 +261,27 @@ func (c *Command) address() string {
 	return net.JoinHostPort(string(c.Host), strconv.Itoa(int(c.Port)))
 }
 
-// listen listens on the port. Its errors name the settings to change.
+// listen listens on the port. Its errors name the setting to change.
 func (c *Command) listen() (*listen.Listener, error) {
 	listener, err := listen.TCP(net.ListenConfig{Control: acceptWithData}, c.address())
-	if err != nil {
-		return nil, fmt.Errorf("cannot listen: %w (-p, --port; -H, --host)", err)
+	if err == nil {
+		return listener, nil
 	}
-	return listener, nil
+	_, unknownHost := errors.AsType[*net.DNSError](err)
+	switch {
+	case unknownHost:
+		err = fmt.Errorf("cannot listen: the host %q is unknown; choose another with -H (--host)", c.Host)
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		err = fmt.Errorf("cannot listen: %s is not an address of this machine; choose another with -H (--host)", c.Host)
+	case errors.Is(err, syscall.EADDRINUSE):
+		if half, ok := errors.AsType[*listen.HalfTakenError](err); ok {
+			return nil, fmt.Errorf("cannot listen: %w (-p, --port; -H, --host)", half)
+		}
+		err = fmt.Errorf("cannot listen: port %d on %s is taken by another process; choose another with -p (--port)", c.Port, c.Host)
+	case errors.Is(err, syscall.EACCES):
+		err = fmt.Errorf("cannot listen: no permission to use port %d; choose another with -p (--port), or let the unit of systemd allow it: see systemctl cat holdfast", c.Port)
+	default:
+		err = fmt.Errorf("cannot listen on %s: %w", c.address(), err)
+	}
+	return nil, err
 }
