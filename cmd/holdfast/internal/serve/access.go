@@ -77,8 +77,15 @@ func (a *clientAuth) UnmarshalText(text []byte) error {
 // tls returns the TLS configuration, and reloads its files until ctx ends. It is nil if the service uses plain HTTP.
 func (c *Command) tls(ctx context.Context, log *slog.Logger) (*tls.Config, error) {
 	files := certs.Files{Cert: string(c.TLSCert), Key: string(c.TLSKey), CA: string(c.TLSClientCA)}
-	if files == (certs.Files{}) {
+	switch {
+	case files == certs.Files{}:
 		return nil, nil
+	case files.Cert == "" && files.Key == "":
+		return nil, exit.UsageError("--tls-client-ca (TLS_CLIENT_CA) needs --tls-cert (TLS_CERT) and --tls-key (TLS_KEY)")
+	case files.Key == "":
+		return nil, exit.UsageError("--tls-cert (TLS_CERT) needs --tls-key (TLS_KEY)")
+	case files.Cert == "":
+		return nil, exit.UsageError("--tls-key (TLS_KEY) needs --tls-cert (TLS_CERT)")
 	}
 	auth := tls.RequireAndVerifyClientCert
 	switch {
