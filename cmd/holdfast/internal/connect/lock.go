@@ -9,9 +9,9 @@ import (
 )
 
 type LockFlags struct {
-	Shared bool                 `xor:"shared" help:"Lock the keys as shared, together with other shared holds."`
-	Limit  settings.HolderLimit `xor:"limit" placeholder:"N" help:"With --shared: at most N owners hold a key."`
-	UID    settings.NonEmpty    `name:"uid" xor:"uid" placeholder:"UID" help:"Owner of the hold. (default: a new, unique one)"`
+	Shared bool                 `help:"Lock the keys as shared, together with other shared holds."`
+	Limit  settings.HolderLimit `placeholder:"N" help:"With --shared: at most N owners hold a key."`
+	UID    settings.NonEmpty    `name:"uid" placeholder:"UID" help:"Owner of the hold. (default: a new, unique one)"`
 	Note   string               `placeholder:"TEXT" help:"Purpose of the hold; other owners that wait for the keys see it."`
 }
 

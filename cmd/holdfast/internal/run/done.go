@@ -43,6 +43,19 @@ func (c *Command) setJobDefaults(parsed *kong.Context) {
 
 func (c *Command) doneKey() string { return c.Key[0] + "/done" }
 
+func (c *Command) validDone() error {
+	if c.Done == 0 {
+		return nil
+	}
+	if len(c.Key) != 1 || c.Shared {
+		return exit.UsageError("--done: needs a single --key, and no --shared")
+	}
+	if err := holdfast.ValidKey(c.doneKey()); err != nil {
+		return exit.UsageError("--done: " + connect.Message(err))
+	}
+	return nil
+}
+
 // unlessDone returns the hold if the job must run. Otherwise it unlocks the key, and returns the error for the exit status.
 func (c *Command) unlessDone(ctx context.Context, locks *client.Client, held *client.Held) (*client.Held, error) {
 	stop := c.reportWait(ctx, holdfast.Keys(c.doneKey()))

@@ -19,14 +19,14 @@ type Command struct {
 	Bind      bool           `help:"Bind the hold to the connection: the keys are free soon after this process has died, however long --exp is."`
 	AtLeast   time.Duration  `placeholder:"DURATION" help:"Keep the keys locked for so long after the grant, also if the command ends earlier."`
 	Quiet     bool           `short:"q" help:"Do not print which owner holds the keys; only exit with the status for it."`
-	KeepGoing bool           `xor:"keep-going" help:"Run the command on while no server answers, also from its start. Other owners may have the keys then."`
+	KeepGoing bool           `help:"Run the command on while no server answers, also from its start. Other owners may have the keys then."`
 	KillAfter time.Duration  `placeholder:"DURATION" help:"How long the command and its descendants may run after SIGTERM before they are killed. (default: without limit)"`
 	Command   []string       `arg:"" passthrough:"partial" help:"The command and its arguments, preferably after --."`
 
-	Path             []string             `sep:"none" xor:"shared,limit,uid" placeholder:"PATH" help:"Lock a file or directory in the tree whose key is --key: the holder of a directory has everything in it. Repeatable."`
-	Slots            settings.HolderLimit `xor:"shared,limit,keep-going" placeholder:"N" help:"Hold one of N slots of the key, such as GPUs or ports: the command finds its number, from 0 to N-1, in HOLDFAST_SLOT."`
-	Done             settings.TTL         `xor:"shared" placeholder:"DURATION" help:"After success, lock KEY/done for this time: until then, each later run with --done exits with status 77 in place of running the command. --exp is 5m then, and --patience 10m, unless given."`
-	Collapse         bool                 `xor:"shared,limit,uid,keep-going,wait" help:"One run works, a second one waits, and all others exit with status 77. The second one starts its command after that, and does their work, too."`
+	Path             []string             `sep:"none" placeholder:"PATH" help:"Lock a file or directory in the tree whose key is --key: the holder of a directory has everything in it. Repeatable."`
+	Slots            settings.HolderLimit `placeholder:"N" help:"Hold one of N slots of the key, such as GPUs or ports: the command finds its number, from 0 to N-1, in HOLDFAST_SLOT."`
+	Done             settings.TTL         `placeholder:"DURATION" help:"After success, lock KEY/done for this time: until then, each later run with --done exits with status 77 in place of running the command. --exp is 5m then, and --patience 10m, unless given."`
+	Collapse         bool                 `help:"One run works, a second one waits, and all others exit with status 77. The second one starts its command after that, and does their work, too."`
 	Local            bool                 `help:"Lock without a server, among the runs of this user that have the same /tmp: the kernel keeps the lock until the command has ended."`
 	ConflictExitCode settings.ExitCode    `short:"E" default:"75" placeholder:"CODE" help:"The exit status if the keys are not acquired, or where it would be 77, with --done or --collapse. (default ${default}, and 77 for these)"`
 

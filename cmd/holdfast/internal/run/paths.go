@@ -6,8 +6,14 @@ import (
 	"holdfast/internal/locks/pathlock"
 )
 
-// tree returns the keys for --path.
+// tree checks --path, and returns its keys.
 func (c *Command) tree() (pathlock.Lock, error) {
+	if len(c.Key) != 1 || c.Shared || c.Limit != 0 || c.UID != "" {
+		return pathlock.Lock{}, exit.UsageError("--path: needs a single --key, and neither --shared, --limit nor --uid")
+	}
+	if c.Slots != 0 || c.Done != 0 {
+		return pathlock.Lock{}, exit.UsageError("--path: does not go with --slots or --done")
+	}
 	tree, err := pathlock.New(c.Key[0], c.Path)
 	if err != nil {
 		return tree, exit.UsageError("--" + connect.Message(err))
