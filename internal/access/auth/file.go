@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -48,7 +49,7 @@ func (h Hash) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, h[:])
 func (h *Hash) UnmarshalText(text []byte) error {
 	hash, err := hex.DecodeString(strings.TrimSpace(string(text)))
 	if err != nil || len(hash) != sha256.Size && len(hash) > 0 { // with a certificate, it may be empty
-		return fmt.Errorf("sha256: must be %d hexadecimal digits", 2*sha256.Size)
+		return fmt.Errorf("must be %d hexadecimal digits", 2*sha256.Size)
 	}
 	copy(h[:], hash)
 	return nil
@@ -84,8 +85,15 @@ func locate(text []byte, err error) error {
 		offset = syntactic.ByteOffset
 	} else if semantic, ok := errors.AsType[*json.SemanticError](err); ok {
 		offset = semantic.ByteOffset
-		if semantic.Err == json.ErrUnknownName {
+		// The parser's own messages name Go types, which mean nothing to the file's author.
+		place := cmp.Or(string(semantic.JSONPointer), "the top-level value")
+		switch {
+		case semantic.Err == json.ErrUnknownName:
 			err = fmt.Errorf("unknown field %q", semantic.JSONPointer.LastToken())
+		case semantic.Err != nil:
+			err = fmt.Errorf("%s: %w", place, semantic.Err)
+		default:
+			err = fmt.Errorf("%s: has the wrong JSON type", place)
 		}
 	}
 	line := 1 + bytes.Count(text[:min(int(offset), len(text))], []byte("\n"))

@@ -151,3 +151,16 @@ func TestInvalidFileIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestInvalidValueIsReportedWithoutGoTypes(t *testing.T) {
+	for entry, want := range map[string]string{
+		`{"name":"ci","certificate":"ci","grants":[{"prefix":"","verbs":["read"]}]}`: `line 2: /tokens/0/grants/0/verbs: "read" is not a verb; `,
+		`{"name":"ci","sha256":"abcd"}`:                                              `line 2: /tokens/0/sha256: must be 64 hexadecimal digits`,
+		`{"name":"ci","grants":[{"verbs":"lock"}]}`:                                  `line 2: /tokens/0/grants/0/verbs: has the wrong JSON type`,
+	} {
+		_, err := ParseFile([]byte("{\"tokens\":[\n" + entry + "]}"))
+		if err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%s: got %v, want an error that starts with %s", entry, err, want)
+		}
+	}
+}
