@@ -15,16 +15,34 @@ type Withdraw struct {
 	Request string
 }
 
+// DecodeWithdraw parses and validates the body of a request to withdraw. Unlike Decode, it keeps the
+// text of the request ID, which is forwarded to the other servers.
 func DecodeWithdraw(body []byte) (Withdraw, error) {
-	const fields = FieldUID | FieldRequest
-	r, err := Decode(body, fields)
-	if err == nil {
-		err = r.require(fields)
-	}
-	if err = cmp.Or(err, holdfast.ValidUID(r.UID)); err != nil {
+	if err := checkUTF8(body); err != nil {
 		return Withdraw{}, err
 	}
-	return Read[Withdraw](body) // the other servers need the text of the id
+	d := newReader(body)
+	defer d.free()
+	var w Withdraw
+	var seen Request
+	err := d.object("a JSON object", func(name []byte) (err error) {
+		field := fieldNamed(name)
+		seen.Given |= field
+		switch field {
+		case FieldUID:
+			w.UID, err = d.text()
+		case FieldRequest:
+			w.Request, err = d.text()
+		default:
+			err = d.unknownField(name)
+		}
+		return err
+	})
+	if err != nil {
+		return Withdraw{}, err
+	}
+	_, invalidID := ReadRequestID("request", w.Request)
+	return w, cmp.Or(d.end(), seen.require(FieldUID|FieldRequest), holdfast.ValidUID(w.UID), invalidID)
 }
 
 func AppendWithdrawn(dst []byte, withdrawn bool) []byte {

@@ -2,9 +2,11 @@ package api
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
+	"holdfast/internal/access/auth"
 	"holdfast/internal/wire"
 )
 
@@ -31,4 +33,26 @@ func TestBodiesOfDifferentSerializersAreEquivalent(t *testing.T) {
 	s.Post("/unlock", `{"uid":"u","tokens":[{"key":"a","version":`+double+`}]}`).WantStatus(200).WantBody(`{"unlocked":["a"]}`)
 	s.Post("/lock", `{"uid":"u","keys":"a","exp":5000.5}`).WantRefusal(400, "invalid", "exp: must be a whole number of milliseconds")
 	s.Post("/lock", "\xff\xfe{\x00}\x00").WantRefusal(400, "invalid", "body: is encoded as UTF-16")
+}
+
+// TestEachRouteRequiresItsRight ensures that rights lists every route.
+func TestEveryRouteAcceptsAByteOrderMark(t *testing.T) {
+	for _, right := range rights {
+		t.Run(right.route, func(t *testing.T) {
+			method, path, _ := strings.Cut(right.route, " ")
+			if right.path != "" {
+				path = right.path
+			}
+			if right.head {
+				method = http.MethodHead
+			}
+			want := http.StatusOK
+			if right.refused != 0 {
+				want = right.refused
+			}
+			server := newGuarded(t)
+			server.addCaller("all", "", auth.Grant{Verbs: ^auth.Verbs(0)})
+			server.do(method, path, "\ufeff"+right.body, authorization("Bearer "+server.tokens["all"])).WantStatus(want)
+		})
+	}
 }
