@@ -3,6 +3,7 @@ package logs
 import (
 	"bytes"
 	"io"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,12 +34,12 @@ type Queue struct {
 	wake    chan struct{} // has a buffer of one
 
 	dropped atomic.Uint64
-	report  func(lines uint64)
+	report  func(out io.Writer, lines uint64)
 }
 
 // NewQueue returns a queue that writes to out. After it has dropped lines, and can write again, it calls report with their number.
-// report may write to the queue.
-func NewQueue(out io.Writer, report func(lines uint64)) *Queue {
+// report should write one short line to its writer, which adds the line even to a full queue.
+func NewQueue(out io.Writer, report func(out io.Writer, lines uint64)) *Queue {
 	q := &Queue{out: out, wake: make(chan struct{}, 1), report: report}
 	go q.write()
 	return q
@@ -56,6 +57,12 @@ type last struct{ q *Queue }
 
 func (l last) Write(line []byte) (int, error) { return l.q.add(line, maxQueued+reserve) }
 
+// unlimited is the writer for reports of dropped lines. If a report were dropped, its count would be
+// lost. Each report follows a write that has made room, so reports cannot pile up.
+type unlimited struct{ q *Queue }
+
+func (u unlimited) Write(line []byte) (int, error) { return u.q.add(line, math.MaxInt) }
+
 // End must be called when the program ends. All later lines say why it ends, and are dropped last.
 func (q *Queue) End() {
 	q.mu.Lock()
@@ -67,7 +74,7 @@ func (q *Queue) add(line []byte, limit int) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.ending {
-		limit = maxQueued + reserve
+		limit = max(limit, maxQueued+reserve)
 	}
 	if len(q.queued)+len(line) > limit {
 		q.dropped.Add(1)
@@ -102,7 +109,7 @@ func (q *Queue) write() {
 		for lines = q.take(lines[:0]); len(lines) > 0; lines = q.take(lines[:0]) {
 			q.out.Write(lines) // an error could only be reported here
 			if dropped := q.Dropped(); dropped > reported {
-				q.report(dropped - reported)
+				q.report(unlimited{q}, dropped-reported)
 				reported = dropped
 			}
 		}

@@ -25,7 +25,7 @@ func TestStoppedReaderDoesNotBlockWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &stoppedReader{resume: make(chan struct{})}
 		var reported []uint64
-		q := NewQueue(r, func(lines uint64) { reported = append(reported, lines) })
+		q := NewQueue(r, func(_ io.Writer, lines uint64) { reported = append(reported, lines) })
 		defer close(q.wake)
 		var want strings.Builder
 		want.WriteString("first\n")
@@ -76,4 +76,27 @@ type writerFunc func()
 func (w writerFunc) Write(p []byte) (int, error) {
 	w()
 	return len(p), nil
+}
+
+// Audit lines fill the queue beyond the limit for other lines, and the report must still fit.
+func TestReportOfDroppedLinesIsNeverDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &stoppedReader{resume: make(chan struct{})}
+		q := NewQueue(r, func(out io.Writer, lines uint64) { fmt.Fprintf(out, "dropped %d\n", lines) })
+		defer close(q.wake)
+		io.WriteString(q, "first\n")
+		synctest.Wait()
+		for q.Dropped() < 100 {
+			io.WriteString(q, "request\n")
+		}
+		for q.Dropped() < 200 {
+			io.WriteString(q.Last(), "audit\n")
+		}
+		close(r.resume)
+		synctest.Wait()
+		text := r.text.String()
+		if strings.Count(text, "dropped") != 1 || !strings.HasSuffix(text, "dropped 200\n") || q.Dropped() != 200 {
+			t.Errorf("the log ends with %q and %d lines were dropped, want one report of 200", text[len(text)-30:], q.Dropped())
+		}
+	})
 }

@@ -49,13 +49,12 @@ func (l *logging) openLog(out *os.File) (*slog.Logger, *logs.Queue) {
 	if format == "" && output.IsTerminal(out) {
 		format = textLog
 	}
-	var log *slog.Logger
-	lines := logs.NewQueue(journalOr(out), func(lines uint64) {
+	level := slog.Level(l.LogLevel)
+	lines := logs.NewQueue(journalOr(out), func(report io.Writer, lines uint64) {
+		log := slog.New(logHandler(report, format, level))
 		log.Warn("log lines were dropped, because what reads the log had stopped", "lines", lines)
 	})
-	level := slog.Level(l.LogLevel)
-	log = slog.New(logHandler(auditLast{lines}, format, level))
-	return log, lines
+	return slog.New(logHandler(auditLast{lines}, format, level)), lines
 }
 
 // auditLast is a queue that drops audit lines last.
