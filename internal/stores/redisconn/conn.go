@@ -38,6 +38,9 @@ func New(url string, timeout time.Duration) (*Conn, error) {
 		return nil, err
 	}
 	setTimeouts(&option, timeout)
+	if option.ForceSingleClient {
+		option.DialCtxFn = newPrimaryDialer(option).dial
+	}
 	return &Conn{option: option}, nil
 }
 

@@ -15,7 +15,8 @@ type Proxy struct {
 	listener net.Listener
 
 	mu       sync.Mutex
-	to       *Server
+	to       []*Server // new connections go to each in turn
+	accepted int
 	conns    []net.Conn
 	silenced map[net.Conn]bool
 	stalled  map[net.Conn]chan struct{} // closed when the connection transports again
@@ -29,7 +30,7 @@ func NewProxy(t testing.TB, to *Server) *Proxy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Proxy{listener: listener, to: to, silenced: map[net.Conn]bool{}, stalled: map[net.Conn]chan struct{}{}}
+	p := &Proxy{listener: listener, to: []*Server{to}, silenced: map[net.Conn]bool{}, stalled: map[net.Conn]chan struct{}{}}
 	t.Cleanup(func() {
 		listener.Close()
 		p.Cut()
@@ -50,10 +51,20 @@ func NewProxy(t testing.TB, to *Server) *Proxy {
 func (p *Proxy) URL() string { return "redis://" + p.listener.Addr().String() }
 
 // To forwards new connections to another server. Existing ones stay.
-func (p *Proxy) To(server *Server) {
+func (p *Proxy) To(server *Server) { p.RoundRobin(server) }
+
+// RoundRobin forwards new connections to each of the servers in turn. Existing ones stay.
+func (p *Proxy) RoundRobin(servers ...*Server) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.to = server
+	p.to = servers
+}
+
+// Connections returns the number of connections that the proxy has accepted so far.
+func (p *Proxy) Connections() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.accepted
 }
 
 // Cut closes all connections.
@@ -122,7 +133,8 @@ func (c proxied) Write(text []byte) (int, error) {
 func (p *Proxy) forward(near net.Conn) {
 	defer near.Close()
 	p.mu.Lock()
-	to := p.to.Addr()
+	to := p.to[p.accepted%len(p.to)].Addr()
+	p.accepted++
 	p.mu.Unlock()
 	far, err := net.Dial("tcp", to)
 	if err != nil {
