@@ -76,6 +76,9 @@ func (c *Conn) Database() int { return c.option.SelectDB }
 // process of Redis as the new one for calls. After that the client library reconnects by itself.
 func (c *Conn) Connect(ctx context.Context) error {
 	calls, err := dial(c.option)
+	if err != nil && c.Client() == nil {
+		return &firstConnectError{error: err, tls: c.option.TLSConfig != nil}
+	}
 	if err != nil {
 		return err
 	}

@@ -27,9 +27,21 @@ var meanings = map[string]string{
 	"TRYAGAIN": "the cluster moves the keys of this service to another node; wait until it has",
 }
 
-// Explain says what an error of Redis or of the connection means, and whether it is
-// certain that nothing was done.
+// Explain says what an error of Redis or of the connection means and, if a setting is the likely
+// cause, what to change. It also reports whether it is certain that nothing was done.
 func Explain(err error) (message string, nothingDone bool) {
+	message, nothingDone = describe(err)
+	if remedy := remedyFor(err); remedy != "" {
+		message = strings.TrimSuffix(message, ".") + "; " + remedy
+	}
+	return message, nothingDone
+}
+
+// describe is Explain without the remedy.
+func describe(err error) (message string, nothingDone bool) {
+	if first, ok := errors.AsType[*firstConnectError](err); ok {
+		err = first.error
+	}
 	text := strings.TrimPrefix(err.Error(), "ERR ")
 	nothingDone = slices.ContainsFunc(refusals, func(begin string) bool { return strings.HasPrefix(text, begin) })
 	if _, refused := rueidis.IsRedisErr(err); refused || nothingDone {

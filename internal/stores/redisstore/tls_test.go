@@ -61,3 +61,26 @@ func TestSentinelsOverTLS(t *testing.T) {
 	port := startTLS(t, sentinel, append(args, "--tls-replication", "yes", "--requirepass", "secret")...)
 	wantWorking(t, fmt.Sprintf("rediss+sentinel://localhost:%d/main?cacert=%s&sentinel_password=secret", port, authority))
 }
+
+func TestTLSErrorsSayWhatToChange(t *testing.T) {
+	t.Parallel()
+	args, ca := tlsFor(t)
+	server := redistest.New(t, args...)
+	port := startTLS(t, server)
+	mutualPort := startTLS(t, redistest.New(t, args...), "--tls-auth-clients", "yes")
+	for _, test := range []struct{ name, url, want string }{
+		{"plain to a TLS port", fmt.Sprintf("redis://localhost:%d", port), "with rediss:// instead of redis://"},
+		{"plain to a TLS cluster", fmt.Sprintf("redis+cluster://localhost:%d", port), "with rediss:// instead of redis://"},
+		{"plain to a TLS sentinel", fmt.Sprintf("redis+sentinel://localhost:%d/main", port), "with rediss:// instead of redis://"},
+		{"TLS to a plain port", "rediss://" + server.Addr(), "with redis:// instead of rediss://"},
+		{"unknown CA", fmt.Sprintf("rediss://localhost:%d", port), "add cacert=FILE"},
+		{"unknown CA of a cluster", fmt.Sprintf("rediss+cluster://localhost:%d", port), "add cacert=FILE"},
+		{"wrong host", fmt.Sprintf("rediss://127.0.0.1:%d?cacert=%s", port, ca), "use a host name from the certificate"},
+		{"no client certificate", fmt.Sprintf("rediss://localhost:%d?cacert=%s", mutualPort, ca), "add cert=FILE&key=FILE"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			wantMessage(t, test.url, test.want)
+		})
+	}
+}

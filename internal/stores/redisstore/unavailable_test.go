@@ -184,13 +184,15 @@ func TestRedisRefuses(t *testing.T) {
 	t.Run("wrong password", func(t *testing.T) {
 		server := redistest.Start(t, "--requirepass", "secret")
 		wantMessage(t, "redis://:guess@"+server.Addr(), "Redis refuses: WRONGPASS")
+		wantMessage(t, "redis://:guess@"+server.Addr(), "check the user name and password in the Redis URL")
 	})
 	t.Run("no password", func(t *testing.T) {
 		server := redistest.Start(t, "--requirepass", "secret")
 		wantMessage(t, server.URL(), "Redis refuses: NOAUTH")
+		wantMessage(t, server.URL(), "put the password in the Redis URL")
 	})
 	t.Run("no such database", func(t *testing.T) {
-		wantMessage(t, redistest.Start(t).URL()+"/99", "Redis refuses: DB index")
+		wantMessage(t, redistest.Start(t).URL()+"/99", "Redis refuses: DB index is out of range; change the database number")
 	})
 	t.Run("read only", func(t *testing.T) {
 		primary := redistest.Start(t)
@@ -199,10 +201,12 @@ func TestRedisRefuses(t *testing.T) {
 			return strings.Contains(replica.Do("INFO", "replication"), "master_link_status:up")
 		})
 		wantMessage(t, replica.URL(), "read only replica")
+		wantMessage(t, replica.URL(), "point the Redis URL at the primary")
 	})
 	t.Run("no permission", func(t *testing.T) {
 		server := redistest.Start(t, "--user", "app", "on", ">pw", "~{holdfast}:*", "&{holdfast}:*", "+@read", "+@connection")
 		wantMessage(t, "redis://app:pw@"+server.Addr(), "Redis refuses: NOPERM")
+		wantMessage(t, "redis://app:pw@"+server.Addr(), "ACL permissions")
 	})
 	// Otherwise the first grant of a waiter would fail in the middle of a script.
 	t.Run("no permission for channels", func(t *testing.T) {
@@ -210,7 +214,7 @@ func TestRedisRefuses(t *testing.T) {
 		s := openQuick(t, "redis://app:pw@"+server.Addr())
 		redistest.Eventually(t, "Ready says so", func() bool {
 			err := s.Ready(t.Context())
-			return err != nil && strings.Contains(err.Error(), "Redis refuses: ")
+			return err != nil && strings.Contains(err.Error(), "Redis refuses: ") && strings.Contains(err.Error(), "ACL permissions")
 		})
 	})
 }
