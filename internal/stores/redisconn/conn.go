@@ -5,6 +5,7 @@
 package redisconn
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -68,6 +69,11 @@ func load(p *atomic.Pointer[rueidis.Client]) rueidis.Client {
 
 // Addresses are the hosts of the URL, for people.
 func (c *Conn) Addresses() string { return strings.Join(c.option.InitAddress, ", ") }
+
+// Credentials returns the user name and the password in the URL. A missing user name is "default".
+func (c *Conn) Credentials() (user, password string) {
+	return cmp.Or(c.option.Username, "default"), c.option.Password
+}
 
 // Database is the number of the database.
 func (c *Conn) Database() int { return c.option.SelectDB }

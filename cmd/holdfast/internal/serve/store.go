@@ -55,6 +55,7 @@ func (c *Command) openStore(ctx context.Context, log *slog.Logger, self *self) (
 	if node := c.clusterSetting(); node != "" && chosen != onDisk {
 		return nil, exit.UsageError(node + ": only servers that keep their state on disk are nodes of a cluster, and --store, -N or a Redis setting says otherwise; --store disk chooses the disk")
 	}
+	c.warnOfRedisVariables(log) // before anything waits for Redis
 	if err := c.checkFormerPlace(ctx, log); err != nil {
 		return nil, err
 	}

@@ -31,6 +31,25 @@ func namesOf(variable string) []string {
 	return []string{Prefix + variable, variable}
 }
 
+// Assignment is the value of a variable in the environment or in .env.
+type Assignment struct{ Name, Source, Value string }
+
+// Lookup returns the non-empty assignments of a variable that belongs to no flag, with and without
+// [Prefix].
+func (s *Sources) Lookup(variable string) []Assignment {
+	file, _ := s.dotenv() // an error was reported when the flags were read
+	var all []Assignment
+	for _, name := range namesOf(variable) {
+		if value := clientenv.Unquote(s.environment(name)); value != "" {
+			all = append(all, Assignment{name, Environment, value})
+		}
+		if value := file.Values[name]; value.Text != "" || value.Err != nil {
+			all = append(all, Assignment{name, DotenvFile, value.Text})
+		}
+	}
+	return all
+}
+
 // setByOthers are variables that shells and platforms set. The same name with [Prefix] overrides them.
 var setByOthers = map[string]bool{"HOST": true, "PORT": true}
 

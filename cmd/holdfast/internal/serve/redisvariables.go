@@ -1,0 +1,37 @@
+package serve
+
+import (
+	"log/slog"
+	"strconv"
+	"time"
+
+	"holdfast/internal/stores/redisconn"
+)
+
+// warnOfRedisVariables logs the variables that other programs use for the Redis password, user and
+// database. Holdfast ignores them, because they may be meant for another program in the same
+// environment: applying them could move the locks to another database, or fail a login that works.
+// A variable that agrees with the Redis URL is not logged, since URLs are often built from them.
+func (c *Command) warnOfRedisVariables(log *slog.Logger) {
+	if c.chosenStore() != inRedis {
+		return
+	}
+	conn, err := redisconn.New(c.urlOfRedis(), time.Second)
+	if err != nil {
+		return // opening the store reports the invalid URL
+	}
+	defer conn.Close()
+	user, password := conn.Credentials()
+	for _, variable := range []struct{ name, inURL, example string }{
+		{"REDIS_PASSWORD", password, "redis://:PASSWORD@host:port"},
+		{"REDIS_USERNAME", user, "redis://USER:PASSWORD@host:port"},
+		{"REDIS_DB", strconv.Itoa(conn.Database()), "redis://host:port/DATABASE"},
+	} {
+		for _, set := range c.sources.Lookup(variable.name) {
+			if set.Value != variable.inURL {
+				log.Warn("this variable is ignored: if it is meant for Holdfast, put its value in REDIS_URL",
+					"name", set.Name, "source", set.Source, "example", variable.example)
+			}
+		}
+	}
+}
