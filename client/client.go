@@ -13,6 +13,7 @@ import (
 
 	"holdfast"
 	"holdfast/client/internal/rpc"
+	"holdfast/internal/access/secret"
 )
 
 // DefaultServer is the server of a client for which no other one is named. It is where `holdfast serve` listens by default.
@@ -117,15 +118,18 @@ func (c *Client) Close() {
 
 // parseURL reads the URL of a server. Without a scheme it is plain HTTP.
 func parseURL(text string) (*url.URL, error) {
+	if secret.Is(text) {
+		return nil, errors.New("server: the value looks like an access token or a private key, not a URL")
+	}
 	full := text
 	if !strings.Contains(text, "://") {
 		full = "http://" + text
 	}
 	server, err := url.Parse(full)
-	if at := strings.LastIndexByte(text, '@'); at >= 0 {
-		text = "…" + text[at:] // the text before it may contain a password, which no error shows
+	if shown := withoutSecrets(text); shown != text {
+		text = shown
 		if err != nil {
-			err = errors.New("is not a valid URL")
+			err = errors.New("is not a valid URL") // the error of url.Parse quotes the whole URL
 		}
 	}
 	switch {
@@ -139,4 +143,16 @@ func parseURL(text string) (*url.URL, error) {
 		return nil, fmt.Errorf("server %q: must be a scheme, a host and a path, and nothing else", text)
 	}
 	return server.JoinPath("/"), nil
+}
+
+// withoutSecrets returns a URL for error messages, without the parts that may contain a password or
+// a token: the text before an @, and the values of parameters.
+func withoutSecrets(text string) string {
+	if at := strings.LastIndexByte(text, '@'); at >= 0 {
+		text = "…" + text[at:]
+	}
+	if name, _, found := strings.Cut(text, "="); found {
+		text = name + "=…"
+	}
+	return secret.Redact(text)
 }

@@ -80,6 +80,9 @@ func execute(args []string) error {
 	if err != nil {
 		return settings.Explain(cli.Run.Explain(err))
 	}
+	if err := settings.RejectSecrets(command); err != nil {
+		return err
+	}
 	if err := restoreWords(cli, args); err != nil {
 		return err
 	}

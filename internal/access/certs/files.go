@@ -6,9 +6,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync/atomic"
+
+	"holdfast/internal/access/secret"
 )
 
 // Files are the PEM files of one side of a connection: its certificate with
@@ -26,8 +27,8 @@ func (f Files) load() (*tls.Config, error) {
 		return nil, errors.New("a certificate needs its key, and a key its certificate")
 	}
 	if f.Cert != "" {
-		cert, err1 := os.ReadFile(f.Cert)
-		key, err2 := os.ReadFile(f.Key)
+		cert, err1 := secret.ReadFile(f.Cert)
+		key, err2 := secret.ReadFile(f.Key)
 		if err := cmp.Or(err1, err2); err != nil {
 			return nil, err
 		}
@@ -38,7 +39,7 @@ func (f Files) load() (*tls.Config, error) {
 		config.Certificates = []tls.Certificate{certificate}
 	}
 	if f.CA != "" {
-		text, err := os.ReadFile(f.CA)
+		text, err := secret.ReadFile(f.CA)
 		if err != nil {
 			return nil, err
 		}

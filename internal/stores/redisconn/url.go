@@ -5,9 +5,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/url"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -39,7 +41,7 @@ func parseURL(text string) (rueidis.ClientOption, error) {
 	}
 	base, form, _ := strings.Cut(scheme, "+")
 	if base != "redis" && base != "rediss" || form != "" && form != "sentinel" && form != "cluster" || strings.HasSuffix(scheme, "+") {
-		return option, fmt.Errorf("the Redis URL begins with %q; it can be redis, rediss (for TLS), or one of these with +sentinel or +cluster", scheme)
+		return option, fmt.Errorf("the Redis URL begins with %s; it can be redis, rediss (for TLS), or one of these with +sentinel or +cluster", quoteWord(scheme))
 	}
 	u, hosts, err := splitHosts(base, rest)
 	if err != nil {
@@ -70,6 +72,18 @@ func parseURL(text string) (rueidis.ClientOption, error) {
 	}
 	option.ForceSingleClient = form == ""
 	return option, nil
+}
+
+// plainWord matches what can be a URL scheme or the name of a parameter.
+var plainWord = regexp.MustCompile(`^[A-Za-z_+-]{0,32}$`)
+
+// quoteWord quotes a part of the URL for an error. It omits anything but a plain word, since a
+// mistake in the URL can move a part of the password there.
+func quoteWord(text string) string {
+	if !plainWord.MatchString(text) {
+		return `"…"`
+	}
+	return strconv.Quote(text)
 }
 
 // splitHosts parses what follows the scheme. It returns the hosts separately, and puts one word in their place in the
@@ -131,13 +145,13 @@ func readPath(option *rueidis.ClientOption, text, form string) (err error) {
 		option.Sentinel.TopologyRefreshInterval = sentinelRefresh
 	}
 	if len(path) > 1 {
-		return fmt.Errorf("the path of the Redis URL has a part too many: %q", path[len(path)-1])
+		return errors.New("the path of the Redis URL has a part too many")
 	}
 	if len(path) == 0 || path[0] == "" {
 		return nil
 	}
 	if option.SelectDB, err = strconv.Atoi(path[0]); err != nil || option.SelectDB < 0 {
-		return fmt.Errorf("the database in the Redis URL is not a number: %q", path[0])
+		return errors.New("the database in the Redis URL is not a number")
 	}
 	if form == "cluster" && option.SelectDB != 0 {
 		return errors.New("a Redis Cluster has no database but 0")
@@ -197,7 +211,7 @@ func readQuery(option *rueidis.ClientOption, query url.Values, base, form string
 		case files[name] != nil && base == "rediss":
 			*files[name] = value
 		default:
-			return secure, fmt.Errorf("the Redis URL has a setting that is not known here: %q", name)
+			return secure, fmt.Errorf("the Redis URL has a setting that is not known here: %s", quoteWord(name))
 		}
 	}
 	return secure, nil
@@ -205,16 +219,19 @@ func readQuery(option *rueidis.ClientOption, query url.Values, base, form string
 
 // hostPort returns host:port, with defaults for what is missing.
 func hostPort(text, defaultPort string) (string, error) {
+	if strings.Contains(text, "=") { // as in the connection strings of .NET: host:6379,password=…
+		return "", errors.New("the Redis URL has a setting among its hosts; a password is written redis://:PASSWORD@host")
+	}
 	host, port := strings.Trim(text, "[]"), defaultPort
 	if i := strings.LastIndex(text, ":"); i >= 0 && !strings.HasSuffix(text, "]") {
 		var err error
 		if host, port, err = net.SplitHostPort(text); err != nil {
-			return "", fmt.Errorf("the Redis URL has a host that cannot be read: %q", text)
+			return "", errors.New("the Redis URL has a host that cannot be read; write redis://[USER:PASSWORD@]host[:port]")
 		}
 	}
 	host = cmp.Or(host, "localhost")
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
-		return "", fmt.Errorf("the Redis URL has an invalid port: %q", text)
+		return "", errors.New("the Redis URL has an invalid port; write redis://[USER:PASSWORD@]host[:port]")
 	}
 	return net.JoinHostPort(host, port), nil
 }
@@ -225,6 +242,9 @@ func credentialsFrom(user, file string) func(rueidis.AuthCredentialsContext) (ru
 	return func(rueidis.AuthCredentialsContext) (rueidis.AuthCredentials, error) {
 		text, err := os.ReadFile(file)
 		password := strings.TrimRight(string(text), "\r\n")
+		if failed, ok := errors.AsType[*fs.PathError](err); ok {
+			err = failed.Err // the name may be the password itself, and /readyz shows this error to everyone
+		}
 		if err == nil && password == "" {
 			err = errors.New("the file is empty")
 		}

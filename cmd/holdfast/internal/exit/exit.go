@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"github.com/alecthomas/kong"
+
+	"holdfast/internal/access/secret"
 )
 
 // Exit statuses. docs/cli.md lists those of each command. Unavailable to Done
@@ -67,8 +69,12 @@ func Status(err error) int {
 const kongMissingValue = `expected value value but got "EOL" (<EOL>)`
 
 // OneLine returns the message of an error on a single line, even if it contains a value with line breaks.
+// It removes secrets, since the message may quote any argument or variable.
 func OneLine(err error) string {
 	message := strings.ReplaceAll(err.Error(), kongMissingValue, "needs a value")
+	if status := Status(err); status != NotAcquired && status != Lost && status != Done {
+		message = secret.Redact(message) // these three quote lock keys, which may look like base64
+	}
 	message = strings.TrimPrefix(message, context.Canceled.Error()+": ") // the client adds it to the cause, such as a Signal
 	message = strings.TrimPrefix(message, ": ")                          // a Signal before it has no text
 	return strings.Join(strings.FieldsFunc(message, func(r rune) bool { return r == '\n' || r == '\r' }), " ")

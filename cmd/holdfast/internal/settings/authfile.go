@@ -2,14 +2,14 @@ package settings
 
 import (
 	"fmt"
-	"os"
 
 	"holdfast/internal/access/auth"
+	"holdfast/internal/access/secret"
 )
 
 // ReadAuthFile reads the file of --auth-file. Its errors name the flag.
 func ReadAuthFile(path string) (*auth.File, error) {
-	text, err := os.ReadFile(path)
+	text, err := secret.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("--auth-file: %w", Unreadable(err))
 	}

@@ -96,6 +96,9 @@ func (s *Sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, 
 		}
 	}
 	if value.err == nil {
+		value.err = checkNoSecret(flag, value.text)
+	}
+	if value.err == nil {
 		_, value.err = decode(flag, value.text)
 	}
 	if value.err == nil {

@@ -1,0 +1,45 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/alecthomas/kong"
+
+	"holdfast/cmd/holdfast/internal/exit"
+	"holdfast/internal/access/secret"
+)
+
+var errSecret = errors.New("the value looks like a private key, an access token or a URL with a password, which does not belong here")
+
+// checkNoSecret returns an error for a secret in a flag that takes an address, a node ID or a
+// directory. Such values are logged, sent to DNS servers and shown to clients. Flags for files need
+// no check: secret.ReadFile fails without showing the value.
+func checkNoSecret(flag *kong.Flag, value string) error {
+	switch flag.PlaceHolder {
+	case "URL":
+		if secret.Is(value) {
+			return errSecret
+		}
+	case "HOST", "HOST:PORT", "ID", "DIR":
+		if (secret.Is(value) || secret.HasPassword(value)) && !exists(value) {
+			return errSecret
+		}
+	}
+	return nil
+}
+
+// RejectSecrets applies checkNoSecret to the flags on the command line. [Sources.Resolve] checks
+// the variables.
+func RejectSecrets(line *kong.Context) error {
+	for _, flag := range line.Flags() {
+		if flag.Target.Kind() != reflect.String {
+			continue
+		}
+		if err := checkNoSecret(flag, flag.Target.String()); err != nil {
+			return exit.UsageError(fmt.Sprintf("--%s: %v", flag.Name, err))
+		}
+	}
+	return nil
+}
