@@ -51,10 +51,10 @@ func (a asCaller) GetLimited(ctx context.Context, key string, limit int) (holdfa
 func (a asCaller) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
 	return a.Store.GetMulti(With(ctx, a.caller), keys)
 }
-func (a asCaller) History(ctx context.Context, req holdfast.HistoryRequest, _ func(string) bool) (holdfast.History, error) {
+func (a asCaller) History(ctx context.Context, req holdfast.HistoryRequest, _ storeapi.Scope) (holdfast.History, error) {
 	return a.Store.History(With(ctx, a.caller), req, nil)
 }
-func (a asCaller) Contention(ctx context.Context, from time.Time, limit int, _ func(string) bool) (holdfast.Contention, error) {
+func (a asCaller) Contention(ctx context.Context, from time.Time, limit int, _ storeapi.Scope) (holdfast.Contention, error) {
 	return a.Store.Contention(With(ctx, a.caller), from, limit, nil)
 }
 func (a asCaller) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {

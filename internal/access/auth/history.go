@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 )
 
 // History needs the verb list on the key. Without a key, it returns the history of the
 // keys that the caller may list.
-func (g *guard) History(ctx context.Context, req holdfast.HistoryRequest, _ func(string) bool) (holdfast.History, error) {
+func (g *guard) History(ctx context.Context, req holdfast.HistoryRequest, _ storeapi.Scope) (holdfast.History, error) {
 	req, invalid := req.Normal()
 	e, err := authorize(ctx, invalid, List)
 	if err != nil {
@@ -23,13 +24,13 @@ func (g *guard) History(ctx context.Context, req holdfast.HistoryRequest, _ func
 	if err != nil {
 		return holdfast.History{}, err
 	}
-	h, err := g.store.History(ctx, req, func(key string) bool { return e.grants.allow(List, key) })
+	h, err := g.store.History(ctx, req, e.grants.scope(List))
 	h.AllKeys = new(req.Key != "" || e.grants.everywhere(List, req.Prefix))
 	return h, err
 }
 
 // Contention returns the prefixes under which the caller may list every key.
-func (g *guard) Contention(ctx context.Context, from time.Time, limit int, _ func(string) bool) (holdfast.Contention, error) {
+func (g *guard) Contention(ctx context.Context, from time.Time, limit int, _ storeapi.Scope) (holdfast.Contention, error) {
 	e, err := current(ctx)
 	if err != nil {
 		return holdfast.Contention{}, err
@@ -37,5 +38,5 @@ func (g *guard) Contention(ctx context.Context, from time.Time, limit int, _ fun
 	if len(e.grants.within(List, "")) == 0 {
 		return holdfast.Contention{}, e.noneUnder(List, "")
 	}
-	return g.store.Contention(ctx, from, limit, func(prefix string) bool { return e.grants.everywhere(List, prefix) })
+	return g.store.Contention(ctx, from, limit, e.grants.scope(List))
 }

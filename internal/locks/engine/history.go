@@ -1,10 +1,8 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"io"
-	"strings"
 	"time"
 
 	"holdfast"
@@ -14,7 +12,7 @@ import (
 )
 
 // History implements [storeapi.Store]. On a follower, the answer may be slightly out of date.
-func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visible func(key string) bool) (holdfast.History, error) {
+func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope) (holdfast.History, error) {
 	if ctx.Err() != nil {
 		return holdfast.History{}, context.Cause(ctx)
 	}
@@ -26,15 +24,15 @@ func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visi
 		return holdfast.History{}, err
 	}
 	if req.ByKey {
-		return s.engine.history.ReadByKey(req, visible, s.engine.eachPresent)
+		return s.engine.history.ReadByKey(req, visible.Allows, s.engine.eachPresent)
 	}
 	now := time.Now() // the page may lack what happens from here on
-	page, err := history.NewPage(req, visible)
+	page, err := history.NewPage(req, visible.Allows)
 	if err != nil {
 		return holdfast.History{}, err
 	}
 	if page.WantsPresent() {
-		s.engine.addPresent(page, req)
+		s.engine.addPresent(page, req, visible)
 	}
 	h := s.engine.history.Read(page)
 	h.Now = now.UTC()
@@ -51,17 +49,13 @@ func (e *Engine) eachPresent(key string, yield func(*table.Past)) {
 }
 
 // addPresent adds the present holds and the queued requests to a page of the history.
-func (e *Engine) addPresent(page *history.Page, req holdfast.HistoryRequest) {
-	snapshot := e.Snapshot()
-	snapshot.EachHeld(cmp.Or(req.Key, req.Prefix), func(h *table.Past) bool {
-		if req.Key != "" && h.Key != req.Key || !strings.HasPrefix(h.Key, req.Prefix) {
-			return false
-		}
+func (e *Engine) addPresent(page *history.Page, req holdfast.HistoryRequest, visible storeapi.Scope) {
+	present := e.presentState(req, visible)
+	present.eachHeld(func(h *table.Past) {
 		h.Since = e.history.Known(h.Since)
 		page.AddPresent(h)
-		return true
 	})
-	snapshot.EachWaiting(func(w *table.Waiting) bool {
+	present.eachWaiting(func(w *table.Waiting) bool {
 		for i := range w.Asks {
 			ask := &w.Asks[i]
 			wait := holdfast.PastWait{Key: ask.Key, UID: w.UID, Mode: ask.Mode, Limit: ask.Limit, Note: w.Note}
@@ -73,7 +67,7 @@ func (e *Engine) addPresent(page *history.Page, req holdfast.HistoryRequest) {
 	})
 }
 
-func (s *Service) Contention(ctx context.Context, from time.Time, limit int, visible func(prefix string) bool) (holdfast.Contention, error) {
+func (s *Service) Contention(ctx context.Context, from time.Time, limit int, visible storeapi.Scope) (holdfast.Contention, error) {
 	if ctx.Err() != nil {
 		return holdfast.Contention{}, context.Cause(ctx)
 	}
@@ -81,9 +75,10 @@ func (s *Service) Contention(ctx context.Context, from time.Time, limit int, vis
 		return holdfast.Contention{}, storeapi.ErrNoHistory()
 	}
 	now := time.Now()
-	waits, snapshot := history.NewContention(from, visible), s.engine.Snapshot()
-	snapshot.EachWaiting(func(w *table.Waiting) bool {
-		since := max(s.engine.history.Known(w.Since), snapshot.LeaderSince())
+	waits := history.NewContention(from, visible.Covers)
+	present := s.engine.presentState(holdfast.HistoryRequest{}, visible)
+	present.eachWaiting(func(w *table.Waiting) bool {
+		since := max(s.engine.history.Known(w.Since), present.snapshot.LeaderSince())
 		waited := max(0, now.Sub(time.UnixMilli(since)))
 		for i := range w.Asks {
 			waits.AddPresent(w.Asks[i].Key, waited)

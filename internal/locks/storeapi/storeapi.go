@@ -30,13 +30,13 @@ type Store interface {
 	// Transact makes all changes of t, or none if a key or a hold is not as t says.
 	Transact(ctx context.Context, t Transaction) (Transacted, error)
 
-	// History returns a page of the past locks with keys for which visible returns true. A nil visible means all keys. It fails with
-	// [ErrNoHistory] if the store remembers nothing.
-	History(ctx context.Context, req holdfast.HistoryRequest, visible func(key string) bool) (holdfast.History, error)
+	// History returns a page of the past locks on the keys in visible. A nil visible means all keys.
+	// It fails with [ErrNoHistory] if the store remembers nothing.
+	History(ctx context.Context, req holdfast.HistoryRequest, visible Scope) (holdfast.History, error)
 
-	// Contention returns the waits by prefix, up to limit of the prefixes for which visible returns true. A zero from
-	// means everything that is known. It fails as History does.
-	Contention(ctx context.Context, from time.Time, limit int, visible func(prefix string) bool) (holdfast.Contention, error)
+	// Contention returns the waits by prefix, for up to limit of the prefixes that visible covers. A
+	// zero from means everything that is known. It fails as History does.
+	Contention(ctx context.Context, from time.Time, limit int, visible Scope) (holdfast.Contention, error)
 
 	// Arrange records the arrival of a call by uid about keys or tokens, so that calls about the same hold keep their order, even if
 	// different goroutines make them. The call must be made later with a ctx that in returns, and end must be called when it has been

@@ -147,7 +147,7 @@ func (t *Table) EachKey(prefix, uid, after string, waited bool, yield func(key s
 	case uid != "":
 		keys = func(from string, yield func(string) bool) { t.keysOfUID(uid, from, yield) }
 	case waited:
-		keys = t.queuedKeysFrom
+		keys = t.QueuedKeysFrom
 	}
 	keys(max(prefix, after), func(key string) bool {
 		switch {
@@ -184,8 +184,8 @@ func (t *Table) keysFrom(from string, yield func(string) bool) {
 	}
 }
 
-// queuedKeysFrom yields, in order, the keys from from on that have waiters.
-func (t *Table) queuedKeysFrom(from string, yield func(string) bool) {
+// QueuedKeysFrom yields, in order, the keys from from on that have waiters.
+func (t *Table) QueuedKeysFrom(from string, yield func(string) bool) {
 	t.queues.Ascend(from, func(key string, _ *queue) bool { return yield(key) })
 }
 

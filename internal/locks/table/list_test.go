@@ -19,7 +19,7 @@ func TestListStopsAtItsLimit(t *testing.T) {
 	for name, list := range map[string]func(yield func(string) bool){
 		"all":        func(yield func(string) bool) { table.keysFrom("", yield) },
 		"of a":       func(yield func(string) bool) { table.keysOfUID("a", "", yield) },
-		"waited for": func(yield func(string) bool) { table.queuedKeysFrom("", yield) },
+		"waited for": func(yield func(string) bool) { table.QueuedKeysFrom("", yield) },
 	} {
 		for limit := 1; limit <= 5; limit++ {
 			n := 0

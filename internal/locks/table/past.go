@@ -60,12 +60,36 @@ func (t *Table) EachHeldOn(key string, yield func(*Past)) {
 	}
 }
 
+// HeldBy returns the current holds of uid, ordered by key. It returns false if there are more than
+// limit.
+func (t *Table) HeldBy(uid string, limit int) ([]Past, bool) {
+	var held []Past
+	t.holds.eachOf(uid, "", func(h *hold) bool {
+		held = append(held, t.clock.past(h, t.version))
+		return len(held) <= limit
+	})
+	if len(held) > limit {
+		return nil, false
+	}
+	return held, true
+}
+
 // Waiting is a queued request.
 type Waiting struct {
 	Since int64 // when it was queued, as in Command.Time; zero if it is not known
 	Asks  []holdfast.Ask
 	UID   string
 	Note  string
+}
+
+// WaitingAt returns the request at a queue position, which must be queued.
+func (t *Table) WaitingAt(position uint64) Waiting {
+	return t.clock.waiting(t.waiterAt(position).request)
+}
+
+// waiting returns the record of a queued request.
+func (c *clock) waiting(r *request) Waiting {
+	return Waiting{Since: c.wall(r.since), Asks: r.asks, UID: r.uid, Note: r.note}
 }
 
 // Time returns the time of the last command, as in Command.Time; zero if it is not known.

@@ -103,7 +103,8 @@ func (s *Snapshot) EachHeld(key string, yield func(*Past) bool) {
 // EachWaiting yields the queued requests, in their order, until yield returns false.
 func (s *Snapshot) EachWaiting(yield func(*Waiting) bool) {
 	s.requests.Scan(func(r *request) bool {
-		return yield(&Waiting{Since: s.clock.wall(r.since), Asks: r.asks, UID: r.uid, Note: r.note})
+		w := s.clock.waiting(r)
+		return yield(&w)
 	})
 }
 

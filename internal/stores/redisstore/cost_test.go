@@ -13,6 +13,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/test/redistest"
 )
 
@@ -327,6 +328,26 @@ func TestListForBusyOwnerDoesNotReadKeysOfOthers(t *testing.T) {
 	if manyScripts > fewScripts || manyKeys > fewKeys {
 		t.Errorf("a page took %d scripts and %d key reads next to 200 other keys, and %d and %d next to 2000; want no growth",
 			fewScripts, fewKeys, manyScripts, manyKeys)
+	}
+}
+
+func TestHistoryDoesNotReadForbiddenKeys(t *testing.T) {
+	s, keysRead := counting(t, "key(name)")
+	put(t, s, "u", statusGranted, holdfast.Keys("a", "c")...)
+	visible := storeapi.Scope{{Prefix: "b/"}, {Prefix: "", Allowed: true}}
+	cost := func() int {
+		keysRead()
+		history, err := s.History(t.Context(), holdfast.HistoryRequest{}, visible)
+		if err != nil || len(history.Holds) != 2 {
+			t.Fatalf("got %d holds, %v, want those on a and c", len(history.Holds), err)
+		}
+		return keysRead()
+	}
+	holdMany(t, s, "b/1/", 1100)
+	few := cost()
+	holdMany(t, s, "b/2/", 9900)
+	if many := cost(); many > few {
+		t.Errorf("%d keys were read next to 1100 forbidden keys and %d next to 11000, want no growth", few, many)
 	}
 }
 

@@ -40,7 +40,7 @@ func (s *Store) rememberLock(req *holdfast.LockRequest, grant holdfast.Grant, er
 // CountPrefixes counts the waits for keys with these prefixes separately; see [stats.Counts].
 func (s *Store) CountPrefixes(prefixes []string) { s.counts.ByPrefix.Name(prefixes) }
 
-func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visible func(key string) bool) (holdfast.History, error) {
+func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope) (holdfast.History, error) {
 	if !s.past.Enabled() {
 		return holdfast.History{}, storeapi.ErrNoHistory()
 	}
@@ -50,19 +50,19 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	}
 	if req.ByKey { // without the current holds: asking Redis for each key would take too long
 		s.past.Sweep()
-		h, err := s.past.ReadByKey(req, visible, func(string, func(*table.Past)) {})
+		h, err := s.past.ReadByKey(req, visible.Allows, func(string, func(*table.Past)) {})
 		h.Partial = true
 		return h, err
 	}
 	now := s.redisTime() // the page may lack what happens from here on
-	page, err := history.NewPage(req, visible)
+	page, err := history.NewPage(req, visible.Allows)
 	if err != nil {
 		return holdfast.History{}, err
 	}
 	asked := uint64(0)
 	if page.WantsPresent() {
 		asked = s.past.Ask()
-		err := s.eachPresent(ctx, req, func(lock *holdfast.Lock) {
+		err := s.eachPresent(ctx, req, visible, func(lock *holdfast.Lock) {
 			now := s.redisTime()
 			for i := range lock.Waiters {
 				w := &lock.Waiters[i]
@@ -87,8 +87,8 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	return h, nil
 }
 
-// eachPresent yields the current state of the keys that req selects.
-func (s *Store) eachPresent(ctx context.Context, req holdfast.HistoryRequest, yield func(*holdfast.Lock)) error {
+// eachPresent yields the current state of the keys in visible that req selects.
+func (s *Store) eachPresent(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope, yield func(*holdfast.Lock)) error {
 	if req.Key != "" {
 		lock, err := s.GetLimited(ctx, req.Key, holdfast.MaxPage)
 		if err == nil {
@@ -96,29 +96,26 @@ func (s *Store) eachPresent(ctx context.Context, req holdfast.HistoryRequest, yi
 		}
 		return err
 	}
-	return s.eachListed(ctx, holdfast.ListRequest{Prefix: req.Prefix, UID: req.UID, Limit: holdfast.MaxPage, Waiters: holdfast.MaxPage}, yield)
+	return s.eachListed(ctx, holdfast.ListRequest{Prefix: req.Prefix, UID: req.UID, Limit: holdfast.MaxPage, Waiters: holdfast.MaxPage}, visible, yield)
 }
 
-func (s *Store) eachListed(ctx context.Context, list holdfast.ListRequest, yield func(*holdfast.Lock)) error {
-	for more := true; more; more = list.After != "" {
-		page, err := s.List(ctx, list)
+// eachListed yields the current state of the keys in visible that list selects.
+func (s *Store) eachListed(ctx context.Context, list holdfast.ListRequest, visible storeapi.Scope, yield func(*holdfast.Lock)) error {
+	for lock, err := range visible.Locks(ctx, s, list) {
 		if err != nil {
 			return err
 		}
-		for i := range page.Locks {
-			yield(&page.Locks[i])
-		}
-		list.After = page.Next
+		yield(&lock)
 	}
 	return nil
 }
 
-func (s *Store) Contention(ctx context.Context, from time.Time, limit int, visible func(prefix string) bool) (holdfast.Contention, error) {
+func (s *Store) Contention(ctx context.Context, from time.Time, limit int, visible storeapi.Scope) (holdfast.Contention, error) {
 	if !s.past.Enabled() {
 		return holdfast.Contention{}, storeapi.ErrNoHistory()
 	}
-	waits := history.NewContention(from, visible)
-	err := s.eachListed(ctx, holdfast.ListRequest{Waited: true, Limit: holdfast.MaxPage, Waiters: holdfast.MaxPage}, func(lock *holdfast.Lock) {
+	waits := history.NewContention(from, visible.Covers)
+	err := s.eachListed(ctx, holdfast.ListRequest{Waited: true, Limit: holdfast.MaxPage, Waiters: holdfast.MaxPage}, visible, func(lock *holdfast.Lock) {
 		for i := range lock.Waiters {
 			waits.AddPresent(lock.Key, lock.Waiters[i].Waited)
 		}

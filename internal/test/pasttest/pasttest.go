@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/verify"
 )
 
@@ -24,7 +25,7 @@ const (
 // Service is the part of a store that the clients use and the checks read.
 type Service interface {
 	holdfast.Service
-	History(ctx context.Context, req holdfast.HistoryRequest, visible func(key string) bool) (holdfast.History, error)
+	History(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope) (holdfast.History, error)
 }
 
 // Record is what clients know of their holds.

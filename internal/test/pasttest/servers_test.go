@@ -16,6 +16,7 @@ import (
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/test/needs"
 	"holdfast/internal/test/pasttest"
 	"holdfast/internal/test/proof/faults"
@@ -26,7 +27,7 @@ var seed = flag.Uint64("past.seed", 54, "seed of the clocks and faults")
 // service is a server, as its clients see it.
 type service struct{ *client.Client }
 
-func (s service) History(ctx context.Context, req holdfast.HistoryRequest, _ func(string) bool) (holdfast.History, error) {
+func (s service) History(ctx context.Context, req holdfast.HistoryRequest, _ storeapi.Scope) (holdfast.History, error) {
 	return s.Client.History(ctx, req)
 }
 

@@ -1,0 +1,118 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"holdfast"
+	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/locks/table"
+)
+
+// presentState gives a history request the holds and queued requests of one moment. Its methods
+// yield everything that the request selects and possibly more, so the caller must still filter.
+//
+// A snapshot is read without the engine's mutex, but it has no index of holds by owner or of queued
+// requests by key. These are copied from the table's indexes instead, if there are at most
+// statePart of them. Only a larger selection scans the snapshot.
+type presentState struct {
+	req      holdfast.HistoryRequest
+	visible  storeapi.Scope
+	snapshot *table.Snapshot
+
+	owned       []table.Past // the holds of req.UID
+	ownedCopied bool
+
+	waiting       []table.Waiting // the requests for the selected keys, in queue order
+	waitingCopied bool
+}
+
+func (e *Engine) presentState(req holdfast.HistoryRequest, visible storeapi.Scope) *presentState {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	p := &presentState{req: req, visible: visible, snapshot: e.table.Snapshot()}
+	if req.UID != "" && req.Key == "" {
+		p.owned, p.ownedCopied = e.table.HeldBy(req.UID, statePart)
+	}
+	p.waiting, p.waitingCopied = p.copyWaiting(e.table)
+	return p
+}
+
+// copyWaiting returns the requests that wait for the selected keys, in queue order. It returns
+// false if their queues have more than statePart entries.
+func (p *presentState) copyWaiting(t *table.Table) ([]table.Waiting, bool) {
+	var positions []uint64
+	fits := true
+	keyOf := func(key string) string { return key }
+	scan(p, t.QueuedKeysFrom, keyOf, func(key string) bool {
+		fits = len(positions)+t.QueueLength(key) <= statePart
+		if !fits {
+			return false
+		}
+		t.EachWaiterFor(key, func(w table.Waiter) bool {
+			positions = append(positions, w.Position)
+			return true
+		})
+		return true
+	})
+	if !fits {
+		return nil, false
+	}
+	slices.Sort(positions)
+	var waiting []table.Waiting
+	for _, position := range slices.Compact(positions) {
+		waiting = append(waiting, t.WaitingAt(position))
+	}
+	return waiting, true
+}
+
+func (p *presentState) eachWaiting(yield func(*table.Waiting) bool) {
+	if !p.waitingCopied {
+		p.snapshot.EachWaiting(yield)
+		return
+	}
+	for i := range p.waiting {
+		if !yield(&p.waiting[i]) {
+			return
+		}
+	}
+}
+
+func (p *presentState) eachHeld(yield func(*table.Past)) {
+	if p.ownedCopied {
+		for i := range p.owned {
+			yield(&p.owned[i])
+		}
+		return
+	}
+	keyOf := func(h *table.Past) string { return h.Key }
+	scan(p, p.snapshot.EachHeld, keyOf, func(h *table.Past) bool {
+		yield(h)
+		return true
+	})
+}
+
+// scan yields the items of an index whose keys p selects, until yield returns false. ascend must
+// yield the items in the order of their keys, starting at the key from. scan visits only one item
+// of each range of excluded keys.
+func scan[T any](p *presentState, ascend func(from string, yield func(T) bool), keyOf func(T) string, yield func(T) bool) {
+	stopped := false
+	for cursor := p.visible.Cursor(cmp.Or(p.req.Key, p.req.Prefix), ""); !cursor.Done() && !stopped; {
+		prefix, after := cursor.Range()
+		excluded := ""
+		ascend(max(prefix, after+"\x00"), func(item T) bool { // after+"\x00" is the next string after it
+			key := keyOf(item)
+			if !strings.HasPrefix(key, prefix) || p.req.Key != "" && key != p.req.Key {
+				return false
+			}
+			if !p.visible.Allows(key) {
+				excluded = key
+				return false
+			}
+			stopped = !yield(item)
+			return !stopped
+		})
+		cursor.Advance(excluded)
+	}
+}
