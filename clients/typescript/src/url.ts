@@ -1,10 +1,14 @@
 import { HoldfastError } from "./error.js";
 
+/** Matches PEM text, an access token, or a private key in base64. */
+const secret = /-----BEGIN |^hf_[\w-]{43}$|^[A-Z][A-Za-z0-9+/]{59}/;
+
 /** Reads the URL of a server. Without a scheme it is plain HTTP. */
 export function parseURL(text: string | URL): URL {
+  if (secret.test(String(text))) throw new TypeError("server: the value looks like an access token or a private key, not a URL");
   const full = String(text).includes("://") ? String(text) : `http://${text}`;
-  // The text before an @ may contain a password, which no error shows. That of URL would.
-  const shown = String(text).replace(/^.*@/s, "…@");
+  // The text before an @ or after an = may contain a password, which no error shows. That of URL would.
+  const shown = String(text).replace(/^.*@/s, "…@").replace(/=.*/s, "=…");
   let server;
   try {
     server = new URL(full);

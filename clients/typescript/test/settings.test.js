@@ -40,6 +40,19 @@ suite("settings", { timeout: 120_000 }, () => {
     }
   });
 
+  test("a secret in place of a server is rejected, without its value", () => {
+    const secret = "s3cret";
+    for (const server of [
+      `-----BEGIN PRIVATE KEY-----\n${secret}\n-----END PRIVATE KEY-----`,
+      `hf_A${secret.repeat(7)}`,
+      `LS0t${secret.repeat(10)}`,
+      `http://host?token=${secret}`,
+      `http://me:${secret}/x@host`,
+    ]) {
+      assert.throws(() => new Holdfast(server), ({ name, message }) => name === "TypeError" && !message.includes(secret), server);
+    }
+  });
+
   test("fromEnv reads the servers and the token", async (t) => {
     const names = ["HOLDFAST_SERVER", "HOLDFAST_TOKEN", "HOLDFAST_CLIENT_CERT"];
     const before = names.map((name) => process.env[name]);
