@@ -74,7 +74,10 @@ func (s *Store) restore(ctx context.Context, name string) (open bool, err error)
 	if r.next == nil || r.next.name != name {
 		r.next = s.newTerm(name)
 		if client := s.conn.Client(); client != nil { // no call runs them before the term begins
-			s.load(ctx, client, r.next, false, s.scripts.lock, s.scripts.unlock, s.scripts.batch, s.scripts.extend, s.scripts.claim, s.scripts.tick)
+			err := s.load(ctx, client, r.next, false, s.scripts.lock, s.scripts.unlock, s.scripts.batch, s.scripts.extend, s.scripts.claim, s.scripts.tick)
+			if isRejection(err) { // after other errors, each script is loaded on first use
+				return false, s.failure(ctx, err)
+			}
 		}
 	}
 	answer, err := s.runTerm(ctx, name, step, nil)

@@ -42,7 +42,11 @@ func (s *Store) newTerm(name string) *term {
 	return t
 }
 
-func (t *term) text(script *script) string { return "-- " + t.name + "\n" + script.source }
+// text returns the source of a script for this term. A script that is called without keys does
+// nothing, so that EVAL can load it where the SCRIPT command is not available.
+func (t *term) text(script *script) string {
+	return "if #KEYS == 0 then return 0 end -- " + t.name + "\n" + script.source
+}
 
 var errRestoring = holdfast.Unavailable(nil, "Redis has restarted or was replaced, and the servers repeat their last changes")
 
@@ -96,7 +100,10 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 			s.expiresIn(0)
 			timing.Sleep(ctx, termPause)
 		}
-		s.load(ctx, client, t, tries > 0, script)
+		err = s.load(ctx, client, t, tries > 0, script)
+		if isRejection(err) { // after other errors, the next attempt uses a new connection
+			return rueidis.NewErrorResult(err)
+		}
 		if latest := s.conn.Client(); latest != nil {
 			client = latest
 		}
@@ -122,6 +129,12 @@ func isUnknownScript(err error) bool {
 	return refusal != nil && refusal.IsNoScript()
 }
 
+// isRejection reports whether err is an error reply of Redis, as opposed to a network error.
+func isRejection(err error) bool {
+	_, rejected := rueidis.IsRedisErr(err)
+	return rejected
+}
+
 // whyClosed returns the error for a call that has waited in vain.
 func (s *Store) whyClosed() error {
 	s.mu.Lock()
@@ -134,11 +147,11 @@ func (s *Store) whyClosed() error {
 
 // load loads scripts of a term that this server has not loaded yet, or loads them again, if its process is still in charge. Otherwise
 // it ends the term. Both steps need the same connection. That is a new one, so only one call at a time does this.
-func (s *Store) load(ctx context.Context, client rueidis.Client, t *term, again bool, scripts ...*script) {
+func (s *Store) load(ctx context.Context, client rueidis.Client, t *term, again bool, scripts ...*script) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.loaded[scripts[0]] && !again || ctx.Err() != nil {
-		return
+		return nil
 	}
 	err := client.Dedicated(func(c rueidis.DedicatedClient) error {
 		goesOn, err := s.confirmTerm(ctx, c, t)
@@ -154,7 +167,11 @@ func (s *Store) load(ctx context.Context, client rueidis.Client, t *term, again 
 			commands[i] = c.B().ScriptLoad().Script(t.text(script)).Build()
 		}
 		for i, result := range c.DoMulti(ctx, commands...) {
-			if err := result.Error(); err != nil {
+			err := result.Error()
+			if isRejection(err) { // an ACL forbids SCRIPT, or the command was renamed
+				err = c.Do(ctx, c.B().Eval().Script(t.text(scripts[i])).Numkeys(0).Build()).Error()
+			}
+			if err != nil {
 				return err
 			}
 			t.loaded[scripts[i]] = true
@@ -162,6 +179,7 @@ func (s *Store) load(ctx context.Context, client rueidis.Client, t *term, again 
 		return nil
 	})
 	s.conn.Note(err)
+	return err
 }
 
 // endTerm makes all calls wait for the next term, which maintain begins.
