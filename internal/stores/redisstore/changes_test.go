@@ -3,6 +3,7 @@ package redisstore
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"holdfast"
 )
@@ -43,5 +44,100 @@ func TestOldChangesAreForgotten(t *testing.T) {
 	}
 	if lost := c.lost(0, 1); len(lost) != 2 || lost[0].hold.Key != "b" {
 		t.Errorf("got %+v, want b and c", lost)
+	}
+}
+
+// beatUntil sends a heartbeat each second from one time to another, both in seconds.
+func (c *changes) beatUntil(from, to int64) {
+	for second := from; second <= to; second++ {
+		c.expire(heartbeat{sent: second * 1e6, clock: 1000 + second})
+	}
+}
+
+func describe(all []change) []string {
+	var words []string
+	for _, change := range all {
+		words = append(words, change.kind.String()+" "+change.hold.Key)
+	}
+	return words
+}
+
+// A grant and its end may go through different servers, so the end must be remembered for longer.
+func TestEndsAreRememberedLongerThanGrants(t *testing.T) {
+	for seconds, want := range map[int64][]string{
+		9:  {"ended b", "granted a", "extended c"},
+		11: {"ended b", "extended c"},
+		29: {"ended b", "extended c"},
+		31: nil,
+	} {
+		var c changes
+		c.addOne(granted, "a", 1, 1, 2)
+		c.addOne(ended, "b", 2, 3, 4)
+		c.addOne(extended, "c", 3, 5, 6)
+		c.beatUntil(1, seconds)
+		// The time for which Redis is unreachable does not count.
+		if got := describe(c.lost(0, time.Hour.Microseconds())); !slices.Equal(got, want) {
+			t.Errorf("after %d s: got %q, want %q", seconds, got, want)
+		}
+	}
+}
+
+// On a busy server, an end outlasts the grants that were made at the same time.
+func TestEndsOutlastGrantsUnderLoad(t *testing.T) {
+	var c changes
+	c.addOne(granted, "old", 1, 1, 1)
+	c.addOne(ended, "old", 1, 1, 1)
+	for range maxChanges + maxChanges/4 {
+		c.addOne(granted, "new", 2, 2, 2)
+		c.addOne(ended, "new", 2, 2, 2)
+	}
+	got := describe(c.lost(0, 3))
+	if slices.Contains(got, "granted old") || !slices.Contains(got, "ended old") {
+		t.Error("want the end of the old hold to be remembered, and its grant forgotten")
+	}
+}
+
+// A replay writes the changes again, so a second failover can lose them again.
+func TestReplayedChangesDoNotAgeAtOnce(t *testing.T) {
+	var c changes
+	c.addOne(granted, "a", 1, 1, 2)
+	c.lost(0, 60e6)
+	c.beatUntil(61, 65)
+	if got := describe(c.lost(0, 66e6)); !slices.Equal(got, []string{"granted a"}) {
+		t.Errorf("got %q, want the grant", got)
+	}
+}
+
+func TestIdleServerFreesItsChanges(t *testing.T) {
+	var c changes
+	for range 2 * maxChanges {
+		c.addOne(granted, "a", 1, 1, 2)
+		c.addOne(extended, "a", 1, 1, 2)
+	}
+	c.beatUntil(1, 40)
+	if room := cap(c.latest) + cap(c.before) + cap(c.older); room > 0 {
+		t.Errorf("after 40 s there is room for %d changes, want none", room)
+	}
+	if len(c.heartbeats) > maxHeartbeats {
+		t.Errorf("%d heartbeats are remembered, want at most %d", len(c.heartbeats), maxHeartbeats)
+	}
+}
+
+// A Redis that has a heartbeat has all earlier changes, so they are not replayed.
+func TestChangesBeforeReplicatedHeartbeatAreNotReplayed(t *testing.T) {
+	var c changes
+	c.addOne(extended, "before", 1, 1, 2)
+	c.beatUntil(1, 1)
+	c.addOne(extended, "after", 1, 1.5e6, 1.5e6)
+	c.beatUntil(2, 2)
+	for clock, want := range map[int64][]string{
+		999:  {"extended before", "extended after"},
+		1001: {"extended after"},
+		1002: nil,
+	} {
+		c.foundHeartbeat(clock)
+		if got := describe(c.lost(0, 3e6)); !slices.Equal(got, want) {
+			t.Errorf("heartbeat at %d: got %q, want %q", clock, got, want)
+		}
 	}
 }

@@ -47,6 +47,9 @@ A replica may lack the last changes when it becomes the primary. So each server 
 (changes.go), and repeats them before any server runs another script (restore.go). Until then, Redis knows no other script: the text of
 each names the process of Redis for which it was loaded (term.go).
 
+The servers replay their changes in any order. Versions order the grants, and a number from the same
+counter orders the transactions that change a value or a TTL (lua/term.lua).
+
 # Time
 
 Holds expire by a lease clock in Redis. It follows the clock of the machine but does not jump when a

@@ -90,6 +90,13 @@ func (p *places) put(free *place, answer rueidis.RedisMessage) {
 	p.free = append(p.free, free)
 }
 
+// noteVersion records a version from an answer that has no place.
+func (p *places) noteVersion(version int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.newest = max(p.newest, version)
+}
+
 func (p *places) newestVersion() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()

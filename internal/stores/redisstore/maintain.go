@@ -48,6 +48,9 @@ func (s *Store) maintain(ctx context.Context) {
 // refresh does the due maintenance in Redis, and records whether Redis is available.
 func (s *Store) refresh(ctx context.Context) error {
 	full, err := s.tickAll(ctx)
+	if err != nil && err != errRestoring {
+		s.restoration.missedRedis = true
+	}
 	s.conn.LeaveFormerPrimary(ctx)
 	if err == nil || !errors.Is(ctx.Err(), context.Canceled) { // otherwise the store is being closed
 		s.setUnavailable(err)
@@ -120,6 +123,14 @@ func (s *Store) tickAll(ctx context.Context) (full, err error) {
 			return nil, err
 		}
 		s.expiresIn(now.left)
+		if age == "1" {
+			s.changes.expire(now.beat)
+		}
+		if now.unheard {
+			if err := s.forgetFlushed(ctx); err != nil {
+				return nil, err
+			}
+		}
 		if now.done < sweepBatch || ctx.Err() != nil {
 			return now.full, nil
 		}
@@ -133,6 +144,9 @@ type ticked struct {
 	left  int64  // the time until the next hold expires, in ms; -1 if there is none
 	event uint64 // the ID of the last event
 	full  error  // the error of a Redis that is full
+
+	beat    heartbeat
+	unheard bool // Redis had no earlier heartbeat of this server, so it may have lost its data
 }
 
 // tick runs the script tick. It also makes Redis continue to send events for some seconds, if this server follows them.
@@ -160,8 +174,28 @@ func (s *Store) tick(ctx context.Context, age string) (t ticked, err error) {
 	if text := f.text(); text != "" {
 		t.full = errors.New(text)
 	}
-	s.learnClock(f.number(), sent)
+	t.beat = heartbeat{sent: s.micros(sent), clock: f.number()}
+	t.unheard = f.number() == 1
+	s.learnClock(t.beat.clock, sent)
 	return t, nil
+}
+
+// signOffTimeout limits how long a server that stops waits for Redis to remove its heartbeat.
+const signOffTimeout = 250 * time.Millisecond
+
+// signOff removes the heartbeat of this server from Redis, so that the other servers do not wait for
+// it after a failover.
+func (s *Store) signOff() {
+	client := s.conn.Client()
+	if client == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), signOffTimeout)
+	defer cancel()
+	err := client.Do(ctx, client.B().Zrem().Key(s.keys[0]+"present").Member(s.id).Build()).Error()
+	if err != nil {
+		s.options.Log.Debug("cannot remove the heartbeat of this server from Redis", "reason", err)
+	}
 }
 
 // expiresIn records that a hold expires in ms milliseconds.

@@ -12,8 +12,8 @@ import (
 )
 
 // After a failover, Redis may lack its last changes. So each server repeats its own ones before any other script runs: see
-// term.go. Redis waits for all servers, but only briefly for silent ones (lua/term.lua). Then requests that wait are
-// evaluated again.
+// term.go. Redis grants nothing for a fixed pause, and for as long as a server makes progress in its replay; it
+// waits only briefly for a silent server (lua/term.lua). Then requests that wait are evaluated again.
 
 // restoration is the state of a server between two terms. Only maintain uses it.
 type restoration struct {
@@ -23,6 +23,15 @@ type restoration struct {
 	reached  int64 // by the lease clock before the term, in µs
 	late     bool  // the other servers had begun the term before this one repeated its changes
 	evaluate bool  // its waiters must be evaluated
+
+	// A replay that fails continues where it stopped, since all servers wait for it.
+	replaying string // the term for which lost was computed; "" if no replay is in progress
+	replayed  int    // the number of changes in lost that Redis has received
+	tooLate   int64  // the number of these that Redis could not apply
+
+	// missedRedis is set once Redis has been unavailable. If Redis is empty after that, it may have
+	// restarted, and other servers may be about to replay their changes.
+	missedRedis bool
 }
 
 // repeatBatch is the number of changes in one script.
@@ -63,9 +72,10 @@ func (s *Store) openTerm(ctx context.Context) error {
 // restore repeats the changes that Redis may have lost. It reports whether all servers have done so.
 func (s *Store) restore(ctx context.Context, name string) (open bool, err error) {
 	r, step := &s.restoration, "last"
-	if r.next == nil {
+	if r.next == nil && !r.missedRedis {
 		step = "new"
-	} else if r.next.name != name {
+	}
+	if r.next != nil && r.next.name != name {
 		if done, err := s.repeatChanges(ctx, name); !done {
 			return false, err
 		}
@@ -86,25 +96,32 @@ func (s *Store) restore(ctx context.Context, name string) (open bool, err error)
 
 // repeatChanges does not finish if another term has begun.
 func (s *Store) repeatChanges(ctx context.Context, name string) (done bool, err error) {
-	answer, err := s.runTerm(ctx, name, "first", nil)
-	if err != nil || answer.state == "other" {
-		return false, err
-	}
-	s.restoration.late = answer.state == "open"
-	s.restoration.lost = s.changes.lost(answer.before, s.micros(time.Now()))
-	late := int64(0)
-	for batch := range slices.Chunk(s.restoration.lost, repeatBatch) {
-		if answer, err = s.runTerm(ctx, name, "more", batch); err != nil {
+	r := &s.restoration
+	if r.replaying != name {
+		answer, err := s.runTerm(ctx, name, "first", nil)
+		if err != nil || answer.state == "other" {
 			return false, err
 		}
-		late += answer.lost
+		s.changes.foundHeartbeat(answer.heartbeat)
+		r.lost = s.changes.lost(answer.before, s.micros(time.Now()))
+		r.replaying, r.replayed, r.tooLate, r.late = name, 0, 0, answer.state == "open"
+	}
+	for batch := range slices.Chunk(r.lost[r.replayed:], repeatBatch) {
+		answer, err := s.runTerm(ctx, name, "more", batch)
+		if err != nil || answer.state == "other" {
+			return false, err
+		}
+		r.replayed += len(batch)
+		r.tooLate += answer.lost
+		r.late = answer.state == "open"
 	}
 	if err := s.waiters.restore(ctx, name); err != nil {
 		return false, err
 	}
-	if late > 0 {
-		s.options.Log.Error("this server has reached Redis too late after a failover, and its clients have lost locks", "locks", late)
+	if r.tooLate > 0 {
+		s.options.Log.Error("this server has reached Redis too late after a failover, and its clients have lost locks", "locks", r.tooLate)
 	}
+	r.replaying = ""
 	return true, nil
 }
 
@@ -112,6 +129,7 @@ func (s *Store) repeatChanges(ctx context.Context, name string) (done bool, err 
 func (s *Store) beginTerm(sent time.Time) {
 	r := &s.restoration
 	r.next.confirmed.Store(s.micros(sent))
+	r.next.begun.Store(s.micros(time.Now()))
 	s.term.Store(r.next)
 	r.evaluate = true
 	s.reconcileSoon()
@@ -124,7 +142,7 @@ func (s *Store) beginTerm(sent time.Time) {
 			s.unlockLater(holdfast.UnlockRequest{UID: c.hold.UID, Tokens: []holdfast.Token{token}}, s.start.Add(time.Duration(c.asked)*time.Microsecond), false)
 		}
 	}
-	r.lost = nil
+	r.lost, r.replaying = nil, ""
 }
 
 // termState is the answer of lua/term.lua.
@@ -132,14 +150,16 @@ type termState struct {
 	state  string
 	before uint64 // the version counter from before the term
 	lost   int64  // the number of holds that could not be repeated in time
+
+	heartbeat int64 // the time of the last heartbeat of this server that Redis has; only after the step "first"
 }
 
 func (s *Store) runTerm(ctx context.Context, name, step string, changes []change) (termState, error) {
-	reached := int64(0)
+	reached, previous := int64(0), ""
 	if step == "first" {
-		reached = s.restoration.reached
+		reached, previous = s.restoration.reached, s.restoration.next.name
 	}
-	args := []string{name, s.id, step, strconv.FormatInt(s.places.newestVersion(), 10), strconv.FormatInt(reached, 10)}
+	args := []string{name, s.id, step, strconv.FormatInt(s.places.newestVersion(), 10), strconv.FormatInt(reached, 10), previous}
 	now := s.micros(time.Now())
 	for i := range changes {
 		c := &changes[i]
@@ -148,12 +168,16 @@ func (s *Store) runTerm(ctx context.Context, name, step string, changes []change
 		}
 		h := &c.hold
 		left := h.Exp.Milliseconds() - (now-c.answered)/1000
+		mode := encodeMode(&holdfast.Ask{Mode: h.Mode, Limit: h.Limit})
+		if c.kind == updated {
+			mode = c.update.String()
+		}
 		args = append(args, h.Key, h.UID, strconv.FormatUint(h.Version, 10), c.kind.String(), strconv.FormatInt(left, 10), millis(h.Exp),
-			encodeMode(&holdfast.Ask{Mode: h.Mode, Limit: h.Limit}), h.Note)
+			mode, h.Note)
 	}
 	answer, err := s.run(ctx, s.scripts.term, args...)
 	f := fields{answer}
-	return termState{f.text(), uint64(f.number()), f.number()}, err
+	return termState{f.text(), uint64(f.number()), f.number(), f.number()}, err
 }
 
 // restore corrects the queues before a term: requests may have left since, and others may be lost. It does nothing if the store

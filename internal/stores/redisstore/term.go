@@ -21,6 +21,7 @@ type term struct {
 	sums map[*script]string // the SHA-1 of each script
 
 	confirmed atomic.Int64 // when a script was sent that found this process in charge, in µs since the store was opened
+	begun     atomic.Int64 // when this server let calls run in the term, in the same unit
 
 	mu     sync.Mutex
 	loaded map[*script]bool
@@ -52,6 +53,14 @@ var errRestoring = holdfast.Unavailable(nil, "Redis has restarted or was replace
 
 // inMaintenance is the key of a context value. Calls with it do not wait for the next term, since their caller has to begin that.
 type inMaintenance struct{}
+
+// termOfCall is the key of a context value of type *termRecord, in which exec records the term in
+// which it has sent a script.
+type termOfCall struct{}
+
+type termRecord struct {
+	begun int64 // term.begun; 0 if no script was sent in a term
+}
 
 // awaitTerm returns the current term, or the next one. caller is the context of the call, and ctx limits this attempt.
 func (s *Store) awaitTerm(caller, ctx context.Context) (*term, error) {
@@ -91,6 +100,9 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 				continue
 			}
 		}
+		if record, ok := caller.Value(termOfCall{}).(*termRecord); ok {
+			record.begun = t.begun.Load()
+		}
 		result := client.Do(ctx, client.B().Evalsha().Sha1(t.sums[script]).Numkeys(int64(len(s.keys))).Key(s.keys...).Arg(args...).Build())
 		if !isUnknownScript(result.Error()) {
 			return result
@@ -117,8 +129,12 @@ func (s *Store) confirmTerm(ctx context.Context, client rueidis.CoreClient, t *t
 	if isUnknownScript(err) {
 		return false, nil
 	}
-	if f := (fields{answer}); err != nil || f.text() != t.name {
+	if err != nil {
 		return false, err
+	}
+	f := fields{answer}
+	if current := f.text(); current != t.name && current != "" { // FLUSHALL removes the name, but the term goes on
+		return false, nil
 	}
 	t.confirmed.Store(s.micros(sent))
 	return true, nil

@@ -1,28 +1,77 @@
--- term TERM SERVER STEP NEWEST REACHED (KEY UID VERSION KIND LEFT EXP MODE NOTE)…: after a failover, each server repeats its last
--- changes, which Redis may have lost. TERM is the script in charge of the lease clock. STEP is "last" if all changes were sent,
--- or "new" if the server has just started and has none. NEWEST is the highest version that the server knows.
--- REACHED is what the lease clock had reached before the failover, if STEP is "first", and otherwise 0.
+-- term TERM SERVER STEP NEWEST REACHED PREVIOUS (KEY UID VERSION KIND LEFT EXP MODE NOTE)…: after a
+-- failover, each server replays its recent changes, which Redis may have lost. TERM is the script in
+-- charge of the lease clock. NEWEST is the highest version that the server knows. If STEP is "first",
+-- REACHED is what the lease clock had reached before the failover, and PREVIOUS is the server's last
+-- term; otherwise they are 0 and "".
 --
--- KIND is "granted", "again" (the owner has asked for the hold again, perhaps since the first answer was lost), "extended" or
--- "ended". LEFT is the ms until the hold expires, and MODE as in a request.
+-- STEP is one of:
+--   first  the server begins its replay
+--   more   a batch of changes follows
+--   last   the server has sent all its changes, and asks whether the term is open
+--   new    like "last", from a server that has just started and reached Redis on its first attempt
+--   late   changes follow whose replies arrived too late for the replay; no client knows of them yet
 --
--- {state, version counter from before the term, how many of the holds are lost since the server was too late}. The state is "open"
--- if Redis may grant locks again, "closed", or "other" if another script is in charge.
+-- KIND is "granted", "again" (the owner has requested the hold again, perhaps because the first
+-- response was lost), "extended", "updated" (by transact.lua) or "ended". LEFT is the ms until the
+-- hold expires. MODE is as in a request; for "updated", see readUpdate.
+--
+-- Returns {state, version counter from before the term, number of changes that are lost because the
+-- server was too late, time of the server's last heartbeat in Redis if STEP is "first"}. The state is
+-- "open" if Redis may grant locks again, "closed", or "other" if another script is in charge.
+--
+-- Servers of release cb1e71aa use the hash `term` with their own version of this script, so its
+-- fields keep their meaning:
+--   name, open, before  the term, whether it is open, and the version counter from before it
+--   began               when the term began, or when a server last made progress in its replay
+--   earliest            the term does not open before this time; cb1e71aa ignores it
+--   process             identifies the Redis process of the term, if INFO is permitted
+--   @SERVER             this server has finished its replay: DONE, or 1 for cb1e71aa
+--   a mark              by uid, key and version of a hold: "ended", "repeated", or the deadline of an
+--                       extension that was replayed before the grant
 
-local SILENCE = 3000000 -- µs for which Redis waits for servers that do not come
+local SILENCE = 3000000 -- µs for which Redis waits for a known server that makes no progress
+-- µs for which a term stays closed after a failover. A server that Redis does not know, because the replica lacks
+-- its first heartbeat, arrives within this time. It is shorter than the default timeout of a call.
+local PAUSE = 1800000
+-- A member of `present` that never finishes a replay. It makes servers of cb1e71aa observe the pause.
+local PLACEHOLDER = 'pause'
+local DONE = '2'
+local SHORTEN_BATCH = 500
 
 call('DEL', P .. 'probe') -- as in extend.lua
-local name, server = ARGV[1], ARGV[2]
+local name, server, step = ARGV[1], ARGV[2], ARGV[3]
 if (call('GET', P .. 'lease') or ''):sub(-#name) ~= name then return {'other', 0, 0} end
 
-local term = P .. 'term'
-local current, open, before, began = unpack(call('HMGET', term, 'name', 'open', 'before', 'began'))
+local term, present = P .. 'term', P .. 'present'
+-- These keys exist only while the term is closed, and contain marks of holds.
+local updates = term .. ':updates' -- hash: the newest value and the newest TTL that were replayed
+local extensions = term .. ':extensions' -- sorted set: the latest deadline from a plain extension
+local shortened = term .. ':shortened' -- set: holds whose TTL an update has shortened
+
+-- Returns a string that changes with every restart and every promotion of Redis, or "" if INFO is not
+-- permitted.
+local function identifyProcess()
+  local info = redis.pcall('INFO', 'server', 'replication')
+  if type(info) ~= 'string' then return '' end
+  local run, history = info:match('run_id:(%x+)'), info:match('master_replid:(%x+)')
+  return run and history and run .. history or ''
+end
+
+-- Adds a server to those that Redis waits for. The times in `present` are from the previous primary.
+local function expect(id)
+  local latest = call('ZREVRANGE', present, 0, 0, 'WITHSCORES')[2]
+  call('ZADD', present, latest or now, id)
+end
+
+local current, open, before, began, earliest, lastProcess =
+  unpack(call('HMGET', term, 'name', 'open', 'before', 'began', 'earliest', 'process'))
+local followsOpenTerm = open and current == ARGV[6]
 readLease() -- holds from before the failover end by the lease clock
 if current ~= name then
   -- If the last term never opened, Redis may lack changes from before that one.
   if not current or open then before = string.format('%.0f', counter()) end
   -- A server that has just started has waited for the others already: see othersFirst in lease.go.
-  open, began = false, string.format('%.0f', ARGV[3] == 'new' and now - SILENCE / 2 or now)
+  open, earliest, began = false, false, string.format('%.0f', step == 'new' and now - SILENCE / 2 or now)
   call('DEL', term)
   call('HSET', term, 'name', name, 'before', before, 'began', began)
   -- If the clock of this Redis is behind, holds end late. But expired holds must not return.
@@ -38,6 +87,22 @@ if current ~= name then
     end
   end
 end
+if not open and not earliest then
+  local process = identifyProcess()
+  local firstUse = step == 'new' and not current
+  -- After SCRIPT FLUSH or the eviction of a script, Redis has lost no data and knows every server.
+  local noFailover = followsOpenTerm and process ~= '' and process == lastProcess
+  earliest = string.format('%.0f', (firstUse or noFailover) and now or now + PAUSE)
+  call('HSET', term, 'earliest', earliest, 'process', process)
+  call('DEL', updates, extensions, shortened)
+  expect(PLACEHOLDER)
+end
+local lastHeartbeat = step == 'first' and call('ZSCORE', present, server) or 0
+if not open and (step == 'first' or step == 'more') then
+  -- The other servers wait for as long as this one makes progress, even if Redis did not know it.
+  call('HSET', term, 'began', string.format('%.0f', now))
+  expect(server)
+end
 before = tonumber(before)
 local known = tonumber(ARGV[4])
 if known > counter() and known < now + 365 * 86400 * 1000000 then newest, last = known, known end -- as in tick.lua
@@ -47,9 +112,13 @@ if known > counter() and known < now + 365 * 86400 * 1000000 then newest, last =
 --
 -- The servers repeat each answer with the hold, except those that were withdrawn. So they are counted; see answersOf. Returns whether
 -- the hold is there.
-local function repeatGrant(k, h, noted)
+local function repeatGrant(k, h, kind, noted)
   local own, older = hold(k, h.uid), {}
   if own and own.version == h.version and open and noted ~= 'repeated' then return end -- granted in this term
+  -- A repeated request does not change a hold's limit, and does not make an exclusive hold shared.
+  if own and own.version == h.version and h.shared and (kind == 'again' or not own.shared) then
+    h.shared, h.limit = own.shared, own.limit
+  end
   local over = noted == 'ended' or own and own.version > h.version
   for _, other in ipairs(holds(k)) do
     if other.uid ~= h.uid and not (h.shared and other.shared) then
@@ -64,6 +133,7 @@ local function repeatGrant(k, h, noted)
   if own and own.version == h.version then
     answers, gone = answersOf(k, own)
     h.exp, h.deadline = math.max(h.exp, own.exp), math.max(h.deadline, own.deadline)
+    if own.note ~= '' and (kind == 'granted' or h.note == '') then h.note = own.note end
   end
   h.old = own and own.old
   putHold(k, h)
@@ -71,56 +141,136 @@ local function repeatGrant(k, h, noted)
   return true
 end
 
-local lost = 0
-for i = 6, #ARGV, 8 do
-  local name, uid, token, kind, left, exp, mode, note = unpack(ARGV, i, i + 7)
-  local k, version, deadline = key(name), tonumber(token), now - leaseBehind + left * 1000
-  local h, mark = hold(k, uid), uid .. '\0' .. name .. '\0' .. token
-  local noted = call('HGET', term, mark) -- the servers come in any order
+-- Decodes the MODE of an update: its number from the version counter, "1" if it has shortened the
+-- TTL or "0", and the value that it has replaced.
+local function readUpdate(mode)
+  local number, shortens, replaced = mode:match('^(%d+) (%d) (.*)$')
+  return {number = number, shortens = shortens == '1', replaced = replaced}
+end
+
+-- Stores text in a field of `updates`, unless a later update has been stored there.
+local function keepNewest(field, number, text)
+  local kept = call('HGET', updates, field)
+  if not kept or tonumber(kept:match('^%d+')) <= tonumber(number) then call('HSET', updates, field, number .. ' ' .. text) end
+end
+
+-- Returns the text that keepNewest has stored in a field, or false.
+local function newestOf(field)
+  local kept = call('HGET', updates, field)
+  return kept and kept:match('^%d+ (.*)$')
+end
+
+-- Replays one change. The servers arrive in any order, so a change may precede the grant of its
+-- hold. Returns false if an update cannot be applied any more.
+local function replay(k, uid, version, mark, kind, deadline, exp, mode, note)
+  local h, noted = hold(k, uid), call('HGET', term, mark)
   local same = h and h.version == version
+  local applied = true
+  if kind == 'updated' then
+    local update = readUpdate(mode)
+    if tonumber(update.number) <= before then return true end -- Redis has it
+    if not open then
+      if note ~= '' then keepNewest('value' .. mark, update.number, note) end
+      if exp > 0 then keepNewest('ttl' .. mark, update.number, string.format('%.0f %.0f', deadline, exp)) end
+      if update.shortens then call('SADD', shortened, mark) end
+      note = ''
+    elseif not same then
+      applied = noted == 'ended'
+    elseif note ~= '' and h.note ~= update.replaced then
+      return false -- another client has changed the value in this term
+    elseif update.shortens and step == 'late' then
+      return false -- the owner may have renewed the hold in this term
+    end
+  elseif not open and (kind == 'extended' or kind == 'again') then
+    call('ZADD', extensions, 'GT', deadline, mark)
+  end
+
   if kind == 'ended' then
     call('HSET', term, mark, kind)
     if not open and same then removeHold(k, h) end
-  elseif version > before and kind ~= 'extended' then
+  elseif version > before and (kind == 'granted' or kind == 'again') then
     local repeated = repeatGrant(k, {
-      key = name, uid = uid, version = version, deadline = deadline, since = version, exp = tonumber(exp), limit = tonumber(mode) or 0,
+      key = k.name, uid = uid, version = version, deadline = deadline, since = version, exp = exp, limit = tonumber(mode) or 0,
       shared = mode ~= 'x', unclaimed = false, note = note,
-    }, noted)
+    }, kind, noted)
     if repeated then call('HSET', term, mark, 'repeated') end
   elseif same and kind ~= 'granted' then -- Redis may lack this answer, so the others no longer count
-    call('ZREM', P .. 'u:' .. name, 'until ' .. token)
-    h.exp, h.deadline = math.max(h.exp, tonumber(exp)), math.max(h.deadline, deadline)
+    call('ZREM', P .. 'u:' .. k.name, string.format('until %.0f', version))
+    h.exp, h.deadline = math.max(h.exp, exp), math.max(h.deadline, deadline)
     h.unclaimed = false
     if note ~= '' then h.note = note end
     putHold(k, h)
   elseif not same and version > before and noted ~= 'ended' then
     call('HSET', term, mark, string.format('%.0f', math.max(deadline, tonumber(noted) or 0)))
   end
-  h = hold(k, uid)
-  local gone = kind ~= 'ended' and noted ~= 'ended' and tonumber(left) > 0 and not (h and h.version == version)
-  if open and gone then lost = lost + 1 end
-end
-finish()
 
--- Whether Redis still waits for a server that had sent a heartbeat shortly before the term.
+  h = hold(k, uid)
+  local there = h and h.version == version
+  local value = there and not open and newestOf('value' .. mark)
+  if value and value ~= h.note then
+    h.note = value
+    putHold(k, h)
+  end
+  local expected = kind ~= 'ended' and noted ~= 'ended' and deadline > now - leaseBehind
+  return not open or applied and (there or not expected)
+end
+
+local lost = 0
+for i = 7, #ARGV, 8 do
+  local name, uid, token, kind, left, exp, mode, note = unpack(ARGV, i, i + 7)
+  local mark, deadline = uid .. '\0' .. name .. '\0' .. token, now - leaseBehind + left * 1000
+  if not replay(key(name), uid, tonumber(token), mark, kind, deadline, tonumber(exp), mode, note) then lost = lost + 1 end
+end
+
+-- Whether Redis still waits for a server that had sent a heartbeat shortly before the term, or that
+-- has begun its replay.
 local function awaited()
+  if now < tonumber(earliest) then return true end
   if now - began > SILENCE then return false end
-  local latest = call('ZREVRANGE', P .. 'present', 0, 0, 'WITHSCORES')[2]
-  if not latest then return ARGV[3] == 'last' and now - began < SILENCE / 2 end -- an empty Redis knows of no server
-  for _, id in ipairs(call('ZRANGEBYSCORE', P .. 'present', latest - 2 * SILENCE, '+inf')) do
-    if call('HEXISTS', term, '@' .. id) == 0 then return true end
+  local latest = call('ZREVRANGE', present, 0, 0, 'WITHSCORES')[2]
+  for _, id in ipairs(latest and call('ZRANGEBYSCORE', present, latest - 2 * SILENCE, '+inf') or {}) do
+    if id ~= PLACEHOLDER and call('HEXISTS', term, '@' .. id) == 0 then return true end
   end
   return false
 end
 
-if (ARGV[3] == 'last' or ARGV[3] == 'new') and not open then
-  call('HSET', term, '@' .. server, 1)
-  open = not awaited()
-  if open then
-    call('HSET', term, 'open', 1)
-    for _, id in ipairs(call('ZRANGE', P .. 'present', 0, -1)) do -- the times are from another clock
-      if call('HEXISTS', term, '@' .. id) == 1 then call('ZADD', P .. 'present', now, id) else call('ZREM', P .. 'present', id) end
+-- The replay only lengthens TTLs. When all servers have finished, this function gives a batch of the
+-- shortened holds the TTL of their newest update. It returns whether all of them are done.
+--
+-- Plain extensions have no number, and neither have the updates of cb1e71aa. They may have been the
+-- later change, and no hold may expire early, so they take precedence.
+local function shortenHolds()
+  for _, id in ipairs(call('ZRANGE', present, 0, -1)) do
+    local done = call('HGET', term, '@' .. id)
+    if done and done ~= DONE then return true end
+  end
+  for _, mark in ipairs(call('SPOP', shortened, SHORTEN_BATCH)) do
+    local uid, name, token = mark:match('^(%Z*)%z(%Z*)%z(%d+)$')
+    local k = key(name)
+    local h = hold(k, uid)
+    if h and h.version == tonumber(token) then
+      local deadline, exp = newestOf('ttl' .. mark):match('^(%S+) (%d+)$')
+      if tonumber(deadline) >= tonumber(call('ZSCORE', extensions, mark) or 0) then
+        h.exp, h.deadline = tonumber(exp), tonumber(deadline)
+        putHold(k, h)
+      end
     end
   end
+  return call('EXISTS', shortened) == 0
 end
-return {open and 'open' or 'closed', before, lost}
+
+if step == 'last' or step == 'new' then
+  if not open then
+    call('HSET', term, '@' .. server, DONE)
+    open = not awaited() and shortenHolds()
+    if open then
+      call('HSET', term, 'open', 1)
+      for _, id in ipairs(call('ZRANGE', present, 0, -1)) do -- the times are from another clock
+        if call('HEXISTS', term, '@' .. id) == 1 then call('ZADD', present, now, id) else call('ZREM', present, id) end
+      end
+    end
+  end
+  if open then call('DEL', updates, extensions, shortened) end
+end
+finish()
+return {open and 'open' or 'closed', before, lost, tonumber(lastHeartbeat)}

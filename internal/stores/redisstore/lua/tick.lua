@@ -6,7 +6,8 @@
 --
 -- {how many holds and waiters were changed; ms until the next hold expires, or -1; 1 if the server
 -- was known to have waiters; how many holds have expired since a server last counted them; the ID of
--- the last event; the error of a Redis that is full, or ""; TIME in µs}
+-- the last event; the error of a Redis that is full, or ""; TIME in µs; 1 if AGE is "1" and Redis had no
+-- earlier heartbeat of the server}
 
 -- This finds out whether Redis accepts writes, before a client does, and before a script fails
 -- half-way. A Redis that is full still accepts what follows a write that frees memory, and the
@@ -25,14 +26,14 @@ if newest > now and newest < now + 365 * 86400 * 1000000 and newest > tonumber(c
 end
 
 local server, silence = ARGV[1], tonumber(ARGV[2])
-local known, id = 1, 0
+local known, id, unheard = 1, 0, 0
 if ARGV[3] == '1' then
   known = call('ZSCORE', P .. 'servers', server) and 1 or 0
   heartbeat(server, silence)
 end
 call('PEXPIRE', P .. 'r:' .. server, 600000) -- see keep.lua
 if ARGV[7] == '1' then
-  call('ZADD', P .. 'present', now, server)
+  unheard = call('ZADD', P .. 'present', now, server)
   call('ZREMRANGEBYSCORE', P .. 'present', '-inf', now - 60000000)
 end
 -- If all servers were silent, each gets the time to send a heartbeat.
@@ -66,4 +67,4 @@ end
 settle()
 local left = nextExpiry()
 finish()
-return {done, left, known, tonumber(call('GETDEL', P .. 'expired') or 0), tonumber(id), full and taken.err or '', now}
+return {done, left, known, tonumber(call('GETDEL', P .. 'expired') or 0), tonumber(id), full and taken.err or '', now, unheard}

@@ -8,6 +8,7 @@ local name, server = ARGV[1], ARGV[2]
 if (call('GET', P .. 'lease') or ''):sub(-#name) ~= name then return {'other'} end
 local current, before = unpack(call('HMGET', P .. 'term', 'name', 'before'))
 if current ~= name then return {'other'} end
+call('HSET', P .. 'term', 'began', string.format('%.0f', now)) -- the other servers keep waiting
 
 for i = 3, #ARGV, 8 do
   local position, ticket, uid, asked, exp, note, waited, outer = unpack(ARGV, i, i + 7)
