@@ -96,10 +96,10 @@ func (s *Sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, 
 		}
 	}
 	if value.err == nil {
-		value.err = checkNoSecret(flag, value.text)
+		_, value.err = decode(flag, value.text)
 	}
 	if value.err == nil {
-		_, value.err = decode(flag, value.text)
+		value.err = checkNoSecret(flag, value.text)
 	}
 	if value.err == nil {
 		return value.text, nil
