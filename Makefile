@@ -90,7 +90,7 @@ test-typescript: ## test clients/typescript; skipped without node, except in CI
 test-python: ## test clients/python; skipped without Python 3.11, except in CI
 	@sh script/test-python.sh
 
-check: ## gofmt, go vet and staticcheck; how much the parts of the product have grown
+check: ## gofmt, go vet and staticcheck
 	@sh script/check.sh
 
 vet-modules: export CGO_ENABLED = 0

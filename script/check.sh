@@ -1,5 +1,5 @@
 #!/bin/sh
-# Checks the code with gofmt, go vet and staticcheck. Then it counts lines. The arguments are build flags for both.
+# Checks the code with gofmt, go vet and staticcheck. The arguments are build flags for both.
 #
 # Both read what go has compiled. They use the flags of the tests, so that go compiles each package once for all of them.
 set -eu
@@ -23,5 +23,3 @@ CGO_ENABLED=$cgo go vet $race "$@" ./...
 # fewer garbage collections, it takes a fifth less processor time.
 echo staticcheck $race "$@" ./...
 echo "tests: CGO_ENABLED=$cgo $race $*" | CGO_ENABLED=0 GOGC=400 go tool staticcheck -matrix ./...
-
-sh script/lines.sh
