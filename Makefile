@@ -80,7 +80,9 @@ test-clients: test-typescript test-python ## test clients/typescript and clients
 # (go.dev/issue/75804, fixed in Go 1.27).
 test-modules:
 	@sh script/fuzz.sh 5000x
-	@sh script/twice.sh go test -C internal/test/sqltest -vet=off ./...
+	@go test -C internal/test/sqltest -race -vet=off -timeout 30m -parallel 4 ./...
+	@go test -C internal/test/browser -race -vet=off -timeout 30m -parallel 4 ./...
+	@go test -C internal/bench/redis -race -vet=off ./...
 	@CGO_ENABLED=0 sh script/twice.sh go test -C internal/test/goclients -vet=off ./...
 	@CGO_ENABLED=0 sh script/twice.sh go test -C internal/test/generated -vet=off ./...
 
@@ -94,17 +96,23 @@ check: ## gofmt, go vet and staticcheck
 	@sh script/check.sh
 
 vet-modules: export CGO_ENABLED = 0
-vet-modules: ## go vet for the modules below internal, which have dependencies of their own
+vet-modules: ## check the nested modules, which have dependencies of their own
 	go vet -C internal/bench/etcd ./...
-	CGO_ENABLED=1 go vet -C internal/test/sqltest ./...
 	go vet -C internal/test/goclients ./...
 	go vet -C internal/test/generated ./...
+	@sh script/check.sh -C internal/test/sqltest
+	@sh script/check.sh -C internal/test/browser
+	@sh script/check.sh -C internal/test/fusedisk
+	@sh script/check.sh -C internal/bench/redis
+	@sh script/check.sh -C clients/scenarios
 
 needs: ## install what the tests need besides Go, or list what is missing
 	@sh script/needs.sh
 
 bench: ## run the benchmarks; some of them: make bench BENCH=Lock
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
+	go test -C internal/bench/redis -run '^$$' -bench '$(BENCH)' -benchmem ./...
+	go test -C internal/test/browser -run '^$$' -bench '$(BENCH)' -benchmem ./...
 
 fuzz: ## run each fuzz target for FUZZTIME
 	@sh script/fuzz.sh $(FUZZTIME)
@@ -114,7 +122,7 @@ abuse: ## overload a server: 10,000 connections, 50,000 waiters, a million keys;
 		-run 'IdleAndSlow|ManyWaiters|ManyKeys|CompressedAndNested|RequestSmuggling|FloodsOfHeaders|InvalidFrames'
 
 pictures: needs ## update the screenshots in docs; best with the fonts Inter and JetBrains Mono
-	go test ./internal/http/ui -run Pictures -count=1 -pictures "$(CURDIR)/docs"
+	go test -C internal/test/browser -run Pictures -count=1 -pictures "$(CURDIR)/docs"
 
 faults: needs ## inject faults into real deployments and check the rules: SEED=7 TIME=30m ONLY=cluster-3 KIND=pause
 	go test ./internal/test/proof/faults -run TestFaults -count 1 -v -timeout 0 \

@@ -1,6 +1,7 @@
-//go:build !fastbuild
-
 package fence_test
+
+// These examples need an SQL driver, which the main module must not require. They are therefore
+// only compiled in package fence, and an identical copy runs in internal/test/sqltest/fence.
 
 import (
 	"context"
@@ -8,8 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-
-	_ "modernc.org/sqlite"
 
 	"holdfast"
 	"holdfast/fence"
@@ -33,7 +32,7 @@ func ExampleDoTx() {
 	fmt.Println(pay(holdfast.Token{Key: "invoice/2031", Version: 18}))
 	fmt.Println(pay(holdfast.Token{Key: "invoice/2031", Version: 17}))
 	fmt.Println(exampleTotal(db))
-	// Output:
+	// Prints:
 	// <nil>
 	// key "invoice/2031": version 17 is older than the newest seen
 	// 90
@@ -52,7 +51,7 @@ func ExampleExec() {
 	fmt.Println(set(18, holdfast.Token{Key: "invoice/2031", Version: 18}))
 	fmt.Println(set(17, holdfast.Token{Key: "invoice/2031", Version: 17}))
 	fmt.Println(exampleTotal(db))
-	// Output:
+	// Prints:
 	// <nil>
 	// key "invoice/2031": version 17 is older than the newest seen
 	// 18
@@ -87,7 +86,7 @@ func ExampleRefuse() {
 		handler(w, req)
 		fmt.Print(w.Code, " ", w.Body)
 	}
-	// Output:
+	// Prints:
 	// 200 paid
 	// 409 {"error":"stale","message":"key \"invoice/2031\": version 17 is older than the newest seen"}
 }

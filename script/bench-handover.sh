@@ -77,7 +77,8 @@ result() {
 		}'
 }
 
-go build -o "$dir" ./cmd/holdfast ./internal/bench/handover
+go build -o "$dir" ./cmd/holdfast
+go build -C internal/bench/redis -o "$dir" ./handover
 case " $* " in *' redsync '*) go build -C internal/test/goclients -o "$dir/redsync" ./handover ;; esac
 case " $* " in *' etcd '*)
 	go build -C internal/bench/etcd -o "$dir/etcd-handover" ./handover
@@ -87,7 +88,7 @@ case " $* " in *' etcd '*)
 esac
 case " $* " in *' node-redlock '* | *' TypeScript '*)
 	mkdir "$dir/node"
-	cp internal/bench/handover/handover.mjs "$dir/node"
+	cp internal/bench/redis/handover/handover.mjs "$dir/node"
 	client=$(cd clients/typescript && npm pack --silent --pack-destination "$dir")
 	case " $* " in *' node-redlock '*)
 		cp internal/redis/redisapi/testdata/node/package*.json "$dir/node"

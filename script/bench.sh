@@ -35,7 +35,8 @@ rounds=${2:-3}
 warmup=${3:-500ms}
 cd "$(dirname "$0")/.."
 . script/servers.sh
-go build -o "$dir" ./cmd/holdfast ./internal/bench/goredis ./internal/bench/floor
+go build -o "$dir" ./cmd/holdfast ./internal/bench/floor
+go build -C internal/bench/redis -o "$dir" ./goredis
 
 serve memory -N --redis-listen 127.0.0.1:0
 serve durable --data-dir "$dir/data" --redis-listen 127.0.0.1:0

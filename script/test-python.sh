@@ -43,7 +43,7 @@ fi
 
 # The client for TypeScript was compiled by its own tests.
 export PYTHONPATH="$PWD/clients/python"
-go build -o "$work/driver" ./clients/scenarios
+go build -C clients/scenarios -o "$work/driver" .
 set -- "$work/driver" "$python clients/scenarios/driver.py"
 if [ -n "${HOLDFAST_TEST_ALL:-}" ] || [ -e clients/typescript/dist ]; then
 	set -- "$@" "node clients/scenarios/driver.mjs" "node clients/scenarios/driver.mjs http"

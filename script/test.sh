@@ -22,21 +22,17 @@ else
 	echo "without a C compiler the tests run without the race detector"
 fi
 
-# This build tag leaves out files that import large packages which the service does not need: drivers of databases, and
-# a Redis client. Go compiles them for a minute. Only make test-all runs their tests.
-tag=-tags=fastbuild
-
 # The packages that take longest begin first, so that the others fill the gaps.
 first="holdfast/internal/stores/raftstore holdfast/cmd/holdfast holdfast/internal/test/proof/faults holdfast/internal/stores/redisstore
-	holdfast/client holdfast/internal/http/ui holdfast/internal/redis/redisapi holdfast/internal/locks/table holdfast/internal/http/api
+	holdfast/client holdfast/internal/redis/redisapi holdfast/internal/locks/table holdfast/internal/http/api
 	holdfast/internal/test/proof holdfast/internal/locks/verify holdfast/cmd/holdfast/internal/serve"
-packages="$first $(go list $tag ./... | grep -vxF "$(printf '%s\n' $first)")"
+packages="$first $(go list ./... | grep -vxF "$(printf '%s\n' $first)")"
 
 # First, go compiles everything. Otherwise the tests, go vet and staticcheck would compile the same packages at the same
 # time. Staticcheck and the program, which tests start, have no race detector, and so share no package with the tests.
 sh script/needs.sh missing >"$work/missing" &
-[ -z "$race" ] || { export CGO_ENABLED=0; go tool -n staticcheck; go build ./cmd/...; } >/dev/null 2>&1 &
-go list -e -export -test $race $tag $packages >/dev/null 2>&1 || true
+[ -z "$race" ] || { export CGO_ENABLED=0; go tool -C script/tools -n staticcheck; go build ./cmd/...; } >/dev/null 2>&1 &
+go list -e -export -test $race $packages >/dev/null 2>&1 || true
 wait
 
 # Tests read these variables, so that Go does not repeat an earlier result if one of them has changed.
@@ -47,7 +43,7 @@ if [ -z "${HOLDFAST_TEST_ALL:-}" ]; then
 	packages_at_once="-p $(($(getconf _NPROCESSORS_ONLN) + 1))"
 	[ -z "$HOLDFAST_TEST_MISSING" ] ||
 		echo "tests that need these packages are skipped; make test-all installs them:$HOLDFAST_TEST_MISSING"
-	sh script/check.sh $tag >"$work/check" 2>&1 || touch "$work/check-failed" &
+	sh script/check.sh >"$work/check" 2>&1 || touch "$work/check-failed" &
 fi
 
 # Many tests wait for servers, so more of them run at once than a small machine has processors.
@@ -59,11 +55,10 @@ exec 3>&1
 	if [ -n "${HOLDFAST_TEST_ALL:-}" ]; then
 		make --no-print-directory test-clients test-modules >"$work/others" 2>&1 || touch "$work/others-failed" &
 	fi
-	run $tag $packages
+	run $packages
 	if [ -n "${HOLDFAST_TEST_ALL:-}" ]; then
 		wait
 		cat "$work/others" >&3
-		run $(grep -rl --include='*.go' --exclude-dir=node_modules '^//go:build !fastbuild' . | xargs -n 1 dirname | sort -u)
 	fi
 } | tee "$work/log"
 wait

@@ -1,5 +1,3 @@
-//go:build !fastbuild
-
 // Drives the Go client: see run.py.
 package main
 

@@ -1,5 +1,3 @@
-//go:build !fastbuild
-
 package main
 
 import (

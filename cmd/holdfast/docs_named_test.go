@@ -88,6 +88,9 @@ func TestUnknownNamesAreFound(t *testing.T) {
 		"go test -run '^$' -bench P ./client":       "",
 		"go test -bench P/x ./client":               "",
 		"go test -run '^$' -bench Px ./client":      "no test or benchmark matches Px",
+		"go test -C client -bench P":                "",
+		"go test -C client -bench Px":               "no test or benchmark matches Px",
+		"go test -C internal/tables":                "no package",
 		"TestDocumentedCommands":                    "",
 		"TestConformance…":                          "",
 		"TestScroll":                                "no test TestScroll",
@@ -225,6 +228,9 @@ func (l *lookup) make(words []string) string {
 // goTest checks the packages, the tests and the flags of a `go test`.
 func (l *lookup) goTest(words []string) string {
 	var tests string
+	if len(words) >= 2 && words[0] == "-C" { // the package in that directory, as used for nested modules
+		words = append([]string{"./" + words[1]}, words[2:]...)
+	}
 	for _, word := range words {
 		if strings.HasPrefix(word, "./") {
 			text := l.tests[filepath.Join("../..", word)]

@@ -30,7 +30,7 @@ func docsPages(t *testing.T) []*page {
 func TestGoIsCompiled(t *testing.T) {
 	var sources []string
 	for _, path := range []string{"../../client/example_test.go", "../../fence/example_test.go", "../../fence/example_sql_test.go",
-		"../../holdfasttest/example_test.go", "../../docs/example_test.go", "../../docs/example_sql_test.go",
+		"../../holdfasttest/example_test.go", "../../docs/example_test.go", "../../internal/test/sqltest/fence/example_seat_test.go",
 		"../../internal/test/goclients/example/main.go", "../../internal/test/goclients/wait/main.go",
 		"../../internal/test/goclients/recipes/recipes.go"} {
 		text, err := os.ReadFile(path)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// internal/http/ui tests the page itself.
+// internal/http/ui and internal/test/browser test the page itself.
 func TestPageIsServedIfHTMLIsAccepted(t *testing.T) {
 	s := open(t)
 	page := s.Do("GET", "/", "", "Accept", "text/html,*/*;q=0.8").WantStatus(200)

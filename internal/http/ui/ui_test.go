@@ -2,17 +2,41 @@ package ui_test
 
 import (
 	"io"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
+
+	"holdfast/internal/http/api"
+	"holdfast/internal/stores/memory"
 )
+
+// testServer serves the HTTP API and the web UI over a memory store.
+type testServer struct {
+	t   *testing.T
+	url string
+}
+
+// serve starts a server that stops when the test ends.
+func serve(t *testing.T) *testServer {
+	store := memory.New()
+	handler := api.New(store, api.Options{Count: store.Count, Logger: slog.New(slog.DiscardHandler)})
+	server := httptest.NewServer(handler)
+	t.Cleanup(func() {
+		handler.Stop()
+		server.Close()
+		store.Close()
+	})
+	return &testServer{t: t, url: server.URL}
+}
 
 // get requests a file, as a browser does unless header says otherwise.
 func (s *testServer) get(path string, header ...string) (*http.Response, string) {
 	s.t.Helper()
-	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, s.url(path), nil)
+	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, s.url+path, nil)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-// Command handover is internal/bench/handover with the mutex of redsync:
+// Command handover is internal/bench/redis/handover with the mutex of redsync:
 //
 //	handover WAITERS TURNS HOLD SPREAD HOST:PORT
 package main

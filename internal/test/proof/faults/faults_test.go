@@ -27,7 +27,6 @@ var (
 
 func TestMain(m *testing.M) {
 	RunClient()
-	RunDisk()
 	flag.Parse()
 	os.Exit(m.Run())
 }

@@ -7,14 +7,10 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
-
-	"github.com/hanwen/go-fuse/v2/fs"
-	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"holdfast"
 	"holdfast/client"
@@ -28,9 +24,6 @@ const WriteBack = "write-back fails"
 // refusals are the errors of write-backs. Some of them also mean that a system call does not exist or was interrupted.
 var refusals = []syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EPERM, syscall.EINVAL, syscall.EOPNOTSUPP, syscall.EINTR, syscall.ENOSYS}
 
-// diskWork is the environment variable that turns the test binary into a [disk]. It has the directory of the disk.
-const diskWork = "HOLDFAST_PROOF_DISK"
-
 // disk is a process that mounts a directory once more, as a file system in user space with a write-back cache in the kernel.
 type disk struct {
 	*Process
@@ -38,16 +31,38 @@ type disk struct {
 }
 
 func newDisk(dir string) (*disk, error) {
+	program, err := buildDisk(dir)
+	if err != nil {
+		return nil, err
+	}
 	d := &disk{dir: dir}
 	d.Process = &Process{Name: "disk", Dir: filepath.Dir(dir), NoFaults: true,
 		Command: func() *exec.Cmd {
-			command := exec.Command(os.Args[0])
-			command.Env = append(plainEnvironment(), diskWork+"="+dir)
+			command := exec.Command(program, d.real(), d.mounted(), d.refusal())
+			command.Env = plainEnvironment()
 			return command
 		},
 		Ready: func(context.Context) error { _, err := os.Stat(filepath.Join(d.mounted(), "ready")); return err },
 	}
 	return d, errors.Join(os.MkdirAll(d.real(), 0o755), os.MkdirAll(d.mounted(), 0o755), os.WriteFile(filepath.Join(d.real(), "ready"), nil, 0o644))
+}
+
+// buildDisk builds internal/test/fusedisk into dir and returns the path of the binary. That command
+// is a separate module, so that the main module does not require go-fuse.
+func buildDisk(dir string) (string, error) {
+	goMod, err := output("go", "env", "GOMOD")
+	if err != nil {
+		return "", err
+	}
+	source := filepath.Join(filepath.Dir(goMod), "internal", "test", "fusedisk")
+	program := filepath.Join(dir, "fusedisk")
+	build := exec.Command("go", "build", "-C", source, "-buildvcs=false", "-o", program, ".")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	out, err := build.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("build fusedisk: %w\n%s", err, out)
+	}
+	return program, nil
 }
 
 func (d *disk) real() string    { return filepath.Join(d.dir, "real") }
@@ -79,69 +94,6 @@ func NeedsFUSE(dir string) error {
 		return fmt.Errorf("a file system whose write-back fails needs root, and the right to mount: %w", err)
 	}
 	return syscall.Unmount(dir, syscall.MNT_DETACH)
-}
-
-// RunDisk serves the file system, if this process is one, and exits after SIGTERM.
-func RunDisk() {
-	dir, ok := os.LookupEnv(diskWork)
-	if !ok {
-		return
-	}
-	if err := serveDisk(&disk{dir: dir}); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	os.Exit(0)
-}
-
-func serveDisk(d *disk) error {
-	end := make(chan os.Signal, 1)
-	signal.Notify(end, syscall.SIGTERM)
-	root, err := fs.NewLoopbackRoot(d.real())
-	if err != nil {
-		return err
-	}
-	server, err := fuse.NewServer(refusing{fs.NewNodeFS(root, &fs.Options{}), d}, d.mounted(), &fuse.MountOptions{
-		DirectMount: true, FsName: "proof", ExtraCapabilities: fuse.CAP_WRITEBACK_CACHE, DisabledCapabilities: fuse.CAP_PASSTHROUGH,
-	})
-	if err != nil {
-		return err
-	}
-	go server.Serve()
-	<-end
-	return server.Unmount()
-}
-
-// refusing refuses what the kernel writes back.
-type refusing struct {
-	fuse.RawFileSystem
-	disk *disk
-}
-
-// With a write-back cache, the kernel also reads from files that are open for writing only, to fill the pages that it writes.
-func (f refusing) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	in.Flags = alsoForReading(in.Flags)
-	return f.RawFileSystem.Open(cancel, in, out)
-}
-
-func (f refusing) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
-	in.Flags = alsoForReading(in.Flags)
-	return f.RawFileSystem.Create(cancel, in, name, out)
-}
-
-func alsoForReading(flags uint32) uint32 {
-	if flags&syscall.O_ACCMODE == syscall.O_WRONLY {
-		return flags&^syscall.O_ACCMODE | syscall.O_RDWR
-	}
-	return flags
-}
-
-func (f refusing) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
-	if text, err := os.ReadFile(f.disk.refusal()); err == nil {
-		errno, _ := strconv.Atoi(string(text))
-		return 0, fuse.Status(max(errno, int(syscall.EIO)))
-	}
-	return f.RawFileSystem.Writev(cancel, in, data)
 }
 
 // failWriteBack lets write-backs fail for a while. Then the server is killed, and the cache of the kernel is dropped, as in a

@@ -1,0 +1,41 @@
+package browser
+
+import (
+	"testing"
+	"time"
+)
+
+// Why did the job not run here? Another machine has done it, and its key is free.
+func TestJobThatIsDone(t *testing.T) {
+	t.Parallel()
+	s := serve(t)
+	const by = "batch-2/812/VQ2HFLL3PXB63SFH"
+	s.lock(by, "", "report/1")()
+	s.lockFor(20*time.Hour, by, "nightly", "report/1/done")
+	s.lock("now", "", "report/2")
+	s.lock(by, "failed with status 3: nightly", "report/3")()
+	p := s.browse(desktop).waitLive()
+	p.wantHolder("report/1/done", by)
+	p.wantText(row("report/1/done")+`.querySelector(".mode").textContent`, "job done")
+	p.want(`/^counts for (20 h|19 h 59 min)$/.test(`+row("report/1/done")+`.querySelector(".left").textContent)`, "true")
+	p.want(`/^done \d+ s ago$/.test(`+row("report/1/done")+`.querySelector(".since").textContent)`, "true")
+
+	p.js(`location.hash = "#key=report/1"`)
+	p.wantShown("key-state", "not held: the job is done", "The job was done by batch-2/812", "That counts until ")
+	p.want(contrast, `""`)
+	p.js(`document.querySelector("#key-free a").click()`)
+	p.wantShown("key-state", "job done")
+	p.js(`document.getElementById("key-release").click()`)
+	p.wantShown("force", "the job report/1 is done. Without it, the job runs again")
+	p.press("no report came")
+	p.confirm()
+	p.wantShown("toast", "Released")
+	p.js(`location.hash = "#key=report/1"`)
+	p.wantShown("key-state", "The job was done by batch-2/812", "That counted until ")
+	p.js(`location.hash = "#key=report/3"`)
+	p.wantShown("key-last", "batch-2/812", "and failed with status 3\nNote: nightly")
+	p.js(`location.hash = "#key=report/2"`)
+	p.wantShown("key-state", "exclusive")
+	p.js(`document.getElementById("key-release").click()`)
+	p.wantShown("force", "two may act at once")
+}

@@ -1,0 +1,87 @@
+package browser
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"holdfast/internal/test/needs"
+)
+
+// What has happened at night is there when the page is opened, and goes on with what happens then.
+func TestLatestBeginsWithTheHistory(t *testing.T) {
+	t.Parallel()
+	s := serve(t)
+	s.lock("first", "", "a")()
+	s.lock("second", "", "b")
+	p := s.browse(desktop).waitLive()
+	const latest = `[...document.querySelectorAll("#latest li")].map((li) => li.querySelector(".type").textContent + " " + li.querySelector(".key").textContent).join()`
+	p.wantText(latest, "granted b,released a")
+	s.lock("third", "", "c")
+	p.wantText(latest, "granted c,granted b,released a")
+}
+
+// One request that has waited for long comes before many short ones.
+func TestLongestWaitingIsTheLongestWait(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t, func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/contention" {
+				next.ServeHTTP(w, r)
+				return
+			}
+			fmt.Fprint(w, `{"since":"2026-12-23T02:00:00Z","prefixes":[{"prefix":"order/","waits":60,"waited":18120000,"longest":480000},`+
+				`{"prefix":"import/","waits":1,"waited":900000,"longest":900000}]}`)
+		})
+	})
+	p := s.browse(desktop).waitLive()
+	p.wantText(`[...document.querySelectorAll("#prefixes li")].map((li) => li.innerText.replace(/\s+/g, " ").trim()).join("; ")`,
+		"import/ 15 min 1 request, 15 min in all; order/ 8 min 60 requests, 5 h 2 min in all")
+}
+
+// Before an owner is released by force, the dialog says what suggests that it lives, or does not.
+func TestForceDialogSaysWhetherTheOwnerWasHeardOf(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	for facts, said := range map[string]string{
+		`"held":900000,"heard":12000,"due":88000`:   "Last heard of 12 s ago. If it lives and extends its locks, it is heard of again by ",
+		`"held":900000,"heard":140000,"due":-40000`: "Last heard of 2 min 20 s ago, and 40 s late: it is probably dead or cut off. Look for process 4711 on web-1.",
+		`"held":140000,"heard":140000,"due":-40000`: "it is dead, or does not extend its locks. Look for process 4711 on web-1.",
+		`"held":900000`: "For 15 min",
+	} {
+		s := serve(t, func(next http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path != "/locks" {
+					next.ServeHTTP(w, r)
+					return
+				}
+				fmt.Fprintf(w, `{"locks":[{"key":"k","holders":[{"uid":"web-1/4711/x","version":2,"mode":"exclusive","exp":160000,%s}],"waiters":[]}]}`, facts)
+			})
+		})
+		p := s.browse(desktop).waitLive()
+		p.wantHolder("k", "web-1/4711/x")
+		p.want(row("k")+`.innerText.includes("not heard of for 2 min 20 s")`, fmt.Sprint(strings.Contains(facts, `"due":-`)))
+		p.want(row("k")+`.innerText.includes("heard of 12 s ago")`, fmt.Sprint(strings.Contains(facts, `"heard":12`)))
+		p.js(row("k") + `.querySelector(".release").click()`)
+		p.wantShown("force-notes", said)
+		if known := strings.Contains(facts, "heard"); !known {
+			p.want(`document.getElementById("force-notes").innerText.includes("heard")`, "false")
+		}
+	}
+}
+
+// A key can be free and have a queue: its first waiter waits for other keys.
+func TestPageOfAFreeKeyNamesTheNextOwner(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	s.lock("a", "", "ledger")
+	s.enqueue("both", "", "ledger", "report")
+	p := s.browse(screen{width: 390, height: 800, hash: "#key=report"}).waitLive()
+	p.wantShown("key-free", "No owner holds this key: both is next, and waits for its other keys, too.")
+	p.js(`document.querySelector("#key-free a").click()`)
+	p.want("location.hash", `"#uid=both"`)
+	p.wantHolder("ledger", "a")
+}

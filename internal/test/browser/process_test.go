@@ -1,0 +1,106 @@
+package browser
+
+import (
+	"log/slog"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp/kb"
+
+	"holdfast"
+	"holdfast/internal/access/auth"
+	"holdfast/internal/http/api"
+	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/needs"
+)
+
+// All locks of a dead process are released with one reason. Those of other owners stay, and so do those that were extended or locked after
+// the dialog was opened.
+func TestAllLocksOfADeadProcessAreReleased(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	s.lock("web-1/77/a", "", "a")
+	s.lock("web-1/77/b", "", "b", "..")
+	s.lock("web-1/77/alive", "", "extended")
+	s.share("web-1/77/c", "shared", 2, 10*time.Minute)
+	s.share("web-2/5/c", "shared", 2, 10*time.Minute)
+	s.lock("web-1/771/d", "", "d")
+	l := desktop
+	l.hash = "#uid=web-1/77/a"
+	p := s.browse(l).waitLive()
+	p.wantHolder("a", "web-1/77/a")
+	p.js(`document.getElementById("process-open").click()`)
+	p.wantShown("process", "web-1/77/", "It holds 5 locks.")
+	p.want(contrast, `""`)
+	if _, err := s.store.Extend(t.Context(), holdfast.ExtendRequest{UID: "web-1/77/alive", Exp: time.Hour}); err != nil {
+		t.Fatal(err)
+	}
+	s.lock("web-1/77/a", "", "later")
+	p.press("web-1 is gone")
+	p.confirm()
+	p.wantShown("process", "Released 4 locks. 1 lock stays.", "\u2068web-1/77/alive\u2069 has extended it, and so is not dead")
+	for key, holders := range map[string]int{"a": 0, "b": 0, "..": 0, "extended": 1, "shared": 1, "d": 1, "later": 1} {
+		lock, err := s.store.Get(t.Context(), key)
+		if err != nil || len(lock.Holders) != holders {
+			t.Errorf("%s has the holders %v, %v; want %d", key, lock.Holders, err, holders)
+		}
+	}
+	p.press(kb.Escape)
+	p.wantShown("latest", "forced", "web-1 is gone")
+}
+
+// The button is there for owners whose names have a process, and only if the user may force one of their locks.
+func TestReleaseOfAProcessIsOfferedWhereItIsPossible(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	s.lock("web-1/77/a", "", "a")
+	s.lock("billing", "", "b")
+	p := s.browse(desktop).waitLive()
+	for _, test := range []struct{ uid, key, hidden string }{{"billing", "b", "true"}, {"web-1/77/a", "a", "false"}} {
+		p.js(`location.hash = "uid=` + test.uid + `"`)
+		p.wantHolder(test.key, test.uid)
+		p.want(`document.querySelectorAll("#rows tr").length`, "1")
+		p.want(`document.getElementById("process-open").hidden`, test.hidden)
+	}
+	p.js(`import("./ui/process.js").then(({ offer }) => offer("web-1/77/a", [{ may_force: false, holders: [{ uid: "web-1/77/a" }] }]))`)
+	p.want(`document.getElementById("process-open").hidden`, "true")
+}
+
+// Of the locks of a process, the page releases those that the token may force, and sends no request for the others.
+func TestReleaseOfAProcessSparesWhatTheTokenMayNotForce(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	store := memory.New()
+	t.Cleanup(func() { store.Close() })
+	token, hash := auth.NewToken()
+	file := new(auth.File)
+	grants := []auth.Grant{{Verbs: auth.List | auth.Watch}, {Verbs: auth.List | auth.Watch | auth.Force, Prefix: "mine/"}}
+	if err := file.Add(auth.Entry{Name: "operator", SHA256: hash, Grants: grants}); err != nil {
+		t.Fatal(err)
+	}
+	handler := api.New(store, api.Options{Keyring: auth.NewKeyring(file), Logger: slog.New(slog.DiscardHandler)})
+	t.Cleanup(handler.Stop)
+	for _, key := range []string{"mine/a", "other/b"} {
+		if _, err := store.Lock(t.Context(), holdfast.LockRequest{UID: "web-1/77/a", Keys: holdfast.Keys(key), Exp: time.Hour}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l := desktop
+	l.hash = "#uid=web-1/77/a"
+	p := serve(t, func(http.Handler) http.Handler { return handler }).browse(l)
+	p.want(`document.activeElement.id`, `"token-text"`)
+	p.press(token, kb.Enter)
+	p.wantHolder("other/b", "web-1/77/a")
+	p.js(`document.getElementById("process-open").click()`)
+	p.wantShown("process", "It holds 2 locks.", "stays: you may not release it")
+	p.press("web-1 is gone")
+	p.confirm()
+	p.wantShown("process", "Released 1 lock. 1 lock stays.")
+	p.wantRemoved("mine/a")
+	if asked := p.requests("DELETE"); len(asked) != 1 {
+		t.Errorf("%q, want one request, for mine/a", asked)
+	}
+}

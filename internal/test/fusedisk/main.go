@@ -1,0 +1,78 @@
+// Command fusedisk mounts a FUSE file system whose write-back can fail, for the fault injection in
+// internal/test/proof/faults:
+//
+//	fusedisk DIRECTORY MOUNTPOINT ERRNO-FILE
+//
+// It mirrors DIRECTORY at MOUNTPOINT with a write-back cache in the kernel. While ERRNO-FILE exists,
+// every write-back fails with the error number in that file. SIGTERM unmounts the file system.
+package main
+
+import (
+	"log"
+	"os"
+	"os/signal"
+	"strconv"
+	"syscall"
+
+	"github.com/hanwen/go-fuse/v2/fs"
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+func main() {
+	if len(os.Args) != 4 {
+		log.Fatal("usage: fusedisk DIRECTORY MOUNTPOINT ERRNO-FILE")
+	}
+	if err := serve(os.Args[1], os.Args[2], os.Args[3]); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func serve(dir, mountpoint, refusal string) error {
+	end := make(chan os.Signal, 1)
+	signal.Notify(end, syscall.SIGTERM)
+	root, err := fs.NewLoopbackRoot(dir)
+	if err != nil {
+		return err
+	}
+	server, err := fuse.NewServer(refusing{fs.NewNodeFS(root, &fs.Options{}), refusal}, mountpoint, &fuse.MountOptions{
+		DirectMount: true, FsName: "proof", ExtraCapabilities: fuse.CAP_WRITEBACK_CACHE, DisabledCapabilities: fuse.CAP_PASSTHROUGH,
+	})
+	if err != nil {
+		return err
+	}
+	go server.Serve()
+	<-end
+	return server.Unmount()
+}
+
+// refusing refuses what the kernel writes back.
+type refusing struct {
+	fuse.RawFileSystem
+	refusal string // the path of the file with the error number
+}
+
+// With a write-back cache, the kernel also reads from files that are open for writing only, to fill the pages that it writes.
+func (f refusing) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	in.Flags = alsoForReading(in.Flags)
+	return f.RawFileSystem.Open(cancel, in, out)
+}
+
+func (f refusing) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
+	in.Flags = alsoForReading(in.Flags)
+	return f.RawFileSystem.Create(cancel, in, name, out)
+}
+
+func alsoForReading(flags uint32) uint32 {
+	if flags&syscall.O_ACCMODE == syscall.O_WRONLY {
+		return flags&^syscall.O_ACCMODE | syscall.O_RDWR
+	}
+	return flags
+}
+
+func (f refusing) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
+	if text, err := os.ReadFile(f.refusal); err == nil {
+		errno, _ := strconv.Atoi(string(text))
+		return 0, fuse.Status(max(errno, int(syscall.EIO)))
+	}
+	return f.RawFileSystem.Writev(cancel, in, data)
+}
