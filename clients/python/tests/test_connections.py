@@ -10,8 +10,9 @@ import weakref
 from unittest import mock
 
 from holdfast_lock import (
-    AsyncClient, Client, _clock, _keeper, _loops, _service, _sockets,
+    AsyncClient, Client, _clock, _keeper, _loops, _sockets,
 )
+from holdfast_lock._registry import service_of
 
 from .harness import Proxy, TestCase, eventually, eventually_async
 
@@ -58,7 +59,7 @@ class ConnectionsTest(TestCase, unittest.IsolatedAsyncioTestCase):
         self.assertEqual([bool(loop()) for loop in loops[:-1]], [False] * 4)
         for _ in range(5):
             Client(self.proxy.url).get("a")
-        sockets = _service.service_of(Client(self.proxy.url)._settings).sockets
+        sockets = service_of(Client(self.proxy.url)._settings).sockets
         self.assertFalse([sock for sock in sockets if not sock()])
 
     def test_client_that_was_closed_leaves_its_holds(self):
@@ -146,7 +147,7 @@ class ConnectionsTest(TestCase, unittest.IsolatedAsyncioTestCase):
         coroutines = AsyncClient(self.proxy.url, patience=0)
         with mock.patch.object(_loops, "HEARTBEAT", 0.1):
             await coroutines.check("a")
-            service = _service.service_of(coroutines._settings)
+            service = service_of(coroutines._settings)
             channel = _loops.loop_of(service)._channels[-1]
             call = asyncio.create_task(coroutines.check("a"))
             while not channel.calls or channel._outbox:

@@ -15,7 +15,7 @@ import time
 
 from holdfast_lock import Client, Error
 from holdfast_lock._lease import Lease
-from holdfast_lock._service import service_of
+from holdfast_lock._registry import service_of
 
 WORK = json.loads(os.environ["HOLDFAST_PROOF_CLIENT"])
 KEYS_LAST = 2_000_000_000  # ns, as keysLast of package proof
