@@ -1,11 +1,14 @@
-"""Programs that use gevent, uvloop, Celery or Django, and the examples of
-docs/python.md and docs/jobs.md."""
+"""Programs that use gevent, uvloop, Celery, Django or FastAPI, and the
+examples of docs/python.md and docs/jobs.md."""
 
 import os
 import re
+import socket
 import subprocess
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPConnection
 from pathlib import Path
 
 from .harness import SOURCE, TestCase, eventually, needs
@@ -204,3 +207,101 @@ call_command("nightly")
             result.stdout,
             'the figures are written\n"figures/.*" is already done\n',
         )
+
+
+FASTAPI_APP = """
+import asyncio, pathlib, socket, sys
+import uvicorn
+from fastapi import Depends, FastAPI, HTTPException
+from holdfast_lock import Client
+
+app, locks = FastAPI(), Client()
+
+def in_thread():
+    with locks.hold("account/thread", wait=60) as held:
+        yield held
+
+async def in_task():
+    async with locks.hold("account/task", wait=60) as held:
+        yield held
+
+async def version_of(held):
+    while not pathlib.Path("go").exists():
+        await asyncio.sleep(0.01)
+    held.check()
+    return held.version
+
+@app.get("/thread")
+async def thread(held=Depends(in_thread)):
+    return await version_of(held)
+
+@app.get("/task")
+async def task(held=Depends(in_task)):
+    return await version_of(held)
+
+@app.get("/order/{number}")
+@locks.hold(lambda number: f"order/{number}")
+def order(number: int):
+    raise HTTPException(410)
+
+server = uvicorn.Server(uvicorn.Config(app, log_level="warning"))
+server.run([socket.socket(fileno=int(sys.argv[1]))])
+"""
+
+
+@needs("fastapi")
+@needs("uvicorn")
+class FastAPITest(TestCase):
+    def setUp(self):
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.pool = self.enterContext(ThreadPoolExecutor(10))
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            self.port = listener.getsockname()[1]
+            app = subprocess.Popen(
+                [sys.executable, "-c", FASTAPI_APP, str(listener.fileno())],
+                cwd=self.directory,
+                env={
+                    **os.environ,
+                    "HOLDFAST_SERVER": self.server.url,
+                    "PYTHONPATH": str(SOURCE),
+                },
+                pass_fds=[listener.fileno()],
+            )
+        self.addCleanup(app.wait)
+        self.addCleanup(app.kill)
+
+    def get(self, path):
+        """Returns the status and the body of a response."""
+        connection = HTTPConnection("127.0.0.1", self.port, timeout=90)
+        try:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.status, response.read()
+        finally:
+            connection.close()
+
+    def test_requests_queue_for_the_lock_of_a_dependency(self):
+        requests = []
+        for kind in "thread", "task":
+            key = f"account/{kind}"
+            for count in range(1, 6):
+                # Sending one at a time makes the second request reuse the pool
+                # thread that acquired the lock for the first.
+                request = self.pool.submit(self.get, f"/{kind}")
+                requests.append(request)
+                eventually(
+                    lambda: request.done() or self.owners(key) == count, 60
+                )
+        (self.directory / "go").touch()
+        responses = [request.result() for request in requests]
+        self.assertEqual([status for status, _ in responses], [200] * 10)
+        self.assertEqual(len({version for _, version in responses}), 10)
+
+    def owners(self, key):
+        lock = self.locks.get(key)
+        return len(lock.holders) + len(lock.waiters)
+
+    def test_http_exception_passes_through_a_decorator(self):
+        status, _ = self.get("/order/7")
+        self.assertEqual(status, 410)
+        self.assertFalse(self.locks.check("order/7"))

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import contextvars
 import subprocess
 import sys
 import unittest
@@ -43,6 +44,22 @@ except Deadlock as refusal:
                 [*command, held.uid], cwd=SOURCE, timeout=60, text=True
             )
         self.assertEqual(output, "order/7\n")
+
+    def test_pool_thread_waits_for_the_hold_of_another_context(self):
+        """Web frameworks run each request in its own context, on whichever
+        thread of their pool is free."""
+        first, second = contextvars.copy_context(), contextvars.copy_context()
+        with ThreadPoolExecutor(1) as pool, contextlib.ExitStack() as stack:
+            hold = self.locks.hold("order/7")
+            pool.submit(first.run, stack.enter_context, hold).result()
+            with self.assertRaises(Deadlock):
+                pool.submit(first.run, self.hold, wait=20).result()
+            work = pool.submit(second.run, self.hold)
+            eventually(
+                lambda: work.done() or self.locks.get("order/7").waiters
+            )
+            stack.close()
+            self.assertEqual(work.result(30), "held")
 
     def test_other_owners_may_make_room(self):
         with (
