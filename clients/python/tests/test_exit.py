@@ -4,7 +4,7 @@ import subprocess
 import sys
 import time
 
-from .harness import SOURCE, Server, TestCase, eventually
+from .harness import SOURCE, Proxy, Server, TestCase, eventually
 
 # Each program ends with a call, a hold or an iterator that it has left. The
 # second value is whether its key is free then.
@@ -157,3 +157,29 @@ class ExitTest(TestCase):
             self.assertLess(took, 5)
 
         self.do_at_once(check, [(n, *case) for n, case in PROGRAMS.items()])
+
+    def test_worker_keeps_its_patience_after_the_main_thread_has_ended(self):
+        program = """
+import sys, threading
+from holdfast_lock import Client
+def work():
+    threading.main_thread().join()
+    with Client(sys.argv[1], patience=60).hold("worker"):
+        print("held")
+threading.Thread(target=work).start()
+"""
+        proxy = Proxy(self.server.port)
+        self.addCleanup(proxy.close)
+        proxy.refuses = True
+        process = subprocess.Popen(
+            [sys.executable, "-c", program, proxy.url],
+            cwd=SOURCE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+        self.addCleanup(process.kill)
+        eventually(lambda: proxy.accepted > 3 or process.poll() is not None)
+        proxy.refuses = False
+        output, _ = process.communicate(timeout=60)
+        self.assertEqual(output, "held\n")
