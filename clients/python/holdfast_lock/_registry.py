@@ -67,7 +67,7 @@ def _release_rest() -> None:
             body = {"uid": lease.uid, "tokens": json_tokens(lease.tokens)}
             flow = ask(service, service.server, "unlock", body, EXIT_PATIENCE)
             try:
-                Threads(service).run(flow)
+                Threads(service, priority=True).run(flow)
             except Error:
                 break  # the next one would wait as long
         service.close_links()

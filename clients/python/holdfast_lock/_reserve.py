@@ -1,0 +1,70 @@
+"""Sockets that are set aside for renewing and releasing locks."""
+
+import errno
+import socket
+
+# One for the keeper's stream, and the others for blocks that end.
+_SIZE = 3
+
+_OUT_OF_FILES = errno.EMFILE, errno.ENFILE
+
+
+class Reserve:
+    """Unconnected sockets for when the process has reached its limit on open
+    files. Every waiting thread has its own connection, so waiters could
+    otherwise keep an owner from renewing the lock that they wait for.
+
+    It has no mutex, which a signal could leave locked. Threads that fill it at
+    the same time may add a socket too many."""
+
+    def __init__(self) -> None:
+        self._spares: list[socket.socket] = []
+        self._in_use = False  # from `fill` until `close`
+
+    @property
+    def is_short(self) -> bool:
+        """Whether it needs the next file descriptor that becomes free."""
+        return self._in_use and len(self._spares) < _SIZE
+
+    def fill(self) -> bool:
+        """Sets sockets aside, as far as the limit allows. Returns False if the
+        limit has left the reserve empty."""
+        self._in_use = True
+        return self.refill()
+
+    def refill(self) -> bool:
+        """Is `fill` for a reserve that is in use, and otherwise does
+        nothing."""
+        while self.is_short:
+            try:
+                self._spares.append(socket.socket(socket.AF_INET))
+            except OSError as error:
+                if error.errno not in _OUT_OF_FILES:
+                    raise
+                return bool(self._spares)
+        return True
+
+    def open(self, family: int) -> socket.socket:
+        """Returns a new TCP socket or, at the limit, a spare one."""
+        while True:
+            try:
+                return socket.socket(family)
+            except OSError as error:
+                spare = self._take() if error.errno in _OUT_OF_FILES else None
+                if spare is None:
+                    raise
+            if spare.family == family:
+                # A gevent socket is bound to the thread that created it.
+                return socket.socket(family, fileno=spare.detach())
+            spare.close()  # frees a descriptor for the next attempt
+
+    def close(self) -> None:
+        self._in_use = False
+        while spare := self._take():
+            spare.close()
+
+    def _take(self) -> socket.socket | None:
+        try:
+            return self._spares.pop()
+        except IndexError:
+            return None
