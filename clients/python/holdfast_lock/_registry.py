@@ -6,8 +6,9 @@ import threading
 import weakref
 
 from ._errors import Error
-from ._flows import ask
+from ._flows import Flow, ask
 from ._keeper import Keeper
+from ._lease import Lease
 from ._service import Service, Settings
 from ._sockets import EXIT_PATIENCE, Threads
 from ._types import json_tokens
@@ -60,14 +61,26 @@ def _release_rest() -> None:
     daemons = {t.ident for t in threading.enumerate() if t.daemon}
     for service in services():
         found = [reference() for reference in list(service.leases.values())]
-        left = [e for e in found if e and e.thread not in daemons]
+        left = [
+            e for e in found
+            if e and (e.thread not in daemons or e.uid in service.finishing)
+        ]
         for lease in left:
             lease.end()
         for lease in left:
-            body = {"uid": lease.uid, "tokens": json_tokens(lease.tokens)}
-            flow = ask(service, service.server, "unlock", body, EXIT_PATIENCE)
+            flow = _release(service, lease)
             try:
                 Threads(service, priority=True).run(flow)
             except Error:
                 break  # the next one would wait as long
         service.close_links()
+
+
+def _release(service: Service, lease: Lease) -> Flow[None]:
+    """Unlocks a hold at exit, after recording the success of its job."""
+    server = service.server
+    if lease.success and lease.success.pending:
+        body = lease.success.body()
+        yield from ask(service, server, "lock", body, EXIT_PATIENCE)
+    body = {"uid": lease.uid, "tokens": json_tokens(lease.tokens)}
+    yield from ask(service, server, "unlock", body, EXIT_PATIENCE)

@@ -4,9 +4,11 @@ import asyncio
 import os
 import pickle
 import subprocess
+import sys
 import threading
 import unittest
-from contextlib import suppress
+from contextlib import ExitStack, suppress
+from unittest import mock
 
 from holdfast_lock import (
     AsyncClient,
@@ -16,9 +18,13 @@ from holdfast_lock import (
     Key,
     Locked,
     Lost,
+    _sockets,
 )
 
-from .harness import BINARY, Server, TestCase, eventually, killed_while
+from .harness import (
+    BINARY, SOURCE, Proxy, Server, TestCase, eventually, eventually_async,
+    killed_while,
+)
 
 
 class OnceCase(TestCase):
@@ -130,6 +136,16 @@ class OnceTest(OnceCase):
         with suppress(SystemExit), self.once():
             raise SystemExit  # as the handler of a signal may do
         self.assert_not_done()
+
+    def test_interrupt_after_the_work_does_not_repeat_it(self):
+        with self.assertRaises(KeyboardInterrupt), ExitStack() as stack:
+            with self.once():
+                interrupt = mock.Mock(side_effect=KeyboardInterrupt)
+                stack.enter_context(
+                    mock.patch.object(_sockets.Threads, "ask", interrupt)
+                )
+        with self.assertRaises(Done), self.once(wait=30):
+            self.fail("it is done twice")
 
     def test_result_is_returned_although_it_could_not_be_recorded(self):
         server = Server()
@@ -318,6 +334,57 @@ class AsyncTest(OnceCase, unittest.IsolatedAsyncioTestCase):
         with self.assertRaises(Done):
             async with self.once(locks):
                 self.fail("it is done twice")
+
+    async def test_cancellation_during_the_last_step_does_not_repeat_it(self):
+        """The task notices the cancellation only when the block ends. The
+        server is unreachable then, so the first request cannot arrive."""
+        proxy = Proxy(self.server.port)
+        self.addCleanup(proxy.close)
+
+        @self.once(Client(proxy.url))
+        async def job():
+            proxy.refuses = True
+            proxy.cut()
+            asyncio.current_task().cancel()
+
+        with self.assertRaises(asyncio.CancelledError):
+            await asyncio.create_task(job())
+        self.assertTrue(self.locks.check(self.key))
+        proxy.refuses = False
+        with self.assertRaises(Done):
+            async with self.once(wait=30):
+                self.fail("it is done twice")
+        self.assert_free(self.key)
+
+    async def test_cancelled_job_that_cannot_be_recorded_is_reported(self):
+        server = await asyncio.to_thread(Server)
+        self.addCleanup(server.remove)
+
+        @self.once(Client(server.url, patience=1), exp=1)
+        async def job():
+            server.kill()
+            asyncio.current_task().cancel()
+
+        with self.assertLogs("holdfast_lock", "WARNING") as logs:
+            with self.assertRaises(asyncio.CancelledError):
+                await asyncio.create_task(job())
+            await eventually_async(lambda: logs.output)
+        self.assertIn(f'"{self.key}/done" could not be', logs.output[0])
+
+    def test_success_is_recorded_if_the_program_ends_when_cancelled(self):
+        program = """
+import asyncio, contextlib, sys
+from holdfast_lock import Client
+@Client(sys.argv[1]).once(sys.argv[2], done=60)
+async def job():
+    asyncio.current_task().cancel()
+with contextlib.suppress(asyncio.CancelledError):
+    asyncio.run(job())
+"""
+        command = [sys.executable, "-c", program, self.server.url, self.key]
+        subprocess.run(command, cwd=SOURCE, check=True, timeout=60)
+        self.assert_free(self.key)
+        self.assertTrue(self.locks.check(f"{self.key}/done"))
 
     async def test_done_of_an_inner_job_does_not_end_the_outer_one(self):
         async with self.locks.once("inner async", done=60):
