@@ -1,15 +1,19 @@
 """Servers that have too many connections or requests at the moment."""
 
+import asyncio
 import socket
 import threading
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
-from holdfast_lock import Client, Error, Unavailable
+from holdfast_lock import Client, Error, Unavailable, _flows
 from holdfast_lock._errors import Busy
 from holdfast_lock._retries import Retries
 
 from .harness import Proxy, Server, eventually, extend_soon
+from .test_proxies import HTTPProxy
 
 
 class BusyTest(unittest.TestCase):
@@ -73,6 +77,53 @@ class BusyTest(unittest.TestCase):
             held.check()
         self.leave()
         self.assertFalse(Client(self.server.url).check("a"))
+
+
+class BusyQueueTest(unittest.TestCase):
+    """A request waits over plain HTTP at a server that admits three waiting
+    requests, and so rejects its renewals."""
+
+    def test_thread_keeps_its_queue_position(self):
+        def wait(locks):
+            with locks.hold("a") as held:
+                return held.version
+
+        self.check(wait)
+
+    def test_coroutine_keeps_its_queue_position(self):
+        async def wait(locks):
+            async with locks.hold("a") as held:
+                return held.version
+
+        self.check(lambda locks: asyncio.run(wait(locks)))
+
+    def check(self, wait):
+        self.enterContext(mock.patch.object(_flows, "RENEWAL", 3))
+        pool = self.enterContext(ThreadPoolExecutor())
+        server = Server("-N", "--max-under-way", "4")
+        self.addCleanup(server.remove)
+        proxy = HTTPProxy(server.port)
+        self.addCleanup(proxy.close)
+        locks = Client(server.url, patience=30)
+
+        def wait_behind():
+            grant = locks.lock("a", exp=600, wait=60)
+            locks.unlock(grant)
+            return grant.version
+
+        blocker = locks.lock("a", exp=600)
+        first = pool.submit(wait, Client(proxy.url, patience=0))
+        eventually(lambda: locks.get("a").waiters)
+        others = [pool.submit(wait_behind) for _ in range(2)]
+        eventually(lambda: len(locks.get("a").waiters) == 3)
+        # The second renewal shows that the client has handled the rejection of
+        # the first.
+        sent = proxy.locks
+        eventually(lambda: first.done() or proxy.locks >= sent + 2)
+        locks.unlock(blocker)
+        version = first.result(60)
+        for other in others:
+            self.assertLess(version, other.result(60))
 
 
 class RetriesTest(unittest.TestCase):
