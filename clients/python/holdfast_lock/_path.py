@@ -4,6 +4,7 @@ import os
 from collections.abc import Iterator
 from pathlib import PurePath
 
+from ._arguments import text as read_text
 from ._types import Key
 
 _MAX_NAMED = 256  # characters of the paths in a note, after the first one
@@ -30,7 +31,7 @@ class Path:
             for path in cleaned
             if not any(above in cleaned for above in _above(path))
         ]
-        tree = root.rstrip("/") + "/"
+        tree = read_text("root", root).rstrip("/") + "/"
         shared = dict.fromkeys(
             above for path in self._paths for above in _above(path)
         )
