@@ -3,6 +3,8 @@
 import asyncio
 import gc
 import socket
+import subprocess
+import sys
 import threading
 import time
 import unittest
@@ -14,7 +16,7 @@ from holdfast_lock import (
 )
 from holdfast_lock._registry import service_of
 
-from .harness import Proxy, TestCase, eventually, eventually_async
+from .harness import SOURCE, Proxy, TestCase, eventually, eventually_async
 
 
 class ConnectionsTest(TestCase, unittest.IsolatedAsyncioTestCase):
@@ -61,6 +63,33 @@ class ConnectionsTest(TestCase, unittest.IsolatedAsyncioTestCase):
             Client(self.proxy.url).get("a")
         sockets = service_of(Client(self.proxy.url)._settings).sockets
         self.assertFalse([sock for sock in sockets if not sock()])
+
+    def test_event_loops_that_are_not_closed_leave_no_open_files(self):
+        program = """
+import asyncio, gc, os, sys
+from holdfast_lock import AsyncClient
+locks = AsyncClient(sys.argv[1])
+before = len(os.listdir("/dev/fd"))
+for _ in range(5):
+    asyncio.new_event_loop().run_until_complete(locks.check("a"))
+gc.collect()
+print(len(os.listdir("/dev/fd")) - before)
+"""
+        result = subprocess.run(
+            [sys.executable, "-c", program, self.server.url],
+            cwd=SOURCE,
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
+        self.assertEqual((result.stdout, result.stderr), ("0\n", ""))
+
+    async def test_open_connection_survives_garbage_collection(self):
+        locks = AsyncClient(self.proxy.url)
+        for _ in range(2):
+            await locks.check("a")
+            gc.collect()
+        self.assertEqual(self.proxy.accepted, 1)
 
     def test_client_that_was_closed_leaves_its_holds(self):
         with Client(self.proxy.url) as locks:
