@@ -5,7 +5,7 @@ import threading
 import unittest
 from unittest import mock
 
-from holdfast_lock import AsyncClient, Error, Locked, Lost
+from holdfast_lock import AsyncClient, Error, Locked, Lost, _clock
 
 from .harness import TestCase, extend_soon
 
@@ -139,9 +139,29 @@ class CallsTest(TestCase):
                 raise SystemExit
 
         with mock.patch("holdfast_lock._client.time.sleep", sleep):
-            with self.assertRaises(SystemExit):
-                self.locks.lead("leader", lambda _: None)
+            with self.assertLogs("holdfast_lock", "WARNING") as logs:
+                with self.assertRaises(SystemExit):
+                    self.locks.lead("leader", lambda _: None)
         self.assertGreater(slept[-1], 0.9)
+        (warning,) = logs.output
+        self.assertIn("lead('leader') returns immediately", warning)
+
+    def test_work_that_lasts_causes_no_warning(self):
+        now, terms = _clock.now, []
+
+        with (
+            mock.patch("holdfast_lock._client._clock") as clock,
+            self.assertNoLogs("holdfast_lock"),
+            self.assertRaises(SystemExit),
+        ):
+            clock.now = lambda: now() + 60 * len(terms)
+
+            def work(held):
+                terms.append(held.version)
+                if len(terms) == 4:
+                    raise SystemExit
+
+            self.locks.lead("leader", work)
 
 
 class AsyncCallsTest(TestCase, unittest.IsolatedAsyncioTestCase):
@@ -155,6 +175,14 @@ class AsyncCallsTest(TestCase, unittest.IsolatedAsyncioTestCase):
         self.assertEqual([lock async for lock in found], [])
         self.assertEqual(await locks.extend(grant), grant.tokens)
         self.assertEqual(await locks.unlock(grant), ["a"])
+
+    async def test_work_that_returns_immediately_is_reported(self):
+        work = mock.AsyncMock(side_effect=[None, None, None, LookupError])
+        with self.assertLogs("holdfast_lock", "WARNING") as logs:
+            with self.assertRaises(LookupError):
+                await AsyncClient(self.server.url).lead("leader", work)
+        (warning,) = logs.output
+        self.assertIn("lead('leader') returns immediately", warning)
 
     async def test_leader_is_cancelled_when_it_is_lost(self):
         locks = AsyncClient(self.server.url)
