@@ -75,3 +75,27 @@ exec /proc/self/fd/3 run --local -k "process 1 of $$ $(date +%s%N)" -- sh -c '
 		t.Errorf("got %q, want %q", out, want)
 	}
 }
+
+// Without a /proc for its PID namespace, run tracks only the process group, as it does on macOS.
+func TestRunWithoutProcWaitsForTheProcessGroup(t *testing.T) {
+	t.Parallel()
+	out := inNamespaces(t, `mount -t tmpfs -o mode=1777 tmpfs /tmp
+cd /tmp
+cat >worker.sh <<'end'
+trap 'sleep 0.2; echo cleaned up; exit' TERM
+: >ready
+while :; do sleep 0.01; done
+end
+run() {
+	rm -f ready
+	/proc/self/fd/3 run --local -k a "$@" 2>/dev/null
+	echo "status $?"
+}
+await='until test -e ready; do sleep 0.01; done'
+run -- sh -c "sh worker.sh & $await; exit 124"
+run -- sh -c "sh worker.sh & $await; kill \$PPID; wait"
+run --kill-after 100ms -- sh -c "trap '' TERM; sh worker.sh & $await; exit 124"`, "--fork", "--pid")
+	if want := "cleaned up\nstatus 124\ncleaned up\nstatus 143\nstatus 124\n"; out != want {
+		t.Errorf("got %q, want %q", out, want)
+	}
+}
