@@ -183,3 +183,21 @@ threading.Thread(target=work).start()
         proxy.refuses = False
         output, _ = process.communicate(timeout=60)
         self.assertEqual(output, "held\n")
+
+    def test_coroutine_resolves_names_after_the_main_thread_has_ended(self):
+        """The thread pool in which asyncio does that has shut down."""
+        program = """
+import asyncio, threading
+from holdfast_lock import AsyncClient
+async def work():
+    locks = AsyncClient(url)
+    async with locks.hold(key):
+        assert (await locks.get(key)).holders
+def run():
+    threading.main_thread().join()
+    asyncio.run(work())
+threading.Thread(target=run).start()
+"""
+        url = f"http://localhost:{self.server.port}"
+        _, errors = self.end(program, url, "coroutine")
+        self.assertEqual(errors, "")
