@@ -18,6 +18,7 @@ from holdfast_lock import (
     Key,
     Locked,
     Lost,
+    _loops,
     _sockets,
 )
 
@@ -146,6 +147,29 @@ class OnceTest(OnceCase):
                 )
         with self.assertRaises(Done), self.once(wait=30):
             self.fail("it is done twice")
+
+    def test_success_is_recorded_if_the_event_loop_is_closed(self):
+        loop = asyncio.new_event_loop()
+
+        async def never_ask(*_):
+            loop.stop()
+            await asyncio.Event().wait()
+
+        async def job():
+            async with self.once():
+                self.enterContext(
+                    mock.patch.object(_loops.Loop, "ask", never_ask)
+                )
+                await loop.shutdown_asyncgens()  # closes the connection
+                await asyncio.sleep(0)
+
+        loop.set_exception_handler(lambda *_: None)  # the task stays pending
+        task = loop.create_task(job())
+        loop.run_forever()
+        loop.close()
+        with self.assertRaises(Done), self.once(wait=30):
+            self.fail("it is done twice")
+        self.assertFalse(task.done())
 
     def test_result_is_returned_although_it_could_not_be_recorded(self):
         server = Server()
