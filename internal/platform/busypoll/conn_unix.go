@@ -15,9 +15,16 @@ import (
 	"holdfast/internal/platform/monotonic"
 )
 
+// tcpConn is a *net.TCPConn, or a wrapper of one that buffers no input.
+type tcpConn interface {
+	net.Conn
+	syscall.Conn
+	CloseWrite() error
+}
+
 // newPollingConn returns c with reads that busy-poll, if it is a TCP connection.
 func newPollingConn(c net.Conn, maxPoll time.Duration) net.Conn {
-	tcp, ok := c.(*net.TCPConn)
+	tcp, ok := c.(tcpConn)
 	if !ok {
 		return c
 	}
@@ -25,17 +32,20 @@ func newPollingConn(c net.Conn, maxPoll time.Duration) net.Conn {
 	if err != nil {
 		return c
 	}
-	return &pollingConn{TCPConn: tcp, raw: raw, policy: pollPolicy{maxPoll: maxPoll}}
+	return &pollingConn{tcpConn: tcp, raw: raw, policy: pollPolicy{maxPoll: maxPoll}}
 }
 
 type pollingConn struct {
-	*net.TCPConn
+	tcpConn
 	raw     syscall.RawConn
 	expired atomic.Bool // the read deadline had passed when it was set
 
 	mu     sync.Mutex // held during a read
 	policy pollPolicy
 }
+
+// NetConn returns the connection that c wraps.
+func (c *pollingConn) NetConn() net.Conn { return c.tcpConn }
 
 func (c *pollingConn) Read(p []byte) (int, error) {
 	c.mu.Lock()
@@ -44,7 +54,7 @@ func (c *pollingConn) Read(p []byte) (int, error) {
 	if c.policy.begin(began) {
 		c.poll(began)
 	}
-	n, err := c.TCPConn.Read(p)
+	n, err := c.tcpConn.Read(p)
 	c.policy.end(began, monotonic.Now())
 	return n, err
 }
@@ -70,10 +80,10 @@ func (c *pollingConn) poll(began time.Time) {
 // SetReadDeadline sets the read deadline. A deadline in the past ends a blocked read at once.
 func (c *pollingConn) SetReadDeadline(t time.Time) error {
 	c.expired.Store(!t.IsZero() && time.Until(t) <= 0)
-	return c.TCPConn.SetReadDeadline(t)
+	return c.tcpConn.SetReadDeadline(t)
 }
 
 func (c *pollingConn) SetDeadline(t time.Time) error {
 	c.expired.Store(!t.IsZero() && time.Until(t) <= 0)
-	return c.TCPConn.SetDeadline(t)
+	return c.tcpConn.SetDeadline(t)
 }

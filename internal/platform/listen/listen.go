@@ -9,6 +9,8 @@ import (
 	"net"
 	"strings"
 	"sync"
+
+	"holdfast/internal/platform/arrival"
 )
 
 // Listener accepts connections at one or two addresses.
@@ -43,18 +45,46 @@ func (e *HalfTakenError) Unwrap() error { return e.err }
 
 // TCP listens at an address. If its host is localhost, it listens at both 127.0.0.1 and ::1, or at the one that the machine has.
 func TCP(config net.ListenConfig, address string) (*Listener, error) {
+	sockets, err := open(config, address)
+	if err != nil {
+		return nil, err
+	}
+	return over(sockets...), nil
+}
+
+// Tracked is TCP for connections whose input tracker tracks.
+func Tracked(config net.ListenConfig, address string, tracker *arrival.Tracker) (*Listener, error) {
+	sockets, err := open(config, address)
+	if err != nil {
+		return nil, err
+	}
+	for i, socket := range sockets {
+		tracked, err := tracker.Track(socket)
+		if err != nil {
+			for _, socket := range sockets {
+				err = errors.Join(err, socket.Close())
+			}
+			return nil, err
+		}
+		sockets[i] = tracked
+	}
+	return over(sockets...), nil
+}
+
+// open returns the sockets of a Listener.
+func open(config net.ListenConfig, address string) ([]net.Listener, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || !strings.EqualFold(strings.TrimSuffix(host, "."), "localhost") {
 		socket, err := config.Listen(context.Background(), "tcp", address)
 		if err != nil {
 			return nil, err
 		}
-		return over(socket), nil
+		return []net.Listener{socket}, nil
 	}
 	for tried := 1; ; tried++ {
 		sockets, err := both(config, port)
 		if err == nil {
-			return over(sockets...), nil
+			return sockets, nil
 		}
 		if _, half := errors.AsType[*HalfTakenError](err); port != "0" || !half || tried == freePorts {
 			return nil, err

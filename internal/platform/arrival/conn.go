@@ -1,0 +1,167 @@
+package arrival
+
+import "net"
+
+// Conn is the state of a tracked connection. Input that was read from the connection is unsettled
+// until the connection is read again, or until Settle is called.
+//
+// A nil Conn stands for a connection that is not tracked: its methods do nothing and never wait.
+type Conn struct {
+	tracker *Tracker
+
+	// Guarded by tracker.mu.
+	source
+	lastRead uint64 // the ticket of the most recent read
+	taken    int    // bytes that were read under the ticket in held
+	filled   bool   // the last read filled its buffer, so the kernel may have more of the same input
+}
+
+// Of returns the state of the tracked connection below TLS and other wrappers of c, or nil.
+func Of(c net.Conn) *Conn {
+	for {
+		switch inner := c.(type) {
+		case interface{ tracked() *Conn }:
+			return inner.tracked()
+		case interface{ NetConn() net.Conn }:
+			c = inner.NetConn()
+		default:
+			return nil
+		}
+	}
+}
+
+// change applies a change to the state of c.
+func (c *Conn) change(apply func()) {
+	if c == nil {
+		return
+	}
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
+	apply()
+	c.tracker.update(&c.source)
+}
+
+// Settle declares that no request has to wait any longer for the input that was read so far.
+func (c *Conn) Settle() { c.change(c.settle) }
+
+// settle gives up the ticket in held, unless the kernel may have more input that belongs to it.
+func (c *Conn) settle() {
+	if !c.filled || c.taken >= c.tracker.options.Span {
+		c.held, c.taken = 0, 0
+	}
+}
+
+// Suspend makes requests ignore the input of c until Resume is called. It is for a connection that
+// may not be read for a long time. Calls nest.
+func (c *Conn) Suspend() { c.change(func() { c.suspended++ }) }
+
+// Resume undoes one call of Suspend.
+func (c *Conn) Resume() { c.change(func() { c.suspended-- }) }
+
+// SetBusy sets whether the reader of c is waiting for the results of earlier requests. The input of
+// a busy connection delays other requests only if its client has closed the connection.
+func (c *Conn) SetBusy(busy bool) { c.change(func() { c.busy = busy }) }
+
+// HungUp reports whether the client had closed its sending side when a request last looked for
+// earlier input.
+func (c *Conn) HungUp() bool {
+	if c == nil {
+		return false
+	}
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
+	return c.hungUp
+}
+
+// WaitAll waits until all input that has reached the tracker's sockets is settled, including that
+// of c. So neither the reader of c nor the holder of a pin may call it.
+func (c *Conn) WaitAll() {
+	if c == nil {
+		return
+	}
+	t := c.tracker
+	t.mu.Lock()
+	t.poll()
+	done := t.await(t.last)
+	t.mu.Unlock()
+	if done != nil {
+		<-done
+	}
+}
+
+// WaitEarlier is WaitAll for the reader of c. If c has unsettled input itself, it waits only for
+// input that arrived before, so connections never wait for each other. The tracker must be Ordered.
+//
+// WaitEarlier calls beforeWait first if it has to wait.
+func (c *Conn) WaitEarlier(beforeWait func()) {
+	if c == nil {
+		return
+	}
+	t := c.tracker
+	t.mu.Lock()
+	t.poll()
+	horizon := t.last
+	if own := c.oldest(); own != 0 {
+		horizon = own - 1
+	}
+	done := t.await(horizon)
+	t.mu.Unlock()
+	if done != nil {
+		beforeWait()
+		<-done
+	}
+}
+
+// Pin keeps input unsettled while a goroutine other than the reader deals with it. The methods of
+// a nil Pin do nothing.
+type Pin struct {
+	tracker *Tracker
+	entry   entry
+}
+
+// Pin pins the input of the most recent read. The caller must call Release.
+func (c *Conn) Pin() *Pin {
+	if c == nil {
+		return nil
+	}
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
+	return c.tracker.pin(c.lastRead)
+}
+
+func (t *Tracker) pin(ticket uint64) *Pin {
+	p := &Pin{tracker: t}
+	t.blockers.set(&p.entry, ticket)
+	return p
+}
+
+// Copy returns another pin of the same input. The caller must call Release on both.
+func (p *Pin) Copy() *Pin {
+	if p == nil {
+		return nil
+	}
+	p.tracker.mu.Lock()
+	defer p.tracker.mu.Unlock()
+	return p.tracker.pin(p.entry.ticket)
+}
+
+// Active reports whether p is neither released nor cancelled after [Patience].
+func (p *Pin) Active() bool {
+	if p == nil {
+		return false
+	}
+	p.tracker.mu.Lock()
+	defer p.tracker.mu.Unlock()
+	return p.entry.position > 0
+}
+
+// Release ends the pin. It may be called more than once.
+func (p *Pin) Release() {
+	if p == nil {
+		return
+	}
+	p.tracker.mu.Lock()
+	defer p.tracker.mu.Unlock()
+	p.tracker.blockers.set(&p.entry, 0)
+	p.tracker.wake()
+}

@@ -1,0 +1,101 @@
+package arrival
+
+import (
+	"errors"
+	"net"
+	"os"
+	"syscall"
+)
+
+// Track returns a listener with the connections of l, which t tracks from the moment at which they
+// enter the accept queue. Only one goroutine at a time may call its Accept. If l is not a TCP
+// listener, Track returns l itself. After an error, l is still open.
+func (t *Tracker) Track(l net.Listener) (net.Listener, error) {
+	tcp, ok := l.(*net.TCPListener)
+	if !ok {
+		return l, nil
+	}
+	// A TCPListener cannot wait for a connection without accepting it, but a duplicate of its file can.
+	file, err := tcp.File()
+	if err != nil {
+		return nil, err
+	}
+	tracked := &listener{Listener: l, tracker: t, file: file, source: source{listen: true}}
+	tracked.raw, err = file.SyscallConn()
+	if err == nil {
+		err = t.register(tracked.raw, &tracked.source)
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return tracked, nil
+}
+
+// register adds the socket of raw to t.
+func (t *Tracker) register(raw syscall.RawConn, s *source) error {
+	if err := raw.Control(func(fd uintptr) { s.fd = int(fd) }); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.add(s)
+}
+
+type listener struct {
+	net.Listener
+	tracker *Tracker
+	file    *os.File
+	raw     syscall.RawConn
+	source  source
+}
+
+// Accept returns a connection that has inherited the ticket of the accept queue. The listener
+// keeps that ticket until the queue is empty.
+func (l *listener) Accept() (net.Conn, error) {
+	t := l.tracker
+	if err := l.raw.Read(l.hasConnection); err != nil {
+		return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: l.Addr(), Err: net.ErrClosed}
+	}
+	accepted, err := l.Listener.Accept()
+	t.mu.Lock()
+	ticket := l.source.held
+	if err != nil {
+		t.release(&l.source) // the server may be unable to accept for a long time
+	}
+	t.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	defer l.hasConnection(uintptr(l.source.fd)) // the next Accept may be a long time away
+	tracked, err := newSocket(t, accepted.(*net.TCPConn), ticket)
+	if err != nil {
+		return accepted, nil // the kernel is out of memory or epoll watches: serve it untracked
+	}
+	return tracked, nil
+}
+
+// hasConnection reports whether the accept queue is not empty, and holds a ticket if so.
+func (l *listener) hasConnection(fd uintptr) bool {
+	t := l.tracker
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if l.source.ended {
+		return true // Accept returns the error
+	}
+	t.hold(&l.source)
+	if isReadable(int(fd)) {
+		return true
+	}
+	t.release(&l.source)
+	return false
+}
+
+func (l *listener) Close() error {
+	l.tracker.mu.Lock()
+	l.tracker.remove(&l.source)
+	l.tracker.mu.Unlock()
+	if err := l.Listener.Close(); err != nil {
+		return err
+	}
+	return l.file.Close()
+}

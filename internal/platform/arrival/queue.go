@@ -1,0 +1,55 @@
+package arrival
+
+import "container/heap"
+
+// entry is an element of a queue: a source, a pin or a waiter.
+type entry struct {
+	ticket   uint64
+	position int // the index in its queue plus one; zero if it is in none
+
+	source *source // nil for pins and waiters
+
+	done  chan struct{} // of a waiter; closed when the wait is over
+	since int           // of a waiter; the value of Tracker.ticks when the wait began
+}
+
+// queue is a heap of entries with the lowest ticket first.
+type queue []*entry
+
+// set adds e to the queue, or changes its ticket. A ticket of zero removes it.
+func (q *queue) set(e *entry, ticket uint64) {
+	queued := e.position > 0
+	if queued && e.ticket == ticket {
+		return
+	}
+	if queued {
+		heap.Remove(q, e.position-1)
+	}
+	if ticket != 0 {
+		e.ticket = ticket
+		heap.Push(q, e)
+	}
+}
+
+func (q queue) Len() int           { return len(q) }
+func (q queue) Less(i, j int) bool { return q[i].ticket < q[j].ticket }
+
+func (q queue) Swap(i, j int) {
+	q[i], q[j] = q[j], q[i]
+	q[i].position, q[j].position = i+1, j+1
+}
+
+func (q *queue) Push(x any) {
+	e := x.(*entry)
+	*q = append(*q, e)
+	e.position = len(*q)
+}
+
+func (q *queue) Pop() any {
+	last := len(*q) - 1
+	e := (*q)[last]
+	(*q)[last] = nil
+	*q = (*q)[:last]
+	e.position = 0
+	return e
+}

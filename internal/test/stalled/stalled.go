@@ -1,0 +1,98 @@
+// Package stalled lets a test stall single connections of a server, as the scheduler may do, so that
+// later requests on other connections get ahead.
+package stalled
+
+import (
+	"net"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+
+	"holdfast/internal/platform/arrival"
+)
+
+// Network wraps the listener of one server.
+type Network struct {
+	t       testing.TB
+	tracker *arrival.Tracker
+
+	mu    sync.Mutex
+	gates map[string]chan struct{} // by the address of the client; closed when the stall ends
+}
+
+// New returns a network whose connections tracker tracks. It skips the test where that is not supported.
+func New(t testing.TB, tracker *arrival.Tracker) *Network {
+	if runtime.GOOS != "linux" {
+		t.Skip("connections are tracked only on Linux")
+	}
+	return &Network{t: t, tracker: tracker, gates: map[string]chan struct{}{}}
+}
+
+// Listener returns l with connections that can be stalled.
+func (n *Network) Listener(l net.Listener) net.Listener {
+	tracked, err := n.tracker.Track(l)
+	if err != nil {
+		n.t.Error(err)
+		return l
+	}
+	return listener{tracked, n}
+}
+
+// Stall keeps the server from seeing what client sends from now on, until resume is called.
+func (n *Network) Stall(client net.Conn) (resume func()) {
+	gate := make(chan struct{})
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.gates[client.LocalAddr().String()] = gate
+	resume = sync.OnceFunc(func() { close(gate) })
+	n.t.Cleanup(resume)
+	return resume
+}
+
+// AwaitWaiter returns when a request waits for earlier input, or when answered is closed because the
+// request has not waited.
+func (n *Network) AwaitWaiter(answered <-chan struct{}) {
+	n.t.Helper()
+	timeout := time.After(time.Minute)
+	for n.tracker.Waiting() == 0 {
+		select {
+		case <-answered:
+			return
+		case <-timeout:
+			n.t.Fatal("the request was not answered, and does not wait for earlier input")
+		case <-time.After(time.Millisecond):
+		}
+	}
+}
+
+type listener struct {
+	net.Listener
+	network *Network
+}
+
+func (l listener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return conn{c, l.network}, nil
+}
+
+type conn struct {
+	net.Conn
+	network *Network
+}
+
+func (c conn) NetConn() net.Conn { return c.Conn }
+
+func (c conn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.network.mu.Lock()
+	gate := c.network.gates[c.RemoteAddr().String()]
+	c.network.mu.Unlock()
+	if gate != nil && n > 0 {
+		<-gate
+	}
+	return n, err
+}
