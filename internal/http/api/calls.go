@@ -65,7 +65,7 @@ func (h *Handler) call(ctx context.Context, x *exchange, body *wire.Request) err
 		open = lasting{h.serving, ctx}
 	}
 	out, pending, err := h.calls.Do(open, body, x.out)
-	if pending.Finish != nil {
+	for pending.Finish != nil {
 		x.late = true
 		x.setWriteTimeout(0)
 		out, pending, err = pending.Finish(ctx, out)

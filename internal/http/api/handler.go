@@ -166,11 +166,12 @@ func New(service storeapi.Store, options Options) *Handler {
 	h.streaming = httpserver.NewLimiter(0, options.Limits.StreamsOfAddress)
 	h.stopping, h.stop = context.WithCancelCause(context.Background())
 	h.serving, h.stopped = context.WithCancel(context.Background())
+	revoker := &delivery.Revoker{Service: trusted, Stopping: h.stopping, Running: &h.revoking, Logger: options.Logger}
 	h.calls = calls.New(service, calls.Options{
 		Trusted: trusted, NonBlocking: options.NonBlocking, DefaultExp: options.DefaultExp, BindGrace: options.BindGrace,
 		Limits: options.Limits.Calls, Logger: options.Logger, Stopping: h.stopping,
+		Arrivals: httpserver.Arrivals, Revoke: revoker.Revoke,
 	})
-	revoker := &delivery.Revoker{Service: trusted, Stopping: h.stopping, Running: &h.revoking, Logger: options.Logger}
 	h.requests = withdrawal.New(revoker.Revoke)
 	h.withdrawals = withdrawal.Share(h.requests, trusted)
 	h.undelivered = h.requests.Undelivered

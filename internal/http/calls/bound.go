@@ -28,6 +28,7 @@ type ownedToken struct {
 // keeps its holds by extending them.
 type boundHolds struct {
 	service storeapi.Store
+	unlocks *unlockLog
 	grace   time.Duration
 	logger  *slog.Logger
 	count   atomic.Int64 // len(holds), to be read without the mutex
@@ -46,10 +47,26 @@ type Connection struct {
 	// guarded by boundHolds.mu.
 	holds   map[ownedToken]time.Time
 	cleanAt int // len(holds) above which expired holds are removed
+
+	id atomic.Uint64 // see identity
 }
 
-func newBoundHolds(options Options) *boundHolds {
-	b := &boundHolds{service: options.Trusted, grace: options.BindGrace, logger: options.Logger, holds: map[ownedToken]*Connection{}}
+// lastConnectionID is the highest ID of a Connection so far.
+var lastConnectionID atomic.Uint64
+
+// identity returns a number that no other Connection has, or zero if c is nil.
+func (c *Connection) identity() uint64 {
+	if c == nil {
+		return 0
+	}
+	if c.id.Load() == 0 {
+		c.id.CompareAndSwap(0, lastConnectionID.Add(1))
+	}
+	return c.id.Load()
+}
+
+func newBoundHolds(options Options, unlocks *unlockLog) *boundHolds {
+	b := &boundHolds{service: options.Trusted, unlocks: unlocks, grace: options.BindGrace, logger: options.Logger, holds: map[ownedToken]*Connection{}}
 	b.ctx, b.end = context.WithCancel(context.Background())
 	return b
 }
@@ -212,19 +229,29 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 	}
 	for uid, tokens := range unextended {
 		for some := range slices.Chunk(tokens, holdfast.MaxKeys) {
-			some = b.stillBound(c, uid, some)
-			if len(some) == 0 {
-				continue
-			}
-			if _, err := b.service.Unlock(b.ctx, holdfast.UnlockRequest{UID: uid, Tokens: some}); err != nil {
+			released, err := b.unlockStillBound(c, uid, some)
+			if err != nil {
 				return err
 			}
-			for _, token := range some {
+			for _, token := range released {
 				done = append(done, ownedToken{uid, token})
 			}
 		}
 	}
 	return nil
+}
+
+// unlockStillBound unlocks the tokens that are still bound to an ended connection, and returns them.
+// A concurrent relock either unbinds its hold first, or finds this unlock in the log.
+func (b *boundHolds) unlockStillBound(c *Connection, uid string, tokens []holdfast.Token) ([]holdfast.Token, error) {
+	b.unlocks.begin(nil, uid, tokens)
+	defer b.unlocks.end(uid, tokens)
+	bound := b.stillBound(c, uid, slices.Clone(tokens))
+	if len(bound) == 0 {
+		return nil, nil
+	}
+	_, err := b.service.Unlock(b.ctx, holdfast.UnlockRequest{UID: uid, Tokens: bound})
+	return bound, err
 }
 
 // unbind removes holds from a connection, except for those that are bound to another one by now.

@@ -12,6 +12,8 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/platform/arrival"
+	"holdfast/internal/platform/monotonic"
 	"holdfast/internal/wire"
 )
 
@@ -27,6 +29,14 @@ type Options struct {
 	BindGrace  time.Duration // how long after the end of its connection a bound hold is released
 	Limits     Limits
 	Logger     *slog.Logger
+
+	// Arrivals returns the tracked connection on which the call of ctx has arrived, or nil. Only
+	// lock requests on tracked connections wait for earlier unlocks; see relock.go. Nil means that
+	// no connection is tracked.
+	Arrivals func(ctx context.Context) *arrival.Conn
+
+	// Revoke revokes a grant that is not sent to the client. It is required only with Arrivals.
+	Revoke func(uid string, tokens []holdfast.Token) storeapi.Left
 
 	// Stopping ends when the server stops. Locks that wait then fail with its cause, and streams end after their last answer.
 	Stopping context.Context
@@ -47,14 +57,18 @@ type Limits struct {
 type Runner struct {
 	Options // of New; they must not be changed
 
-	service storeapi.Store
-	load    load
-	bound   *boundHolds
+	service  storeapi.Store
+	load     load
+	bound    *boundHolds
+	unlocks  unlockLog
+	versions returnedVersions
 }
 
 // New returns a runner of calls to a service. The caller must call Close.
 func New(service storeapi.Store, options Options) *Runner {
-	r := &Runner{Options: options, service: service, bound: newBoundHolds(options)}
+	r := &Runner{Options: options, service: service}
+	r.bound = newBoundHolds(options, &r.unlocks)
+	r.versions.started = time.Now()
 	r.load.limit = int64(options.Limits.UnderWay)
 	return r
 }
@@ -136,7 +150,7 @@ func inTurn(do Step, in func(context.Context) context.Context, end func()) Step 
 }
 
 // Do carries out a call that is a request of its own, not on a stream, and appends its answer to out. It returns a Pending
-// for a lock that may wait in the queue.
+// for a lock that may wait in the queue; its Finish may return another one.
 func (r *Runner) Do(ctx context.Context, body *wire.Request, out []byte) ([]byte, Pending, error) {
 	out, pending, err := r.start(ctx, nil, body, out)
 	for pending.InOrder || pending.Finish != nil && body.Wait == 0 {
@@ -155,7 +169,7 @@ func (r *Runner) start(ctx context.Context, from *Connection, body *wire.Request
 	case wire.OpLock:
 		return r.lock(ctx, from, body, out)
 	case wire.OpUnlock:
-		return r.unlock(ctx, body, out)
+		return r.unlock(ctx, from, body, out)
 	case wire.OpExtend:
 		out, err = r.extend(ctx, from, body, out)
 	case wire.OpCheck:
@@ -176,8 +190,12 @@ func (r *Runner) lock(ctx context.Context, from *Connection, body *wire.Request,
 	if err != nil {
 		return out, Pending{}, err
 	}
+	call := lockCall{LockRequest: req, from: from, bind: body.Bind, returned: r.versions.highest(), unlocks: r.unlocks.now()}
+	if req.Wait > 0 {
+		call.waitEnd = monotonic.Now().Add(req.Wait)
+	}
 	lock, err := r.service.StartLock(ctx, req)
-	return r.lockStarted(from, body.Bind, req, out, lock, err)
+	return r.lockStarted(ctx, &call, out, lock, err)
 }
 
 func (r *Runner) lockRequest(body *wire.Request) (holdfast.LockRequest, error) {
@@ -195,27 +213,37 @@ func (r *Runner) lockRequest(body *wire.Request) (holdfast.LockRequest, error) {
 }
 
 // lockStarted answers a lock, or returns a Pending for its next step.
-func (r *Runner) lockStarted(
-	from *Connection, bind bool, req holdfast.LockRequest, out []byte, lock storeapi.Call[holdfast.Grant], err error,
-) ([]byte, Pending, error) {
+func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lock storeapi.Call[holdfast.Grant], err error) ([]byte, Pending, error) {
 	switch {
 	case err != nil:
 		return out, Pending{}, err
 	case lock.Receive != nil:
-		return out, Pending{InOrder: true, Finish: func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
-			defer r.endUnlessPending(&pending)
-			lock, err := lock.Receive(ctx)
-			return r.lockStarted(from, bind, req, out, lock, err)
-		}}, nil
+		return out, Pending{InOrder: true, Finish: r.lockStep(*call, lock.Receive)}, nil
 	case lock.Wait != nil:
-		return out, Pending{Finish: func(ctx context.Context, out []byte) ([]byte, Pending, error) {
-			defer r.load.end()
-			grant, err := r.wait(ctx, from, req, lock.Wait)
-			return r.lockStarted(from, bind, req, out, storeapi.Call[holdfast.Grant]{Answer: grant}, err)
-		}}, nil
+		req, from, wait := call.LockRequest, call.from, lock.Wait
+		return out, Pending{Finish: r.lockStep(*call, func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
+			grant, err := r.wait(ctx, from, req, wait)
+			return storeapi.Call[holdfast.Grant]{Answer: grant}, err
+		})}, nil
 	}
-	r.bound.renewed(from, bind, req.UID, lock.Answer.Tokens, max(req.Exp, lock.Answer.Exp))
-	return wire.AppendGrant(out, lock.Answer), Pending{Granted: lock.Answer.Tokens}, nil
+	grant := lock.Answer
+	r.versions.add(grant.Tokens)
+	r.bound.renewed(call.from, call.bind, call.UID, grant.Tokens, max(call.Exp, grant.Exp))
+	if r.Arrivals != nil && call.mayBeRelock(grant.Tokens) {
+		if arrivals := r.Arrivals(ctx); arrivals != nil {
+			return out, Pending{Finish: r.confirmStep(*call, grant, arrivals)}, nil
+		}
+	}
+	return wire.AppendGrant(out, grant), Pending{Granted: grant.Tokens}, nil
+}
+
+// lockStep returns the Step that continues a lock with the result of next.
+func (r *Runner) lockStep(call lockCall, next func(context.Context) (storeapi.Call[holdfast.Grant], error)) Step {
+	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
+		defer r.endUnlessPending(&pending)
+		lock, err := next(ctx)
+		return r.lockStarted(ctx, &call, out, lock, err)
+	}
 }
 
 // wait waits for the grant until the server stops, and for no longer than Limits.Wait.
@@ -273,7 +301,7 @@ func (r *Runner) conflicts(ctx context.Context, req holdfast.LockRequest) []hold
 	return blockers[:min(len(blockers), holdfast.MaxBlockers)]
 }
 
-func (r *Runner) unlock(ctx context.Context, body *wire.Request, out []byte) ([]byte, Pending, error) {
+func (r *Runner) unlock(ctx context.Context, from *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
 	req, err := body.Unlock()
 	if err != nil {
 		return out, Pending{}, err
@@ -281,8 +309,10 @@ func (r *Runner) unlock(ctx context.Context, body *wire.Request, out []byte) ([]
 	var returned []holdfast.Token
 	req.Returned = &returned
 	ctx = lasting(ctx)
+	r.unlocks.begin(from, req.UID, req.Tokens)
 	if len(body.Rounded) > 0 {
 		if err := r.checkRounded(ctx, body, r.wasUnlocked); err != nil {
+			r.unlocks.end(req.UID, req.Tokens)
 			return out, Pending{}, err
 		}
 	}
@@ -308,6 +338,7 @@ func lasting(ctx context.Context) context.Context {
 }
 
 func (r *Runner) unlocked(req holdfast.UnlockRequest, out []byte, keys []string, err error) ([]byte, error) {
+	r.unlocks.end(req.UID, req.Tokens)
 	if err != nil {
 		return out, err
 	}
@@ -332,6 +363,7 @@ func (r *Runner) extend(ctx context.Context, from *Connection, body *wire.Reques
 	if err != nil {
 		return out, err
 	}
+	r.versions.add(extension.Tokens)
 	r.bound.renewed(from, body.Bind, req.UID, extension.Tokens, max(req.Exp, extension.Exp))
 	r.bound.ended(req.UID, extension.Lost)
 	return wire.AppendExtension(out, extension), nil

@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/platform/arrival"
 	"holdfast/internal/platform/hangup"
 )
 
@@ -28,16 +30,17 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &conn{Conn: accepted, header: l.header, closing: l.closing}, nil
+	return &conn{Conn: accepted, header: l.header, closing: l.closing, arrivals: arrival.Of(accepted)}, nil
 }
 
-// conn is a connection of an HTTP server. It does four things for net/http:
+// conn is a connection of an HTTP server. It does five things for net/http:
 //
 //   - It notices a client that closes the connection while its request runs, even if
 //     the client has sent more data before; see watch.
 //   - It closes the connection of a client that does not read; see write.
 //   - It turns net/http's own refusals into JSON; see refusal.go.
 //   - It finds out whether the client has received an answer; see unread.go.
+//   - It tracks requests that have been read but not handled; see arrival.go.
 //
 // One goroutine at a time may read, and one may write. Code that hijacks the
 // connection, and sets write deadlines, must use the inner Conn.
@@ -51,7 +54,13 @@ type conn struct {
 	cutOff     atomic.Bool // the connection has failed: the client did not close it
 	ahead      []byte      // data that watch has read, for the reads to come
 	recent     []byte      // what the last Read has returned, in the buffer of net/http; see chunked.go
-	http2      atomic.Bool // the client speaks HTTP/2 without TLS
+	http2      atomic.Bool // the client speaks HTTP/2
+
+	tlsState *tls.ConnectionState // of a connection that speaks HTTP/2 over TLS; otherwise nil
+
+	arrivals *arrival.Conn               // nil if the connection is not tracked, and for the conn below TLS
+	aheadPin atomic.Pointer[arrival.Pin] // of the data in ahead
+	streams  newStreams
 
 	unread  unread
 	closing *sync.WaitGroup // of Close; nil for the conn below TLS, which has no answers
@@ -68,7 +77,11 @@ func (c *conn) Read(p []byte) (int, error) {
 	if len(c.ahead) > 0 {
 		return c.take(p), nil
 	}
+	c.unpinAhead()
 	n, err := c.read(p)
+	if c.arrivals != nil && c.http2.Load() {
+		c.streams.scan(c.arrivals, p[:n])
+	}
 	c.noteRecent(p[:n])
 	return n, err
 }
@@ -93,9 +106,15 @@ func (c *conn) noteRecent(read []byte) {
 // only one byte: if the client has sent anything after its request, such as the next one, a later close would go unnoticed. So
 // watch goes on reading, and keeps up to maxAhead bytes. net/http ends it with a deadline in the past.
 func (c *conn) watch(p []byte) (int, error) {
+	if len(c.ahead) == 0 {
+		c.unpinAhead()
+	}
 	next := p
 	for len(c.ahead) < maxAhead {
 		n, err := c.read(next)
+		if n > 0 && c.aheadPin.Load() == nil {
+			c.aheadPin.Store(c.arrivals.Pin())
+		}
 		c.ahead = append(c.ahead, next[:n]...)
 		if err != nil {
 			return 0, err
@@ -107,6 +126,9 @@ func (c *conn) watch(p []byte) (int, error) {
 	}
 	return c.take(p), nil
 }
+
+// unpinAhead must be called when net/http has dealt with the data that watch has read.
+func (c *conn) unpinAhead() { c.aheadPin.Swap(nil).Release() }
 
 // take moves data that was read ahead to p.
 func (c *conn) take(p []byte) int {

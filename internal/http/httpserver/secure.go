@@ -12,6 +12,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/access/certs"
+	"holdfast/internal/platform/arrival"
 	"holdfast/internal/platform/logs"
 	"holdfast/internal/wire"
 )
@@ -81,15 +82,28 @@ func (s *secureListener) handshake(raw net.Conn) {
 	if overLimit, ok := raw.(*refused); ok {
 		overLimit.handshakeDone()
 	}
-	ready := net.Conn(secured)
-	if secured.ConnectionState().NegotiatedProtocol != "h2" {
-		ready = &secureConn{conn{Conn: secured, header: s.server.limits.Header, closing: &s.server.closing}, secured}
-	}
+	ready := s.overTLS(secured)
 	select {
 	case s.ready <- ready:
 	case <-s.ctx.Done():
 		ready.Close()
 	}
+}
+
+// overTLS returns the connection from which net/http reads after the handshake.
+//
+// net/http would read HTTP/2 directly from a *tls.Conn, so that no conn could see the frames. It
+// therefore gets a connection that looks unencrypted, on which it recognizes HTTP/2 by the preface.
+// serveHTTP restores the TLS state of the requests.
+func (s *secureListener) overTLS(secured *tls.Conn) net.Conn {
+	c := &secureConn{secured: secured}
+	c.Conn, c.header, c.closing, c.arrivals = secured, s.server.limits.Header, &s.server.closing, arrival.Of(secured)
+	state := secured.ConnectionState()
+	if state.NegotiatedProtocol != "h2" {
+		return c
+	}
+	c.tlsState = &state
+	return &c.conn
 }
 
 // handshakeFailed logs the error, at most once a second. A client that does not speak TLS gets an answer that says so: it is likely to

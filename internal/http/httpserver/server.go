@@ -91,11 +91,20 @@ func New(handler Handler, limits Limits, maxStreams int, logger *slog.Logger) *S
 			HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 		},
 	}
-	s.http.Handler = http.HandlerFunc(s.serveWithinLimits)
+	s.http.Handler = http.HandlerFunc(s.serveHTTP)
 	s.http.Protocols.SetHTTP1(true)
 	s.http.Protocols.SetHTTP2(true)
 	s.http.Protocols.SetUnencryptedHTTP2(true)
 	return s
+}
+
+// serveHTTP handles every request that net/http has read.
+func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
+	defer pinUnlock(r).Release()
+	if c, ok := r.Context().Value(connKey{}).(*conn); ok && c.tlsState != nil {
+		r.TLS = c.tlsState
+	}
+	s.serveWithinLimits(w, r)
 }
 
 // errorLog is where net/http logs failed connections. Its lines are throttled: a
@@ -111,7 +120,7 @@ func (s *Server) Serve(l net.Listener) error {
 	return s.serve(listener{s.limited(l), s.limits.Header, &s.closing})
 }
 
-// serve accepts connections from l, which must be a conn, or HTTP/2 over one.
+// serve accepts connections from l, which must be of type conn or secureConn.
 func (s *Server) serve(l net.Listener) error {
 	err := s.http.Serve(l)
 	if errors.Is(err, http.ErrServerClosed) {

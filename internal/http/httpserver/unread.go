@@ -85,6 +85,9 @@ func (u *unread) wrote(c net.Conn, err error) {
 // When the server shuts down, net/http closes idle connections, and the goroutine that serves one closes it again, perhaps
 // at the same time. Both calls return only once c.closing counts what is left to do.
 func (c *conn) Close() error {
+	c.arrivals.Suspend() // the socket may stay open for a while, but no further request is read
+	c.unpinAhead()
+	c.streams.close()
 	u := &c.unread
 	u.mu.Lock()
 	defer u.mu.Unlock()

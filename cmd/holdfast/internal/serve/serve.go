@@ -263,7 +263,7 @@ func (c *Command) address() string {
 
 // listen listens on the port. Its errors name the setting to change.
 func (c *Command) listen() (*listen.Listener, error) {
-	listener, err := listen.TCP(net.ListenConfig{Control: acceptWithData}, c.address())
+	listener, err := listen.Tracked(net.ListenConfig{Control: acceptWithData}, c.address(), httpserver.NewTracker())
 	if err == nil {
 		return listener, nil
 	}
