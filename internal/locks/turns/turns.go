@@ -114,6 +114,27 @@ func (turn *Turn) Begin(ctx context.Context, timeout time.Duration) error {
 	return err
 }
 
+// IsFirst reports whether a turn that has not ended could begin without waiting.
+func (turn *Turn) IsFirst() bool {
+	turn.of.mu.Lock()
+	defer turn.of.mu.Unlock()
+	return turn.of.isFirst(turn)
+}
+
+// IsFollowed reports whether another turn is queued behind this one. turn may be nil.
+func (turn *Turn) IsFollowed() bool {
+	if turn == nil {
+		return false
+	}
+	t := turn.of
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return turn.queued && slices.ContainsFunc(turn.names, func(name Name) bool {
+		queue := t.queues[name]
+		return queue[len(queue)-1] != turn
+	})
+}
+
 // Retreat undoes Begin, for a request that has to be repeated: turns of earlier requests may now come before it.
 func (turn *Turn) Retreat() {
 	t := turn.of

@@ -25,17 +25,6 @@ func Ended(c net.Conn) bool {
 	return s != nil && ended(s)
 }
 
-// Unread returns how long ago the client has sent its last data. If the server has just received it, the server was busy
-// or suspended for that time. Zero means that the system does not tell.
-func Unread(c net.Conn) time.Duration {
-	s := socketOf(c)
-	if s == nil {
-		return 0
-	}
-	d, _ := look(s)
-	return d.sinceData
-}
-
 // ReceiptTime is how long [Received] waits at most.
 const ReceiptTime = 10 * time.Second
 
@@ -86,8 +75,6 @@ type delivery struct {
 	acknowledged bool   // all of it has reached the client
 	reset        bool   // the rest never will
 	bytes        uint64 // how much has reached the client
-
-	sinceData time.Duration // how long ago the client has sent its last data; also if the rest is not known
 }
 
 // Between two looks at a socket.

@@ -180,19 +180,3 @@ func TestClientIsThereInDoubt(t *testing.T) {
 		t.Error("a client that does not read counts as gone")
 	}
 }
-
-func TestUnreadTellsHowLongDataHasWaited(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux says it")
-	}
-	client, server := pair(t, true)
-	time.Sleep(100 * time.Millisecond)
-	if got := Unread(server); got < 90*time.Millisecond {
-		t.Errorf("%s after the last data", got)
-	}
-	before := time.Now()
-	exchange(t, client, server, "a request")
-	if got := Unread(server); got > time.Since(before)+10*time.Millisecond {
-		t.Errorf("%s after new data", got)
-	}
-}

@@ -2,7 +2,6 @@ package hangup
 
 import (
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,7 +17,7 @@ func look(s syscall.RawConn) (delivery, bool) {
 	if !known {
 		return delivery{}, false
 	}
-	d := delivery{bytes: info.Bytes_acked, sinceData: time.Duration(info.Last_data_recv) * time.Millisecond}
+	d := delivery{bytes: info.Bytes_acked}
 	if info.Bytes_acked == 0 && info.Bytes_sent == 0 && info.Notsent_bytes == 0 {
 		return d, false
 	}

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/internal/access/certs"
 	"holdfast/internal/locks/delivery"
+	"holdfast/internal/platform/arrival"
 	"holdfast/internal/platform/monotonic"
 )
 
@@ -58,6 +59,7 @@ func (c *connection) serve() {
 			c.answer(batch)
 		}
 	}
+	c.input.arrivals.Suspend() // the socket may stay open for a while, but no further command is read
 	if refusal, wrong := errors.AsType[failure](err); wrong && !c.answers.silent() {
 		c.out = appendReply(c.out, 2, refusal)
 	}
@@ -91,7 +93,7 @@ func (c *connection) begin() error {
 	}
 	c.reader = newReader(c.conn)
 	c.session = newSession(c.server, c.number, c.conn.RemoteAddr(), name)
-	c.input.conn = c.conn
+	c.input.conn, c.input.arrivals = c.conn, arrival.Of(c.conn)
 	return nil
 }
 
@@ -149,23 +151,36 @@ func (c *connection) fill() error {
 	if !c.authenticated() {
 		c.reader.maxBytes = firstBuffer
 	}
-	if c.taken > 0 {
-		c.input.asked.Store(int64(time.Since(start)))
+	c.input.caughtUp.Store(false)
+	return c.reader.fill()
+}
+
+// hasMore reports whether input that follows the current batch has been read from the socket.
+func (c *connection) hasMore() bool {
+	if len(c.reader.rest) == 0 && c.server.options.TLS != nil && c.input.arrivals != nil {
+		// TLS may have buffered further records. An error either says that it has none, or recurs in fill.
+		c.outbox.paused = true
+		_ = c.reader.fill()
+		c.outbox.paused = false
 	}
-	err := c.reader.fill()
-	c.input.fresh.Store(true)
-	return err
+	return len(c.reader.rest) > 0
 }
 
 // answer carries out a batch and sends the replies.
 func (c *connection) answer(batch []*job) {
 	c.running.turn.Add(1)
 	defer c.running.turn.Add(1)
-	if len(batch) == 1 || c.server.options.NonBlocking {
+	c.input.expect(batch, c.hasMore())
+	switch {
+	case c.server.options.NonBlocking:
 		for _, j := range batch {
+			c.input.start(j)
 			c.run(j)
 		}
-	} else {
+	case len(batch) == 1:
+		c.input.start(batch[0])
+		c.input.whileBusy(func() { c.run(batch[0]) })
+	default:
 		c.runTogether(batch)
 	}
 	c.subscriber.keep()
@@ -190,15 +205,15 @@ func (c *connection) answer(batch []*job) {
 // barrier, which is the last, after them all.
 func (c *connection) runTogether(batch []*job) {
 	var running sync.WaitGroup
-	defer running.Wait()
+	defer c.input.whileBusy(running.Wait)
 	busy := map[string]bool{}
 	for _, j := range batch {
 		if j.barrier {
-			running.Wait()
+			c.input.whileBusy(running.Wait)
 		}
 		for _, key := range j.keys {
 			if busy[key] {
-				running.Wait()
+				c.input.whileBusy(running.Wait)
 				clear(busy)
 				break
 			}
@@ -206,11 +221,17 @@ func (c *connection) runTogether(batch []*job) {
 		for _, key := range j.keys {
 			busy[key] = true
 		}
+		c.input.start(j)
 		running.Go(func() { c.run(j) })
 	}
 }
 
 func (c *connection) run(j *job) {
+	defer c.input.placed(j)
+	if j.waits {
+		c.input.arrivals.Suspend()
+		defer c.input.arrivals.Resume()
+	}
 	if j.run != nil && c.server.panics(func() { j.reply, j.granted = j.run() }) {
 		j.reply = errPanicked
 	}

@@ -28,6 +28,15 @@ func listen(t testing.TB, s *Server) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	tracked, err := NewTracker().Track(l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return serveOn(t, s, tracked)
+}
+
+// serveOn starts a server on a listener, and returns its address.
+func serveOn(t testing.TB, s *Server, l net.Listener) string {
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
 	t.Cleanup(func() {

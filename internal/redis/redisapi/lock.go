@@ -35,8 +35,8 @@ func lock(s *session, j *job, args []string) reply {
 	access := s.access
 	j.keys, j.barrier, j.waits = keys, true, req.Wait > 0
 	j.run = func() (reply, holdfast.UnlockRequest) {
-		turn := s.server.order.begin(access.ctx, &s.input, keys, false)
-		turn.letPass(access.ctx)
+		turn := s.server.order.begin(access.ctx, &s.input, j, step{keys: keys, effect: takes})
+		turn.yield(access.ctx, req.Exp)
 		turn.end()
 		grant, err := access.lockInQueue(req)
 		switch {

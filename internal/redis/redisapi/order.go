@@ -2,36 +2,35 @@ package redisapi
 
 import (
 	"context"
-	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"holdfast"
 	"holdfast/internal/locks/turns"
-	"holdfast/internal/platform/hangup"
 	"holdfast/internal/platform/lists"
 	"holdfast/internal/platform/monotonic"
-	"holdfast/internal/platform/timing"
 )
 
-// Redis carries out commands in the order in which they arrive over all connections. Programs rely on that: after a
-// release without an answer they take the same lock with the same value over another connection, and must not lose it
-// when the release is carried out.
+// Redis runs commands in the order in which they arrive on all connections. Programs rely on that:
+// after a release without a reply, they take the same lock with the same value over another
+// connection, and must not lose it when the release runs. This server reads its connections in any
+// order, so it protects such programs with three rules:
 //
-// So commands that name the same key take turns here, from their first look at the key until the change is in the table.
-// Commands that only try to take a lock wait for the others, but not for each other.
+//  1. Commands that name the same key take turns, from their first look at the key until the change
+//     is in the table. Commands that only try to take a lock wait for the others, but not for each
+//     other.
+//  2. A command that takes, renews or confirms a lock yields: it waits until the commands that
+//     reached the server before it have taken their turns (see input.go), and then goes last.
+//  3. Among commands that yield, those whose client has closed the connection go first. Otherwise
+//     the one that sets the latest expiry goes last. So an abandoned command cannot shorten a
+//     newer lock.
 //
-// After the process was suspended, the system hands over the input of many connections at once, in any order. So it
-// does with connections that were opened while the server started. Then commands that take or extend a lock wait until no
-// late input has arrived for a moment, so that a release that was sent before them is received.
+// All commands that these rules reorder are still without a reply, so any order among them is valid.
 
-const (
-	turnTimeout = 3 * time.Second // the longest wait of a command for earlier ones
-	standstill  = 50 * time.Millisecond
-	letPassTime = 50 * time.Millisecond // how long after the last late input commands wait
-	lateTime    = time.Second           // how long after a suspension late input is expected
-)
+// turnTimeout is the longest wait of a command for a turn.
+const turnTimeout = 3 * time.Second
 
 // effect is what a command may do to locks. Each command names its effect: one that was taken for a reader would neither
 // wait for its turn nor be refused in read-only scripts.
@@ -57,98 +56,152 @@ func (e effect) with(args []string) effect {
 
 // order keeps the order of the commands of all connections.
 type order struct {
-	turns   turns.Turns
-	last    atomic.Int64 // when the last command began, in ns since start
-	stood   atomic.Int64 // when the last suspension may have ended; zero before the first command
-	resumed atomic.Int64 // when the last late input was noticed; zero if there was none
-}
+	turns    turns.Turns
+	yielding turns.Turns // the commands that have yielded, in the order of rule 3
 
-var start = time.Now()
-
-// input knows when the commands of a connection have arrived.
-type input struct {
-	conn  net.Conn     // nil in some tests
-	asked atomic.Int64 // when the server began to wait for the latest commands, in ns since start; zero for the first ones
-	fresh atomic.Bool  // none of them has begun yet
-}
-
-// isLate reports whether the latest commands had to wait for the process, though the server was ready to read them. Only the
-// first of them asks: the others, and those that arrived before the server was ready, waited for earlier ones.
-func (i *input) isLate(now int64) bool {
-	waited := int64(hangup.Unread(i.conn))
-	return waited > int64(standstill) && now-waited >= i.asked.Load()
+	// begun counts the turns of commands that may change a held lock. Keys share counters by hash.
+	begun [1 << 10]atomic.Uint32
 }
 
 // place is the place of a command in the order.
 type place struct {
 	of      *order
-	names   []turns.Name
-	changes bool        // it may change a lock that is held
-	turn    *turns.Turn // nil if no later command has to wait
-	passed  bool        // letPass has waited
+	from    *input
+	values  []string     // the arguments of a script; see restsOnLock
+	names   []turns.Name // nil if the command is not ordered
+	changes bool         // it may change a lock that is held
+	turn    *turns.Turn  // nil if no later command has to wait
+	yielded bool         // yield has been called
+	rank    *turns.Turn  // in order.yielding; nil unless the command has given up its first turn
 }
 
-// begin waits for earlier commands that name one of the keys. changes says that the command may change a lock that is held.
-func (o *order) begin(ctx context.Context, from *input, keys []string, changes bool) place {
-	p := place{of: o, changes: changes}
-	fresh := from.fresh.Swap(false)
-	if len(keys) == 0 {
+// begin waits for earlier commands that name one of the keys of a step of j. The caller must call end.
+func (o *order) begin(ctx context.Context, from *input, j *job, one step) place {
+	p := place{of: o, from: from, values: one.values, changes: one.effect == changes}
+	if len(one.keys) == 0 || one.effect == reads {
 		return p
 	}
-	now := int64(time.Since(start))
-	if now-o.last.Swap(now) > int64(standstill) {
-		o.stood.Store(now)
+	if !p.changes {
+		from.catchUp(func() {})
+		if !o.turns.Any() && !o.yielding.Any() {
+			return p
+		}
 	}
-	// Input that the server began to await after the suspension has arrived after it, too. To ask takes two system calls.
-	stood := o.stood.Load()
-	if fresh && now-stood < int64(lateTime) && from.asked.Load() < stood && from.isLate(now) {
-		o.settle()
+	p.names = lists.Map(one.keys, func(key string) turns.Name { return turns.Of(key) })
+	p.enqueue()
+	from.placed(j)
+	p.await(ctx)
+	if p.changes {
+		p.count()
 	}
-	if !changes && !o.turns.Any() && o.untilSettled() <= 0 {
-		return p
-	}
-	p.names = lists.Map(keys, func(key string) turns.Name { return turns.Of(key) })
-	p.take(ctx)
 	return p
 }
 
-// settle makes commands wait for late input, as after a suspension.
-func (o *order) settle() { o.resumed.Store(max(1, int64(time.Since(start)))) }
-
-// untilSettled returns for how long late input may still arrive; zero or less if it cannot.
-func (o *order) untilSettled() time.Duration {
-	resumed := o.resumed.Load()
-	if resumed == 0 {
-		return 0
-	}
-	return letPassTime - (time.Since(start) - time.Duration(resumed))
+func (o *order) counter(name turns.Name) *atomic.Uint32 {
+	return &o.begun[name%turns.Name(len(o.begun))]
 }
 
-func (p *place) take(ctx context.Context) {
-	if !p.changes && !p.of.turns.Taken(p.names...) {
+// count records that the command has begun a turn.
+func (p *place) count() {
+	for _, name := range p.names {
+		p.of.counter(name).Add(1)
+	}
+}
+
+// activity returns a number that changes when another command for one of the keys begins.
+func (p *place) activity() (sum uint32) {
+	for _, name := range p.names {
+		sum += p.of.counter(name).Load()
+	}
+	return sum
+}
+
+// enqueue takes a turn if the command needs one.
+func (p *place) enqueue() {
+	if p.changes || p.of.turns.Taken(p.names...) {
+		p.turn = p.of.turns.Take(monotonic.Now(), p.names...)
+	}
+}
+
+// await waits for the turn. After a timeout the command runs anyway, and the service keeps the order
+// as far as it can.
+func (p *place) await(ctx context.Context) {
+	if p.turn == nil {
 		return
 	}
-	p.turn = p.of.turns.Take(monotonic.Now(), p.names...)
-	_ = p.turn.Begin(ctx, turnTimeout) // afterwards the command goes on all the same, and the service keeps the order as far as it can
+	_ = p.turn.Begin(ctx, turnTimeout)
 	if !p.changes {
-		p.end()
+		p.endTurn()
 	}
 }
 
-// letPass lets other commands for the same keys go first if late input may still come. It returns true if it did: the
-// locks may have changed.
-func (p *place) letPass(ctx context.Context) bool {
-	if p.names == nil || p.passed || p.of.untilSettled() <= 0 {
+// yield applies rules 2 and 3 to a command that is about to set ttl; zero means that it sets none.
+// It returns true if other commands may have changed the locks meanwhile. Only its first call waits.
+func (p *place) yield(ctx context.Context, ttl time.Duration) bool {
+	if p.names == nil || p.yielded {
 		return false
 	}
-	p.passed = true
-	p.end()
-	waiting, cancel := context.WithTimeout(ctx, turnTimeout)
-	defer cancel()
-	for wait := p.of.untilSettled(); wait > 0 && timing.Sleep(waiting, wait); wait = p.of.untilSettled() {
+	p.yielded = true
+	before := p.activity()
+	stepBack := func() {
+		rank := monotonic.Now().Add(ttl)
+		if p.from.arrivals.HungUp() {
+			rank = rank.Add(-2 * holdfast.MaxExp)
+		}
+		p.rank = p.of.yielding.Take(rank, p.names...)
+		p.endTurn()
 	}
-	p.take(ctx)
-	return true
+	p.from.catchUp(stepBack)
+	if p.rank == nil {
+		if !p.turn.IsFollowed() && !p.of.yielding.Taken(p.names...) {
+			return false
+		}
+		stepBack()
+	}
+
+	// When this turn begins, every earlier command has either run or taken its rank.
+	p.enqueue()
+	p.await(ctx)
+	if !p.rank.IsFirst() {
+		p.endTurn()
+		p.from.arrivals.Suspend()          // a command with a lower rank may be waiting for this connection
+		_ = p.rank.Begin(ctx, turnTimeout) // see await
+		p.from.arrivals.Resume()
+		p.enqueue()
+		p.await(ctx)
+	}
+	changed := p.activity() != before
+	if p.changes {
+		p.count() // for the commands that are still yielding
+	}
+	return changed
 }
 
-func (p *place) end() { p.turn.End() }
+func (p *place) endTurn() {
+	p.turn.End()
+	p.turn = nil
+}
+
+func (p *place) end() {
+	p.endTurn()
+	p.rank.End()
+}
+
+// restsOnLock reports whether the commands take, renew or confirm a lock, and returns the shortest
+// TTL that they set. It is zero if they also release a lock, or leave a TTL as it is. A script
+// confirms a lock if it only finds one of its arguments as the value.
+func (v *view) restsOnLock(arguments []string) (ttl time.Duration, rests bool) {
+	changed, confirmed := false, false
+	for _, e := range v.entries {
+		change := e.change()
+		if change == unchanged {
+			confirmed = confirmed || e.held && slices.Contains(arguments, e.value)
+			continue
+		}
+		if !changed || e.exp < ttl {
+			ttl = e.exp
+		}
+		changed = true
+	}
+	return ttl, v.holds() || confirmed && !changed
+}

@@ -1,8 +1,11 @@
 package redisapi
 
 import (
+	"bufio"
 	"context"
+	"crypto/tls"
 	"net"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,6 +13,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/test/stalled"
 )
 
 // Scripts of a program that uses one value for all of its locks, such as Spring's RedisLockRegistry.
@@ -75,36 +79,193 @@ var takings = map[string]struct {
 	"SETNX takes it":           {false, strings.Fields("SETNX x program"), "01"},
 }
 
-// After a standstill the input of all connections is there at once, and may be read in any order.
+// stallable is a server on which a test can stall single connections.
+type stallable struct {
+	t       *testing.T
+	network *stalled.Network
+	address string
+	dial    func(address string) *testClient
+}
+
+// eachStallable runs a test with each way in which a server runs the commands of a connection.
+func eachStallable(t *testing.T, test func(t *testing.T, s *stallable)) {
+	for _, mode := range []string{"sequential", "concurrent", "TLS"} {
+		t.Run(mode, func(t *testing.T) {
+			s := &stallable{t: t, network: stalled.New(t, NewTracker())}
+			options := Options{}
+			s.dial = func(address string) *testClient { return dial(t, address) }
+			if mode == "TLS" {
+				options, s.dial = secure(t)
+			}
+			options.NonBlocking = mode == "sequential"
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.address = serveOn(t, New(newMemory(t), options), s.network.Listener(l))
+			test(t, s)
+		})
+	}
+}
+
+func (s *stallable) connect() *testClient {
+	c := s.dial(s.address)
+	c.expect("PING", "+PONG")
+	return c
+}
+
+// overtake sends earlier and later over two connections, and lets the server read later first. It
+// returns the replies to both.
+func (s *stallable) overtake(earlier, later [][]string) string {
+	first, second := s.connect(), s.connect()
+	resume := s.network.Stall(first.conn)
+	first.send(earlier...)
+	second.send(later...)
+	answered := make(chan struct{})
+	go func() {
+		defer close(answered)
+		_, _ = second.lines.Peek(1) // receive reports an error
+	}()
+	s.network.AwaitWaiter(answered)
+	resume()
+	<-answered
+	var replies string
+	for range earlier {
+		replies += first.receive()
+	}
+	for range later {
+		replies += second.receive()
+	}
+	return replies
+}
+
+// After a stall, the input of all connections is there at once, and may be read in any order.
 func TestReleaseGoesFirstAfterStandstill(t *testing.T) {
+	eachStallable(t, func(t *testing.T, s *stallable) {
+		c := s.connect()
+		for name, again := range takings {
+			if again.held {
+				c.expect("SET x program NX PX 60000", "+OK")
+			}
+			if got := s.overtake([][]string{releaseLock}, [][]string{again.command}); got != again.answers {
+				t.Errorf("%s: answers: %s, want %s", name, got, again.answers)
+			}
+			c.expect("GET x", "program")
+			c.expect("DEL x", "1")
+		}
+	})
+}
+
+func TestScriptDoesNotConfirmALockBeforeAnEarlierRelease(t *testing.T) {
+	confirm := []string{"EVAL", `return redis.call("get", KEYS[1]) == ARGV[1] and 1 or 0`, "1", "x", "program"}
+	eachStallable(t, func(t *testing.T, s *stallable) {
+		s.connect().expect("SET x program NX PX 60000", "+OK")
+		if got := s.overtake([][]string{releaseLock}, [][]string{confirm}); got != "10" {
+			t.Errorf("answers: %s, want 1 for the release and 0 for the confirmation", got)
+		}
+	})
+}
+
+func TestLateCommandDoesNotShortenANewerLock(t *testing.T) {
+	eachStallable(t, func(t *testing.T, s *stallable) {
+		c := s.connect()
+		for range 20 { // both commands yield, and may continue in any order
+			c.expect("SET x program NX PX 60000", "+OK")
+			s.overtake([][]string{strings.Fields("PEXPIRE x 1000")}, [][]string{obtainLock})
+			if ttl, err := strconv.Atoi(c.do("PTTL x")); err != nil || ttl <= 1000 {
+				t.Fatalf("the TTL is %d ms (error %v), want that of the newer lock", ttl, err)
+			}
+			c.expect("DEL x", "1")
+		}
+	})
+}
+
+// The renewal is waiting for the store when its client gives up and sets a shorter TTL.
+func TestAbandonedRenewalDoesNotUndoAShorterTTL(t *testing.T) {
+	service := &slowFirstGet{Store: newMemory(t), began: make(chan struct{}), proceed: make(chan struct{})}
+	server := New(service, Options{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := New(newMemory(t), Options{NonBlocking: true})
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(l) }()
-	defer func() {
-		if err := s.Shutdown(context.Background()); err != nil {
-			t.Error(err)
-		}
-		<-served
-	}()
-	first, second := dial(t, l.Addr().String()), dial(t, l.Addr().String())
-	for name, again := range takings {
-		if again.held {
-			first.expect("SET x program NX PX 60000", "+OK")
-		}
-		s.order.resumed.Store(int64(time.Since(start) + time.Second)) // so that the pause is long enough on a busy machine
-		second.send(again.command)
-		time.Sleep(50 * time.Millisecond)
-		first.send(releaseLock)
-		if got := first.receive() + second.receive(); got != again.answers {
-			t.Errorf("%s: answers: %s, want %s", name, got, again.answers)
-		}
-		first.expect("GET x", "program")
-		first.expect("DEL x", "1")
+	address := serveOn(t, server, stalled.New(t, NewTracker()).Listener(l))
+	first, second := dial(t, address), dial(t, address)
+	first.expect("SET x program NX PX 60000", "+OK")
+	first.send(strings.Fields("PEXPIRE x 3600000"))
+	<-service.began
+	first.conn.Close()
+	second.send(strings.Fields("PEXPIRE x 600000"))
+	time.Sleep(100 * time.Millisecond) // the result must be the same whether or not it has taken its turn by then
+	close(service.proceed)
+	second.receive()
+	if ttl, err := strconv.Atoi(second.do("PTTL x")); err != nil || ttl > 600000 {
+		t.Errorf("the TTL is %d ms (error %v), want at most that of the later command", ttl, err)
 	}
+}
+
+func TestReleaseInAPipelineGoesFirst(t *testing.T) {
+	eachStallable(t, func(t *testing.T, s *stallable) {
+		c := s.connect()
+		c.expect("SET x program NX PX 60000", "+OK")
+		s.overtake([][]string{strings.Fields("SET y program NX PX 60000"), releaseLock}, [][]string{obtainLock, strings.Fields("DEL z")})
+		c.expect("GET x", "program")
+	})
+}
+
+// The release is in a TLS record of its own, which TLS reads from the socket with the one before.
+func TestReleaseThatTLSHasBufferedIsNotSettled(t *testing.T) {
+	options, dialTLS := secure(t)
+	options.NonBlocking = true
+	service := &slowFirstGet{Store: newMemory(t), began: make(chan struct{}), proceed: make(chan struct{})}
+	network := stalled.New(t, NewTracker())
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	address := serveOn(t, New(service, options), network.Listener(l))
+	second := dialTLS(address)
+	second.expect("SET x program NX PX 60000", "+OK")
+
+	raw := &corked{Conn: dial(t, address).conn}
+	secured := tls.Client(raw, &tls.Config{InsecureSkipVerify: true})
+	first := &testClient{t, secured, bufio.NewReader(secured)}
+	first.expect("PING", "+PONG")
+	raw.holding = true
+	first.send(strings.Fields("GET y"))
+	raw.holding = false
+	first.send(releaseLock)
+	<-service.began
+
+	second.send(obtainLock)
+	answered := make(chan struct{})
+	go func() {
+		defer close(answered)
+		_, _ = second.lines.Peek(1) // receive reports an error
+	}()
+	network.AwaitWaiter(answered)
+	close(service.proceed)
+	<-answered
+	if got := first.receive() + first.receive() + second.receive(); got != "(nil)11" {
+		t.Errorf("answers: %s, want (nil)11", got)
+	}
+	second.expect("GET x", "program")
+}
+
+// corked is a connection that sends what was written while holding was set with the next write.
+type corked struct {
+	net.Conn
+	holding bool
+	held    []byte
+}
+
+func (c *corked) Write(p []byte) (int, error) {
+	c.held = append(c.held, p...)
+	if c.holding {
+		return len(p), nil
+	}
+	_, err := c.Conn.Write(c.held)
+	c.held = nil
+	return len(p), err
 }
 
 // Commands that only try to take a lock do not wait for each other.
@@ -121,57 +282,26 @@ func TestOnlyCommandsThatMayChangeLocksAreOrdered(t *testing.T) {
 	}
 }
 
-// The rest of a long pipeline has waited for the commands before it, and not for the process.
+// The rest of a pipeline waits for the commands before it, and must not delay other clients.
 func TestPipelineIsNotLate(t *testing.T) {
-	i := unreadInput(t)
-	now := func() int64 { return int64(time.Since(start)) }
-	if !i.isLate(now()) {
-		t.Error("input that the server has awaited is not late")
+	for name, blocked := range map[string]string{"behind the store": "GET y", "behind a blocking command": "BLPOP y 0"} {
+		t.Run(name, func(t *testing.T) {
+			service := &slowFirstGet{Store: newMemory(t), began: make(chan struct{}), proceed: make(chan struct{})}
+			tracker := NewTracker()
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			address := serveOn(t, New(service, Options{}), stalled.New(t, tracker).Listener(l))
+			defer close(service.proceed)
+			first, second := dial(t, address), dial(t, address)
+			first.send(strings.Fields(blocked), strings.Fields("DEL y"))
+			<-service.began
+			first.send(strings.Fields("DEL z"))
+			second.expect("SET x v NX PX 60000", "+OK")
+			if n := tracker.Cancelled(); n != 0 {
+				t.Errorf("the lock has waited for the pipeline until %d tickets were cancelled", n)
+			}
+		})
 	}
-	if i.asked.Store(now()); i.isLate(now()) {
-		t.Error("input that has arrived before the server was ready is late")
-	}
-}
-
-// Input that the server has awaited since the end of a suspension cannot have arrived during it.
-func TestOnlyInputFromASuspensionIsLate(t *testing.T) {
-	i := unreadInput(t)
-	for ended, want := range map[time.Duration]bool{0: false, time.Hour: true} { // after the server began to wait
-		var o order
-		o.last.Store(int64(time.Since(start) + time.Hour)) // no suspension in this test
-		o.stood.Store(i.asked.Load() + int64(ended))
-		i.fresh.Store(true)
-		o.begin(t.Context(), i, []string{"x"}, false)
-		if got := o.resumed.Load() != 0; got != want {
-			t.Errorf("a suspension that ended %v after the server began to wait: late is %v", ended, got)
-		}
-	}
-}
-
-// unreadInput returns the input of a connection that has had data for a while, since the server began to wait for it.
-func unreadInput(t *testing.T) *input {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	client, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { client.Close() })
-	conn, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	i := &input{conn: conn}
-	i.asked.Store(int64(time.Since(start)))
-	time.Sleep(5 * time.Millisecond) // the system counts in milliseconds
-	if _, err := client.Write([]byte("PING\r\n")); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(2 * standstill)
-	return i
 }

@@ -29,6 +29,7 @@ type outbox struct {
 	hangup.Counter
 	unread *atomic.Int64 // bytes in the queues of all clients
 
+	paused   bool        // Read fails with a timeout, without reading
 	written  uint64      // bytes that Write was given
 	direct   atomic.Bool // Write is passing its data to the system itself
 	queueing atomic.Bool // the goroutine runs, and uses the following fields except queue
@@ -51,6 +52,9 @@ func (o *outbox) NetConn() net.Conn { return o.Conn }
 
 // Read notes that the client still sends.
 func (o *outbox) Read(p []byte) (int, error) {
+	if o.paused {
+		return 0, os.ErrDeadlineExceeded
+	}
 	n, err := o.Conn.Read(p)
 	o.Note(0, err)
 	if n > 0 && o.queueing.Load() {

@@ -61,7 +61,7 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 	} else if read = s.server.scripts.Get(args[0]); read == nil && s.queued == nil {
 		return step{}, errNoScript
 	}
-	one := step{keys: s.names(keys), effect: changes}
+	one := step{keys: s.names(keys), effect: changes, values: rest}
 	switch {
 	case read == nil: // a command before it in the transaction may load it
 		one.run = func(v *view) (reply, error) {

@@ -151,7 +151,6 @@ func New(service storeapi.Store, options Options) *Server {
 func (s *Server) Serve(l net.Listener) error {
 	context.AfterFunc(s.stopped, func() { l.Close() })
 	go s.look()
-	s.order.settle() // programs may have connected while the server started
 	for {
 		accepted, err := l.Accept()
 		switch {

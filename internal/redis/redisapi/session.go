@@ -85,6 +85,8 @@ type job struct {
 	silent   bool // the client wants no answer
 	waits    bool // it may wait in the queue of a lock
 	barrier  bool // it is carried out after all commands before it, and before the next one is read
+
+	needsTurn bool // it may change a lock that is held, and has not taken its turn yet; see input
 }
 
 // prepare makes a job of a command. Commands that change only the session are carried out at once.
@@ -126,6 +128,7 @@ func (s *session) read(j *job, name string, args []string) {
 // step is a command that can be carried out on a view.
 type step struct {
 	keys   []string // of Holdfast
+	values []string // the arguments of a script after its keys
 	effect effect
 	others bool // the command may use other keys, too
 	blind  bool // see [view]
@@ -144,7 +147,7 @@ func (s *session) prepareStep(j *job, name string, args []string) {
 		j.reply = status("QUEUED")
 	default:
 		j.keys, j.barrier = one.keys, one.others
-		j.run = s.withRetries(one)
+		j.run = s.withRetries(j, one)
 	}
 }
 
@@ -178,14 +181,11 @@ var views = sync.Pool{New: func() any { return new(view) }}
 
 // withRetries returns a function that carries out a step and commits its changes. If a lock has changed in the meantime, it does so
 // again.
-func (s *session) withRetries(one step) func() (reply, holdfast.UnlockRequest) {
+func (s *session) withRetries(j *job, one step) func() (reply, holdfast.UnlockRequest) {
 	access, database := s.access, s.database
-	ordered := one.keys
-	if one.effect == reads {
-		ordered = nil
-	}
+	j.needsTurn = one.effect == changes && len(one.keys) > 0
 	return func() (reply, holdfast.UnlockRequest) {
-		turn := s.server.order.begin(access.ctx, &s.input, ordered, one.effect == changes)
+		turn := s.server.order.begin(access.ctx, &s.input, j, one)
 		defer turn.end()
 		v := views.Get().(*view)
 		defer func() {

@@ -39,7 +39,7 @@ func watch(s *session, j *job, keys []string) reply {
 		return failf("WATCH inside MULTI is not allowed")
 	}
 	j.barrier, j.keys = true, s.names(keys)
-	j.run = s.withRetries(step{keys: j.keys, effect: reads, run: func(v *view) (reply, error) {
+	j.run = s.withRetries(j, step{keys: j.keys, effect: reads, run: func(v *view) (reply, error) {
 		if s.watched == nil {
 			s.watched = map[string]*entry{}
 		}
@@ -97,7 +97,7 @@ func execute(s *session, j *job, _ []string) reply {
 		}
 	}
 	database, answering := s.database, s.answers
-	run := s.withRetries(step{keys: j.keys, effect: changes, run: func(v *view) (reply, error) {
+	run := s.withRetries(j, step{keys: j.keys, effect: changes, run: func(v *view) (reply, error) {
 		for key, before := range watched {
 			e, err := v.named(key)
 			switch {

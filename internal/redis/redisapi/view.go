@@ -287,7 +287,7 @@ func (v *view) conclude(err error, turn *place) error {
 	if err != nil {
 		return err
 	}
-	if v.holds() && turn.letPass(v.ctx) {
+	if ttl, rests := v.restsOnLock(turn.values); rests && turn.yield(v.ctx, ttl) {
 		return errAgain
 	}
 	switch raises := v.raisesToken(); {

@@ -37,7 +37,7 @@ func popWaiting(from keys, pop func(v *view, keys []string) (reply, error)) func
 			return status("QUEUED")
 		}
 		j.keys, j.barrier, j.waits = one.keys, true, true
-		try := s.withRetries(one)
+		try := s.withRetries(j, one)
 		j.run = func() (reply, holdfast.UnlockRequest) {
 			woken, lists := make(wakeUp, 1), from.of(j.keys)
 			defer s.server.broker.queueFor(lists, woken)()

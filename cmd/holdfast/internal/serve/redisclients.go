@@ -28,7 +28,7 @@ func (c *Command) listenRedis() (net.Listener, error) {
 	if c.RedisListen == "" {
 		return nil, nil
 	}
-	listener, err := listen.TCP(net.ListenConfig{}, string(c.RedisListen))
+	listener, err := listen.Tracked(net.ListenConfig{}, string(c.RedisListen), redisapi.NewTracker())
 	if err != nil {
 		return nil, exit.UsageError(fmt.Sprintf("--redis-listen (REDIS_LISTEN): %v", err))
 	}
