@@ -77,8 +77,8 @@ type Op struct {
 
 	// Server is the server to which the request was sent, if nothing on the way can
 	// delay it. It comes after earlier requests of the same client to that server which
-	// were sent Apart ms before: two connections need not be read in the order in which
-	// requests arrive.
+	// were sent at least Apart ms before. Over HTTP, an extension on another connection
+	// may still overtake an unlock.
 	Server string `json:"server,omitempty"`
 	Apart  int64  `json:"apart,omitempty"`
 

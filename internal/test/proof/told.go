@@ -132,6 +132,9 @@ func (op *Op) isOverBefore(later *Op) bool {
 	if op.Kind == Lock || op.Return == 0 || op.Return > later.Call {
 		return false
 	}
+	if op.Outcome != Done && op.Kind == Unlock && later.Kind == Extend && !later.Redis && later.Apart > 0 {
+		return false // over HTTP, only a lock waits for the unlocks on other connections
+	}
 	return op.Outcome == Done || op.Server != "" && op.Server == later.Server && later.Call-op.Call >= later.Apart*1e6
 }
 

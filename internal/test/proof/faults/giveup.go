@@ -77,10 +77,11 @@ func (w *work) giveUp(ctx context.Context, record *proof.Recorder) {
 	programs.Wait()
 }
 
-// apart has the time between two requests after which a server carries them out in this order. Those of a stream share a
-// connection. The port for Redis clients keeps the order in which requests have arrived, as far as the system tells it: on a busy
-// machine, it takes delays of up to 50 ms for usual. Others are carried out in the order in which the server reads them.
-var apart = map[string]time.Duration{"redis": 60 * time.Millisecond, "curl": 250 * time.Millisecond}
+// apart has the time between two requests after which a server must apply them in this order. The
+// server keeps the order however short the time is, even across a pause, and these clients close
+// their connection before they send the next request. So the values are the smallest that are not
+// zero, which identifies the Go client.
+var apart = map[string]time.Duration{"redis": time.Millisecond, "curl": time.Millisecond}
 
 // settleTime is how long a server needs to carry out a request whose client has gone, also without a leader.
 const settleTime = 10 * time.Second
@@ -137,9 +138,6 @@ func (r *round) excuse(op *proof.Op) {
 		// by the leader that has made it. And only that leader can tell the Go client what a request has left. The Go owners
 		// have chosen their uid, so another call may rely on the hold.
 		op.GaveUp = false
-	}
-	if op.Server != "" && op.Apart == apart["curl"].Milliseconds() && d.process(op.Server).PausedBetween(op.Call, until) {
-		op.Server = "" // after a pause, requests are read in any order
 	}
 }
 

@@ -44,7 +44,6 @@ type Process struct {
 	wanted  bool    // it should run
 	early   error   // why it exited by itself
 	ends    []int64 // when it ended, each time
-	pauses  []int64 // when it was paused, and when it went on
 }
 
 // Start starts the process and waits until it is ready.
@@ -145,15 +144,10 @@ func (p *Process) Alive() bool {
 }
 
 // EndedBetween reports whether the process ended between two moments.
-func (p *Process) EndedBetween(from, to int64) bool { return p.hasBetween(&p.ends, from, to) }
-
-// PausedBetween reports whether a pause of the process began or ended between two moments.
-func (p *Process) PausedBetween(from, to int64) bool { return p.hasBetween(&p.pauses, from, to) }
-
-func (p *Process) hasBetween(moments *[]int64, from, to int64) bool {
+func (p *Process) EndedBetween(from, to int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.ContainsFunc(*moments, func(at int64) bool { return from <= at && at <= to })
+	return slices.ContainsFunc(p.ends, func(at int64) bool { return from <= at && at <= to })
 }
 
 // SetMayExit sets whether the process may exit by itself.
@@ -209,9 +203,6 @@ func (p *Process) Resume() { p.signal(syscall.SIGCONT) }
 func (p *Process) signal(s syscall.Signal) {
 	if p.Alive() {
 		p.running.Process.Signal(s)
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.pauses = append(p.pauses, now())
 	}
 }
 
