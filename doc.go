@@ -37,9 +37,12 @@ and the same uid gets the same version for what it holds already.
 	released, err := service.Unlock(ctx, holdfast.UnlockRequest{UID: "billing-7", Tokens: grant.Tokens})
 
 Extend without tokens extends all holds of the uid. Unlock ignores the tokens of
-other owners and of earlier holds, so a late unlock is harmless. Check, List and
-Get read the state, Force releases the holds of any owner, and Watch follows
-events.
+other owners and of earlier holds. Check, List and Get read the state, Force
+releases the holds of any owner, and Watch follows events.
+
+Use a new uid for each lock. Reusing a uid after an unlock with an unknown outcome
+is unsafe: the network may deliver that unlock after the next lock request, and it
+then ends the new lock.
 
 # Rules
 

@@ -898,7 +898,11 @@ components:
       pattern: '^[^\x00-\x1f\x7f-\x9f]*$'
     UID:
       type: string
-      description: The owner. All clients with the same uid are one owner. At most 256 bytes.
+      description: |
+        The owner. All clients with the same uid are one owner. At most 256 bytes.
+
+        Use a new uid for each lock. Reusing a uid after an unlock with an unknown outcome is unsafe: the network may deliver
+        that unlock after the next lock request, and it then ends the new lock.
       minLength: 1
       maxLength: 256
       pattern: '^[^\x00-\x1f\x7f-\x9f]*$'

@@ -11,7 +11,7 @@ import (
 type LockFlags struct {
 	Shared bool                 `help:"Lock the keys as shared, together with other shared holds."`
 	Limit  settings.HolderLimit `placeholder:"N" help:"With --shared: at most N owners hold a key."`
-	UID    settings.NonEmpty    `name:"uid" placeholder:"UID" help:"Owner of the hold. (default: a new, unique one)"`
+	UID    settings.NonEmpty    `name:"uid" placeholder:"UID" help:"Owner of the hold. Use a new one for each lock: a delayed unlock can end a later lock with the same uid. (default: a new, unique one)"`
 	Note   string               `placeholder:"TEXT" help:"Purpose of the hold; other owners that wait for the keys see it."`
 }
 
