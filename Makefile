@@ -28,6 +28,9 @@ DESTDIR ?=
 # The platforms of `make release`.
 PLATFORMS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 
+# The vulnerability database of `make vulncheck`: an https://, http:// or file:// URL.
+VULNDB ?= https://vuln.go.dev
+
 # The time of the commit: a wall clock that is earlier is wrong.
 COMMITTED = $(shell git log -1 --format=%ct 2>/dev/null)
 
@@ -39,7 +42,7 @@ ifneq (,$(filter go1.1% go1.20%,$(GO)))
 $(error Holdfast needs Go 1.26, and this is $(GO). Go 1.21 or later fetches it by itself)
 endif
 
-.PHONY: help run build install packages release test test-all test-clients test-modules test-typescript test-python check vet-modules needs bench fuzz abuse pictures faults soak clean
+.PHONY: help run build install packages release vulncheck test test-all test-clients test-modules test-typescript test-python check vet-modules needs bench fuzz abuse pictures faults soak clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 17
@@ -57,9 +60,14 @@ install: ## install below PREFIX (/usr/local): program, manual pages, completion
 
 packages: build ## build .deb, .rpm and .apk for the Linux platforms in dist
 	@sh script/packages.sh '$(or $(VERSION),devel)' '$(LDFLAGS)' $(patsubst linux/%,%,$(filter linux/%,$(PLATFORMS)))
+	@sh script/warn-old-go.sh '$(GO)'
 
 release: ## build for all platforms, archives with checksums in dist
 	@sh script/release.sh '$(or $(VERSION),devel)' '$(LDFLAGS)' $(PLATFORMS)
+	@sh script/warn-old-go.sh '$(GO)'
+
+vulncheck: ## check for known vulnerabilities in Go and the dependencies; needs the network
+	@sh script/vulncheck.sh '$(VULNDB)' $(sort $(patsubst %/,%,$(dir $(PLATFORMS))))
 
 # With -trimpath, go and staticcheck reuse what they have built and checked in other
 # clones, and in the copies of this one that tests make. Without DWARF, which no test reads, go compiles faster.

@@ -1,0 +1,109 @@
+// Package script tests the scripts that check a release.
+package script
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"holdfast/internal/test/needs"
+)
+
+func TestOldGoVersionCausesAWarning(t *testing.T) {
+	for version, wantWarning := range map[string]bool{
+		"go1.25.12":           true,
+		"go1.26rc1":           true,
+		"go1.26.0":            true,
+		"go1.26.9":            true,
+		"go1.26.8-X:nodwarf5": true,
+		"go1.26.10":           false,
+		"go1.26.11":           false,
+		"go1.27rc1":           false,
+		"go1.27.0":            false,
+		"devel":               false,
+	} {
+		out, err := exec.Command("sh", "warn-old-go.sh", version).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", version, err, out)
+		}
+		if warned := strings.Contains(string(out), "Go 1.26.10 or later"); warned != wantWarning {
+			t.Errorf("%s: got %q, want a warning: %t", version, out, wantWarning)
+		}
+	}
+}
+
+func TestReleaseTargetsCheckTheGoVersion(t *testing.T) {
+	for _, target := range []string{"release", "packages"} {
+		out, err := runMake(t, "--dry-run", target, "GO=go1.26.3")
+		if want := "sh script/warn-old-go.sh 'go1.26.3'"; err != nil || !strings.Contains(out, want) {
+			t.Errorf("make %s: got %v\n%s\nwant the command %s", target, err, out, want)
+		}
+	}
+}
+
+func TestVulncheck(t *testing.T) {
+	needs.Long(t)
+	stopped := httptest.NewServer(http.NotFoundHandler())
+	stopped.Close()
+	// This server passes the HEAD request with which govulncheck recognizes a database. Like the
+	// default database when the network is down, it fails only when its contents are requested.
+	failing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodHead {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	defer failing.Close()
+
+	for _, test := range []struct {
+		name, database, want string
+		wantFailure          bool
+	}{
+		{"closed port", stopped.URL, "is unreachable", true},
+		{"failing server", failing.URL, "is unreachable", true},
+		{"reachable vulnerability", databaseWith(t, "net/http", "Server.Serve"), "Vulnerability #1: GO-0000-0001", true},
+		{"unreachable vulnerability", databaseWith(t, "net/smtp", "SendMail"), "No vulnerabilities found", false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			out, err := runMake(t, "vulncheck", "VULNDB="+test.database, "PLATFORMS=linux/amd64")
+			if (err != nil) != test.wantFailure || !strings.Contains(out, test.want) {
+				t.Errorf("got %v\n%s\nwant %q, and a failure: %t", err, out, test.want, test.wantFailure)
+			}
+		})
+	}
+}
+
+// databaseWith returns the URL of a local vulnerability database with one entry, which declares a
+// symbol of the standard library vulnerable in every Go version.
+func databaseWith(t *testing.T, pkg, symbol string) string {
+	t.Helper()
+	entry := fmt.Sprintf(`{
+		"id": "GO-0000-0001",
+		"modified": "2026-01-01T00:00:00Z",
+		"summary": "Test entry",
+		"affected": [{
+			"package": {"name": "stdlib", "ecosystem": "Go"},
+			"ranges": [{"type": "SEMVER", "events": [{"introduced": "0"}]}],
+			"ecosystem_specific": {"imports": [{"path": %q, "symbols": [%q]}]}
+		}],
+		"database_specific": {"url": "GO-0000-0001.json"}
+	}`, pkg, symbol)
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "GO-0000-0001.json"), []byte(entry), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return "file://" + dir
+}
+
+// runMake runs make in the repository root and returns its combined output.
+func runMake(t *testing.T, args ...string) (string, error) {
+	t.Helper()
+	cmd := exec.Command(needs.Program(t, "make", "make"), args...)
+	cmd.Dir = ".."
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
