@@ -1,15 +1,18 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptrace"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -132,6 +135,52 @@ func (s *stallable) wantHolders(key string, want ...string) {
 	}
 }
 
+// slowHandler delays unlocks between the end of their body and the API.
+type slowHandler struct {
+	*Handler
+	began, proceed chan struct{}
+}
+
+func (h slowHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/unlock" {
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			panic(http.ErrAbortHandler)
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		close(h.began)
+		<-h.proceed
+	}
+	h.Handler.ServeHTTP(w, r)
+}
+
+// net/http is already reading the connection of the unlock again while its handler runs.
+func TestRelockWaitsForTheHandlerOfAnUnlock(t *testing.T) {
+	for _, protocol := range []string{"http/1.1", "h2"} {
+		t.Run(protocol, func(t *testing.T) {
+			store, log := openStore(t), slog.New(slog.DiscardHandler)
+			handler := slowHandler{New(store, Options{Logger: log}), make(chan struct{}), make(chan struct{})}
+			s := &stallable{network: stalled.New(t, httpserver.NewTracker())}
+			run := func(server *httpserver.Server, l net.Listener) error { return server.Serve(s.network.Listener(l)) }
+			s.testServer = &testServer{apitest.Serve(t, store, httpserver.New(handler, httpserver.Limits{}, 10, log), run), handler.Handler}
+			first, second := s.connect(protocol), s.connect(protocol)
+			unlocked := first.send("unlock", fmt.Sprintf(`"uid":"me","tokens":[{"key":"k","version":%d}]`, s.Lock("me", "k")))
+			apitest.Receive(t, handler.began)
+			locked := second.send("lock", `"uid":"me","keys":"k","exp":60000`)
+			answered := make(chan struct{})
+			go func() {
+				defer close(answered)
+				locked()
+			}()
+			s.network.AwaitWaiter(answered)
+			close(handler.proceed)
+			unlocked()
+			apitest.Receive(t, answered)
+			s.wantHolders("k", "me")
+		})
+	}
+}
+
 func TestRelockDoesNotOvertakeUnlock(t *testing.T) {
 	for _, test := range []struct {
 		unlock, lock string
@@ -168,7 +217,9 @@ func TestRelockFailsAsAWholeIfTheUnlockLetsAnotherOwnerIn(t *testing.T) {
 func TestRelockWaitsInTheQueueIfTheUnlockLetsAnotherOwnerIn(t *testing.T) {
 	s := openStallable(t, openStore(t), false)
 	version := s.Lock("me", "k")
-	go func() { // this owner gets the key next, and releases it when the relock is queued
+	var next sync.WaitGroup
+	t.Cleanup(next.Wait)
+	next.Go(func() { // this owner gets the key next, and releases it when the relock is queued
 		grant, err := s.Service.Lock(t.Context(), lockRequest("you", "k", time.Minute))
 		for err == nil && t.Context().Err() == nil && len(s.Waiters("k")) == 0 {
 			time.Sleep(time.Millisecond)
@@ -179,7 +230,7 @@ func TestRelockWaitsInTheQueueIfTheUnlockLetsAnotherOwnerIn(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	}()
+	})
 	s.AwaitQueue("k", "you")
 	if status := s.overtake(s.connect("stream"), s.connect("http/1.1"), version, `"keys":"k","wait":60000`); status != 200 {
 		t.Errorf("the relock got status %d, want 200", status)
