@@ -5,7 +5,9 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast"
@@ -132,4 +134,49 @@ func TestHoldSurvivesTheLossOfItsConnectionToAFullServer(t *testing.T) {
 			t.Errorf("%v; holder: %q", err, w.holder())
 		}
 	})
+}
+
+func TestWaiterKeepsItsPositionWhenItsRenewalIsRejected(t *testing.T) {
+	for name, rejection := range map[string]line{
+		"busy server": isFull,
+		"proxy error": isGateway,
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, w *world) {
+				first := w.hold()
+				var busy atomic.Bool
+				network, rejects := w.network.transport(t), &script{lines: []line{rejection}}
+				transport := roundTrip(func(r *http.Request) (*http.Response, error) {
+					if busy.Load() && r.URL.Path == "/lock" {
+						return rejects.RoundTrip(r)
+					}
+					return network.RoundTrip(r)
+				})
+				order := make(chan string, 2)
+				wait := func(c *client.Client, uid string) {
+					held, err := c.Hold(t.Context(), holdfast.Keys("x"), client.UID(uid))
+					if err != nil {
+						t.Errorf("Hold of %s: %v", uid, err)
+					}
+					order <- uid
+					held.Unlock(t.Context())
+				}
+				go wait(connectWith(t, client.Options{Transport: transport, Plain: true}, "one"), "early")
+				time.Sleep(time.Second)
+				go wait(w.client, "late")
+				busy.Store(true)
+				time.Sleep(2 * time.Minute)
+				busy.Store(false)
+				time.Sleep(time.Minute)
+				first.Unlock(t.Context())
+				if got := []string{<-order, <-order}; got[0] != "early" {
+					t.Errorf("the key was granted in the order %v; want early first", got)
+				}
+				if rejects.hosts() == "" {
+					t.Error("no renewal was rejected")
+				}
+				synctest.Wait()
+			})
+		})
+	}
 }

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"holdfast"
@@ -64,7 +65,7 @@ type waitingCall struct {
 	endpoint *endpoint
 	ended    chan *waitingRequest
 	returned chan struct{}
-	newest   *waitingRequest
+	open     []*waitingRequest // requests that have neither ended nor been dropped, oldest first
 }
 
 // send sends another request, unless no more than enough is left of the wait.
@@ -75,7 +76,7 @@ func (w *waitingCall) send(ctx context.Context, enough time.Duration) bool {
 	}
 	attempt, drop := context.WithCancel(ctx)
 	r := &waitingRequest{began: time.Now(), drop: drop}
-	w.newest = r
+	w.open = append(w.open, r)
 	go func() {
 		defer drop()
 		r.answer, r.failed = w.caller.exchange(attempt, w.endpoint, &w.Call, body, answerTimeout+wait)
@@ -85,6 +86,15 @@ func (w *waitingCall) send(ctx context.Context, enough time.Duration) bool {
 		}
 	}()
 	return true
+}
+
+// dropOlder drops every open request except the newest.
+func (w *waitingCall) dropOlder() {
+	newest := len(w.open) - 1
+	for _, r := range w.open[:newest] {
+		r.drop()
+	}
+	w.open = w.open[newest:]
 }
 
 // sendAgain sends a request again that the server has refused after a while because others hold the keys. With --max-wait it does so
@@ -101,6 +111,7 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 	silent := make(chan struct{}) // closed when the server stands still
 	go e.awaitStandstill(all, silent)
 	interval := e.renewalInterval()
+	overlap := interval / overlaps
 	w.send(all, -1)
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
@@ -111,8 +122,11 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 			if r.failed == nil {
 				return r.answer, nil
 			}
+			w.open = slices.DeleteFunc(w.open, func(other *waitingRequest) bool { return other == r })
 			switch {
-			case r != w.newest: // its successor waits
+			case len(w.open) > 0 && !r.failed.away():
+				// Another request keeps the queue position: the successor of r, or its predecessor
+				// if r is a renewal that was rejected, for example by a busy server.
 			case w.sendAgain(all, r):
 				timer.Reset(interval)
 			default:
@@ -123,10 +137,12 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 		case <-silent:
 			return nil, noAnswer(e.url, errSilent)
 		case <-timer.C:
-			if before := w.newest; w.send(all, interval/overlaps) {
+			if len(w.open) > 1 { // the renewal was not rejected during the overlap, so it is in the queue
+				w.dropOlder()
+				timer.Reset(interval - overlap)
+			} else if w.send(all, overlap) {
 				outcomeUnknown = true
-				time.AfterFunc(interval/overlaps, before.drop) // by then, the server has received the newest
-				timer.Reset(interval)
+				timer.Reset(overlap)
 			}
 		}
 	}
