@@ -140,6 +140,7 @@ func TestWaiterKeepsItsPositionWhenItsRenewalIsRejected(t *testing.T) {
 	for name, rejection := range map[string]line{
 		"busy server": isFull,
 		"proxy error": isGateway,
+		"file limit":  {err: errFileLimit},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, w *world) {

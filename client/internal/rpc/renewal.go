@@ -38,7 +38,7 @@ func (e *endpoint) renewalInterval() time.Duration {
 func (c *Caller) wasCutOff(ctx context.Context, e *endpoint, failed *failure, waited, timeout time.Duration) bool {
 	refused := failed.Cause == nil // by the server itself, such as one that has lost its leader
 	silent := errors.Is(failed.Cause, context.DeadlineExceeded) || errors.Is(failed.Cause, errSilent)
-	if refused || !failed.OutcomeUnknown || silent || timeout < 0 {
+	if refused || !failed.OutcomeUnknown || silent || failed.atFileLimit() || timeout < 0 {
 		return false
 	}
 	if waited < minCutOff || !e.sharedPing(ctx).alive {
@@ -106,8 +106,17 @@ func (w *waitingCall) sendAgain(ctx context.Context, r *waitingRequest) bool {
 func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([]byte, *failure) {
 	w := &waitingCall{Call: *call, caller: c, endpoint: e, ended: make(chan *waitingRequest), returned: make(chan struct{})}
 	defer close(w.returned)
-	all, end := context.WithCancel(ctx)
-	defer end()
+	all, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	if c.passingOn == nil { // a server limits its connections itself
+		remove := httpWaiters.add(end)
+		defer remove()
+	}
+	if context.Cause(all) == errEvicted {
+		failed := noAnswer(e.url, errEvicted)
+		failed.OutcomeUnknown = false // the call was not sent
+		return nil, failed
+	}
 	silent := make(chan struct{}) // closed when the server stands still
 	go e.awaitStandstill(all, silent)
 	interval := e.renewalInterval()
@@ -124,6 +133,8 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 			}
 			w.open = slices.DeleteFunc(w.open, func(other *waitingRequest) bool { return other == r })
 			switch {
+			case context.Cause(all) == errEvicted:
+				return nil, noAnswer(e.url, errEvicted)
 			case len(w.open) > 0 && !r.failed.away():
 				// Another request keeps the queue position: the successor of r, or its predecessor
 				// if r is a renewal that was rejected, for example by a busy server.

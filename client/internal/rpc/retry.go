@@ -52,7 +52,7 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 		if call.Lock.Wait > 0 && call.waitUntil.IsZero() {
 			call.waitUntil = began.Add(call.Lock.Wait)
 		}
-		server, body, failed := c.try(ctx, call, r.timeout)
+		server, body, failed := c.tryEvicting(ctx, call, r.timeout)
 		if failed == nil {
 			return body, nil
 		}
@@ -65,7 +65,7 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 			r.failures, r.outcomeUnknown = 0, true // a server served the call until now, and may have done what was asked
 			continue
 		}
-		if failed.retry {
+		if failed.retry && !failed.atFileLimit() {
 			c.servers.leave(server)
 		}
 		r.add(failed, began)
@@ -208,7 +208,7 @@ func (f *failure) informative() int {
 // away reports whether the server refuses connections, as when it does not run.
 func (f *failure) away() bool {
 	op, ok := errors.AsType[*net.OpError](f.Cause)
-	return ok && op.Op == "dial" && !op.Timeout()
+	return ok && op.Op == "dial" && !op.Timeout() && !f.atFileLimit()
 }
 
 // stillBusy returns the refusal of a busy server in this round, or in an earlier one if the servers have said nothing since: one

@@ -1,0 +1,97 @@
+package rpc
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast/internal/platform/timing"
+)
+
+// Without a stream, each waiting lock request occupies a connection, so waiters can use up the
+// file limit of the process. An extension or an unlock that then cannot open a socket takes the
+// file descriptor of the newest waiter, which retries like any call that could not connect.
+
+const (
+	// maxEvictions limits the waiters that one attempt evicts. Other code in the process may take
+	// each descriptor that becomes free.
+	maxEvictions = 3
+
+	// evictionDelay is the time that a transport gets to close the connection of an evicted waiter.
+	evictionDelay = 20 * time.Millisecond
+
+	// evictionPause is how long new waiters are kept from taking the freed descriptor.
+	evictionPause = time.Second
+)
+
+// errEvicted is the cause with which a waiter fails when it must leave its connection to a lock holder.
+var errEvicted = errors.New("too many open files: locks that are held need the remaining connections")
+
+// atFileLimit reports whether the attempt failed because the process had no free file descriptor.
+// That says nothing about the server. The text is compared because a DNS error wraps no errno.
+func (f *failure) atFileLimit() bool {
+	return f != nil && f.Cause != nil && strings.Contains(f.Cause.Error(), "too many open files")
+}
+
+// httpWaiters lists the waiters of all Callers, because they share the file limit.
+var httpWaiters waiterList
+
+// waiterList tracks the lock calls that wait as HTTP requests.
+type waiterList struct {
+	mu      sync.Mutex
+	cancels list.List // of context.CancelCauseFunc, oldest first
+	pauses  int       // number of evictions within the last evictionPause
+}
+
+// add registers a waiter that cancel ends, and returns the function that unregisters it. During
+// the pause after an eviction, add calls cancel instead.
+func (l *waiterList) add(cancel context.CancelCauseFunc) (remove func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.pauses > 0 {
+		cancel(errEvicted)
+		return func() {}
+	}
+	element := l.cancels.PushBack(cancel)
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.cancels.Remove(element) // does nothing after an eviction
+	}
+}
+
+// evictNewest cancels the newest waiter, and reports whether there was one.
+func (l *waiterList) evictNewest() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	newest := l.cancels.Back()
+	if newest == nil {
+		return false
+	}
+	l.pauses++
+	time.AfterFunc(evictionPause, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.pauses--
+	})
+	cancel := l.cancels.Remove(newest).(context.CancelCauseFunc)
+	cancel(errEvicted)
+	return true
+}
+
+// tryEvicting is try, but frees a file descriptor for an extension or an unlock that finds none.
+func (c *Caller) tryEvicting(ctx context.Context, call *Call, timeout time.Duration) (*endpoint, []byte, *failure) {
+	for evictions := 0; ; evictions++ {
+		server, body, failed := c.try(ctx, call, timeout)
+		mayEvict := (call.extends() || call.unlocks()) && evictions < maxEvictions
+		if !mayEvict || !failed.atFileLimit() {
+			return server, body, failed
+		}
+		if !httpWaiters.evictNewest() || !timing.Sleep(ctx, evictionDelay) {
+			return server, body, failed
+		}
+	}
+}
