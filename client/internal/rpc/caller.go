@@ -94,6 +94,9 @@ func New(servers []*url.URL, options Options) *Caller {
 	return c
 }
 
+// ServerCount returns the number of servers. Each address of a name counts once the name is resolved.
+func (c *Caller) ServerCount() int { return int(c.servers.count.Load()) }
+
 // Broken returns a channel that is closed when the next stream breaks.
 func (c *Caller) Broken() <-chan struct{} {
 	c.mu.Lock()
