@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"time"
 
@@ -16,10 +17,14 @@ import (
 // work is given ends when the leadership does; the next campaign begins when work has returned. When work returns earlier, the
 // candidate resigns. The version of the token grows from leader to leader.
 //
+// work should block until its ctx ends. If it returns immediately, for example after starting a
+// goroutine, all candidates run it again and again, and Lead logs a warning with [slog.Default].
+//
 // Lead returns the cause of ctx when ctx ends. It returns the error of work if work fails
 // while the candidate leads, and errors that another campaign would not change, such as
 // CodeForbidden, or a certificate that the client does not trust. An Election can run one Lead at a time.
 func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, token holdfast.Token) error) error {
+	work = e.warnIfBrief(work)
 	var backoff time.Duration
 	for {
 		began := clock.Now()
@@ -44,6 +49,32 @@ func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, toke
 		if !timing.Sleep(ctx, backoff/2+rand.N(backoff/2)) {
 			return rpc.Ended(ctx)
 		}
+	}
+}
+
+// Lead warns when its work has returned within briefWork in briefTerms consecutive terms.
+const (
+	briefWork  = 100 * time.Millisecond
+	briefTerms = 3
+)
+
+// warnIfBrief wraps the work of Lead, and logs one warning if it keeps returning immediately.
+func (e *Election) warnIfBrief(work func(context.Context, holdfast.Token) error) func(context.Context, holdfast.Token) error {
+	terms, warned := 0, false
+	return func(ctx context.Context, token holdfast.Token) error {
+		began := clock.Now()
+		err := work(ctx, token)
+		if err != nil || began.Elapsed() >= briefWork {
+			terms = 0
+			return err
+		}
+		terms++
+		if terms == briefTerms && !warned {
+			warned = true
+			slog.WarnContext(ctx, "the work of Lead returns immediately, so every candidate runs it again and again; "+
+				"it should block until its context ends", "key", e.key)
+		}
+		return nil
 	}
 }
 

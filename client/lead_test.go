@@ -3,6 +3,8 @@ package client_test
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,4 +67,27 @@ func TestLeadReturnsErrorsThatACampaignDoesNotChange(t *testing.T) {
 			t.Errorf("without a key: %v", err)
 		}
 	})
+}
+
+func TestLeadWarnsOnceAboutWorkThatReturnsImmediately(t *testing.T) {
+	for duration, want := range map[time.Duration]int{0: 1, time.Second: 0} {
+		inVirtualTime(t, func(t *testing.T, w *world) {
+			var log strings.Builder
+			before := slog.Default()
+			slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+			defer slog.SetDefault(before)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			err := w.client.Election("x").Lead(ctx, func(context.Context, holdfast.Token) error {
+				time.Sleep(duration)
+				return nil
+			})
+			if !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("Lead: %v; want the error of its context", err)
+			}
+			if got := strings.Count(log.String(), "returns immediately"); got != want {
+				t.Errorf("work of %v: %d warnings; want %d. The log is %q", duration, got, want, log.String())
+			}
+		})
+	}
 }
