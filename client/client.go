@@ -64,6 +64,7 @@ type Client struct {
 	patience     time.Duration // negative if each server is asked once
 	jobPatience  time.Duration // that of Once
 	owners       owners
+	inFlight     unlocksInFlight
 	unanswered   unansweredUnlocks
 	outage       outage
 	observer     Observer
@@ -88,6 +89,7 @@ func (o Options) New(urls ...string) (*Client, error) {
 	c.patience, c.jobPatience = cmp.Or(o.Patience, rpc.DefaultTimeout), cmp.Or(o.Patience, jobPatience)
 	c.Operations.client = c
 	c.owners.byUID = map[string]*owner{}
+	c.inFlight.byUID = map[string][]*unlockInFlight{}
 	for _, text := range urls {
 		server, err := parseURL(text)
 		if err != nil {

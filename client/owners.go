@@ -28,8 +28,9 @@ type owner struct {
 
 // asking is a request in flight.
 type asking struct {
-	keys    []holdfast.Ask
-	unlocks int // of the owner, when the request began
+	keys     []holdfast.Ask
+	unlocks  int              // of the owner, when the request began
+	unlocked []holdfast.Token // tokens of keys whose unlock has started since then
 }
 
 // of returns an owner. The caller holds mu.
@@ -47,7 +48,7 @@ func (o *owners) ask(uid string, keys []holdfast.Ask) *asking {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	owner := o.of(uid)
-	request := &asking{keys, owner.unlocks}
+	request := &asking{keys: keys, unlocks: owner.unlocks}
 	owner.asking = append(owner.asking, request)
 	return request
 }
@@ -68,6 +69,17 @@ func (o *owner) asksFor(tokens []holdfast.Token) bool {
 			return slices.ContainsFunc(tokens, func(t holdfast.Token) bool { return t.Key == ask.Key })
 		})
 	})
+}
+
+// unlockedDuring reports whether an unlock of one of the granted tokens started while request was
+// in flight. request is nil for a uid that no other call uses.
+func (o *owners) unlockedDuring(request *asking, granted []holdfast.Token) bool {
+	if request == nil {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.ContainsFunc(granted, func(t holdfast.Token) bool { return slices.Contains(request.unlocked, t) })
 }
 
 // add adds a hold that was granted to a request in flight. It reports whether the hold may have ended: another one of this owner
@@ -136,6 +148,13 @@ func (o *owners) unlocking(uid string, tokens []holdfast.Token) (holds []*Held) 
 		return nil
 	}
 	owner.unlocks++
+	for _, request := range owner.asking {
+		for _, token := range tokens {
+			if slices.ContainsFunc(request.keys, func(ask holdfast.Ask) bool { return ask.Key == token.Key }) {
+				request.unlocked = append(request.unlocked, token)
+			}
+		}
+	}
 	for _, h := range owner.held {
 		if slices.ContainsFunc(tokens, func(t holdfast.Token) bool {
 			held := h.Token(t.Key)

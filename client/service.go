@@ -91,6 +91,7 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 	}
 	var keys []string
 	var err error
+	inFlight := c.beginUnlock(req.UID, req.Tokens)
 	usual := limit == noLimit && ctx.Err() == nil
 	if usual {
 		keys, _, err = c.unlock(ctx, req, true)
@@ -101,6 +102,7 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 		defer cancel()
 		keys, _, err = c.unlock(late, req, false)
 	}
+	c.endUnlock(inFlight) // before the observer runs, which may lock the keys again
 	err = whyEnded(ctx, err)
 	if c.observer != nil {
 		c.observer.Observe(ctx, Event{Type: Released, UID: req.UID, Tokens: req.Tokens, Err: err})

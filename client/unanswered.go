@@ -75,9 +75,13 @@ func (u *unansweredUnlocks) of(uid string, named func(holdfast.Token) bool) (fou
 	return found
 }
 
-// finishUnlocks repeats the unanswered unlocks of an owner that name one of these tokens. It fails if no server can serve; see
-// rpc.Call.Timeout.
+// finishUnlocks completes the unlocks of uid that have a token for which named returns true: it
+// waits for those in flight, and retries those that got no response. It fails if no server can
+// serve; see rpc.Call.Timeout.
 func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Duration, named func(holdfast.Token) bool) error {
+	if err := c.inFlight.await(ctx, uid, named); err != nil {
+		return err
+	}
 	if c.unanswered.count.Load() == 0 {
 		return nil
 	}

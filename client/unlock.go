@@ -136,6 +136,8 @@ func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 		h.unlocked = true
 		return true, nil
 	}
+	inFlight := h.client.beginUnlock(h.uid, tokens)
+	defer h.client.endUnlock(inFlight)
 	for _, other := range h.client.owners.unlocking(h.uid, tokens) {
 		if other != h {
 			h.keepFor(other.rest())

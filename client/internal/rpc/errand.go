@@ -19,6 +19,9 @@ type backgroundRunner interface{ RunInBackground(errands func()) }
 // the client of such a server has no errands. It only tells the transport that it does not know the outcome of a call.
 type passingOn interface{ OutcomeUnknown(ctx context.Context) }
 
+// Forwards reports whether the client belongs to a server that forwards the requests of its own clients.
+func (c *Caller) Forwards() bool { return c.passingOn != nil }
+
 // LeftToServer reports whether the client belongs to such a server, which decides what follows on a call with ctx.
 func (c *Caller) LeftToServer(ctx context.Context) bool {
 	if c.passingOn != nil {

@@ -1,0 +1,94 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"holdfast"
+	"holdfast/client/internal/rpc"
+)
+
+// unlocksInFlight tracks the unlock calls that have not returned yet. A lock request that overtook
+// one of them on another connection would be granted the hold that the unlock is about to release.
+// A request of the same owner for the same key therefore waits until the unlock has a response or
+// is listed in unansweredUnlocks.
+type unlocksInFlight struct {
+	count atomic.Int64 // number of unlocks; lets a lock request skip mu when there are none
+
+	mu    sync.Mutex
+	byUID map[string][]*unlockInFlight
+}
+
+type unlockInFlight struct {
+	uid    string
+	tokens []holdfast.Token
+	ended  chan struct{} // closed by endUnlock; nil until a request waits. unlocksInFlight.mu guards it.
+}
+
+// beginUnlock registers an unlock call, and returns the argument for endUnlock. The client of a
+// server that forwards requests registers nothing, because the server orders those itself.
+func (c *Client) beginUnlock(uid string, tokens []holdfast.Token) *unlockInFlight {
+	if c.caller.Forwards() {
+		return nil
+	}
+	u, unlock := &c.inFlight, &unlockInFlight{uid: uid, tokens: tokens}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.byUID[uid] = append(u.byUID[uid], unlock)
+	u.count.Add(1)
+	return unlock
+}
+
+// endUnlock unregisters an unlock call, and wakes the requests that wait for it.
+func (c *Client) endUnlock(unlock *unlockInFlight) {
+	if unlock == nil {
+		return
+	}
+	u := &c.inFlight
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	others := slices.DeleteFunc(u.byUID[unlock.uid], func(other *unlockInFlight) bool { return other == unlock })
+	if len(others) == 0 {
+		delete(u.byUID, unlock.uid)
+	} else {
+		u.byUID[unlock.uid] = others
+	}
+	u.count.Add(-1)
+	if unlock.ended != nil {
+		close(unlock.ended)
+	}
+}
+
+// await waits for the unlocks of uid that are in flight now and have a token for which named
+// returns true. It fails only when ctx ends.
+func (u *unlocksInFlight) await(ctx context.Context, uid string, named func(holdfast.Token) bool) error {
+	if u.count.Load() == 0 {
+		return nil
+	}
+	for _, ended := range u.endsOf(uid, named) {
+		select {
+		case <-ended:
+		case <-ctx.Done():
+			return rpc.Ended(ctx)
+		}
+	}
+	return nil
+}
+
+// endsOf returns the channels for which await waits.
+func (u *unlocksInFlight) endsOf(uid string, named func(holdfast.Token) bool) (ends []chan struct{}) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, unlock := range u.byUID[uid] {
+		if !slices.ContainsFunc(unlock.tokens, named) {
+			continue
+		}
+		if unlock.ended == nil {
+			unlock.ended = make(chan struct{})
+		}
+		ends = append(ends, unlock.ended)
+	}
+	return ends
+}
