@@ -28,15 +28,22 @@ export async function* events(
     try {
       yield { type: "connected" };
       for await (const part of parts(stream, signal)) {
-        const [, type] = /^event: (.*)/m.exec(part) ?? [];
+        const type = fieldOf(part, "event");
         if (type === undefined) continue; // a comment is a heartbeat
         backoff = 0;
-        yield { ...(JSON.parse(/^data: (.*)/m.exec(part)?.[1] ?? "{}") as { key?: string }), type };
+        yield { ...(JSON.parse(fieldOf(part, "data") ?? "{}") as { key?: string }), type };
       }
     } finally {
       void stream.cancel().catch(() => {}); // if its reader has not done so
     }
   }
+}
+
+/** Returns a field of an event. Only a line feed ends it: a regular expression would also stop at U+2028 and U+2029. */
+function fieldOf(event: string, name: string): string | undefined {
+  const prefix = `${name}: `;
+  const line = event.split("\n").find((line) => line.startsWith(prefix));
+  return line?.slice(prefix.length);
 }
 
 /** Returns the events of a stream, as text, until it ends, breaks or is silent. */

@@ -75,6 +75,17 @@ suite("elections", { timeout: 120_000 }, () => {
     assert.ok(connections.length > 1);
   });
 
+  test("observe reads keys, uids and notes with line separators", async (t) => {
+    const holdfast = new Holdfast((await serve(t)).url);
+    const text = "a\u2028data: b\u2029event: c";
+    const note = `${text}\n\ndata: {\r\n\u0085`;
+    const leaders = holdfast.election(text).observe();
+    t.after(() => leaders.return());
+    assert.equal((await leaders.next()).value, undefined);
+    const { tokens } = await holdfast.lock(text, { uid: text, note, exp: 60_000 });
+    assert.deepEqual((await leaders.next()).value, { uid: text, version: tokens[0].version, note });
+  });
+
   test("observe keeps nothing of streams that have ended", async (t) => {
     setFlagsFromString("--expose-gc");
     const collect = runInNewContext("gc");
