@@ -1,3 +1,4 @@
+import { settled } from "./abort.js";
 import type { Answer, Call } from "./call.js";
 import { nextBackoff, type Caller } from "./caller.js";
 import { sleep } from "./clock.js";
@@ -30,6 +31,32 @@ interface GivenUp {
   otherwise?: () => Promise<void> | void;
 }
 
+/** An unlock call that has not ended. */
+interface UnlockInFlight {
+  tokens: readonly Token[];
+  answer: Promise<unknown>;
+}
+
+/** Sets of values by uid. A uid without values takes no memory. */
+class ByOwner<T> {
+  readonly #sets = new Map<string, Set<T>>();
+
+  of(uid: string): T[] {
+    return [...(this.#sets.get(uid) ?? [])];
+  }
+
+  add(uid: string, value: T): void {
+    const values = this.#sets.get(uid) ?? new Set<T>();
+    this.#sets.set(uid, values.add(value));
+  }
+
+  delete(uid: string, value: T): void {
+    const values = this.#sets.get(uid);
+    values?.delete(value);
+    if (values?.size === 0) this.#sets.delete(uid);
+  }
+}
+
 /** What an unlock has done. */
 export interface Unlocked {
   /** The keys that this request released. */
@@ -52,6 +79,8 @@ export class Endings {
   readonly #caller: Caller;
   readonly #open = new Set<Held | GivenUp>();
   readonly #repeated = new WeakMap<readonly Token[], string>(); // see sentAgain
+  readonly #inFlight = new ByOwner<UnlockInFlight>();
+  readonly #watchers = new ByOwner<(tokens: readonly Token[]) => void>(); // see watchUnlocks
   #working = false;
 
   constructor(caller: Caller) {
@@ -62,8 +91,11 @@ export class Endings {
     const { uid, tokens } = held;
     const body: object = { uid, tokens, ...fields };
     const call: Call = { method: "POST", path: "unlock", field: "unlocked", body: () => body, signal, unlocks: true, streams: true, answerTimeout };
+    const inFlight = { tokens, answer: this.#caller.call<Unlocked>(call) };
+    this.#inFlight.add(uid, inFlight);
+    for (const watcher of this.#watchers.of(uid)) watcher(tokens);
     try {
-      const answer = await this.#caller.call<Unlocked>(call);
+      const answer = await inFlight.answer;
       this.#open.delete(held);
       const request = this.#repeated.get(tokens);
       if (request !== undefined) void this.withdraw({ uid, request });
@@ -71,12 +103,30 @@ export class Endings {
     } catch (error) {
       if (call.abandoned) this.#keep(held);
       throw error;
+    } finally {
+      this.#inFlight.delete(uid, inFlight);
     }
   }
 
-  /** Repeats the unlocks of an owner that had no answer. It rejects if no server can serve. */
-  async finish(uid: string | undefined, signal: AbortSignal | undefined): Promise<void> {
-    if (uid === undefined || this.#open.size === 0) return;
+  /**
+   * Calls `watcher` with the tokens of each unlock of `uid` that is in flight now or starts later.
+   * Returns a function that stops the calls.
+   */
+  watchUnlocks(uid: string, watcher: (tokens: readonly Token[]) => void): () => void {
+    for (const { tokens } of this.#inFlight.of(uid)) watcher(tokens);
+    this.#watchers.add(uid, watcher);
+    return () => this.#watchers.delete(uid, watcher);
+  }
+
+  /**
+   * Completes the unlocks of `uid`, so that its next request cannot overtake them on another
+   * connection. It waits for those in flight that name one of `keys`, or for all without `keys`,
+   * and retries those that got no response. It rejects if no server can serve.
+   */
+  async finish(uid: string, keys: readonly string[] | undefined, signal: AbortSignal | undefined): Promise<void> {
+    for (const { tokens, answer } of this.#inFlight.of(uid)) {
+      if (!keys || tokens.some(({ key }) => keys.includes(key))) await settled(answer, signal);
+    }
     for (const held of [...this.#open]) {
       if (held.uid !== uid || !("tokens" in held)) continue;
       await this.unlock(held, { signal }).catch((error: unknown) => {

@@ -101,9 +101,30 @@ export class LockRequest {
    * Sends the request, and waits for the grant for as long as is left of its wait. An owner that holds the keys gets the same hold
    * again, with its full time to live.
    */
-  async send(): Promise<Answer<Grant>> {
+  send(): Promise<Answer<Grant>> {
+    return this.#chosen ? this.#sendAfterUnlocks() : this.#send();
+  }
+
+  /**
+   * Sends the request of an owner that may be unlocking the same keys. If an unlock of a granted
+   * token overlapped the request, the grant may end with it, so the request is sent again.
+   */
+  async #sendAfterUnlocks(): Promise<Answer<Grant>> {
+    const { endings } = this.#client;
+    const asks = typeof this.#fields.keys === "string" ? [this.#fields.keys] : this.#fields.keys;
+    const keys = asks.map((ask) => (typeof ask === "string" ? ask : ask.key));
+    for (;;) {
+      await endings.finish(this.uid, keys, this.#signal);
+      const unlocked: Token[] = [];
+      const unwatch = endings.watchUnlocks(this.uid, (tokens) => unlocked.push(...tokens.filter(({ key }) => keys.includes(key))));
+      const answer = await this.#send().finally(unwatch);
+      const isUnlocked = ({ key, version }: Token) => unlocked.some((token) => token.key === key && token.version === version);
+      if (!answer.body.tokens.some(isUnlocked)) return answer;
+    }
+  }
+
+  async #send(): Promise<Answer<Grant>> {
     const [uid, signal, { endings }] = [this.uid, this.#signal, this.#client];
-    if (this.#chosen) await endings.finish(uid, signal);
     let waits = this.#wait > 0 && this.#given.length === 0; // otherwise the first refusal says whether the wait would end
     for (;;) {
       signal?.throwIfAborted();

@@ -90,6 +90,34 @@ suite("several holds of one owner", { timeout: 120_000 }, () => {
     assert.equal(await holdfast.check(["x", "y", "z"]), false);
   });
 
+  for (const order of ["after", "just before"]) {
+    test(`a hold that is requested ${order} an unlock of its owner does not end with that unlock`, async (t) => {
+      const { url } = await serve(t);
+      const direct = new Holdfast(url);
+      let deliver;
+      const delivered = new Promise((resolve) => (deliver = resolve));
+      const holdfast = new Holdfast(url, {
+        fetch: async (input, init) => {
+          if (input.pathname === "/unlock") await delivered;
+          return fetch(input, init);
+        },
+      });
+      const options = { uid: "me", exp: 60_000 };
+      const first = await holdfast.hold("x", options);
+      const early = order === "after" ? undefined : holdfast.hold("x", options);
+      const unlocking = first.unlock();
+      const holding = early ?? holdfast.hold("x", options);
+      // Other keys do not wait. These calls also give the second hold the time to overtake the unlock.
+      for (let i = 0; i < 10; i++) await holdfast.lock("y", options);
+      deliver();
+      const [second] = await Promise.all([holding, unlocking]);
+      t.after(() => second.unlock({ signal: AbortSignal.abort() }).catch(() => {}));
+      assert.equal(second.held(), true);
+      await assert.rejects(direct.lock("x"), { code: "locked" });
+      await second.unlock();
+    });
+  }
+
   test("an unlock that is repeated does not end a later hold of the owner", async (t) => {
     let broken = false;
     const holdfast = new Holdfast((await serve(t)).url, {
