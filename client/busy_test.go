@@ -181,3 +181,23 @@ func TestWaiterKeepsItsPositionWhenItsRenewalIsRejected(t *testing.T) {
 		})
 	}
 }
+
+func TestGrantAfterAWaitIsConfirmedAtAServerThatRejectsWaiters(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		first := w.hold()
+		var busy atomic.Bool
+		network, rejects := w.network.transport(t), &script{lines: []line{isFull}}
+		transport := roundTrip(func(r *http.Request) (*http.Response, error) {
+			if busy.Load() && r.Header.Get("Holdfast-Keep-Place") != "" { // only a request with a wait has it
+				return rejects.RoundTrip(r)
+			}
+			return network.RoundTrip(r)
+		})
+		time.AfterFunc(20*time.Second, func() {
+			busy.Store(true)
+			first.Unlock(t.Context())
+		})
+		w.client = connectWith(t, client.Options{Transport: transport, Plain: true}, "one")
+		w.wantHeld(w.hold())
+	})
+}
