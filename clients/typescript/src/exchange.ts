@@ -3,21 +3,51 @@ import { builtin, type Address, type Lookup } from "./builtin.js";
 /** Where `setGlobalDispatcher` of undici, the HTTP client of Node, puts the agent of `fetch`. */
 const agentKey = Symbol.for("undici.globalDispatcher.1");
 
-const globals = globalThis as { [agentKey]?: object; process?: { env?: Record<string, string | undefined> } };
+/** Where newer versions of undici put it. The agent at `agentKey` then only forwards requests. */
+const newerAgentKey = Symbol.for("undici.globalDispatcher.2");
 
-// Node makes its agent together with Headers.
-const [usualFetch, usualAgent] = [globalThis.fetch, typeof Headers === "function" && globals[agentKey]];
+/** What is used of an agent of undici. Its settings are in properties with private symbols. */
+interface Agent {
+  dispatch?: unknown;
+  [setting: symbol]: unknown;
+}
+
+const globals = globalThis as { [agentKey]?: Agent; [newerAgentKey]?: Agent; process?: { env?: Record<string, string | undefined> } };
 
 /** Other platforms have modules of Node, too, but not all that these can. Some programs in Node have a proxy. */
 const isNode = builtin("http") !== undefined && !/^(Bun|Deno|Cloudflare)/.test(globalThis.navigator?.userAgent);
 const hasProxy = Boolean(globals.process?.env?.NODE_USE_ENV_PROXY);
 
+/** The result of the last inspection of the global `fetch` and its agents, which is too slow for every call. */
+let inspected: { fetch: unknown; agent: Agent | undefined; newer: Agent | undefined; isDefault: boolean } | undefined;
+
 /**
- * Returns whether Node can open connections of its own that lead where those of `fetch` do: there is no proxy, and since the import of this
- * module, the program has replaced neither `fetch` nor its agent.
+ * Returns whether the client may open connections of its own, because they lead where those of
+ * `fetch` do: there is no proxy, and the program has replaced neither `fetch` nor its agent, before
+ * or after the import of the client. In doubt it returns false, which only costs speed.
  */
 export function isDirect(): boolean {
-  return isNode && globalThis.fetch === usualFetch && globals[agentKey] === usualAgent && !hasProxy;
+  if (!isNode || hasProxy) return false;
+  if (!inspected) void globalThis.Headers; // makes Node load undici, which creates the default agent
+  const { fetch, [agentKey]: agent, [newerAgentKey]: newer } = globals as typeof globals & { fetch: unknown };
+  if (!inspected || inspected.fetch !== fetch || inspected.agent !== agent || inspected.newer !== newer) {
+    const sender = agent?.constructor?.name === "Dispatcher1Wrapper" ? newer : agent;
+    const isBuiltIn = String(fetch).includes("internal/deps/undici"); // only Node's function can load that module
+    inspected = { fetch, agent, newer, isDefault: isBuiltIn && isDefaultAgent(sender) };
+  }
+  return inspected.isDefault;
+}
+
+/** Returns whether an agent is like the one that Node creates: it has no options, factory or interceptor. */
+function isDefaultAgent(agent: Agent | undefined): boolean {
+  if (agent?.constructor?.name !== "Agent" || agent.dispatch !== (Object.getPrototypeOf(agent) as Agent).dispatch) return false;
+  const setting = (name: string) => {
+    const key = Object.getOwnPropertySymbols(agent).find(({ description }) => description === name);
+    return key && agent[key];
+  };
+  const options = Object.values(setting("options") ?? {});
+  const factory = setting("factory") as { name?: string } | undefined;
+  return factory?.name === "defaultFactory" && options.every((value) => value === undefined || value === Infinity);
 }
 
 /** What is used of `fetch`. */
