@@ -7,6 +7,7 @@ import { events, type OpenEvents } from "./events.js";
 import type { Hold } from "./hold.js";
 import { runWithin } from "./nested.js";
 import type { CallOptions, GetOptions, HoldOptions, Lock, Token } from "./types.js";
+import { warn } from "./warn.js";
 import { callWork } from "./work.js";
 
 /** The options of a candidate. */
@@ -29,6 +30,10 @@ export interface ElectionClient {
 /** After a leadership of more ms than this, the next campaign begins without a pause. */
 const shortLeadership = 2_000;
 
+// lead warns when its work has returned within briefWork ms in briefTerms consecutive terms.
+const briefWork = 100;
+const briefTerms = 3;
+
 /** Lets several candidates for a key lead one after the other. An Election is one candidate. */
 export class Election {
   readonly #client: ElectionClient;
@@ -37,6 +42,8 @@ export class Election {
   readonly #open: OpenEvents;
   #campaign: Promise<Hold> | undefined; // the one in progress
   #hold: Hold | undefined; // of the last campaign that was won
+  #briefTerms = 0; // consecutive terms whose work returned immediately
+  #warned = false;
 
   /** @internal */
   constructor(client: ElectionClient, key: string, options: ElectionOptions, open: OpenEvents) {
@@ -105,7 +112,8 @@ export class Election {
   /**
    * Campaigns, runs work while the candidate leads, and campaigns again, also after the servers were unreachable. The signal
    * that work is given is aborted when the leadership ends; the next campaign begins when work has returned. When work returns
-   * earlier, the candidate resigns.
+   * earlier, the candidate resigns. So work should last until its signal is aborted: if it returns immediately, all candidates
+   * run it again and again, and a warning says so.
    *
    * It rejects with the reason of its own signal; with the error of work, if work fails while it leads; and with a refusal
    * that a repetition would not change, such as `forbidden`, or an unknown certificate. One Election can run one `lead` at a time.
@@ -128,14 +136,25 @@ export class Election {
 
   async #lead(hold: Hold, work: (signal: AbortSignal, token: Token) => unknown): Promise<void> {
     let failed: WorkFailed | undefined;
+    const began = now();
     try {
       await runWithin(hold.signal, () => callWork(hold, (signal, [token]) => work(signal, token!)));
+      this.#warnIfBrief(elapsed(began));
     } catch (cause) {
       // After the end of the leadership an error is expected, such as that of throwIfAborted.
       if (!hold.signal.aborted) failed = new WorkFailed("work failed", { cause });
     }
     await hold.dispose().catch(() => {}); // if it is not unlocked, the next campaign tries again
     if (failed) throw failed;
+  }
+
+  /** Warns once if the work of `lead` keeps returning immediately. `took` is its latest duration in ms. */
+  #warnIfBrief(took: number): void {
+    this.#briefTerms = took < briefWork ? this.#briefTerms + 1 : 0;
+    if (this.#briefTerms < briefTerms || this.#warned) return;
+    this.#warned = true;
+    const problem = `the work of lead for key ${JSON.stringify(this.#key)} returns immediately, so every candidate runs it again and again`;
+    warn(`${problem}: it should last until its signal is aborted`);
   }
 }
 

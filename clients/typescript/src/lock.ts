@@ -3,6 +3,7 @@ import type { Caller } from "./caller.js";
 import { elapsed, now } from "./clock.js";
 import type { Endings } from "./endings.js";
 import { HoldfastError } from "./error.js";
+import { checkKeys } from "./keys.js";
 import type { LiveHolds } from "./live.js";
 import { checkBlockers, outerOwners } from "./nested.js";
 import type { Ask, Grant, Keys, LockOptions, Token } from "./types.js";
@@ -84,6 +85,7 @@ export class LockRequest {
 
   /** With `endless`, it waits for as long as the signal allows, unless the options have a `wait`. */
   constructor(client: LockClient, keys: Keys, options: LockOptions, { endless = false } = {}) {
+    checkKeys(keys);
     const { signal, within: given = [] } = options;
     this.uid = options.uid ?? newUID();
     this.#client = client;
@@ -125,7 +127,9 @@ export class LockRequest {
 
   async #send(): Promise<Answer<Grant>> {
     const [uid, signal, { endings }] = [this.uid, this.#signal, this.#client];
-    let waits = this.#wait > 0 && this.#given.length === 0; // otherwise the first refusal says whether the wait would end
+    // With outer owners, the first refusal says whether the wait would end. After a grant, the owner
+    // probably holds the keys, and a busy server rejects waiting requests sooner than others.
+    let waits = this.#wait > 0 && this.#given.length === 0 && !this.#tokens;
     for (;;) {
       signal?.throwIfAborted();
       const sent = this.#wait > 0 ? now() : this.#began;

@@ -2,6 +2,7 @@ import { HoldfastError, leavingWork } from "./error.js";
 import type { Hold } from "./hold.js";
 import { runWithin } from "./nested.js";
 import type { Work } from "./types.js";
+import { warn } from "./warn.js";
 
 /** Refuses arguments of a wrong kind, which JavaScript passes on, before anything is locked. */
 export function checkArguments(options: unknown, work: unknown = () => {}): void {
@@ -9,6 +10,17 @@ export function checkArguments(options: unknown, work: unknown = () => {}): void
     throw new HoldfastError("invalid", `options: must be an object, such as { exp: 5000 }, not ${String(options)}`);
   }
   if (typeof work !== "function") throw new HoldfastError("invalid", `work: must be a function, not ${String(work)}`);
+}
+
+let warnedOfObservable = false;
+
+/** Warns, once per process, about an Observable that work has returned. It usually runs only after the unlock. */
+function warnIfObservable(result: unknown): void {
+  if (warnedOfObservable || typeof result !== "object" || result === null) return;
+  const { observable = "@@observable" } = Symbol as { observable?: symbol }; // as RxJS and similar libraries mark theirs
+  if (!(observable in result) || !("subscribe" in result)) return;
+  warnedOfObservable = true;
+  warn("the work of a lock returns an Observable, which runs after the unlock: await it within the work, for example with lastValueFrom");
 }
 
 /** Calls work. A generator would do its work after the unlock, so it is refused. */
@@ -19,6 +31,7 @@ export async function callWork<T>(hold: Hold, work: Work<T>): Promise<T> {
     if (typeof next === "function" && typeof fail === "function") {
       throw new HoldfastError("invalid", "work: returns a generator, which would go on after the unlock: read it within the work");
     }
+    warnIfObservable(result);
     return result;
   } catch (error) {
     throw leavingWork(error);

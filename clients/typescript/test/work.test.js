@@ -126,6 +126,58 @@ suite("work", { timeout: 120_000 }, () => {
     assert.deepEqual([...(await holdfast.withLock("x", () => new Map([[1, 2]]).keys()))], [1]);
   });
 
+  test("an Observable that the work returns is reported once", async (t) => {
+    const { holdfast } = connect();
+    const messages = warnings(t);
+    await holdfast.withLock("x", () => ({ subscribe() {} })); // such as a Redis client
+    await new Promise(setImmediate);
+    assert.deepEqual(messages, []);
+    const observable = { subscribe() {}, "@@observable": () => observable };
+    for (let i = 0; i < 2; i++) assert.equal(await holdfast.withLock("x", () => observable), observable);
+    await new Promise(setImmediate);
+    assert.equal(messages.length, 1);
+    assert.match(messages[0], /returns an Observable/);
+  });
+
+  test("the work of lead is reported once if it keeps returning immediately", async (t) => {
+    const { holdfast } = connect();
+    const messages = warnings(t);
+    const stop = new AbortController();
+    let terms = 0;
+    const work = () => {
+      if (++terms === 2) assert.deepEqual(messages, []);
+      if (terms === 6) stop.abort(new Error("enough"));
+    };
+    await assert.rejects(holdfast.election("x").lead(work, { signal: stop.signal }), { message: "enough" });
+    assert.equal(messages.length, 1);
+    assert.match(messages[0], /returns immediately/);
+  });
+
+  test("keys of a wrong type are rejected by name before anything is locked", async () => {
+    const holdfast = new Holdfast("http://server", { fetch: assert.fail, patience: 0 });
+    class UserId {
+      toJSON = () => "user/7";
+    }
+    for (const [keys, message] of [
+      [new Set(["x"]), /^keys: must be a string or an array, not an instance of Set/],
+      [new UserId(), /^keys: must be a string or an array, not an instance of UserId/],
+      [{ key: "x" }, /^keys: must be a string or an array, not an object/],
+      [{ keys: ["x"], note: "n" }, /^keys: must be a string or an array, not an object/],
+      [null, /^keys: must be a string or an array, not null/],
+      [7n, /^keys: must be a string or an array, not a bigint/],
+      [["x", undefined], /^keys\[1\]: must be a string or an object, not undefined/],
+    ]) {
+      for (const call of ["lock", "hold", "withLock"]) {
+        await assert.rejects(holdfast[call](keys, {}, () => assert.fail("the work ran")), { code: "invalid", message }, call);
+      }
+    }
+    for (const key of [new Set(["x"]), new UserId(), null, undefined]) {
+      for (const call of ["get", "force"]) {
+        await assert.rejects(holdfast[call](key), { code: "invalid", message: /^key: must be a string, not / }, call);
+      }
+    }
+  });
+
   test("options may be left out, and arguments of a wrong kind are refused before anything is locked", async (t) => {
     const holdfast = new Holdfast((await serve(t)).url);
     assert.equal(await holdfast.withLock("x", () => "done"), "done");
