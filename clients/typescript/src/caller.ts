@@ -3,6 +3,7 @@ import { elapsed, now, sleep, type Instant } from "./clock.js";
 import { Connections } from "./connections.js";
 import { HoldfastError, type Code } from "./error.js";
 import { AnswerTimeout, Failure, foreign, hopelessErrors, refusal } from "./failure.js";
+import { evictionDelay, evictNewest, isFileLimit, maxEvictions } from "./file-limit.js";
 import { Server, type ServerOptions } from "./server.js";
 import { Servers } from "./servers.js";
 import { Service } from "./service.js";
@@ -34,6 +35,11 @@ export class Caller {
     this.#timeout = timeout;
     const shared = { ...options, service: new Service(), connections: this.connections };
     this.#servers = new Servers(servers.map((url) => new Server(url, shared)), options.fetch === undefined);
+  }
+
+  /** The number of servers. Each address of a name counts once the name is resolved. */
+  get serverCount(): number {
+    return this.#servers.count;
   }
 
   /** Closes the connections that carry no call. */
@@ -73,6 +79,7 @@ export class Caller {
     let round: Failure[] = []; // one of each server
     let busy: Failure | undefined; // the last refusal of a busy server, until the servers fail in another way
     let outcomeUnknown = false; // an earlier attempt may have succeeded
+    let evictions = 0;
     for (;;) {
       signal?.throwIfAborted();
       if (this.#servers.outdated) await this.#servers.find(signal);
@@ -85,22 +92,37 @@ export class Caller {
       }
       began ??= sent;
       const { error } = result;
-      this.#noteFailure(server, result);
+      const atFileLimit = isFileLimit(error); // which says nothing about the server
+      if (!atFileLimit) this.#noteFailure(server, result);
       outcomeUnknown ||= error.outcomeUnknown;
       call.abandoned ||= outcomeUnknown;
       call.temporary = result.retry;
       const retry = result.retry || result.elsewhere || (call.unlocks === true && error.code === "limit");
-      if (retry) this.#servers.leave(server);
+      if (atFileLimit && (call.unlocks || call.path === "extend") && evictions < maxEvictions && evictNewest()) {
+        evictions++;
+        await sleep(evictionDelay, signal);
+        continue;
+      }
+
+      // If a request broke off after waiting although its server responds, a proxy has cut it off.
+      const brokeOff = call.waits === true && error.outcomeUnknown && !result.refused && !(error.cause instanceof AnswerTimeout);
+      const waited = Math.min(elapsed(sent), elapsed(call.renewed ?? sent));
+      const mayBeCutOff = brokeOff && !atFileLimit && timeout > 0 && waited >= minCutOff;
+      if (mayBeCutOff && (await server.answers(signal))) {
+        server.noteCutOff(waited);
+        [began, backoff, round] = [now(), 0, []];
+        continue;
+      }
+
+      if (retry && !atFileLimit) this.#servers.leave(server);
       if (!retry || (call.once && error.outcomeUnknown)) throw finalError(error, outcomeUnknown);
       const silent = error.outcomeUnknown || error.cause instanceof AnswerTimeout;
       if (result.busy) busy = result;
       round.push(silent && busy ? busy : result);
 
-      // An attempt that took this long waited in a queue: the call was served until now. A proxy may have cut off a shorter one, or the
-      // server has ended. From the second time on it has to answer: behind a proxy, a server that is away may take as long to fail.
-      const cutOff = call.waits === true && error.outcomeUnknown && !result.refused && !(error.cause instanceof AnswerTimeout);
-      const waited = cutOff && timeout > 0 && elapsed(call.renewed ?? sent) >= minCutOff;
-      const served = elapsed(sent) > Math.max(timeout, maxSilence) || (waited && (backoff === 0 || (await server.answers(signal))));
+      // An attempt that took this long waited in a queue: the call was served until now. So was a shorter
+      // one whose server has stopped, but only once: a proxy may take as long to report an unreachable server.
+      const served = elapsed(sent) > Math.max(timeout, maxSilence) || (mayBeCutOff && backoff === 0);
       if (served && timeout > 0) [began, backoff] = [now(), 0];
       if (round.length < this.#servers.count) continue;
 
@@ -116,7 +138,7 @@ export class Caller {
       const pause = shortest + Math.random() * (telling.busy ? shortest : backoff / 2);
       if (elapsed(began) + pause > timeout) throw final;
       if (!telling.busy) busy = undefined;
-      round = [];
+      [round, evictions] = [[], 0];
       await sleep(pause, signal);
     }
   }

@@ -39,6 +39,15 @@ export const hopelessErrors = new WeakSet<object>();
 /** A server did not answer in time. */
 export class AnswerTimeout extends Error {}
 
+/**
+ * Returns whether `fetch` threw to interrupt the rendering of a page, and not because a request
+ * failed. Next.js and React must receive such an error unchanged, to render the page on demand.
+ */
+export function isInterruption(thrown: unknown): boolean {
+  const { digest, code, $$typeof } = Object(thrown) as { digest?: unknown; code?: unknown; $$typeof?: unknown };
+  return typeof digest === "string" || code === "NEXT_STATIC_GEN_BAILOUT" || $$typeof === Symbol.for("react.postpone");
+}
+
 /** The failure of an attempt without an answer. `neverSent` says that the server has not received the request. */
 export function noAnswer(server: URL, cause: unknown, { neverSent = hasNoConnection(cause) } = {}): Failure {
   const wrong = wrongSetting(cause);

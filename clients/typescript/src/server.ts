@@ -1,11 +1,13 @@
 import { onAbort, settled } from "./abort.js";
 import type { Address } from "./builtin.js";
 import { answerTimeout, type Call } from "./call.js";
-import { elapsed, now, sleep, type Instant } from "./clock.js";
+import { elapsed, now, type Instant } from "./clock.js";
 import type { Connections } from "./connections.js";
 import { HoldfastError } from "./error.js";
 import { always, fetchAt, isDirect, type Fetch } from "./exchange.js";
-import { AnswerTimeout, atWrongURL, Failure, foreign, noAnswer, parseObject, read, refusal, type Reply } from "./failure.js";
+import { AnswerTimeout, atWrongURL, Failure, foreign, isInterruption, noAnswer, parseObject, read, refusal, type Reply } from "./failure.js";
+import { addWaiter, evictionError, mayWait } from "./file-limit.js";
+import { pingEvery, SharedPing, StallDetector } from "./ping.js";
 import { renewRequests } from "./renew.js";
 import type { Service } from "./service.js";
 import { Stream } from "./stream.js";
@@ -16,13 +18,14 @@ import { WebSocketClient } from "./websocket.js";
 const minPause = 1_000;
 const maxPause = 60_000;
 
-// A proxy may cut off an HTTP request that has no answer yet: nginx does after 60 s. One that waits is sent again after the first of these,
-// in ms, and then both wait for the second.
-const interval = 30_000;
-const overlap = 4_000;
+// A proxy may cut off an HTTP request that has no response yet: nginx does after 60 s. A waiting
+// request is therefore renewed after maxInterval ms, or after as few as minInterval ms behind a proxy
+// that has cut one off sooner.
+const maxInterval = 30_000;
+const minInterval = 5_000;
 
-/** How often a server at which an HTTP request waits is asked for a sign of life, in ms, and how long it may take to answer. */
-const pingEvery = 4_000;
+/** For how many ms a request and its renewal both wait, at most. */
+const maxOverlap = 4_000;
 
 /** How many ms the servers of a name may take to answer a ping, before one is chosen. */
 const findTimeout = 2_000;
@@ -61,6 +64,10 @@ export class Server {
   connected = false;
   readonly #options: ServerOptions;
   readonly #fetch: Fetch | undefined;
+  readonly #pingBeforeWait = new SharedPing((signal) => this.#ping({ signal }), answerTimeout);
+  readonly #quickPing = new SharedPing((signal) => this.#ping({ signal, answerTimeout: findTimeout }), findTimeout);
+  readonly #stalls = new StallDetector((signal) => this.#ping({ signal, answerTimeout: pingEvery }));
+  #interval = maxInterval; // after which a waiting HTTP request is renewed
   #answered: Instant | undefined; // when it answered an HTTP request last
   #streams: Stream[] = [];
   #opening: Promise<Stream | Failure | undefined> | undefined;
@@ -154,13 +161,15 @@ export class Server {
     const wait = call.body?.().wait ?? 0;
     // A request that waits would not notice that the server hangs.
     if (wait > answerTimeout && !(this.#answered && elapsed(this.#answered) <= answerTimeout)) {
-      const pong = await this.#ping({ signal: call.signal });
+      const pong = await this.#pingBeforeWait.send(call.signal);
       if (pong instanceof Failure) return unsent(pong);
     }
     const request = async (signal: AbortSignal | undefined) => {
       const reply = await this.send(call, signal);
       return reply instanceof Failure ? reply : read<T>(this.url, reply, call);
     };
+    const interval = this.#interval;
+    const overlap = Math.min(interval / 5, maxOverlap);
     if (wait <= interval) return request(call.signal);
     const renewed = async (signal: AbortSignal) => {
       if (call.renewed) call.abandoned = true; // the request before this one will end without an answer
@@ -175,17 +184,17 @@ export class Server {
     });
   }
 
-  /** Sends one HTTP request, and reads its answer. It rejects only with the reason of the signal. */
+  /** Sends one HTTP request, and reads its answer. It rejects only with the reason of the signal, or an interruption by a framework. */
   async send(call: Omit<Call, "field">, signal = call.signal): Promise<Reply | Failure> {
     const body = call.body?.();
+    const waits = Boolean(body?.wait);
+    if (waits && !mayWait()) return noAnswer(this.url, evictionError(), { neverSent: true });
     const ending = new AbortController();
     const unregister = onAbort(signal, () => ending.abort(signal?.reason));
     const timeout = Math.min((call.answerTimeout ?? answerTimeout) + (body?.wait ?? 0), maxTimer);
     const last = Math.min(readingTime, timeout / 2);
     const late = () => ending.abort(new AnswerTimeout(`no answer within ${Math.round(timeout)} ms`));
     let timer = setTimeout(() => (timer = setTimeout(late, last)), timeout - last);
-    const watching = new AbortController();
-    if (body?.wait !== undefined) void this.#watch(watching.signal, ending);
     const headers = {
       ...(body && { "content-type": "application/json" }),
       // When a proxy restarts, the request keeps its place in the queue until it is sent again.
@@ -193,6 +202,8 @@ export class Server {
       ...this.#options.headers,
     };
     const init = { method: call.method, headers, body: body ? JSON.stringify(body) : null, signal: ending.signal } as const;
+    const unwatch = waits ? this.#stalls.watch(ending) : undefined;
+    const removeWaiter = waits ? addWaiter(ending) : undefined;
     try {
       const response = await (this.#fetch ?? fetch)(new URL(call.path, this.url), { ...init, cache: "no-store", redirect: "manual" });
       const { status } = response;
@@ -202,27 +213,26 @@ export class Server {
       this.#answered = now();
       return this.#refuse(header("holdfast-service")) ?? { status, header, body: parseObject(text), text, events };
     } catch (cause) {
+      if (isInterruption(cause) && !ending.signal.aborted) throw cause;
       if (!signal?.aborted) return noAnswer(this.url, ending.signal.aborted ? ending.signal.reason : cause);
       call.abandoned = true;
       throw signal.reason;
     } finally {
       clearTimeout(timer);
-      watching.abort();
+      unwatch?.();
+      removeWaiter?.();
       unregister();
     }
   }
 
-  /** Ends a request that waits when the server has fallen silent: another one can serve it. */
-  async #watch(signal: AbortSignal, request: AbortController): Promise<void> {
-    while (await sleep(pingEvery, signal)) {
-      const pong = await this.#ping({ answerTimeout: pingEvery });
-      if (pong instanceof Failure && pong.error.cause instanceof AnswerTimeout) request.abort(pong.error.cause);
-    }
+  /** Renews waiting HTTP requests earlier from now on, because a proxy has cut one off after `waited` ms. */
+  noteCutOff(waited: number): void {
+    this.#interval = Math.min(Math.max(waited / 2, minInterval), maxInterval);
   }
 
   /** Returns whether it answers a ping soon: it is neither silent nor busy. */
   async answers(signal?: AbortSignal): Promise<boolean> {
-    const pong = await this.#ping({ signal, answerTimeout: findTimeout });
+    const pong = await this.#quickPing.send(signal);
     return !(pong instanceof Failure) && pong.status === 200;
   }
 

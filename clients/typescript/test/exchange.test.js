@@ -30,6 +30,67 @@ suite("exchange", { timeout: 120_000 }, () => {
     assert.equal(stdout, "true\n");
   });
 
+  const reject = `(_, handler) => { asked++; handler.onError(new Error("the network is off")); return true; }`;
+  for (const [name, setup] of Object.entries({
+    "a fetch": `globalThis.fetch = async () => { asked++; throw new TypeError("undici is mocked"); };`,
+    "a mock agent": `globalThis[key] = { dispatch: ${reject} };`,
+    "an agent with options": `globalThis[key] = new agent.constructor({ connect: (_, done) => { asked++; done(new Error("off")); } });`,
+    "an agent with a factory": `globalThis[key] = new agent.constructor({ factory: () => { asked++; throw new Error("off"); } });`,
+    "an interceptor": `globalThis[key] = new Proxy(agent, { get: (_, name) => (name === "dispatch" ? ${reject} : agent[name]) });`,
+  })) {
+    test(`${name} that was set before the import is not bypassed`, async (t) => {
+      const { url } = await serve(t);
+      const program = `
+        void Headers; // makes Node create its agent
+        const key = Symbol.for("undici.globalDispatcher.1");
+        const agent = globalThis[key];
+        let asked = 0;
+        ${setup}
+        const { Holdfast } = await import("holdfast-client");
+        const call = new Holdfast(${JSON.stringify(url)}, { patience: 0 }).lock("x");
+        console.log(await call.then(() => "granted", (error) => error.code), asked > 0);`;
+      const options = { cwd: import.meta.dirname, timeout };
+      const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], options);
+      assert.equal(stdout, "unavailable true\n");
+      assert.equal(await new Holdfast(url).check("x"), false);
+    });
+  }
+
+  test("an error with which a framework interrupts rendering is passed on unchanged, without a retry", async () => {
+    for (const interruption of [
+      Object.assign(new Error("Dynamic server usage"), { digest: "DYNAMIC_SERVER_USAGE" }),
+      Object.assign(new Error("the page must be static"), { code: "NEXT_STATIC_GEN_BAILOUT" }),
+      Object.assign(new Error("postponed"), { $$typeof: Symbol.for("react.postpone") }),
+    ]) {
+      for (const call of [
+        (holdfast) => holdfast.withLock("x", () => assert.fail("the work ran")),
+        (holdfast) => holdfast.once("x", { done: 1000 }, () => assert.fail("the work ran")),
+        (holdfast) => holdfast.lock("x"),
+        (holdfast) => holdfast.get("x"),
+      ]) {
+        let requests = 0;
+        const fetch = () => {
+          requests++;
+          return Promise.reject(interruption);
+        };
+        await assert.rejects(call(new Holdfast("http://server", { fetch, patience: 500 })), (error) => error === interruption);
+        assert.equal(requests, 1);
+      }
+    }
+  });
+
+  test("an interruption of one page does not reach another one that shares its ping", async () => {
+    const interruption = Object.assign(new Error("Dynamic server usage"), { digest: "DYNAMIC_SERVER_USAGE" });
+    let requests = 0;
+    const fetch = async () => {
+      if (++requests === 1) throw interruption;
+      return Response.json({ tokens: [{ key: "x", version: 7 }], exp: 60_000 });
+    };
+    const holdfast = new Holdfast("http://server", { fetch });
+    const [first, second] = await Promise.allSettled([1, 2].map(() => holdfast.lock("x", { wait: 60_000 })));
+    assert.deepEqual([first.reason, second.status], [interruption, "fulfilled"]);
+  });
+
   test("a dispatcher that the program has set sends them", async (t) => {
     const dispatcher = globalThis[dispatcherKey];
     t.after(() => (globalThis[dispatcherKey] = dispatcher));
