@@ -33,6 +33,10 @@ func main() {
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		words := strings.Fields(lines.Text())
 		name, verb := words[0], words[1]
+		if verb == "text" {
+			go (&work{name: name}).sendText(words[2], words[3])
+			continue
+		}
 		if verb != "hold" && verb != "once" {
 			works[name].do(verb)
 			continue
@@ -103,11 +107,18 @@ func (w *work) hold(ctx context.Context, locks *client.Client, key string, optio
 
 var errFailed = errors.New("the job has failed")
 
+// errLate tells the work to succeed although its call is cancelled during the last step.
+var errLate = errors.New("the job finishes late")
+
 func (w *work) once(ctx context.Context, locks *client.Client, key string, done time.Duration, options []client.Option) {
 	ran, err := locks.Once(ctx, key, done, func(ctx context.Context, _ []holdfast.Token) error {
 		w.say("works")
 		select {
 		case err := <-w.ended:
+			if err == errLate {
+				w.giveUp()
+				return nil
+			}
 			return err
 		case <-ctx.Done():
 			return ctx.Err()
@@ -134,6 +145,9 @@ func (w *work) do(verb string) {
 		return
 	case "finish":
 		w.ended <- nil
+		return
+	case "finish-late":
+		w.ended <- errLate
 		return
 	case "fail":
 		w.ended <- errFailed

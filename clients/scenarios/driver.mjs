@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { fenced, Holdfast, HoldfastError } from "../typescript/dist/node.js";
+import { roundTrip } from "./text.mjs";
 
 // Node uses the stream, unless the program sends the requests itself.
 const holdfast = Holdfast.fromEnv(process.argv[2] === "http" ? { fetch } : {});
@@ -45,6 +46,10 @@ async function once(name, key, done, words) {
   const job = (signal) =>
     new Promise((resolve, reject) => {
       work.finish = () => resolve("did");
+      work.finishLate = () => {
+        resolve("did");
+        work.stop.abort(); // before the client sees the result
+      };
       work.fail = () => reject(new Error("failed"));
       signal.addEventListener("abort", () => reject(signal.reason));
       say(name, "works");
@@ -53,6 +58,16 @@ async function once(name, key, done, words) {
     say(name, (await holdfast.once(key, { done: Number(done), ...options }, job)) ?? "done");
   } catch (error) {
     say(name, error.message === "failed" ? "failed" : refusal(error));
+  }
+}
+
+async function sendText(name, text, note) {
+  try {
+    await roundTrip(holdfast, decodeURIComponent(text), decodeURIComponent(note));
+    say(name, "intact");
+  } catch (error) {
+    console.error(text, error);
+    say(name, "changed");
   }
 }
 
@@ -87,6 +102,8 @@ for await (const line of createInterface({ input: process.stdin })) {
   if (verb === "hold") void hold(name, key, words);
   if (verb === "once") void once(name, key, words[0], words.slice(1));
   if (verb === "finish") work.finish();
+  if (verb === "finish-late") work.finishLate();
+  if (verb === "text") void sendText(name, key, words[0]);
   if (verb === "fail") work.fail();
   if (verb === "give-up") work.stop.abort();
   if (verb === "check") say(name, work.hold.held() ? "holds" : "lost");

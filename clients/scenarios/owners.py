@@ -13,10 +13,15 @@ TIMEOUT = 60
 class Driver:
     """A process that is told what its owners do, and says what happens."""
 
-    def __init__(self, command, url, seats=""):
+    def __init__(self, command, url, seats="", env=None):
         self.process = subprocess.Popen(
             command,
-            env={**os.environ, "HOLDFAST_SERVER": url, "SEATS": seats},
+            env={
+                **os.environ,
+                "HOLDFAST_SERVER": url,
+                "SEATS": seats,
+                **(env or {}),
+            },
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,

@@ -14,6 +14,13 @@ standard input, one a line, and writes what happens:
                     before; or the code of a refusal
     NAME finish     ends the work of a job with success: NAME did
     NAME fail       ends it with an error: NAME failed
+    NAME finish-late
+                    cancels the call during a last step that succeeds
+
+    NAME text TEXT NOTE
+                    passes TEXT, as a key and in a uid, and NOTE through
+                    every call: NAME intact, or NAME changed. Both are
+                    percent-encoded.
 
     NAME book       sells a seat to the owner, in a transaction with the
                     versions of its hold: NAME booked; or taken, if another
@@ -33,17 +40,41 @@ seat is free. The runner does the rest:
                     must not take as long as their exp
     force KEY       releases a key by force
     server pause, resume, restart; client pause, resume, kill; proxy cut
-    disk            (first) the server keeps its state on disk
+    server secure   restarts the server with TLS
+    server rejected N
+                    waits until a busy server has rejected N more requests
+    proxy time-out KEY
+                    cuts off the request that waits for a key, as a proxy with
+                    a short timeout does, and waits until it is sent again
+    crowd KEY N     starts N more owners in the driver that wait for a key
+    client files N  limits the driver to N open files
 
-The owner `other` is in the runner, and holds a key at once.
+The first line may choose a setup:
+
+    disk            the server keeps its state on disk
+    tls             as disk, and the driver has an https:// URL followed by an
+                    http:// URL
+    http            the server grants no stream, so calls are HTTP requests
+    busy            as http, and the server rejects a fourth waiting request
+
+The owner `other` is in the runner. `other hold KEY` holds a key at once, and
+`other wait KEY` adds a request to its queue.
 """
 
+import json
 import os
+import re
+import resource
+import select
 import shlex
 import signal
 import sqlite3
+import ssl
+import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPConnection
 from pathlib import Path
 
 HERE = Path(__file__).parent
@@ -51,7 +82,7 @@ sys.path[:0] = [str(HERE.parent / "python")]
 
 from holdfast_lock import Client  # noqa: E402
 from owners import TIMEOUT, Command, Driver  # noqa: E402
-from tests.harness import Proxy, Server, eventually  # noqa: E402
+from tests.harness import BINARY, Proxy, Server, eventually  # noqa: E402
 
 # How many scenarios run at once. Most of them wait most of the time.
 AT_ONCE = 4
@@ -64,8 +95,21 @@ COMMANDS = {
     "unlock",
     "once",
     "finish",
+    "finish-late",
     "fail",
     "book",
+    "text",
+}
+
+# The flags of the server for each setup. The runner takes the only stream.
+DISK = ["--data-dir", "data"]
+ONE_STREAM = ["--max-streams-per-address", "1"]
+BUSY = ["--max-under-way", "4", "--keep-places", "1ms"]
+SETUPS = {
+    "disk": DISK,
+    "tls": DISK,
+    "http": ["-N", *ONE_STREAM],
+    "busy": [*DISK, *ONE_STREAM, *BUSY],
 }
 
 SEATS = """
@@ -82,15 +126,43 @@ class Scenario:
 
     def __init__(self, command, peer, lines):
         self.lines = lines
-        disk = lines[0] == "disk"
-        self.server = Server(*(["--data-dir", "data"] if disk else ["-N"]))
+        setup = lines[0]
+        self.server = Server(*SETUPS.get(setup, ["-N"]))
         self.proxy = Proxy(self.server.port)
         self.locks = Client(self.server.url)
         self.seats = os.path.join(self.server.directory, "seats.db")
-        self.driver = Driver(command, self.proxy.url, self.seats)
+        self.connections = []  # of requests that the runner leaves open
+        if setup in ("http", "busy"):
+            self.request("GET", "/events").getresponse()
+        env = self.prepare_tls() if setup == "tls" else {}
+        self.driver = Driver(command, self.proxy.url, self.seats, env)
         self.peer = peer
         self.others = {}  # processes by the name of their only owner
         self.keys = {}
+
+    def request(self, method, path, body=None):
+        """Sends a request, and returns its connection."""
+        connection = HTTPConnection("127.0.0.1", self.server.port, TIMEOUT)
+        self.connections.append(connection)
+        connection.request(method, path, body and json.dumps(body))
+        return connection
+
+    def prepare_tls(self):
+        """Creates certificates, and returns the variables of the driver."""
+        for arguments in ["ca"], ["server", "server", "127.0.0.1"]:
+            subprocess.run(
+                [BINARY, "cert", *arguments],
+                cwd=self.server.directory,
+                capture_output=True,
+                check=True,
+            )
+        self.ca = os.path.join(self.server.directory, "certs", "ca.pem")
+        secure = self.proxy.url.replace("http:", "https:")
+        return {
+            "HOLDFAST_SERVER": f"{secure},{self.proxy.url}",
+            "HOLDFAST_CA": self.ca,
+            "NODE_EXTRA_CA_CERTS": self.ca,
+        }
 
     def run(self):
         try:
@@ -103,11 +175,13 @@ class Scenario:
         finally:
             for process in [self.driver, *self.others.values()]:
                 process.end()
+            for connection in self.connections:
+                connection.close()
             self.proxy.close()
             self.server.remove()
 
     def step(self, subject, verb="", *arguments):
-        if subject == "disk":
+        if subject in SETUPS:
             return
         if verb == "book":
             create_seats(self.seats)
@@ -161,20 +235,84 @@ class Scenario:
     def do_force(self, key):
         self.locks.force(key)
 
-    def do_other(self, _, key):
-        self.locks.lock(key, exp=600)
+    def do_other(self, verb, key):
+        if verb == "hold":
+            self.locks.lock(key, exp=600)
+        else:
+            eventually(lambda: self.enqueue(key), TIMEOUT)
 
-    def do_proxy(self, verb):
+    def enqueue(self, key):
+        """Sends a lock request that waits, and returns whether it was queued.
+        A busy server rejects it while the driver renews its own."""
+        uid = f"other-{len(self.connections)}"
+        body = {"uid": uid, "keys": key, "wait": 600_000, "exp": 600_000}
+        connection = self.request("POST", "/lock", body)
+        while uid not in [w.uid for w in self.locks.get(key).waiters]:
+            rejected, _, _ = select.select([connection.sock], [], [], 0.05)
+            if rejected:
+                return False
+        return True
+
+    def do_crowd(self, key, count):
+        for number in range(int(count)):
+            self.driver.write(f"crowd-{number} hold {key}")
+
+    def do_proxy(self, verb, key=None):
+        if verb == "time-out":
+            self.time_out(key)
+        else:
+            self.proxy.cut()
+
+    def time_out(self, key):
+        def waited():
+            return [waiter.waited for waiter in self.locks.get(key).waiters]
+
+        def sent_again():
+            since_cut = time.monotonic() - cut
+            return any(seconds <= since_cut + 0.5 for seconds in waited())
+
+        # Clients take only a request that has waited 1 s for cut off.
+        eventually(lambda: any(seconds > 1.2 for seconds in waited()), TIMEOUT)
+        cut = time.monotonic()
         self.proxy.cut()
+        eventually(sent_again, TIMEOUT)
 
-    def do_server(self, verb):
+    def do_server(self, verb, count=0):
         if verb == "restart":
             self.server.kill()
             self.server.start()
+        elif verb == "secure":
+            self.secure()
+        elif verb == "rejected":
+            goal = self.rejections() + int(count)
+            eventually(lambda: self.rejections() >= goal, TIMEOUT)
         else:
             getattr(self.server, verb)()
 
-    def do_client(self, verb):
+    def secure(self):
+        self.server.kill()
+        self.server.arguments += (
+            "--tls-cert", "certs/server.pem",
+            "--tls-key", "certs/server-key.pem",
+        )
+        self.server.start()
+        context = ssl.create_default_context(cafile=self.ca)
+        url = f"https://127.0.0.1:{self.server.port}"
+        self.locks = Client(url, tls=context)
+
+    def rejections(self):
+        connection = self.request("GET", "/metrics")
+        metrics = connection.getresponse().read().decode()
+        connection.close()
+        counter = r'_count{operation="lock_wait",outcome="limit"} (\d+)'
+        return sum(map(int, re.findall(counter, metrics)))
+
+    def do_client(self, verb, count=0):
+        if verb == "files":
+            limits = int(count), int(count)
+            pid = self.driver.process.pid
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+            return
         names = {"pause": "STOP", "resume": "CONT", "kill": "KILL"}
         self.driver.process.send_signal(getattr(signal, "SIG" + names[verb]))
 
@@ -183,9 +321,11 @@ def scenarios():
     """Returns the lines of each scenario by its name."""
     found, lines = {}, []
     for line in (HERE / "list.txt").read_text().splitlines():
+        if line.lstrip().startswith("#"):
+            continue
         if line.startswith("\t"):
             lines.append(line.strip())
-        elif line and not line.startswith("#"):
+        elif line:
             lines = found[line] = []
     return found
 
