@@ -33,6 +33,7 @@ Some kinds of faults need rounds without others. A data directory is copied whil
 process is paused, and the copy is put back later (setback.go). A file system in
 user space refuses what the kernel writes back from its cache (writeback.go). And the only
 server is away for longer than a hold lasts, while machines start the same jobs (restart.go).
+Redis failovers that lose particular changes are staged without the workload (replay.go).
 
 A full Redis has a maxmemory of one byte. Its name moves when the links of the
 servers lead to a promoted replica; the old primary refuses their commands until

@@ -49,6 +49,7 @@ var faultKinds = []faultKind{
 	{LeaderPause, (*round).clusters, 0, pauseLeader},
 	{"moved name", (*round).movableNames, time.Second, moveName},
 	{"full memory", (*round).overRedis, 2500 * time.Millisecond, fullMemory},
+	{"flushed scripts", (*round).overRedis, 0, flushScripts},
 	{"long outage", (*round).overRedis, 0, longOutage},
 	{SetBack, (*round).wholeOnDisk, 1500 * time.Millisecond, setBack},
 	{WriteBack, (*round).onRefusingDisk, 1500 * time.Millisecond, failWriteBack},

@@ -73,7 +73,9 @@ func TestFaults(t *testing.T) {
 }
 
 // alone has the kinds of faults that need rounds without others, by deployment.
-var alone = map[string][]string{"durable": {SetBack, WriteBack, Restart}, "cluster-3": {SetBack, LeaderPause}, "cluster-5": {SetBack}}
+var alone = map[string][]string{
+	"durable": {SetBack, WriteBack, Restart}, "cluster-3": {SetBack, LeaderPause}, "cluster-5": {SetBack}, "redis-replicas": {Replay},
+}
 
 // plans returns what to do with a deployment and a seed: each kind of round for a short time, or one for as long as possible.
 func plans(name string, seed uint64) []Plan {
@@ -130,6 +132,12 @@ func testRound(t *testing.T, program, name string, plan Plan) {
 	plan.Name, plan.Groups, plan.Owners, plan.Logf = fmt.Sprint("k", plan.Seed), 6, 6, t.Logf
 	if plan.Kind == Restart {
 		if err := d.RestartUnderJobs(t.Context(), plan); err != nil {
+			t.Error(err)
+		}
+		return
+	}
+	if plan.Kind == Replay {
+		if err := d.ReplayScenarios(t.Context(), plan); err != nil {
 			t.Error(err)
 		}
 		return

@@ -176,6 +176,19 @@ func refusesNewHolds(ctx context.Context, url, name string) error {
 	return nil
 }
 
+// flushScripts makes Redis forget its scripts. The servers replay their changes as after a failover,
+// although Redis has all of them.
+func flushScripts(r *round, target any, _ *rand.Rand) (func() error, error) {
+	d := target.(*Deployment)
+	pauseFor(r.ctx, betweenFailovers)
+	for _, port := range d.below {
+		if _, err := redisCLI(port, "SCRIPT", "FLUSH"); err != nil {
+			return nil, err
+		}
+	}
+	return func() error { return d.awaitService(r.ctx) }, nil
+}
+
 // longOutage takes Redis away for seconds. Some servers or all start in the meantime, and do not know for how long it was away.
 // Then the lease clock must not stay behind the clock of Redis, or all holds end late by the outage.
 func longOutage(r *round, target any, rng *rand.Rand) (func() error, error) {
@@ -229,8 +242,8 @@ func (r *round) excuseTakenBack(op *proof.Op) {
 	case !during(op, r.takenBack, 0):
 	case op.Outcome == proof.Locked || op.Outcome == proof.Deadlock:
 		op.Outcome, op.Wait, op.Blockers, op.Cycle = proof.Locked, max(1, op.Wait), nil, nil // without blockers, a refusal is valid only after a wait
-	case op.Redis && op.Kind == proof.Extend:
-		op.Server = "" // as in excuse: a shorter time to live may be lost
+	case op.Redis && op.Kind == proof.Extend && op.Outcome != proof.Done:
+		op.Server = "" // as in excuse: a shorter TTL may be lost if it was not acknowledged
 	case op.Outcome == proof.Done && (op.Kind == proof.Get || op.Kind == proof.CheckKeys):
 		op.Outcome = proof.Nothing
 	}

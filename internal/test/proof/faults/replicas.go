@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/client"
 	"holdfast/internal/test/freeport"
 	"holdfast/internal/test/redistest"
 )
@@ -111,15 +112,7 @@ func redisReplicas(s Site) (*Deployment, error) {
 			return err
 		}
 		pauseFor(ctx, lostWrites)
-		for _, port := range r.ports {
-			if port != to {
-				if _, err := redisCLI(port, "REPLICAOF", "127.0.0.1", strconv.Itoa(to)); err != nil {
-					return err
-				}
-			}
-		}
-		r.moveName(to)
-		return nil
+		return r.follow(to)
 	}
 	r.moveName = func(port int) {
 		for _, l := range links {
@@ -134,6 +127,19 @@ func redisReplicas(s Site) (*Deployment, error) {
 		links = append(links, l)
 		return "redis://" + l.Addr(), nil
 	})
+}
+
+// follow makes all other Redis processes replicas of the one at this port, and moves the name to it.
+func (r *replicated) follow(primary int) error {
+	for _, port := range r.ports {
+		if port != primary {
+			if _, err := redisCLI(port, "REPLICAOF", "127.0.0.1", strconv.Itoa(primary)); err != nil {
+				return err
+			}
+		}
+	}
+	r.moveName(primary)
+	return nil
 }
 
 // redisSentinel is the same with three sentinels.
@@ -339,7 +345,23 @@ func failover(r *round, target any, rng *rand.Rand) (func() error, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.takenBack = append(r.takenBack, [2]int64{began, now()})
-	return func() error { return nil }, nil
+	return func() error { return r.d.awaitService(r.ctx) }, nil // the pause of the servers is part of the fault
+}
+
+// awaitService waits until every server can use Redis. It changes no lock.
+func (d *Deployment) awaitService(ctx context.Context) error {
+	for _, url := range d.Servers {
+		via, err := client.Options{Patience: startTime}.New(url)
+		if err != nil {
+			return err
+		}
+		_, err = via.Check(ctx, []string{"any"})
+		via.Close()
+		if err != nil {
+			return fmt.Errorf("%s does not serve: %w", url, err)
+		}
+	}
+	return nil
 }
 
 // findPrimary finds the primary that has the locks.

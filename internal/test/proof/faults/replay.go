@@ -1,0 +1,386 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast"
+	"holdfast/client"
+)
+
+// Replay is the kind of round that stages Redis failovers in which the replica lacks particular
+// changes, and checks that the servers restore them. No workload runs beside it: some scenarios need
+// an idle server, and one loses old locks by design.
+const Replay = "replay after failover"
+
+// replayRound is a deployment with three servers over a replicated Redis, and a client of each server.
+type replayRound struct {
+	ctx   context.Context
+	d     *Deployment
+	redis *replicated
+	rng   *rand.Rand
+	via   []*client.Client
+}
+
+// scenario is one staged situation. Its key names begin with its name.
+type scenario struct {
+	name string
+	run  func(key string) error
+}
+
+// ReplayScenarios runs every scenario of the kind [Replay] once, and returns what went wrong.
+func (d *Deployment) ReplayScenarios(ctx context.Context, plan Plan) error {
+	if d.replicated == nil || d.replicated.moveName == nil {
+		return fmt.Errorf("this deployment has no fault %q", Replay)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*startTime)
+	defer cancel()
+	r := &replayRound{ctx: ctx, d: d, redis: d.replicated, rng: rand.New(rand.NewPCG(plan.Seed, 4))}
+	for _, url := range d.Servers {
+		via, err := client.Options{Patience: 30 * time.Second}.New(url)
+		if err != nil {
+			return err
+		}
+		defer via.Close()
+		r.via = append(r.via, via)
+	}
+	afterEmptyRestart, err := r.releaseLock("released")
+	if err != nil {
+		return err
+	}
+	scenarios := []scenario{
+		{"exclusive lock", r.exclusiveStaysExclusive},
+		{"semaphore", r.valuesDoNotRollBack},
+		{"shortened TTL", r.shortenedTTLSurvives},
+		{"long replay", r.replayIsAwaited},
+		{"version", r.versionIsNotReused},
+		{"foreign scripts", r.foreignScriptsAreHarmless},
+	}
+	r.rng.Shuffle(len(scenarios), func(i, j int) { scenarios[i], scenarios[j] = scenarios[j], scenarios[i] })
+	// The third server stays idle until the empty restart, and is restarted only after that.
+	scenarios = append(scenarios, scenario{"empty restart", afterEmptyRestart}, scenario{"new server", r.newServerIsAwaited})
+	var problems []error
+	for _, s := range scenarios {
+		began := time.Now()
+		if err := s.run(s.name); err != nil {
+			problems = append(problems, fmt.Errorf("%s: %w", s.name, err))
+		}
+		if err := r.awaitService(); err != nil {
+			return errors.Join(append(problems, err)...)
+		}
+		plan.Logf("%s: %v", s.name, time.Since(began).Round(100*time.Millisecond))
+	}
+	return errors.Join(problems...)
+}
+
+// loseInFailover runs changes, and then replaces the primary with a replica that has all earlier
+// writes but none of these.
+func (r *replayRound) loseInFailover(changes func() error) error {
+	next, err := r.detachReplica()
+	if err != nil {
+		return err
+	}
+	return errors.Join(changes(), r.switchTo(next))
+}
+
+// detachReplica stops the replication to a replica that is up to date, and returns its port.
+func (r *replayRound) detachReplica() (int, error) {
+	pauseFor(r.ctx, betweenFailovers)
+	if err := r.redis.findPrimary(r.ctx); err != nil {
+		return 0, err
+	}
+	if err := r.redis.awaitReplicas(r.ctx); err != nil {
+		return 0, err
+	}
+	next := r.redis.ports[(r.redis.primary+1+r.rng.IntN(2))%len(r.redis.ports)]
+	if err := await(r.ctx, func() error { return hasAllOf(next, r.primary()) }); err != nil {
+		return 0, err
+	}
+	_, err := redisCLI(next, "REPLICAOF", "NO", "ONE")
+	return next, err
+}
+
+// switchTo leads the servers to a new primary, and closes their connections to the old one.
+func (r *replayRound) switchTo(next int) error {
+	if err := r.redis.follow(next); err != nil {
+		return err
+	}
+	_, err := redisCLI(r.primary(), "CLIENT", "KILL", "TYPE", "normal")
+	return err
+}
+
+// primary returns the port of the primary that findPrimary has found last.
+func (r *replayRound) primary() int { return r.redis.ports[r.redis.primary] }
+
+func (r *replayRound) awaitService() error { return r.d.awaitService(r.ctx) }
+
+// lock locks a key at a server for an hour.
+func (r *replayRound) lock(server int, uid, key string, mode holdfast.Mode) (holdfast.Grant, error) {
+	return r.via[server].Lock(r.ctx, holdfast.LockRequest{UID: uid, Keys: []holdfast.Ask{{Key: key, Mode: mode}}, Exp: time.Hour})
+}
+
+// wantLocked returns an error unless a server denies a second owner a shared lock on a key.
+func (r *replayRound) wantLocked(server int, key string) error {
+	_, err := r.lock(server, "second", key, holdfast.Shared)
+	if err == nil {
+		return fmt.Errorf("a second owner was granted %q", key)
+	}
+	if holdfast.ErrorCode(err) == holdfast.CodeLocked {
+		return nil
+	}
+	return err
+}
+
+// command sends a command to the Redis port of a server, and returns its integer reply.
+func (r *replayRound) command(server int, words ...string) (int, error) {
+	ctx, cancel := context.WithTimeout(r.ctx, withinTime)
+	defer cancel()
+	c := newRedisClient(r.d.Redis[server], 0)
+	defer c.close()
+	reply, err := c.do(ctx, words...)
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", words[0], err)
+	}
+	return strconv.Atoi(strings.TrimPrefix(reply, ":"))
+}
+
+// exclusiveStaysExclusive lets a writer request its key again as a reader.
+func (r *replayRound) exclusiveStaysExclusive(key string) error {
+	err := r.loseInFailover(func() error {
+		if _, err := r.lock(0, "first", key, holdfast.Exclusive); err != nil {
+			return err
+		}
+		_, err := r.lock(0, "first", key, holdfast.Shared)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return r.wantLocked(1, key)
+}
+
+// takePermit adds an owner to a semaphore, and returns the number of owners.
+const takePermit = `redis.call("zadd", KEYS[1], 1, ARGV[1])
+redis.call("pexpire", KEYS[1], 3600000)
+return redis.call("zcard", KEYS[1])`
+
+// valuesDoNotRollBack takes permits of two semaphores through two servers in opposite orders, so that
+// the order of the replays does not matter. The replica has a random number of these changes.
+func (r *replayRound) valuesDoNotRollBack(name string) error {
+	const permits = 4
+	keys := []string{name + "/1", name + "/2"}
+	take := func(from, to int) error {
+		for permit := from; permit < to; permit++ {
+			for i, key := range keys {
+				if _, err := r.command((permit+i)%2, "EVAL", takePermit, "1", key, fmt.Sprint("owner-", permit)); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	}
+	replicated := r.rng.IntN(permits + 1)
+	if err := take(0, replicated); err != nil {
+		return err
+	}
+	if err := r.loseInFailover(func() error { return take(replicated, permits) }); err != nil {
+		return err
+	}
+	if err := r.awaitService(); err != nil {
+		return err
+	}
+	for _, key := range keys {
+		owners, err := r.command(0, "ZCARD", key)
+		if err != nil {
+			return err
+		}
+		if owners != permits {
+			return fmt.Errorf("%q has %d owners, want %d; the replica had %d", key, owners, permits, replicated)
+		}
+	}
+	return nil
+}
+
+// shortenedTTLSurvives shortens the TTL of a lock from an hour to two minutes.
+func (r *replayRound) shortenedTTLSurvives(key string) error {
+	if _, err := r.command(0, "EVAL", obtainScript, "1", key, "first", "3600000"); err != nil {
+		return err
+	}
+	err := r.loseInFailover(func() error {
+		_, err := r.command(1, "EVAL", extendScript, "1", key, "first", "120000")
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := r.awaitService(); err != nil {
+		return err
+	}
+	left, err := r.command(0, "TTL", key)
+	if err == nil && (left < 60 || left > 180) {
+		err = fmt.Errorf("the lock expires in %d s, want about 120 s", left)
+	}
+	return err
+}
+
+// replayIsAwaited gives the first server thousands of grants to replay over a slow link, which takes
+// longer than Redis waits for a silent server.
+func (r *replayRound) replayIsAwaited(name string) error {
+	link := r.d.Links[0] // from the first server to Redis
+	defer link.Set(linkState{})
+	var last string
+	err := r.loseInFailover(func() error {
+		for request := range 48 {
+			keys := make([]string, 250)
+			for i := range keys {
+				keys[i] = fmt.Sprintf("%s/%d/%d", name, request, i)
+			}
+			last = keys[len(keys)-1]
+			if _, err := r.via[0].Lock(r.ctx, holdfast.LockRequest{UID: "first", Keys: holdfast.Keys(keys...), Exp: time.Hour}); err != nil {
+				return err
+			}
+		}
+		link.Set(linkState{delay: 40 * time.Millisecond})
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return r.wantLocked(1, last)
+}
+
+// takeTwo locks two keys in one transaction.
+const takeTwo = `redis.call("set", KEYS[1], "first", "PX", 3600000)
+redis.call("set", KEYS[2], "first", "PX", 3600000)
+return 1`
+
+// versionIsNotReused loses a transaction while the versions are ahead of the clock, as they are after
+// a move from a restored backup.
+func (r *replayRound) versionIsNotReused(key string) error {
+	if err := r.redis.findPrimary(r.ctx); err != nil {
+		return err
+	}
+	ahead := strconv.FormatInt(time.Now().Add(time.Hour).UnixMicro(), 10)
+	if _, err := redisCLI(r.primary(), "SET", "{holdfast}:last", ahead); err != nil {
+		return err
+	}
+	var first uint64
+	err := r.loseInFailover(func() error {
+		if _, err := r.command(0, "EVAL", takeTwo, "2", key, key+"/other"); err != nil {
+			return err
+		}
+		state, err := r.via[0].Get(r.ctx, key)
+		if err != nil || len(state.Holders) != 1 {
+			return errors.Join(err, fmt.Errorf("the key is held by %+v, want one owner", state.Holders))
+		}
+		first = state.Holders[0].Version
+		_, err = r.command(0, "EVAL", releaseScript, "1", key, "first")
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	next, err := r.lock(1, "second", key, holdfast.Exclusive)
+	if err == nil && next.Tokens[0].Version <= first {
+		err = fmt.Errorf("the next owner has version %d, want more than %d", next.Tokens[0].Version, first)
+	}
+	return err
+}
+
+// foreignScriptsAreHarmless runs more scripts than Redis 7.4 and later keep. The servers must not take
+// that for a failover.
+func (r *replayRound) foreignScriptsAreHarmless(string) error {
+	if err := r.redis.findPrimary(r.ctx); err != nil {
+		return err
+	}
+	before, err := redisCLI(r.primary(), "HGET", "{holdfast}:term", "name")
+	if err != nil {
+		return err
+	}
+	other := newRedisClient(redisAddress(r.primary()), 0)
+	defer other.close()
+	for i := range 2000 {
+		if _, err := other.do(r.ctx, "EVAL", fmt.Sprint("return ", i), "0"); err != nil {
+			return err
+		}
+	}
+	pauseFor(r.ctx, 2*time.Second) // for a heartbeat of each server
+	after, err := redisCLI(r.primary(), "HGET", "{holdfast}:term", "name")
+	if err == nil && after != before {
+		err = errors.New("the servers have begun a new term, although there was no failover")
+	}
+	return err
+}
+
+// releaseLock locks a key at the third server, and unlocks it at the second one. It returns the
+// scenario that later replaces Redis with an empty one: the lock must not return, but a recent one must.
+func (r *replayRound) releaseLock(released string) (func(key string) error, error) {
+	grant, err := r.lock(2, "first", released, holdfast.Exclusive)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := r.via[1].Unlock(r.ctx, holdfast.UnlockRequest{UID: "first", Tokens: grant.Tokens}); err != nil {
+		return nil, err
+	}
+	forgotten := time.Now().Add(32 * time.Second) // servers keep an unlock for 30 s
+	return func(recent string) error {
+		for r.ctx.Err() == nil && time.Now().Before(forgotten) {
+			if _, err := r.lock(1, "first", "busy", holdfast.Exclusive); err != nil {
+				return err
+			}
+			pauseFor(r.ctx, time.Second)
+		}
+		next, err := r.detachReplica()
+		if err != nil {
+			return err
+		}
+		_, flushErr := redisCLI(next, "FLUSHALL")
+		_, lockErr := r.lock(0, "first", recent, holdfast.Exclusive)
+		if err := errors.Join(flushErr, lockErr, r.switchTo(next), r.awaitService()); err != nil {
+			return err
+		}
+		if _, err := r.lock(1, "second", released, holdfast.Exclusive); err != nil {
+			return fmt.Errorf("a released lock has returned: %w", err)
+		}
+		return r.wantLocked(1, recent)
+	}, nil
+}
+
+// newServerIsAwaited starts a server that the replica does not know. The server grants a lock, and
+// reaches the new primary half a second after the others.
+func (r *replayRound) newServerIsAwaited(key string) error {
+	newcomer := r.d.servers()[2]
+	if err := newcomer.Terminate(); err != nil {
+		return err
+	}
+	if err := r.redis.findPrimary(r.ctx); err != nil {
+		return err
+	}
+	// The others must not wait for the stopped process instead. They send new heartbeats.
+	if _, err := redisCLI(r.primary(), "DEL", "{holdfast}:present"); err != nil {
+		return err
+	}
+	err := r.loseInFailover(func() error {
+		if err := newcomer.Start(r.ctx); err != nil {
+			return err
+		}
+		_, err := r.lock(2, "first", key, holdfast.Exclusive)
+		newcomer.Pause()
+		return err
+	})
+	errs := []error{err, nil, nil}
+	var others sync.WaitGroup
+	for server := range 2 {
+		others.Go(func() { errs[1+server] = r.wantLocked(server, key) })
+	}
+	pauseFor(r.ctx, 500*time.Millisecond)
+	newcomer.Resume()
+	others.Wait()
+	return errors.Join(errs...)
+}
