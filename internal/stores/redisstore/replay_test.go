@@ -445,8 +445,8 @@ func TestReleasedLockDoesNotReturnAfterEmptyRestart(t *testing.T) {
 	d.b.changes.latest = nil
 	d.b.changes.mu.Unlock()
 	// The heartbeats of a server that has been idle for two minutes.
-	d.a.changes.expire(heartbeat{sent: d.a.micros(time.Now().Add(time.Minute))})
-	d.a.changes.expire(heartbeat{sent: d.a.micros(time.Now().Add(2 * time.Minute))})
+	d.a.changes.expire(heartbeat{sent: d.a.micros(time.Now().Add(time.Minute)), clock: 1})
+	d.a.changes.expire(heartbeat{sent: d.a.micros(time.Now().Add(2 * time.Minute)), clock: 1})
 	d.failOver(redistest.Start(t))
 	if left := holders(t, d.a, "released"); len(left) > 0 {
 		t.Errorf("the key is held by %+v, want it free", left)
