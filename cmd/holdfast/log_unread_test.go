@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"holdfast"
 	"holdfast/client"
@@ -36,8 +37,10 @@ func TestServerGoesOnWhileItsLogIsNotRead(t *testing.T) {
 	}
 	in.Close()
 	t.Cleanup(func() { server.Process.Kill() })
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	stalled := time.AfterFunc(testTimeout, cancel) // reset after each request, so it limits the time without progress
+	defer stalled.Stop()
 	locks, err := client.New("http://" + address)
 	if err != nil {
 		t.Fatal(err)
@@ -63,6 +66,7 @@ func TestServerGoesOnWhileItsLogIsNotRead(t *testing.T) {
 			}
 			io.Copy(io.Discard, answer.Body)
 			answer.Body.Close()
+			stalled.Reset(testTimeout)
 		}
 	}
 	write(4500) // more than there is room for
@@ -72,11 +76,15 @@ func TestServerGoesOnWhileItsLogIsNotRead(t *testing.T) {
 	lines := bufio.NewReader(out)
 	for _, part := range []string{`"msg":"listening"`, `"msg":"request"`, `"action":"force"`, `"msg":"log lines were dropped`} {
 		for line := ""; !strings.Contains(line, part); {
+			if err := out.SetReadDeadline(time.Now().Add(testTimeout)); err != nil {
+				t.Fatal(err)
+			}
 			if line, err = lines.ReadString('\n'); err != nil {
 				t.Fatalf("no line has %s: %v", part, err)
 			}
 		}
 	}
+	stalled.Reset(testTimeout)
 	write(500) // more than a pipe has room for
 	server.Process.Signal(syscall.SIGTERM)
 	ended := make(chan error, 1)

@@ -12,7 +12,7 @@ import (
 // A withdrawal may arrive at another node than its request.
 func TestAnnouncementReachesAllOtherNodes(t *testing.T) {
 	t.Parallel()
-	nodes := cluster(t, "a", "b", "c")
+	nodes := stableCluster(t, onDisk, "a", "b", "c")
 	heard := make(chan string, 10)
 	for _, n := range nodes {
 		n.OnAnnouncement(func(_ context.Context, message []byte) bool {
@@ -35,7 +35,7 @@ func TestAnnouncementReachesAllOtherNodes(t *testing.T) {
 // The node that has answered a grant may be a follower.
 func TestFollowerRevokesAnsweredGrant(t *testing.T) {
 	t.Parallel()
-	nodes := cluster(t, "a", "b", "c")
+	nodes := stableCluster(t, onDisk, "a", "b", "c")
 	leader, others := leaderOf(t, nodes)
 	for _, n := range []*node{leader, others[0]} {
 		req := holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("k"), Exp: time.Hour}

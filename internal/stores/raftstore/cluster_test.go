@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"holdfast"
 	"holdfast/client"
 	"holdfast/internal/http/api"
@@ -188,7 +190,7 @@ func (n *node) start() *node {
 // cluster returns a cluster in which all nodes are voters.
 func cluster(t testing.TB, ids ...string) []*node {
 	t.Helper()
-	return clusterWith(t, func(*Options) {}, ids...)
+	return clusterWith(t, onDisk, ids...)
 }
 
 // clusterWith is cluster with other options.
@@ -203,6 +205,45 @@ func clusterWith(t testing.TB, change func(*Options), ids ...string) []*node {
 	awaitVoters(t, nodes...)
 	return nodes
 }
+
+// stableElectionTimeout is the election timeout of a stableCluster.
+const stableElectionTimeout = 20 * time.Second
+
+// stableCluster is clusterWith for tests that expect no election. Its leader stays in office even if
+// a busy machine stalls the nodes for several seconds.
+func stableCluster(t testing.TB, change func(*Options), ids ...string) []*node {
+	t.Helper()
+	var nodes []*node
+	for _, id := range ids {
+		n := newNode(t, id, t.TempDir(), nodes[:min(1, len(nodes))]...)
+		n.options.Node.ElectionTimeout = stableElectionTimeout
+		change(&n.options)
+		nodes = append(nodes, n.start())
+		if len(nodes) == 1 {
+			n.elect()
+		}
+	}
+	awaitVoters(t, nodes...)
+	return nodes
+}
+
+// elect makes the only node of a new cluster its leader, without waiting for the election timeout.
+func (n *node) elect() {
+	n.t.Helper()
+	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	eventually(n.t, func() bool {
+		if n.raft.State() == raft.Follower {
+			err := n.transport.TimeoutNow(raft.ServerID(n.options.Node.ID), n.peers.Self(), request, new(raft.TimeoutNowResponse))
+			if err != nil {
+				n.t.Logf("cannot start an election yet: %v", err)
+			}
+		}
+		return n.leading.Load()
+	})
+}
+
+// onDisk leaves the options as they are.
+func onDisk(*Options) {}
 
 // awaitVoters waits until all nodes know that all are voters, and who leads.
 func awaitVoters(t testing.TB, nodes ...*node) {
@@ -252,7 +293,7 @@ func leaderOf(t testing.TB, nodes []*node) (leader *node, others []*node) {
 
 func TestThreeNodesAnswerAsOne(t *testing.T) {
 	t.Parallel()
-	nodes := cluster(t, "a", "b", "c")
+	nodes := stableCluster(t, onDisk, "a", "b", "c")
 	for i, n := range nodes {
 		next := nodes[(i+1)%3]
 		grant := lock(t, n, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour})

@@ -18,7 +18,7 @@ func TestConformanceOfSingleNode(t *testing.T) {
 func TestConformanceOfThreeNodes(t *testing.T) {
 	racetest.Skip(t)
 	servicetest.Run(t, func(t *testing.T) servicetest.Target {
-		nodes := clusterWith(t, inMemory, "a", "b", "c")
+		nodes := stableCluster(t, inMemory, "a", "b", "c")
 		return servicetest.NewTarget(nodes[0].Store, nodes[1].Store, nodes[2].Store)
 	})
 }
@@ -35,7 +35,7 @@ func TestLimitsOfSingleNode(t *testing.T) {
 func TestLimitsOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	servicetest.Limits(t, func(t *testing.T, limits table.Limits) holdfast.Service {
-		nodes := clusterWith(t, inMemory, "a", "b", "c")
+		nodes := stableCluster(t, inMemory, "a", "b", "c")
 		for _, node := range nodes {
 			node.SetLimits(limits)
 		}

@@ -48,7 +48,7 @@ func message(t *testing.T, s *Store, requests ...string) []uint64 {
 // The last request decides whether an owner that locks and unlocks in turn has the hold.
 func TestRequestsOfOneMessageKeepTheirOrder(t *testing.T) {
 	t.Parallel()
-	leader, others := leaderOf(t, clusterWith(t, inMemory, "a", "b", "c"))
+	leader, others := leaderOf(t, stableCluster(t, inMemory, "a", "b", "c"))
 	for name, s := range map[string]*Store{"single node": openInMemory(t), "leader": leader.Store, "follower": others[0].Store} {
 		t.Run(name, func(t *testing.T) {
 			const lockX = `{"id":1,"op":"lock","uid":"u","keys":"x"}`

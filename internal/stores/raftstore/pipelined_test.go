@@ -55,7 +55,7 @@ func TestConformanceOfRequestsPipelinedToLeader(t *testing.T) {
 	racetest.Skip(t)
 	needs.Long(t)
 	servicetest.Run(t, func(t *testing.T) servicetest.Target {
-		leader, others := leaderOf(t, clusterWith(t, inMemory, "a", "b", "c"))
+		leader, others := leaderOf(t, stableCluster(t, inMemory, "a", "b", "c"))
 		return servicetest.NewTarget(pipelined(t, leader.Store), pipelined(t, others[0].Store))
 	})
 }

@@ -52,7 +52,7 @@ func TestOutcomeOfTransactionWithoutAnswer(t *testing.T) {
 // The leader applies very many changes in one step.
 func TestFollowerUpdatesManyHolds(t *testing.T) {
 	needs.Long(t)
-	nodes := cluster(t, "a", "b", "c")
+	nodes := stableCluster(t, onDisk, "a", "b", "c")
 	leader, others := leaderOf(t, nodes)
 	keys := make([]string, holdfast.MaxKeys)
 	for i := range keys {

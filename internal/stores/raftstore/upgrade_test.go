@@ -27,7 +27,7 @@ func withoutTransactions(o *Options) {
 
 func TestFollowerChangesHoldsAtLeaderWithoutTransactions(t *testing.T) {
 	t.Parallel()
-	leader, followers := leaderOf(t, clusterWith(t, withoutTransactions, "a", "b", "c"))
+	leader, followers := leaderOf(t, stableCluster(t, withoutTransactions, "a", "b", "c"))
 	follower := followers[0]
 	token := lock(t, follower, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Minute, Note: "n"}).Tokens[0]
 	update := func(u storeapi.Update, want bool) {

@@ -157,6 +157,7 @@ func (r *Record) Check(t testing.TB, services ...Service) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	known, planted := map[name]bool{}, 0
+	stalls := r.stalls()
 	for i, s := range services {
 		seen := map[name]bool{}
 		past := read(t, s, holdfast.HistoryRequest{Prefix: "past/"})
@@ -175,6 +176,11 @@ func (r *Record) Check(t testing.TB, services ...Service) {
 				t.Errorf("service %d has this twice: %+v", i, p)
 			}
 			seen[id], known[id] = true, true
+			if h.end == holdfast.EndExpired {
+				delayed := *h
+				delayed.ended = h.ended.Add(stalls.after(h.granted))
+				h = &delayed
+			}
 			if problem := h.compare(&r.Clock, &p); problem != "" {
 				t.Errorf("service %d: %s: %+v, and its client says %v", i, problem, p, h)
 			}

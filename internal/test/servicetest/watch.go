@@ -276,8 +276,10 @@ func watchBreak(c *fixture) {
 // watcher does not read.
 func watchUnread(c *fixture) {
 	const rounds = 36
-	ctx, cancel := context.WithTimeout(c.ctx, timeout)
+	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
+	stalled := time.AfterFunc(timeout, cancel) // reset at each step, so it limits the time without progress
+	defer stalled.Stop()
 	events, err := c.home.Watch(ctx, holdfast.WatchRequest{Prefix: c.prefix})
 	c.must(err, "watch")
 	asks := make([]string, holdfast.MaxKeys)
@@ -287,11 +289,13 @@ func watchUnread(c *fixture) {
 	for range rounds {
 		c.lock("a", asks...)
 		c.unlock("a", asks...)
+		stalled.Reset(timeout)
 	}
 	c.lock("a", "last")
 	seen, gap, last := 0, false, uint64(0)
 	for event, err := range events {
 		c.must(err, "watch, after %d events", seen)
+		stalled.Reset(timeout)
 		if event.ID <= last {
 			c.t.Fatalf("event %d came after event %d", event.ID, last)
 		}
@@ -301,6 +305,9 @@ func watchUnread(c *fixture) {
 		if event.Key == c.name("last") {
 			break
 		}
+	}
+	if ctx.Err() != nil {
+		c.t.Fatalf("no event arrived for %v after the first %d", timeout, seen)
 	}
 	if want := 2*rounds*len(asks) + 1; seen != want && !gap {
 		c.t.Fatalf("of %d events %d were seen, without a gap", want, seen)
