@@ -19,6 +19,7 @@ type loggingServer struct {
 	t testing.TB
 	*exec.Cmd
 	lines *bufio.Scanner
+	seen  []string // the lines that await has read
 }
 
 // startLogging starts a program that runs `holdfast serve`, in its own session.
@@ -50,6 +51,7 @@ func (s *loggingServer) await(texts ...string) {
 	go func() {
 		for s.lines.Scan() {
 			line := s.lines.Text()
+			s.seen = append(s.seen, line)
 			if texts = slices.DeleteFunc(texts, func(text string) bool { return strings.Contains(line, text) }); len(texts) == 0 {
 				found <- true
 				return
@@ -129,6 +131,9 @@ func TestReplacedFileThatWasMountedAloneIsLogged(t *testing.T) {
 	writeFile(t, mounted, "")
 	s := startLogging(t, nil, unshare, "--map-root-user", "--mount", "sh", "-c",
 		`mount --bind "$0" "$1" && exec holdfast serve -N -p 0 --auth-file "$1"`, host, mounted)
+	if startup := strings.Join(s.seen, "\n"); !strings.Contains(startup, "this file is mounted alone") {
+		t.Errorf("the log at startup does not say that the file is mounted alone:\n%s", startup)
+	}
 	writeFile(t, host+".new", "{} ")
 	if err := os.Rename(host+".new", host); err != nil {
 		t.Fatal(err)

@@ -49,6 +49,9 @@ func hasTerminal() bool {
 // watch records the current state of files, which SIGHUP has read again. It must be called before they are read.
 func watch(log *slog.Logger, names ...string) *reload.Files {
 	files := reload.Stat(names...)
+	for _, name := range files.MountedAlone() {
+		log.Info("this file is mounted alone, so the server will not notice if it is replaced on the host: mount its directory", "file", name)
+	}
 	files.Replaced = func(name string) {
 		log.Error("this file was replaced on the host, and the service still sees the old one: mount its directory, and start the container again", "file", name)
 	}
