@@ -36,7 +36,12 @@ func TestRealClients(t *testing.T) {
 	})
 	t.Run("valkeyrie", func(t *testing.T) {
 		t.Parallel()
-		run(t, filepath.Join("testdata", "valkeyrie"), "go", "run", ".", host, port)
+		program := filepath.Join(t.TempDir(), "valkeyrie")
+		build := exec.Command("go", "build", "-C", filepath.Join("testdata", "valkeyrie"), "-o", program, ".")
+		if out, err := build.CombinedOutput(); err != nil { // without a time limit: the build cache may be cold
+			t.Fatalf("go build: %v\n%s", err, out)
+		}
+		run(t, ".", program, host, port)
 	})
 	t.Run("node", func(t *testing.T) {
 		t.Parallel()
