@@ -34,6 +34,9 @@ VULNDB ?= https://vuln.go.dev
 # The time of the commit: a wall clock that is earlier is wrong.
 COMMITTED = $(shell git log -1 --format=%ct 2>/dev/null)
 
+# The flags of go test in the nested modules.
+TEST_FLAGS = -count=1 -vet=off -timeout 30m -parallel 4
+
 LDFLAGS = -s -w -X main.version=$(VERSION) -X holdfast/internal/locks/engine.builtAt=$(COMMITTED)
 
 # Later versions read in go.mod which one is needed, and fetch it.
@@ -42,7 +45,7 @@ ifneq (,$(filter go1.1% go1.20%,$(GO)))
 $(error Holdfast needs Go 1.26, and this is $(GO). Go 1.21 or later fetches it by itself)
 endif
 
-.PHONY: help run build install packages release vulncheck test test-all test-clients test-modules test-typescript test-python check vet-modules needs bench fuzz abuse pictures faults soak clean
+.PHONY: help run build install packages release vulncheck test test-all test-clients test-modules test-typescript test-python check needs bench fuzz abuse pictures faults soak clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 17
@@ -72,27 +75,26 @@ vulncheck: ## check for known vulnerabilities in Go and the dependencies; needs 
 # With -trimpath, go and staticcheck reuse what they have built and checked in other
 # clones, and in the copies of this one that tests make. Without DWARF, which no test reads, go compiles faster.
 test test-all: export GOFLAGS := $(shell go env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false
-test test-all: export CGO_ENABLED = 1
-test-all: export HOLDFAST_TEST_ALL = 1
 
-test: ## check the code and run the tests that take no long time, with the programs that are installed
+test: ## formatting, vet and the short tests; needs only Go
 	@sh script/test.sh
 
-test-all: needs check vet-modules ## install what the tests need, and run all of them
-	@$(MAKE) --no-print-directory test
+test-all: needs ## install what the tests need, and run all checks and tests
+	@$(MAKE) --no-print-directory test check
+	@sh script/test-all.sh
 
 test-clients: test-typescript test-python ## test clients/typescript and clients/python, and run the scenarios of all clients
 	@sh script/test-python.sh scenarios
 
 # Fuzzing has a number of inputs and no time limit: at a time limit, go test sometimes fails for no other reason
 # (go.dev/issue/75804, fixed in Go 1.27).
-test-modules:
-	@sh script/fuzz.sh 5000x
-	@go test -C internal/test/sqltest -race -vet=off -timeout 30m -parallel 4 ./...
-	@go test -C internal/test/browser -race -vet=off -timeout 30m -parallel 4 ./...
-	@go test -C internal/bench/redis -race -vet=off ./...
-	@CGO_ENABLED=0 sh script/twice.sh go test -C internal/test/goclients -vet=off ./...
-	@CGO_ENABLED=0 sh script/twice.sh go test -C internal/test/generated -vet=off ./...
+test-modules: ## test the nested Go modules, and fuzz each target briefly
+	CGO_ENABLED=0 sh script/fuzz.sh 5000x
+	CGO_ENABLED=1 go test -C internal/test/sqltest -race $(TEST_FLAGS) ./...
+	CGO_ENABLED=1 go test -C internal/test/browser -race $(TEST_FLAGS) ./...
+	CGO_ENABLED=1 go test -C internal/bench/redis -race $(TEST_FLAGS) ./...
+	CGO_ENABLED=0 go test -C internal/test/goclients $(TEST_FLAGS) ./...
+	CGO_ENABLED=0 go test -C internal/test/generated $(TEST_FLAGS) ./...
 
 test-typescript: ## test clients/typescript; skipped without node, except in CI
 	@sh script/test-typescript.sh
@@ -100,19 +102,17 @@ test-typescript: ## test clients/typescript; skipped without node, except in CI
 test-python: ## test clients/python; skipped without Python 3.11, except in CI
 	@sh script/test-python.sh
 
-check: ## gofmt, go vet and staticcheck
-	@sh script/check.sh
-
-vet-modules: export CGO_ENABLED = 0
-vet-modules: ## check the nested modules, which have dependencies of their own
-	go vet -C internal/bench/etcd ./...
-	go vet -C internal/test/goclients ./...
-	go vet -C internal/test/generated ./...
-	@sh script/check.sh -C internal/test/sqltest
-	@sh script/check.sh -C internal/test/browser
-	@sh script/check.sh -C internal/test/fusedisk
-	@sh script/check.sh -C internal/bench/redis
-	@sh script/check.sh -C clients/scenarios
+check: ## gofmt, go vet and staticcheck in all modules
+	@sh script/gofmt.sh
+	@CGO_ENABLED=0 sh script/check.sh .
+	@CGO_ENABLED=0 sh script/check.sh internal/test/fusedisk
+	@CGO_ENABLED=0 sh script/check.sh clients/scenarios
+	@CGO_ENABLED=1 sh script/check.sh internal/test/sqltest -race
+	@CGO_ENABLED=1 sh script/check.sh internal/test/browser -race
+	@CGO_ENABLED=1 sh script/check.sh internal/bench/redis -race
+	CGO_ENABLED=0 go vet -C internal/bench/etcd ./...
+	CGO_ENABLED=0 go vet -C internal/test/goclients ./...
+	CGO_ENABLED=0 go vet -C internal/test/generated ./...
 
 needs: ## install what the tests need besides Go, or list what is missing
 	@sh script/needs.sh
@@ -122,8 +122,11 @@ bench: ## run the benchmarks; some of them: make bench BENCH=Lock
 	go test -C internal/bench/redis -run '^$$' -bench '$(BENCH)' -benchmem ./...
 	go test -C internal/test/browser -run '^$$' -bench '$(BENCH)' -benchmem ./...
 
-fuzz: ## run each fuzz target for FUZZTIME
+fuzz: ## run each fuzz target for FUZZTIME, and the property tests with random seeds
 	@sh script/fuzz.sh $(FUZZTIME)
+	go test -count=1 -timeout 0 ./internal/locks/table -run 'TestProperty$$' -property.commands=1000000
+	go test -count=1 -timeout 0 ./internal/stores/redisstore -run MatchTable -rapid.checks=500
+	go test -count=1 ./internal/access/auth ./internal/locks/storeapi ./internal/locks/turns ./internal/wire
 
 abuse: ## overload a server: 10,000 connections, 50,000 waiters, a million keys; some minutes
 	ulimit -n "$$(ulimit -H -n)" && go test ./internal/http/api -count 1 -v -timeout 1h -abuse \

@@ -11,6 +11,7 @@ import (
 
 // TestConformance runs the cases for every store through a client.
 func TestConformance(t *testing.T) {
+	needs.Integration(t)
 	servicetest.Run(t, func(t *testing.T) servicetest.Target {
 		return servicetest.Target{Services: []holdfast.Service{connect(t, serve(t, store(t)))}}
 	})

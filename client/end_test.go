@@ -10,10 +10,12 @@ import (
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/test/needs"
 )
 
 // A program ends with many holds while no server answers. Together they take no longer than one.
 func TestProgramEndsInTimeWithoutAServer(t *testing.T) {
+	needs.Integration(t)
 	const holds, exp = 20, 10 * time.Second
 	for name, test := range map[string]struct {
 		ctx    func(context.Context) (context.Context, context.CancelFunc)

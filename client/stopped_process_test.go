@@ -14,11 +14,13 @@ import (
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/test/needs"
 )
 
 // The process continues when another owner holds the key. Its first look at the context must
 // show that its own hold has ended.
 func TestStoppedProcessSeesTheEndOfItsHold(t *testing.T) {
+	needs.Integration(t)
 	server := serve(t, store(t))
 	c := connect(t, server)
 	for range 3 {

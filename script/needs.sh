@@ -1,7 +1,6 @@
 #!/bin/sh
 # Checks that the programs exist which the tests need besides Go. On Debian, as root, it
-# installs the missing ones; otherwise it lists them. "script/needs.sh missing" only prints
-# their packages, and "script/needs.sh c_compiler" fails without a C compiler.
+# installs the missing ones; otherwise it lists them.
 set -eu
 
 missing=
@@ -70,15 +69,7 @@ look() {
 	need "chromium fonts-dejavu-core" browser # the page
 }
 
-if [ "${1:-}" = c_compiler ]; then
-	c_compiler 2>/dev/null
-	exit
-fi
 look
-if [ "${1:-}" = missing ]; then
-	echo "$missing"
-	exit
-fi
 [ -n "$missing" ] || exit 0
 if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
 	echo "installing$missing"

@@ -30,14 +30,10 @@ if [ "${1:-}" != scenarios ]; then
 	export run work
 	ls -S tests/test_*.py | xargs -P 4 -n 1 sh -c '
 		name=$(basename "$0" .py)
-		$run "tests.$name" >"$work/$name.log" 2>&1 || touch "$work/failed"
-		cat "$work/$name.log"' | tee "$work/log"
-	[ -e "$work/failed" ] || exit 0
-	# Tests that failed run once more, alone, as in test.sh. Those that interrupt programs at random moments do not.
-	again=$(sed -nE 's/^(FAIL|ERROR): [^ ]+ \(([^ )]+)\).*/\2/p' "$work/log" | sort -u)
-	if [ -z "$again" ] || echo "$again" | grep -q interrupt; then exit 1; fi
-	echo "once more, alone:" $again
-	$run $again
+		status=0
+		$run "tests.$name" >"$work/$name.log" 2>&1 || status=1
+		cat "$work/$name.log"
+		exit $status'
 	exit
 fi
 
@@ -52,5 +48,5 @@ for driver; do
 	echo "scenarios: $driver"
 	peer=$1
 	[ "$driver" != "$1" ] || peer=$2
-	sh script/twice.sh $python clients/scenarios/run.py --peer "$peer" $driver
+	$python clients/scenarios/run.py --peer "$peer" $driver
 done

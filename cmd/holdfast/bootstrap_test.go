@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/needs"
 )
 
 // deleteData deletes the data directory of a node that does not run.
@@ -35,6 +36,7 @@ func (p *process) runUntilExit() string {
 // The first node of a cluster is killed, loses its disk, and is started again
 // with the command that began the cluster.
 func TestTheCommandThatBeganAClusterIsRepeated(t *testing.T) {
+	needs.Integration(t)
 	ask := func(c *nodes, p *process, uid string) error {
 		_, err := c.clientOf(p).Lock(t.Context(), holdfast.LockRequest{UID: uid, Keys: holdfast.Keys("invoice"), Exp: time.Hour})
 		return err

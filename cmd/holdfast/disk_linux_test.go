@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/needs"
 )
 
 // runWithMount runs a shell script, and returns its output. $1 is a mount that is visible only to the script.
@@ -21,6 +23,7 @@ func runWithMount(t *testing.T, dir, script string) string {
 
 // The kernel often makes a failed disk read-only. Its data must still be readable for a backup.
 func TestBackupFromAReadOnlyDisk(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	dir := t.TempDir()
 	said := runWithMount(t, dir, `
@@ -39,6 +42,7 @@ func TestBackupFromAReadOnlyDisk(t *testing.T) {
 }
 
 func TestStartOnADiskThatIsTooSmall(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	said := runWithMount(t, t.TempDir(), `
 		mount -t tmpfs -o size=40m tmpfs "$1" || exit 1
@@ -49,6 +53,7 @@ func TestStartOnADiskThatIsTooSmall(t *testing.T) {
 }
 
 func TestStartOnAFullDisk(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	dir := t.TempDir()
 	said := runWithMount(t, dir, `

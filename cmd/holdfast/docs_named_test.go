@@ -153,7 +153,7 @@ var (
 )
 
 // flagsOfGoTest are the flags of go test in the documentation, and that of datadriven.
-var flagsOfGoTest = []string{"v", "race", "count", "timeout", "benchtime", "benchmem", "failfast", "args", "rewrite"}
+var flagsOfGoTest = []string{"short", "v", "race", "count", "timeout", "benchtime", "benchmem", "failfast", "args", "rewrite"}
 
 // fault says what a piece of text names that does not exist; "" if everything exists.
 func (l *lookup) fault(piece string) string {

@@ -36,6 +36,7 @@ var programs = []struct{ command, debian string }{{"curl", "curl"}, {"python3", 
 // TestDocumentedCommands runs the commands of the documentation with the program, and compares their output.
 // Each page has its own shell in a new directory.
 func TestDocumentedCommands(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	for _, p := range docsPages(t) {
 		name := strings.TrimPrefix(p.path, "../../")

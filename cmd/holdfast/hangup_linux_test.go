@@ -73,6 +73,7 @@ func writeFile(t testing.TB, name, text string) {
 
 // logrotate and administrators send SIGHUP to have files read again.
 func TestHangupReloadsWithoutATerminal(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "auth.json")
 	writeFile(t, file, "{}")
@@ -87,6 +88,7 @@ func TestHangupReloadsWithoutATerminal(t *testing.T) {
 
 // A server ends in order when its terminal is closed.
 func TestClosedTerminalStopsTheServer(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	terminal, in := openTerminal(t)
 	defer terminal.Close()

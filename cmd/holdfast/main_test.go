@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -74,15 +75,26 @@ func (m withPrograms) Run() int {
 //	name NAME              name the server that was started last; sets $NAME to its URL
 //	to NAME                signal, logged and ended refer to this server from here on
 //	token NAME FILE        set the variable to the content of the file
+//	capture NAME REGEXP    set the variable to the first group of a match in stdout
 //	supervise              be the supervisor of the servers that are started later
 //	notified TEXT          wait until the server sends this message to the supervisor
 //	hang URL               keep a request open that never sends its whole body
 //
 // The condition [lacks:PROGRAM] is for `skip`. In make test-all it is never true, so that the script fails instead.
+//
+// With -short, only smoke.txtar runs.
 func TestScripts(t *testing.T) {
 	t.Parallel()
+	pattern := "testdata/*.txtar"
+	if testing.Short() {
+		pattern = "testdata/smoke.txtar"
+	}
+	files, err := filepath.Glob(pattern)
+	if err != nil {
+		t.Fatal(err)
+	}
 	testscript.Run(t, testscript.Params{
-		Dir:                 "testdata",
+		Files:               files,
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup: func(env *testscript.Env) error {
@@ -119,10 +131,19 @@ func TestScripts(t *testing.T) {
 			"to":     to,
 			"token":  setToken,
 
+			"capture":   capture,
 			"supervise": supervise,
 			"notified":  notified,
 		},
 	})
+}
+
+func capture(ts *testscript.TestScript, _ bool, args []string) {
+	match := regexp.MustCompile(args[1]).FindStringSubmatch(ts.ReadFile("stdout"))
+	if match == nil {
+		ts.Fatalf("stdout does not match %s", args[1])
+	}
+	ts.Setenv(args[0], match[1])
 }
 
 // server is a `holdfast serve` that a script started.

@@ -132,6 +132,7 @@ func TestInstalledFilesAreForAllUsers(t *testing.T) {
 }
 
 func TestVersionsOfAlpinePackages(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	for given, want := range map[string]string{
 		"v1.2.0":                     "1.2.0",
@@ -150,6 +151,7 @@ func TestVersionsOfAlpinePackages(t *testing.T) {
 
 // after-install.sh makes the user, restarts the service if it runs, and keeps the settings to root.
 func TestPackageMakesTheUserAndRestartsTheService(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	const systemd, openRC = "/run/systemd/system", "/sbin/openrc-run"
 	const useradd = "useradd --system --user-group --no-create-home --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast\n"
@@ -191,6 +193,7 @@ stat -c %a "$ROOT/etc/holdfast.env"
 
 // The service for Alpine reads its settings as that for systemd does.
 func TestOpenRCService(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "holdfast.env")
 	if err := os.WriteFile(file, []byte("# The port\nPORT=3100\n\nLOG_LEVEL=\"debug\"\nREDIS_URL='redis://:a $b`c`@localhost'"), 0o600); err != nil {

@@ -21,6 +21,7 @@ import (
 	"holdfast/cmd/holdfast/internal/serve"
 	"holdfast/cmd/holdfast/internal/settings"
 	"holdfast/internal/test/freeport"
+	"holdfast/internal/test/needs"
 	"holdfast/internal/test/secrettest"
 )
 
@@ -90,6 +91,7 @@ func makeCertificate(t *testing.T) (cert, key, ca string) {
 // Each setting gets each form of secret, among valid values for the settings that it needs. The
 // source of the value rotates between flag, environment and .env.
 func TestNoServerSettingLeaksASecret(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	closed := freeport.Address(t)
 	cert, key, ca := makeCertificate(t)
@@ -136,6 +138,7 @@ func TestNoServerSettingLeaksASecret(t *testing.T) {
 }
 
 func TestNoClientSettingLeaksASecret(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	closed := freeport.Address(t)
 	cert, key, _ := makeCertificate(t)

@@ -15,12 +15,14 @@ import (
 
 	"holdfast"
 	"holdfast/internal/test/freeport"
+	"holdfast/internal/test/needs"
 	"holdfast/internal/test/redistest"
 )
 
 // A client sends an unlock to a stopped server, gives up, and locks again as the same owner over
 // another connection. When the server continues, the unlock must not end the second lock.
 func TestLateUnlockAfterAStallDoesNotEndANewerLock(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	for name, store := range map[string]func(t *testing.T) []string{
 		"memory": func(*testing.T) []string { return []string{"--store", "memory"} },

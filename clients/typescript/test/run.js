@@ -1,6 +1,6 @@
 // Compiles the examples of the documentation, builds the server into a temporary directory, and runs the tests against it.
 import { spawn, spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -44,16 +44,9 @@ function installPlatforms(to) {
   };
 }
 
-/** Runs test files. Those that failed run once more, alone, as in script/test.sh. */
+/** Runs test files, two at a time, since most tests wait for servers. */
 function test(files, env) {
-  const log = join(directory, "failed");
-  const reporters = { spec: "stdout", "./failed.js": log };
-  const flags = Object.entries(reporters).flatMap(([name, to]) => [`--test-reporter=${name}`, `--test-reporter-destination=${to}`]);
-  flags.push("--test-concurrency=2"); // most tests wait for servers
-  if (run(process.execPath, ["--test", ...flags, ...files], here, env)) return true;
-  const again = [...new Set(readFileSync(log, "utf8").split("\n").filter(Boolean))];
-  console.log("once more, alone:", again.join(" "));
-  return again.length > 0 && again.every((file) => run(process.execPath, ["--test", "--test-reporter=spec", file], here, env));
+  return run(process.execPath, ["--test", "--test-reporter=spec", "--test-concurrency=2", ...files], here, env);
 }
 
 let passed = false;

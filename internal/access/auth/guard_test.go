@@ -15,6 +15,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/needs"
 	"holdfast/internal/test/servicetest"
 )
 
@@ -104,6 +105,7 @@ const all = "=lock,check,list,watch,force"
 // A caller with all rights gets the same answers as without access control. One of the callers has an
 // exception, so that its lists and events are filtered.
 func TestConformance(t *testing.T) {
+	needs.Integration(t)
 	servicetest.Run(t, func(t *testing.T) servicetest.Target {
 		h := newGuardedStore(t)
 		return servicetest.NewTarget(h.addCaller("free", "", all), h.addCaller("filtered", "", all, "no key begins so="))

@@ -20,6 +20,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/test/apitest"
+	"holdfast/internal/test/needs"
 )
 
 // abuse runs the tests of overload in full size, for make abuse.
@@ -83,6 +84,7 @@ func openFiles(t *testing.T) int {
 }
 
 func TestIdleAndSlowConnections(t *testing.T) {
+	needs.Integration(t)
 	n := scaled(10_000, 100)
 	if most := (openFiles(t) - 200) / 2; n > most { // both ends are in this process
 		t.Logf("%d connections instead of %d, because of the limit on open files", most, n)

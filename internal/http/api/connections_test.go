@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/test/apitest"
 	"holdfast/internal/test/apitest/openapi"
+	"holdfast/internal/test/needs"
 )
 
 // shortTimeouts are short, but long enough for a client on a busy machine.
@@ -31,6 +32,7 @@ func (s *testServer) awaitTimeout() {
 }
 
 func TestMalformedHTTPIsRefusedInJSON(t *testing.T) {
+	needs.Integration(t)
 	s := open(t)
 	const host = "Host: localhost\r\n"
 	for _, test := range []struct {
@@ -185,6 +187,7 @@ func TestExpectContinueIsServed(t *testing.T) {
 
 // Their requests are not carried out.
 func TestSlowRequestsTimeOut(t *testing.T) {
+	needs.Integration(t)
 	s := open(t)
 	slow := openOver(t, s.Service, Options{Limits: shortTimeouts})
 	t.Run("", func(t *testing.T) { // returns when all connections are closed

@@ -15,6 +15,7 @@ import (
 	"holdfast/internal/http/calls"
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/test/apitest"
+	"holdfast/internal/test/needs"
 )
 
 func limited(t *testing.T, limits Limits) *testServer {
@@ -191,6 +192,7 @@ func TestCallsInFlightAreLimited(t *testing.T) {
 }
 
 func TestHeadersAreLimitedInSizeAndTime(t *testing.T) {
+	needs.Integration(t)
 	s := limited(t, Limits{Server: httpserver.Limits{Header: 8 << 10, HeaderTime: 300 * time.Millisecond, RequestTime: 600 * time.Millisecond}})
 	header := func(n int) string {
 		const begin, end = "GET /ping HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nX-Long: ", "\r\n\r\n"

@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"reflect"
 	"slices"
 	"strconv"
@@ -37,16 +38,15 @@ func TestProperty(t *testing.T) {
 		commands /= 10 // TestWithoutRaceDetector runs all; a few are enough to find races with a snapshot's writer
 	}
 	tally := &tally{}
-	t.Run("histories", func(t *testing.T) {
-		for worker := range 2 {
-			t.Run(strconv.Itoa(worker), func(t *testing.T) {
-				t.Parallel()
-				for tally.of("command") < commands {
-					rapid.Check(t, func(t *rapid.T) { runHistory(t, tally) })
-				}
-			})
+	// Each check gets its own seed, since it would otherwise repeat the histories of a fixed one.
+	seeds := rand.New(rand.NewPCG(needs.Seed(t), 0))
+	seedFromFlag := flag.Lookup("rapid.seed").Value.String() != flag.Lookup("rapid.seed").DefValue
+	for tally.of("command") < commands && !t.Failed() {
+		if !seedFromFlag {
+			setSeed(t, seeds.Uint64())
 		}
-	})
+		rapid.Check(t, func(t *rapid.T) { runHistory(t, tally) })
+	}
 	if !t.Failed() && commands >= 100_000 { // fewer may lack rare events
 		tally.check(t)
 	}
@@ -55,13 +55,18 @@ func TestProperty(t *testing.T) {
 // In the history of this seed, the search for a nested request passes its own queue position.
 func TestPropertyWithSeedOfNestedRequest(t *testing.T) {
 	longer(t)
-	seed := flag.Lookup("rapid.seed").Value
-	before := seed.String()
-	t.Cleanup(func() { _ = seed.Set(before) })
-	if err := seed.Set("6593593344473408432"); err != nil {
+	setSeed(t, 6593593344473408432)
+	rapid.Check(t, func(t *rapid.T) { runHistory(t, &tally{}) })
+}
+
+// setSeed sets the seed of the following checks of a test.
+func setSeed(t *testing.T, seed uint64) {
+	value := flag.Lookup("rapid.seed").Value
+	before := value.String()
+	t.Cleanup(func() { _ = value.Set(before) })
+	if err := value.Set(strconv.FormatUint(seed, 10)); err != nil {
 		t.Fatal(err)
 	}
-	rapid.Check(t, func(t *rapid.T) { runHistory(t, &tally{}) })
 }
 
 // longer makes histories long enough to fill the table. It also makes checks so short that the test ends soon after the last

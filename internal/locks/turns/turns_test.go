@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/needs"
 )
 
 func TestTurnsBeginInOrderOfArrival(t *testing.T) {
@@ -83,8 +85,7 @@ func TestEarlierRequestPassesRepeatedOne(t *testing.T) {
 
 // Each request gets its turn, and no two turns with a common name overlap.
 func TestTurnsExcludeEachOther(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
+	seed := needs.Seed(t)
 	synctest.Test(t, func(t *testing.T) {
 		var all Turns
 		var busy [8]int

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/test/needs"
 	"holdfast/internal/test/racetest"
 )
 
@@ -111,6 +112,7 @@ func TestValuesThatCannotBeUsed(t *testing.T) {
 // TestLongFiles proves that the time to parse a file grows with its length
 // alone: each of these would take many minutes otherwise.
 func TestLongFiles(t *testing.T) {
+	needs.Long(t)
 	n := 1 << 19
 	if racetest.Enabled { // it slows down regular expressions
 		n = 1 << 13

@@ -273,6 +273,7 @@ func TestUnreadAnswersAreLimited(t *testing.T) {
 
 // Each command has its own time to arrive. On a busy connection there is always one that has begun.
 func TestEachCommandHasItsTimeToArrive(t *testing.T) {
+	needs.Integration(t)
 	const limit = 2 * time.Second
 	c := dial(t, serve(t, newMemory(t), Options{RequestTime: limit}))
 	write := func(text string) {

@@ -4,10 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/test/needs"
 	"holdfast/internal/test/pasttest"
 )
 
 func TestHistoryAgreesWithClients(t *testing.T) {
+	needs.Integration(t)
 	s := New()
 	defer s.Close()
 	var r pasttest.Record

@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/raftstore/peers"
 	"holdfast/internal/test/freeport"
+	"holdfast/internal/test/needs"
 )
 
 // node is a node of a cluster in this process. It serves its API on a port.
@@ -34,6 +35,7 @@ type node struct {
 // there are any.
 func newNode(t testing.TB, id, dir string, join ...*node) *node {
 	t.Helper()
+	needs.Integration(t)
 	n := &node{t: t, url: "http://" + freeport.Address(t)}
 	n.options = Options{
 		Dir: dir, Logger: slog.New(slog.DiscardHandler), GracePeriod: 500 * time.Millisecond,

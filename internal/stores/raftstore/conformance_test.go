@@ -5,11 +5,13 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/needs"
 	"holdfast/internal/test/racetest"
 	"holdfast/internal/test/servicetest"
 )
 
 func TestConformanceOfSingleNode(t *testing.T) {
+	needs.Integration(t)
 	servicetest.Run(t, func(t *testing.T) servicetest.Target {
 		return servicetest.Target{Services: []holdfast.Service{open(t, t.TempDir())}}
 	})

@@ -311,6 +311,7 @@ func TestFullDiskRefusesAndRecovers(t *testing.T) {
 }
 
 func TestStalledDiskEndsTheStore(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	d := &badDisk{stall: make(chan struct{})}
 	s := openOn(t, d, 2*time.Second) // the requests must be in flight at the same time
@@ -375,6 +376,7 @@ func TestSingleNodeWaitsForDiskSpace(t *testing.T) {
 
 // A client disconnects while the disk stalls. Its request must leave the queue when the disk works again.
 func TestWaiterLeavesQueueWhileDiskStalls(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	d := &badDisk{stall: make(chan struct{})}
 	s := openOn(t, d, 500*time.Millisecond)

@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/http/calls"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/needs"
 	"holdfast/internal/test/servicetest"
 	"holdfast/internal/wire"
 )
@@ -75,6 +76,7 @@ func TestRequestsOfOneMessageKeepTheirOrder(t *testing.T) {
 
 // While a release is in flight, nothing extends the hold.
 func TestExtensionDoesNotOvertakeRelease(t *testing.T) {
+	needs.Integration(t)
 	t.Parallel()
 	for name, extend := range map[string]func(*Store, holdfast.Token) (bool, error){
 		"extension": func(s *Store, token holdfast.Token) (bool, error) {

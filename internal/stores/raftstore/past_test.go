@@ -10,6 +10,7 @@ import (
 )
 
 func TestHistoryAgreesWithClientsAcrossRestarts(t *testing.T) {
+	needs.Integration(t)
 	dir := t.TempDir()
 	var current atomic.Pointer[Store]
 	current.Store(open(t, dir))

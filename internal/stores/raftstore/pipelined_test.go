@@ -45,6 +45,7 @@ func pipelined(t *testing.T, s *Store) holdfast.Service {
 }
 
 func TestConformanceOfPipelinedRequests(t *testing.T) {
+	needs.Integration(t)
 	racetest.Skip(t)
 	servicetest.Run(t, func(t *testing.T) servicetest.Target {
 		return servicetest.NewTarget(pipelined(t, openInMemory(t)))

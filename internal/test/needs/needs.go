@@ -1,25 +1,47 @@
-// Package needs skips or fails tests that need another program or a lot of time.
+// Package needs assigns tests to the tiers that CONTRIBUTING.md describes.
 //
-// make test uses the programs that the machine has, and skips the tests that need others. make test-all sets
-// HOLDFAST_TEST_ALL: then every test runs, and fails if its program is missing.
+// make test runs go test -short, which skips every test that calls [Integration], [Long], [Program]
+// or [Packages]. Plain go test runs those tests too, but skips the ones whose programs are not
+// installed. make test-all sets HOLDFAST_TEST_ALL, which makes a missing program a failure.
 package needs
 
 import (
+	"math/rand/v2"
 	"os"
 	"os/exec"
-	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
 
+// short reports whether go test runs with -short. The tests of this package replace it.
+var short = testing.Short
+
 // All reports whether every test has to run.
 func All() bool { return os.Getenv("HOLDFAST_TEST_ALL") != "" }
 
-// Program returns the path of the first of these commands that is installed. If there is none, it ends the test:
-// skipped in make test, failed in make test-all. The Debian package that has the command is part of the message.
+// Integration skips the test under -short, because it runs real processes or clusters on the real
+// clock.
+func Integration(t testing.TB) {
+	t.Helper()
+	if short() {
+		t.Skip("skipped with -short: this is an integration test")
+	}
+}
+
+// Long skips the test under -short, because it takes several seconds.
+func Long(t testing.TB) {
+	t.Helper()
+	if short() {
+		t.Skip("skipped with -short: this test takes long")
+	}
+}
+
+// Program returns the path of the first of commands that is installed, and calls [Missing] if none
+// is. debian names the Debian package that has the command. Program skips the test under -short.
 func Program(t testing.TB, debian string, commands ...string) string {
 	t.Helper()
-	missing() // so that Go does not answer with the result of a run without the program
+	Packages(t, debian)
 	for _, command := range commands {
 		if path, err := exec.LookPath(command); err == nil {
 			return path
@@ -29,21 +51,17 @@ func Program(t testing.TB, debian string, commands ...string) string {
 	return ""
 }
 
-// Packages ends the test, as Program does, if make test has found that one of these Debian packages is missing.
+// Packages skips the test under -short, because it needs these Debian packages. It does not check
+// that they are installed.
 func Packages(t testing.TB, debian ...string) {
 	t.Helper()
-	for _, name := range missing() {
-		if slices.Contains(debian, name) {
-			Missing(t, "this test needs the Debian package "+name)
-		}
+	if short() {
+		t.Skip("skipped with -short: this test needs " + strings.Join(debian, ", "))
 	}
 }
 
-// missing returns the packages that script/needs.sh has not found. Go caches the result of a test by the variables that
-// it reads, so a test that was skipped runs once its program is there.
-func missing() []string { return strings.Fields(os.Getenv("HOLDFAST_TEST_MISSING")) }
-
-// Missing ends a test whose program is missing: skipped in make test, failed in make test-all.
+// Missing ends a test that lacks a program or a permission. The test fails in make test-all, and is
+// skipped otherwise.
 func Missing(t testing.TB, message string) {
 	t.Helper()
 	if All() {
@@ -52,16 +70,7 @@ func Missing(t testing.TB, message string) {
 	t.Skip(message)
 }
 
-// Long leaves a long test, or one of many with a browser, to make test-all. A test that is asked for by its
-// name with -run always runs, but not if make test repeats it because another test of its group has failed.
-func Long(t testing.TB) {
-	t.Helper()
-	if !All() && (os.Getenv("HOLDFAST_TEST_AGAIN") != "" || !named(os.Args[1:])) {
-		t.Skip("make test-all runs this test, and so does -run with its name")
-	}
-}
-
-// Cases returns how many random cases a test tries: few in make test, all in make test-all.
+// Cases returns how many random cases a test tries: all in make test-all, and few otherwise.
 func Cases(few, all int) int {
 	if All() {
 		return all
@@ -69,7 +78,18 @@ func Cases(few, all int) int {
 	return few
 }
 
-// named reports whether the arguments of a test binary select tests by name.
-func named(args []string) bool {
-	return slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-test.run=") })
+// Seed returns the seed for a test's random input, and logs it. The seed is RAPID_SEED, which make
+// test and make test-all set for the property tests too. Without that variable, it is random.
+func Seed(t testing.TB) uint64 {
+	t.Helper()
+	seed := rand.Uint64()
+	if text := os.Getenv("RAPID_SEED"); text != "" {
+		var err error
+		seed, err = strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			t.Fatalf("RAPID_SEED: %v", err)
+		}
+	}
+	t.Logf("RAPID_SEED=%d", seed)
+	return seed
 }

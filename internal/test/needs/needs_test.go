@@ -12,7 +12,14 @@ func outcome(t *testing.T, test func(*testing.T)) (skipped bool) {
 	return skipped
 }
 
+// setShort makes the package behave as if go test ran with or without -short.
+func setShort(t *testing.T, is bool) {
+	short = func() bool { return is }
+	t.Cleanup(func() { short = testing.Short })
+}
+
 func TestProgramThatIsMissingSkipsTheTest(t *testing.T) {
+	setShort(t, false)
 	t.Setenv("HOLDFAST_TEST_ALL", "")
 	if !outcome(t, func(t *testing.T) { Program(t, "nothing", "no-such-program") }) {
 		t.Error("the test went on without its program")
@@ -22,24 +29,26 @@ func TestProgramThatIsMissingSkipsTheTest(t *testing.T) {
 	}
 }
 
-func TestMissingPackageSkipsTheTest(t *testing.T) {
-	t.Setenv("HOLDFAST_TEST_ALL", "")
-	t.Setenv("HOLDFAST_TEST_MISSING", " php-cli php-redis")
-	if !outcome(t, func(t *testing.T) { Packages(t, "ruby", "php-redis") }) {
-		t.Error("the test went on without its package")
-	}
-	if outcome(t, func(t *testing.T) { Packages(t, "ruby") }) {
-		t.Error("the test was skipped although its package is not missing")
+func TestOnlyShortSkipsTheSlowerTiers(t *testing.T) {
+	for name, mark := range map[string]func(*testing.T){
+		"Integration": func(t *testing.T) { Integration(t) },
+		"Long":        func(t *testing.T) { Long(t) },
+		"Packages":    func(t *testing.T) { Packages(t, "ruby") },
+		"Program":     func(t *testing.T) { Program(t, "golang", "go") },
+	} {
+		for _, isShort := range []bool{false, true} {
+			setShort(t, isShort)
+			if skipped := outcome(t, mark); skipped != isShort {
+				t.Errorf("%s with -short=%v: skipped is %v, want %v", name, isShort, skipped, isShort)
+			}
+		}
 	}
 }
 
-func TestLongTestRunsOnlyWhenAskedFor(t *testing.T) {
-	if named([]string{"-test.v=true", "-test.timeout=1m"}) || !named([]string{"-test.v=true", "-test.run=Long"}) {
-		t.Error("the flag -run is not recognised")
-	}
-	t.Setenv("HOLDFAST_TEST_ALL", "1")
-	if outcome(t, func(t *testing.T) { Long(t) }) {
-		t.Error("the test was skipped in make test-all")
+func TestSeedIsFixedByTheEnvironment(t *testing.T) {
+	t.Setenv("RAPID_SEED", "7")
+	if got := Seed(t); got != 7 {
+		t.Errorf("got the seed %d, want 7", got)
 	}
 }
 
