@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/test/bubble"
 )
 
 func TestDoHoldsTheKeysWhileTheWorkRuns(t *testing.T) {
@@ -101,7 +101,7 @@ func TestDoReturnsErrLostWhenTheUnlockShowsIt(t *testing.T) {
 
 // The answer does not tell whether the first attempt released the keys.
 func TestLostAnswerToUnlockIsNotALostHold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		isEmpty := line{status: 200, body: `{"unlocked":[]}`}
 		isLate := isEmpty
 		isLate.after = 2 * time.Second

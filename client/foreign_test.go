@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
 	"holdfast/internal/http/api"
+	"holdfast/internal/test/bubble"
 )
 
 // foreignAnswers are those of proxies, login pages and other services.
@@ -140,7 +140,7 @@ func TestServerBehindAProxyAtApi(t *testing.T) {
 // The other servers only do not answer. The one that does knows why it cannot serve.
 func TestErrorIsThatOfAServerThatAnswers(t *testing.T) {
 	for _, lines := range [][]line{{isBusy, isRefused}, {isRefused, isBusy}} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			transport := roundTrip(func(r *http.Request) (*http.Response, error) {
 				return (&script{lines: lines[strings.Index("ab", r.URL.Host):]}).RoundTrip(r)
 			})

@@ -14,6 +14,7 @@ import (
 	"holdfast"
 	"holdfast/client"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 )
 
 // world is a server, its store and a client, in virtual time.
@@ -27,7 +28,7 @@ type world struct {
 // inVirtualTime runs a test with its own world.
 func inVirtualTime(t *testing.T, run func(t *testing.T, w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := &world{t: t, network: newNetwork(), store: store(t)}
 		w.network.serve(t, "one", w.store)
 		w.client = w.network.client(t, "one")
@@ -536,7 +537,7 @@ func TestInvalidHoldIsRefusedWithoutAServer(t *testing.T) {
 
 // The answer does not tell whether the first attempt released the keys.
 func TestRepeatedUnlockIsNotALostHold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &script{lines: []line{isGranted, isReset, {status: 200, body: `{"unlocked":[]}`}}}
 		c := connectWith(t, client.Options{Transport: s, Plain: true, Patience: -1}, "a")
 		held, err := c.Hold(t.Context(), holdfast.Keys("x"))

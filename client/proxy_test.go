@@ -12,6 +12,7 @@ import (
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/test/bubble"
 )
 
 // losesAnswer loses the answer to the first lock request: the ctx of the call ends when the
@@ -134,7 +135,7 @@ func TestWaitBehindAProxyWithAShortTimeoutIsNotTakenForAnOutage(t *testing.T) {
 // A server with --max-wait ends each wait early.
 func TestWaitContinuesWhenTheServerEndsItEarly(t *testing.T) {
 	early := line{status: 409, body: `{"error":"locked","message":"x","blockers":[]}`, after: 20 * time.Second}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &script{alive: true, lines: []line{early, early, isGranted}}
 		c := connectWith(t, client.Options{Transport: s, Plain: true}, "a")
 		if _, err := c.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Wait: time.Minute}); err != nil {
@@ -155,7 +156,7 @@ func TestWaitContinuesWhenTheServerEndsItEarly(t *testing.T) {
 func TestWaitGoesToTheNextServerWhenOneRefusesIt(t *testing.T) {
 	refused := isUnclear
 	refused.after = 10 * time.Second
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &script{alive: true, lines: []line{refused, isGranted}}
 		c := connectWith(t, client.Options{Transport: s, Plain: true}, "a", "b")
 		_, err := c.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Wait: time.Minute})
@@ -166,7 +167,7 @@ func TestWaitGoesToTheNextServerWhenOneRefusesIt(t *testing.T) {
 }
 
 func TestCallsThatWereCutOffTogetherShareAPing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var pings, locks atomic.Int64
 		transport := roundTrip(func(r *http.Request) (*http.Response, error) {
 			s := &script{alive: true, lines: []line{isGranted}}

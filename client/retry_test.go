@@ -10,11 +10,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/test/bubble"
 )
 
 // script is a transport that answers each request with the next line, and all later ones with
@@ -117,7 +117,7 @@ func (s *script) hostsOf(request string) string {
 // lines.
 func withScript(t *testing.T, servers string, lines []line, run func(t *testing.T, c *client.Client, s *script)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &script{lines: lines}
 		run(t, connectWith(t, client.Options{Transport: s, Plain: true}, strings.Fields(servers)...), s)
 	})
@@ -297,7 +297,7 @@ func TestRetryAfterHasJitter(t *testing.T) {
 }
 
 func TestPatienceLimitsRetries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &script{lines: []line{isRefused}}
 		c := connectWith(t, client.Options{Transport: s, Patience: -1}, "a", "b")
 		if _, err := c.Check(t.Context(), []string{"x"}); err == nil || s.hosts() != "a b" {
@@ -366,7 +366,7 @@ func TestRetriedLockWaitsForTheRestOfItsWait(t *testing.T) {
 // Each attempt takes longer than the timeout.
 func TestSilentServersAreNotAskedForever(t *testing.T) {
 	for _, plain := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			s := &script{lines: []line{{after: 100 * time.Hour}}}
 			c := connectWith(t, client.Options{Transport: s, Plain: plain, Patience: 4 * time.Second}, "a", "b")
 			began := time.Now()
@@ -410,7 +410,7 @@ func TestErrorAsksWhetherTheServerRuns(t *testing.T) {
 
 // A lock request that may wait for an hour does not wait that long for a server that is silent.
 func TestWaitingLockLeavesASilentServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &script{lines: []line{isGranted}}
 		silent := roundTrip(func(r *http.Request) (*http.Response, error) {
 			if r.URL.Host == "b" {
@@ -430,7 +430,7 @@ func TestWaitingLockLeavesASilentServer(t *testing.T) {
 
 // The silent server is asked again because the other one cannot be reached.
 func TestRetriedLockLeavesASilentServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		began := time.Now()
 		s := &script{lines: []line{isGranted}}
 		transport := roundTrip(func(r *http.Request) (*http.Response, error) {
@@ -453,7 +453,7 @@ func TestRetriedLockLeavesASilentServer(t *testing.T) {
 
 // The server answers everything but the upgrade.
 func TestLockWaitsBehindAProxyThatIgnoresUpgrades(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		transport := roundTrip(func(r *http.Request) (*http.Response, error) {
 			switch r.URL.Path {
 			case "/stream":

@@ -12,12 +12,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
 	"holdfast/internal/http/api"
+	"holdfast/internal/test/bubble"
 )
 
 // named is a transport to servers that tell the ID of their service, by host. Those without an ID are away.
@@ -168,7 +168,7 @@ func TestReleaseTellsThatTheTimeWasOver(t *testing.T) {
 			}
 		}
 	})
-	synctest.Test(t, func(t *testing.T) { // the first answer is lost
+	bubble.Test(t, func(t *testing.T) { // the first answer is lost
 		s := &script{lines: []line{isReset, {status: 200, body: `{"unlocked":[],"returned":[{"key":"x","version":1}]}`}}}
 		c := connectWith(t, client.Options{Transport: s, Plain: true}, "a")
 		if err := c.Release(t.Context(), "me", holdfast.Token{Key: "x", Version: 1}); err != nil {

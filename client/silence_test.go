@@ -7,11 +7,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/test/bubble"
 )
 
 // Of five servers two may die at once. `holdfast run` ends its command when less than 7/30 of
@@ -57,7 +57,7 @@ func TestSlowAnswerIsReadToItsEnd(t *testing.T) {
 		fails bool
 	}{"slow": {pause: time.Second}, "at a halt": {pause: time.Hour, fails: true}} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				reach := roundTrip(func(r *http.Request) (*http.Response, error) {
 					body, text := io.Pipe()
 					go func() {

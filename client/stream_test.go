@@ -20,6 +20,7 @@ import (
 	"holdfast/client"
 	"holdfast/internal/http/api"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/test/bubble"
 )
 
 // counted counts the requests of a transport. Opening a stream is one.
@@ -175,7 +176,7 @@ func (d blocksCheck) Check(context.Context, []string) (bool, error) {
 // The server still works on calls that their callers have abandoned.
 func TestAbandonedCallsCountTowardsTheLimit(t *testing.T) {
 	const waiting = 4096 // what a connection carries
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		service := blocksCheck{store(t), make(chan struct{})}
 		n.serve(t, "one", service)
@@ -203,7 +204,7 @@ func TestAbandonedCallsCountTowardsTheLimit(t *testing.T) {
 // While the connection is busy, more requests and withdrawals can gather than a server accepts
 // in one message.
 func TestLongOutboxIsWrittenInSeveralMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		n.serve(t, "one", store(t))
 		count := &counted{RoundTripper: n.transport(t)}
@@ -420,7 +421,7 @@ func TestCallsSurviveALostConnection(t *testing.T) {
 // The first call without an answer shows that the connection is dead. The other calls do not
 // wait for their own timeouts.
 func TestSilentStreamIsClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		state := store(t)
 		n.serve(t, "a", state)
@@ -455,7 +456,7 @@ func TestSilentStreamIsClosed(t *testing.T) {
 
 // Otherwise the server could still grant the keys, and no client would know.
 func TestLockWithoutAnswerIsWithdrawn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		left := make(chan struct{})
 		n.serve(t, "a", unanswered{store(t), left})
@@ -505,7 +506,7 @@ func TestIdleStreamIsKeptAliveOrReplaced(t *testing.T) {
 		},
 		"for good": (*network).lose,
 	} {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { idleStream(t, harm) }) })
+		t.Run(name, func(t *testing.T) { bubble.Test(t, func(t *testing.T) { idleStream(t, harm) }) })
 	}
 }
 

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/test/bubble"
 )
 
 // Without an event so far, the client reports a gap instead.
@@ -124,7 +124,7 @@ func TestWatchRefusesOtherServices(t *testing.T) {
 
 // A proxy that has lost its server answers like that.
 func TestWatchPausesWhenStreamsEndAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		asked := 0
 		transport := roundTrip(func(*http.Request) (*http.Response, error) {
 			asked++
@@ -177,7 +177,7 @@ func TestWatchFailsWhenNoServerAnswers(t *testing.T) {
 
 // A server without events sends heartbeats. One that sends nothing at all is left.
 func TestWatchLeavesASilentServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		state := store(t)
 		n.serve(t, "a", state)

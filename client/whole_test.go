@@ -4,12 +4,12 @@ import (
 	"context"
 	"reflect"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/filled"
 )
 
@@ -20,7 +20,7 @@ func TestRequestsArriveWhole(t *testing.T) {
 	lock.Within, lock.Wait = []string{"outer"}, time.Hour
 	for name, plain := range map[string]bool{"stream": false, "plain HTTP": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				n, s := newNetwork(), &recorder{Store: store(t), requests: make(chan any, 10)}
 				n.serve(t, "a", s)
 				patient := connectWith(t, client.Options{Transport: n.transport(t), Plain: plain}, "a")

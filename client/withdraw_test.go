@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/test/bubble"
 )
 
 // deafProxy is a transport on which lock requests stay without an answer, and that records
@@ -60,7 +60,7 @@ func (p *deafProxy) setSilent(silent bool) {
 func TestRequestThatIsGivenUpIsWithdrawn(t *testing.T) {
 	for name, outage := range map[string]time.Duration{"server answers": 0, "server stands still": time.Hour} {
 		for _, wait := range []time.Duration{0, 10 * time.Minute} {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				p := &deafProxy{silent: outage > 0}
 				c := connectWith(t, client.Options{Transport: p, Plain: true}, "a", "b")
 				const giveUpAfter = 3 * time.Second

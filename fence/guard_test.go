@@ -18,6 +18,7 @@ import (
 	"holdfast"
 	"holdfast/fence"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 )
 
 func TestOlderVersionIsRefused(t *testing.T) {
@@ -95,7 +96,7 @@ func TestMalformedTokensAreRefused(t *testing.T) {
 // If an old owner has passed, its write ends before a newer owner passes. An old owner that waits
 // behind the newer one is refused, although its token was valid when it began to wait.
 func TestNoOtherTokenPassesWhileAFunctionRuns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var guard fence.Guard
 		var steps []string
 		step := func(name string, version uint64, takes time.Duration) error {
@@ -124,7 +125,7 @@ func TestNoOtherTokenPassesWhileAFunctionRuns(t *testing.T) {
 
 // While a function runs for a, a call for a and b waits. The function may still use b: otherwise both would wait forever.
 func TestCallThatWaitsForOneKeyDoesNotBlockItsOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var guard fence.Guard
 		var all sync.WaitGroup
 		want(t, "a", guard.Do(t.Context(), tokens(token("a", 1)), func() error {
@@ -139,7 +140,7 @@ func TestCallThatWaitsForOneKeyDoesNotBlockItsOthers(t *testing.T) {
 }
 
 func TestWaitEndsWithItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var guard fence.Guard
 		release := make(chan struct{})
 		go guard.Do(t.Context(), tokens(token("b", 1)), func() error { <-release; return nil })
@@ -274,7 +275,7 @@ func used() uint64 {
 
 // The versions are those of a real service.
 func TestOwnerOfAnExpiredHoldIsRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		service := memory.New()
 		defer service.Close()
 		lock := func(uid string) []holdfast.Token {

@@ -16,6 +16,7 @@ import (
 
 	"holdfast"
 	"holdfast/fence"
+	"holdfast/internal/test/bubble"
 )
 
 // next is a handler that counts its requests.
@@ -217,7 +218,7 @@ func FuzzTokens(f *testing.F) {
 
 // With only a check, both owners could write at the same time.
 func TestRequestsForOneKeyRunOneAfterTheOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var steps []string
 		h := &fence.Handler{Gate: new(fence.Guard), Next: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			shown, _ := fence.Tokens(r.Header)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -14,6 +13,7 @@ import (
 	"holdfast"
 	"holdfast/client"
 	"holdfast/holdfasttest"
+	"holdfast/internal/test/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -80,7 +80,7 @@ func TestGoAway(t *testing.T) {
 		"plain":  func(s *holdfasttest.Server) *client.Client { return s.ClientWith(client.Options{Plain: true}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				server := holdfasttest.Start(t)
 				worker := connect(server)
 				held, err := worker.Hold(t.Context(), holdfast.Keys("x"), client.Exp(time.Hour))

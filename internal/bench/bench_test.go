@@ -10,10 +10,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
 )
 
 // slow is an owner whose calls take a known time, and whose keys exclude
@@ -38,7 +38,7 @@ func (s slow) Unlock(context.Context, string) error {
 func near(got, want float64) bool { return math.Abs(got-want) <= want/100 }
 
 func TestRunCountsPairsAndTimesCalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		start := time.Now()
 		uids := make(map[string]bool)
 		load := Load{Clients: 3, Hold: 5 * time.Millisecond, Duration: 10 * time.Second, Warmup: time.Second}
@@ -95,7 +95,7 @@ func (o one) Unlock(ctx context.Context, key string) error {
 
 func TestWhoWaitsAtTheEndLeavesAndWhoHoldsUnlocks(t *testing.T) {
 	for keys, want := range map[Keys]int{0: 4, 1: 1, 2: 2} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			turn, seen := make(chan struct{}, 1), new(sync.Map)
 			got, err := Run(t.Context(), Load{Clients: 4, Keys: keys, Duration: time.Second}, func(int, string) Owner {
 				return one{slow{30 * time.Millisecond, 30 * time.Millisecond}, turn, seen}
@@ -136,7 +136,7 @@ func (b *broken) Unlock(context.Context, string) error {
 }
 
 func TestErrorsAreCountedByCode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		got, err := Run(t.Context(), Load{Clients: 1, Duration: 995 * time.Millisecond}, func(int, string) Owner { return &broken{} })
 		if err != nil {
 			t.Fatal(err)
@@ -149,7 +149,7 @@ func TestErrorsAreCountedByCode(t *testing.T) {
 }
 
 func TestRunEndsWithItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		why := errors.New("enough")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		time.AfterFunc(time.Second, func() { cancel(why) })

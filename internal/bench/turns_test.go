@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/bubble"
 )
 
 // queue is a lock whose next owner starts 3 ms after the unlock. Requests are granted in order.
@@ -35,7 +36,7 @@ func (f failing) Lock(context.Context, string) error   { return f.error }
 func (f failing) Unlock(context.Context, string) error { return f.error }
 
 func TestTurnsPrintsEachHold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		lock := make(queue, 1)
 		err := Turns{Waiters: 3, Turns: 12, Hold: 5 * time.Millisecond}.Run(t.Context(), "x", &out, func(int) Owner { return lock })
@@ -62,7 +63,7 @@ func TestTurnsPrintsEachHold(t *testing.T) {
 }
 
 func TestTurnsEndsWithTheFirstError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		broken := errors.New("broken")
 		owner := func(i int) Owner {
 			if i == 2 {

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/memnet"
 	"holdfast/internal/wire"
 )
@@ -104,7 +104,7 @@ func (c *cluster) check(caller *Caller) (string, error) {
 // withAddresses runs a test in virtual time with a name that has these addresses.
 func withAddresses(t *testing.T, addresses string, run func(t *testing.T, c *cluster)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		run(t, &cluster{t: t, addresses: strings.Fields(addresses), servers: map[string]*memnet.Listener{}})
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/wire"
 )
 
@@ -70,7 +71,7 @@ func TestCallerWritesOnlyWhatCannotBlock(t *testing.T) {
 }
 
 func TestEachCallTimesOutAtItsOwnDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := disconnected()
 		s.writing = true
 		began := time.Now()

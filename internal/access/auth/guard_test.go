@@ -15,6 +15,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/needs"
 	"holdfast/internal/test/servicetest"
 )
@@ -350,7 +351,7 @@ func TestEventsOnForbiddenKeysAreLeftOut(t *testing.T) {
 		{"a/=watch", "c/=watch"},
 		{"=watch", "b/="},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			h := newGuardedStore(t)
 			s, free := h.addCaller("some", "", grants...), h.addCaller("all", "", all)
 			ctx, cancel := context.WithCancel(t.Context())
@@ -445,7 +446,7 @@ func TestRevokedTokenEndsCallsInFlight(t *testing.T) {
 
 // Of a cycle a caller gets the keys that it may list or lock, and the owners next to them.
 func TestCycleHidesForbiddenKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		h := newGuardedStore(t)
 		free := h.addCaller("all", "", all)
 		hold(t, free, "u1", "a/1")

@@ -9,6 +9,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/engine"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // reservingStore reserves queue positions, as a store on disk does.
@@ -46,7 +47,7 @@ func TestWaitingLockEndsWhenItsTokenIsRevoked(t *testing.T) {
 		"without the right": {fileOf(entryFor("old", Check), entryFor("new", Lock)), holdfast.CodeForbidden},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				store := newReservingStore(5 * time.Second)
 				defer store.Wait()
 				defer store.Stop()
@@ -119,7 +120,7 @@ func TestEventsEndWhenTheRightIsRevoked(t *testing.T) {
 		"without the right": {fileOf(entryFor("old", Lock)), holdfast.CodeForbidden},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				store := newReservingStore(0)
 				defer store.Stop()
 				ring := NewKeyring(fileOf(entryFor("old", Watch)))

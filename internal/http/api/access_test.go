@@ -16,12 +16,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/access/auth"
 	"holdfast/internal/test/apitest"
+	"holdfast/internal/test/bubble"
 )
 
 // rights has the verb that each route requires. A new route must be added here.
@@ -303,7 +303,7 @@ func TestRouteWithoutARightIsForbidden(t *testing.T) {
 }
 
 func TestManyInvalidTokensAreDelayed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := newGuarded(t)
 		l.addCaller("t", "", auth.Grant{Prefix: "", Verbs: auth.Check})
 		began := time.Now()

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
@@ -13,6 +12,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/memory"
 	"holdfast/internal/test/apitest"
+	"holdfast/internal/test/bubble"
 )
 
 // Limits of the server by default.
@@ -68,7 +68,7 @@ func openWith(t testing.TB, service storeapi.Store, options Options, run func(*h
 // inMemory runs a test with a server over a memory store, in virtual time.
 func inMemory(t *testing.T, options Options, test func(t *testing.T, service storeapi.Store, m *apitest.Memory)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
 		defer store.Close()
 		_, m := serveInMemory(t, store, options)

@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/access/certs"
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/memnet"
 )
 
@@ -36,7 +37,7 @@ func TestHTTP2ClientWithoutAWindowIsDisconnected(t *testing.T) {
 		endOfStreamAndHeaders     = endOfStream | endOfHeaders
 		initialWindow             = "\x00\x04"
 	)
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
 		defer store.Close()
 		authority, err := certs.NewAuthority("test", time.Now(), time.Hour)

@@ -12,6 +12,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/wire"
 )
 
@@ -34,7 +35,7 @@ func (c *holderCounter) GetLimited(ctx context.Context, key string, limit int) (
 // withReaders runs test in virtual time, after count owners have locked one key in shared mode and
 // bound their holds to one connection.
 func withReaders(t *testing.T, count int, test func(t *testing.T, r *Runner, c *Connection, store *holderCounter)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		locks := memory.New()
 		defer locks.Close()
 		store := &holderCounter{Store: locks}

@@ -7,8 +7,9 @@ import (
 	"net"
 	"os"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/bubble"
 )
 
 // While a request runs, the connection reads ahead, so that it notices a client that
@@ -31,7 +32,7 @@ func TestClosedConnectionIsNoticedBehindMoreData(t *testing.T) {
 		{"open after some", maxAhead - 1, false, os.ErrDeadlineExceeded},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				near, far := net.Pipe()
 				defer near.Close()
 				defer far.Close()
@@ -87,7 +88,7 @@ func TestWriteToClientThatDoesNotReadFails(t *testing.T) {
 		{"not read after an hour", time.Hour, unread, WriteTimeout},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				near, far := net.Pipe()
 				defer near.Close()
 				defer far.Close()

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"holdfast/internal/access/certs"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/memnet"
 )
 
@@ -52,7 +53,7 @@ func full(t *testing.T) *memnet.Listener {
 }
 
 func TestCrowdIsRefusedWithoutADelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, began := full(t), time.Now()
 		for i := range 3 * maxRefusals {
 			conn, err := l.Dial(t.Context())
@@ -73,7 +74,7 @@ func TestCrowdIsRefusedWithoutADelay(t *testing.T) {
 }
 
 func TestRefusedClientThatAsksNothingGetsNoAnswer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		conn, err := full(t).Dial(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -87,7 +88,7 @@ func TestRefusedClientThatAsksNothingGetsNoAnswer(t *testing.T) {
 
 // The next client waits for the place of the oldest connection, which then asks for something that comes first.
 func TestExtensionIsAnsweredAlthoughAnotherClientWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := full(t)
 		dial := func() net.Conn {
 			conn, err := l.Dial(t.Context())
@@ -113,7 +114,7 @@ func TestExtensionIsAnsweredAlthoughAnotherClientWaits(t *testing.T) {
 
 // An orchestrator must not restart a server because its clients connect again and again.
 func TestHealthProbesAreAnsweredWhileManyClientsReconnect(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := memnet.Listen("localhost")
 		s := New(healthy{}, Limits{Connections: 50, HeaderTime: time.Hour}, 1, slog.New(slog.DiscardHandler))
 		served := make(chan error, 1)
@@ -252,7 +253,7 @@ func TestFullServerServesRenewalsFromDistantClients(t *testing.T) {
 		{"more clients than slots with TLS 1.2", tls.VersionTLS12, maxRefusals + 20, 400 * time.Millisecond},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				l, config := fullWithTLS(t)
 				config.MaxVersion = test.version
 				var clients sync.WaitGroup
@@ -271,7 +272,7 @@ func TestFullServerServesRenewalsFromDistantClients(t *testing.T) {
 
 // The extra time for a TLS handshake must not let idle clients delay a health probe.
 func TestIdleTLSConnectionsMakeRoomForAHealthProbe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, config := fullWithTLS(t)
 		for range maxRefusals {
 			raw, err := l.Dial(t.Context())

@@ -2,11 +2,12 @@ package httpserver
 
 import (
 	"testing"
-	"testing/synctest"
+
+	"holdfast/internal/test/bubble"
 )
 
 func TestLimiterForgetsEndedConnections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := NewLimiter(3, 2)
 		one, _ := c.Enter("192.0.2.1:1")
 		if _, tooMany := c.Enter("192.0.2.1:2"); tooMany != "" {

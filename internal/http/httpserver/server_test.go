@@ -8,11 +8,11 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/logtest"
 )
 
@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // net/http logs each client that negotiates HTTP/2 and then sends something else.
 func TestFailedConnectionsDoNotFillTheLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var log logtest.Log
 		s := New(handler{}, Limits{}, 1, slog.New(slog.NewTextHandler(&log, nil)))
 		for range 10 {
@@ -39,7 +39,7 @@ func TestFailedConnectionsDoNotFillTheLog(t *testing.T) {
 
 // The machine of a client may be unreachable, so that it remains open whether the client has an answer.
 func TestShutdownEndsInTimeAlthoughAConnectionIsBeingClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := New(healthy{}, Limits{}, 1, slog.New(slog.DiscardHandler))
 		s.closing.Add(1)
 		defer s.closing.Done()

@@ -10,6 +10,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/servicetest"
 )
 
@@ -33,7 +34,7 @@ func (s delayedLastLock) StartLock(ctx context.Context, req holdfast.LockRequest
 // The last request of a message may be answered long after the others. If the client has disconnected by
 // then, all locks of the message are revoked.
 func TestLocksOfADisconnectedClientAreRevoked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
 		defer store.Close()
 		service := delayedLastLock{servicetest.Pipelined{Store: store}, make(chan struct{})}

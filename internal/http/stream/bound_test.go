@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
@@ -15,6 +14,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/memory"
 	"holdfast/internal/test/apitest"
+	"holdfast/internal/test/bubble"
 )
 
 // boundLock is the message with a lock request whose holds end with the connection.
@@ -189,7 +189,7 @@ func (s *slowGet) GetLimited(ctx context.Context, key string, limit int) (holdfa
 // The time left in a late answer counts from its arrival, so that the deadline of the hold seems to have moved.
 func TestBoundHoldIsReleasedThoughTheStoreIsSlow(t *testing.T) {
 	for _, slow := range []int{0, 1, 3, 1 << 30} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			store := memory.New()
 			defer store.Close()
 			_, m := serveInMemory(t, &slowGet{Store: store, slowGets: slow}, api.Options{})

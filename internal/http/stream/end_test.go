@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/memory"
 	"holdfast/internal/test/apitest"
+	"holdfast/internal/test/bubble"
 )
 
 func TestStreamsAreClosedGracefullyOnShutdown(t *testing.T) {
@@ -84,7 +85,7 @@ func (p pausedCheck) Check(ctx context.Context, keys []string) (bool, error) {
 // and its answer lost.
 func TestStreamIsClosedAfterItsLastAnswer(t *testing.T) {
 	for _, nonBlocking := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			store := memory.New()
 			defer store.Close()
 			service := pausedCheck{store, make(chan struct{})}

@@ -3,13 +3,13 @@ package stream_test
 import (
 	"log/slog"
 	"testing"
-	"testing/synctest"
 
 	"holdfast/internal/http/api"
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/memory"
 	"holdfast/internal/test/apitest"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/servicetest"
 )
 
@@ -57,7 +57,7 @@ func eachWay(t *testing.T, test func(t *testing.T, s *testServer), change ...fun
 // inMemory runs a test with a server over a memory store, in virtual time.
 func inMemory(t *testing.T, options api.Options, test func(t *testing.T, service storeapi.Store, m *apitest.Memory)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
 		defer store.Close()
 		_, m := serveInMemory(t, store, options)

@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/memory"
 	"holdfast/internal/test/apitest"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/servicetest"
 )
 
@@ -68,7 +69,7 @@ func (s grantedLate) StartLock(_ context.Context, req holdfast.LockRequest) (sto
 
 // The client of the other node may ask again, so the service revokes the grant later.
 func TestGrantThatCannotBeSentToAnotherNodeIsRevokedLater(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
 		defer store.Close()
 		revoked := make(chan []holdfast.Token, 1)

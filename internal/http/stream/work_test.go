@@ -9,13 +9,14 @@ import (
 	"github.com/gorilla/websocket"
 
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/servicetest"
 )
 
 // Each lock that waits has a worker. Up to maxIdle of them wait for the next tasks, for a minute at most,
 // and they end with the connection.
 func TestIdleWorkersAreReused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
 		defer store.Close()
 		server, c := connect(t, servicetest.Slow{Pipelined: servicetest.Pipelined{Store: store}})

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/delivery"
+	"holdfast/internal/test/bubble"
 )
 
 // grantBriefly carries out a request that is answered at once.
@@ -30,7 +30,7 @@ func withdrawn(r *Registry, id ID) bool {
 }
 
 func TestBriefRequestsAreWithdrawn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var revoked revocations
 		r := New(revoked.revoke)
 		for i, uid := range []string{request.UID, "another"} { // with the same id
@@ -62,7 +62,7 @@ func TestBriefRequestsAreWithdrawn(t *testing.T) {
 // The withdrawal comes while the request is carried out.
 func TestWithdrawalWaitsForABriefRequest(t *testing.T) {
 	for _, queued := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var revoked revocations
 			r := New(revoked.revoke)
 			b, err := r.BeginBrief(request, holdfast.Keys("a"))
@@ -92,7 +92,7 @@ func TestWithdrawalWaitsForABriefRequest(t *testing.T) {
 }
 
 func TestMemoryForBriefRequestsIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var revoked revocations
 		r := New(revoked.revoke)
 		id := func(i int) ID { return ID{"u", idOf(fmt.Sprintf("request-%08d", i))} }

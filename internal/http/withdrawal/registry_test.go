@@ -14,6 +14,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/delivery"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/wire"
 )
 
@@ -95,7 +96,7 @@ func TestGrantThatDoesNotArriveIsRevokedOnce(t *testing.T) {
 }
 
 func TestWaitingRequestIsWithdrawn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var revoked revocations
 		r := New(revoked.revoke)
 		first, a := begin(t, r, request, "a")
@@ -124,7 +125,7 @@ func TestWaitingRequestIsWithdrawn(t *testing.T) {
 }
 
 func TestGrantAtTheMomentOfTheWithdrawalIsRevoked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var revoked revocations
 		r := New(revoked.revoke)
 		_, q := begin(t, r, request, "a")
@@ -142,7 +143,7 @@ func TestGrantAtTheMomentOfTheWithdrawalIsRevoked(t *testing.T) {
 
 // The node of the request has lost the leader's answer: the client has to ask again.
 func TestWithdrawnRequestWithUnknownOutcomeMayHoldItsKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := New(nil)
 		ctx, q := begin(t, r, request, "a")
 		go func() {
@@ -159,7 +160,7 @@ func TestWithdrawnRequestWithUnknownOutcomeMayHoldItsKeys(t *testing.T) {
 
 // Each grant is revoked at most once: the second time could end what another answer delivers.
 func TestAnsweredGrantIsRevokedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var revoked revocations
 		r := New(revoked.revoke)
 		for version := range uint64(2) { // the request was repeated
@@ -214,7 +215,7 @@ func TestWithdrawalSaysWhetherAnythingIsLeft(t *testing.T) {
 }
 
 func TestRequestAfterItsWithdrawalIsRefusedForAMinute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := New(nil)
 		if withdraw(t, r, request) {
 			t.Error("a request was found before there was one")
@@ -236,7 +237,7 @@ func TestRequestAfterItsWithdrawalIsRefusedForAMinute(t *testing.T) {
 
 // The id of another caller's request is not a way to end it.
 func TestWithdrawalBeyondItsScope(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var revoked revocations
 		r := New(revoked.revoke)
 		scope := storeapi.Scope{{Prefix: "mine/secret/"}, {Prefix: "mine/", Allowed: true}, {Prefix: ""}}
@@ -256,7 +257,7 @@ func TestWithdrawalBeyondItsScope(t *testing.T) {
 }
 
 func TestMemoryIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var revoked revocations
 		r := New(revoked.revoke)
 		id := func(i int) ID { return ID{"u", idOf(fmt.Sprintf("request-%08d", i))} }

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/platform/hangup"
+	"holdfast/internal/test/bubble"
 )
 
 func TestLedgerForgetsWhatTheClientHasReceived(t *testing.T) {
@@ -73,7 +73,7 @@ func TestRevocationIsRepeatedWhileItHasDoneNothing(t *testing.T) {
 		{"unexpected error", []error{errors.New("?")}, time.Hour, storeapi.LeftUnknown, 1, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				stopping, stop := context.WithTimeout(t.Context(), test.stop)
 				defer stop()
 				service := &refusing{errors: test.errors}

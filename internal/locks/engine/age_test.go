@@ -2,16 +2,16 @@ package engine
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // The lease clock begins again when the process leads again, even if no other process has led. The ages of holds and waiters go on.
 func TestAgesSurviveNewLeaseClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		time.Sleep(time.Minute)
 		f.engine.StartClock()
@@ -36,7 +36,7 @@ func TestAgesSurviveNewLeaseClock(t *testing.T) {
 
 // Tables of servers up to 3fbb833 do not say when a hold was granted, or a request queued.
 func TestUnknownTimesAreNotExact(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		earlier := table.New(0)
 		for _, uid := range []string{"a", "b"} {

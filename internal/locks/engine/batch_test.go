@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // A call that changes very many holds is split into commands of bounded size, so that other requests go in between.
@@ -36,7 +36,7 @@ func TestLargeCallsRunInBatches(t *testing.T) {
 			}},
 		} {
 			t.Run(fmt.Sprintf("%s/%d", test.name, many), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
 					f := newFixture(t)
 					for i := range many {
 						cmd := test.lockInBackground

@@ -6,11 +6,11 @@ import (
 	"reflect"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // The slices in a Result do not change with later commands, as those in a table.Outcome do.
@@ -46,7 +46,7 @@ func TestResultDoesNotChangeAfterwards(t *testing.T) {
 
 // A server that stops leaves the queue positions of its requests, so that their clients find them at the next leader.
 func TestQueuePositionSurvivesItsServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		answer := f.lockInBackground(f.Context(), time.Minute)
 		f.intercept(func(cmd *table.Command) error { t.Errorf("proposed %v, want no command", cmd.Op); return nil })
@@ -61,7 +61,7 @@ func TestQueuePositionSurvivesItsServer(t *testing.T) {
 // request may see both at once.
 func TestQueuePositionSurvivesStoppedRequest(t *testing.T) {
 	for range 20 {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			f := newFixture(t)
 			ctx, end := context.WithCancelCause(t.Context())
 			answer := f.lockInBackground(ctx, time.Minute)
@@ -85,7 +85,7 @@ func TestStoppingServerDeliversGrant(t *testing.T) {
 		"the client has disconnected": {func(_ *fixture, end func()) { end() }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				ctx, end := context.WithCancel(t.Context())
 				defer end()
@@ -104,7 +104,7 @@ func TestStoppingServerDeliversGrant(t *testing.T) {
 
 // Stop ends watches, and Wait returns when the background work has ended.
 func TestStopEndsBackgroundWork(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		events, err := f.Watch(t.Context(), holdfast.WatchRequest{})
 		if err != nil {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // newLeaderWithHolds returns the engine of a leader. a holds x for an hour; a and b share y for a minute.
@@ -62,7 +62,7 @@ func TestOnlyPureExtensionsStayOffTheLog(t *testing.T) {
 		"an unlock":                      {table.Command{Op: table.Unlock, UID: "a", Tokens: tokens(token("x", 1))}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				k := newLeaderWithHolds()
 				time.Sleep(30 * time.Second)
 				before := k.table.Applied()
@@ -105,7 +105,7 @@ func TestOnlyPureExtensionsStayOffTheLog(t *testing.T) {
 
 // Watchers see a local extension like any other.
 func TestLocalExtensionIsPublished(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		k := New(0)
 		k.StartClock()
 		pool := []holdfast.Ask{{Key: "pool", Mode: holdfast.Shared, Limit: 3}}
@@ -141,7 +141,7 @@ func TestHoldWithPendingRevocationIsNotExtendedLocally(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				k := newLeaderWithHolds()
 				cmd := &table.Command{Op: table.Extend, UID: "a", Tokens: []holdfast.Token{{Key: "x", Version: 1}}, Exp: time.Second}
 				if !k.OnlyExtends(cmd) {

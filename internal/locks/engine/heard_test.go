@@ -3,15 +3,15 @@ package engine
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
 )
 
 // Two owners have the same time left until the next sign of life of the dead one is late.
 func TestDeadOwnerMissesItsSignOfLife(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newFixture(t)
 		want := func(heard, due time.Duration) {
 			t.Helper()

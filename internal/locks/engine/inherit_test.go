@@ -12,12 +12,13 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // A new leader answers the same whether a hold has its lease yet or not, and lets it expire at the same time.
 func TestLeasesOfNewLeaderCanBeMadeLater(t *testing.T) {
 	for seed := range uint64(200) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			early, late := New(0), New(0)
 			for range 30 {
@@ -134,7 +135,7 @@ func expire(k *Engine) (ended []string) {
 
 // A new leader may lose the leadership again, or get another table, before every hold has its lease.
 func TestHoldsAreInheritedByPresentClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.engine.mu.Lock()
 		inheritOld := f.engine.startClock()
@@ -154,7 +155,7 @@ func TestHoldsAreInheritedByPresentClock(t *testing.T) {
 // What is left of a hold after a revoked upgrade, a later leader can keep, too: the table has the time to live of the
 // shared hold only.
 func TestRevokedUpgradeLeavesTimeToLiveOfSharedHold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		k := New(0)
 		k.StartClock()
 		lock := func(mode holdfast.Mode, exp time.Duration) Result {
@@ -194,7 +195,7 @@ func TestRevokedUpgradeLeavesNoHoldWithoutOwner(t *testing.T) {
 		}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()

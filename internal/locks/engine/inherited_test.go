@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // The owner asks for its hold again while the revocation of the first grant is in flight, or after that has failed, and before this
@@ -23,7 +23,7 @@ func TestHoldConfirmedAfterFailedRevocationStays(t *testing.T) {
 		"not confirmed":                    {left: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				tokens := f.engine.Apply(&table.Command{Op: table.Lock, UID: "c", Keys: holdfast.Keys("y"), Exp: time.Hour}).Tokens
 				undo, clock, _ := f.engine.undelivered("c", tokens)
@@ -63,7 +63,7 @@ func (l handoverLog) RevokeAtNextLeader(_ uint64, _ string, unconfirmed func() [
 
 func TestFormerLeaderRevokesAfterAnyGracePeriod(t *testing.T) {
 	for _, grace := range []time.Duration{5 * time.Second, 20 * time.Second, time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			log := handoverLog{New(0), make(chan []holdfast.Token, 1)}
 			s := NewService(log.engine, log, grace)
 			leading, stepDown := context.WithCancel(t.Context())

@@ -9,12 +9,13 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // The level stays low, so that a downgrade remains possible, until a request needs the correction
 // of level 3. The leader then retries until every node knows that level.
 func TestLevelIsRaisedWhenANestedRequestNeedsIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()

@@ -14,6 +14,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // fixture is a service whose process leads. a holds the key x, and b is queued for it from an earlier leader, so no
@@ -234,7 +235,7 @@ func TestRefusalIsFinal(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				test(f)
 				f.Stop()
@@ -246,7 +247,7 @@ func TestRefusalIsFinal(t *testing.T) {
 
 // With several attempts of a request, the grace period begins when the last forwarder fails.
 func TestGracePeriodBeginsAtLastDisconnect(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		first, loseFirst := forwarded()
 		f.lockInBackground(first, time.Minute)
@@ -268,7 +269,7 @@ func TestGracePeriodBeginsAtLastDisconnect(t *testing.T) {
 func TestGrantToUnclaimedPositionIsRevoked(t *testing.T) {
 	for name, reconnects := range map[string]bool{"the client does not reconnect": false, "the client reconnects": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				leaveEmpty := f.engine.ReservePositions()
 				f.engine.Apply(unlockX())
@@ -290,7 +291,7 @@ func TestGrantToUnclaimedPositionIsRevoked(t *testing.T) {
 
 // While a hold is reserved for a client that may never reconnect, it is not known whether another answer delivers it.
 func TestRevokedAnswerMayLeaveAReservedGrant(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.engine.ReservePositions()
 		f.engine.Apply(unlockX())
@@ -304,7 +305,7 @@ func TestRevokedAnswerMayLeaveAReservedGrant(t *testing.T) {
 // Many positions are cancelled at the same time. One after the other, they would delay the queue by as many writes to the
 // disk.
 func TestUnclaimedPositionsAreCancelledTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		const many = 3 * cancelBatch
 		for i := range many {
@@ -333,7 +334,7 @@ func TestUnclaimedPositionsAreCancelledTogether(t *testing.T) {
 // A grant by another leader ends the wait, but is not the answer: only that leader knows when the hold expires. So the
 // request is sent again.
 func TestGrantOfAnotherLeaderIsAskedForAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		answer := f.lockInBackground(f.Context(), time.Minute)
 		f.intercept(func(*table.Command) error { return holdfast.Unavailable(nil, "no leader") })
@@ -391,7 +392,7 @@ func TestStoppingServerSaysWhetherRequestMayBeGranted(t *testing.T) {
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				ctx, end := context.WithCancelCause(t.Context())
 				answer := f.lockInBackground(ctx, time.Minute)
@@ -420,7 +421,7 @@ func TestStoppingServerSaysWhetherRequestMayBeGranted(t *testing.T) {
 func TestUndeliveredGrantIsReservedForGracePeriod(t *testing.T) {
 	for name, reconnects := range map[string]bool{"the client does not reconnect": false, "the client reconnects": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				defer func() { f.Stop(); f.Wait() }()
 				ctx, end := context.WithCancelCause(t.Context())
@@ -457,7 +458,7 @@ func TestUndeliveredGrantIsReservedForGracePeriod(t *testing.T) {
 // Of two attempts of a request, one leaves before the grant. The grant then counts as one delivery, to the other attempt.
 // If it counted as two, it could not be revoked should that delivery fail.
 func TestAttemptThatLeftIsNoDelivery(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		again := &table.Command{Op: table.Lock, UID: "b", Keys: holdfast.Keys("x"), Exp: time.Hour, Wait: true}
 		stays, leaves := f.engine.Apply(again), f.engine.Apply(again)
@@ -480,7 +481,7 @@ func TestAttemptThatLeftIsNoDelivery(t *testing.T) {
 
 // The same holds if the second attempt comes while the position of the first is being cancelled.
 func TestAttemptThatIsReplacedWhileLeavingIsNoDelivery(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		again := &table.Command{Op: table.Lock, UID: "b", Keys: holdfast.Keys("x"), Exp: time.Hour, Wait: true}
 		leaves := f.engine.Apply(again)
@@ -514,7 +515,7 @@ func TestEarlierAttemptDoesNotCancelLaterOne(t *testing.T) {
 		"three forwarders fail, two are answered": {3, 2, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				for range test.lost {
 					ctx, loseForwarder := forwarded()
@@ -545,7 +546,7 @@ func TestEarlierAttemptDoesNotCancelLaterOne(t *testing.T) {
 
 // A client that reconnects while its reserved position is being cancelled still gets its grant, with the full time to live.
 func TestClientThatReconnectsLateGetsItsGrant(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		ctx, loseForwarder := forwarded()
 		f.lockInBackground(ctx, time.Minute)
@@ -571,7 +572,7 @@ func TestClientThatReconnectsLateGetsItsGrant(t *testing.T) {
 // A request for x and for an upgrade of y is granted, but x expires before the answer, and is locked by another owner.
 // Then the request is refused, and its owner has its shared hold on y as before.
 func TestRefusalAfterExpiredGrantRevokesUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()

@@ -10,6 +10,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // When the log refuses to cancel a position, that is tried again after the grace period. A grant in between is revoked.
@@ -26,7 +27,7 @@ func TestFailedCancelIsRetried(t *testing.T) {
 		"the log refuses for longer than one period": {func(_ *fixture, disconnect func()) { disconnect() }, func(f *fixture) { time.Sleep(gracePeriod + time.Second) }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				ctx, end := context.WithCancel(t.Context())
 				answer := f.lockInBackground(ctx, time.Second)
@@ -67,7 +68,7 @@ func (f *fixture) reconnect() {
 func TestFailedRevocationIsRetried(t *testing.T) {
 	for name, reconnects := range map[string]bool{"the client does not reconnect": false, "the client reconnects": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				defer func() { f.Stop(); f.Wait() }()
 				ctx, end := context.WithCancelCause(t.Context())
@@ -104,7 +105,7 @@ func TestFailedRevocationIsRetried(t *testing.T) {
 func TestAbandonedExtensionIsNoDelivery(t *testing.T) {
 	for name, delivered := range map[string]bool{"the grant is abandoned, too": false, "the grant was delivered": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				lock := &table.Command{Op: table.Lock, UID: "c", Keys: holdfast.Keys("y"), Exp: time.Hour}
 				extend := &table.Command{Op: table.Extend, UID: "c", Exp: time.Hour}
@@ -133,7 +134,7 @@ func TestAbandonedExtensionIsNoDelivery(t *testing.T) {
 func TestFailedCancelOfUnclaimedPositionIsRetried(t *testing.T) {
 	for _, refused := range []table.Op{table.Cancel, table.Revoke} {
 		t.Run(refused.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				f.engine.ApplyReplicated(&table.Command{Op: table.Lock, UID: "c", Keys: holdfast.Keys("y"), Exp: time.Hour})
 				f.engine.ApplyReplicated(&table.Command{Op: table.Lock, UID: "d", Keys: holdfast.Keys("y"), Exp: time.Hour, Wait: true})
@@ -163,7 +164,7 @@ func TestFailedCancelOfUnclaimedPositionIsRetried(t *testing.T) {
 
 // A client that reconnects before the next attempt to revoke its grant keeps the grant.
 func TestGrantIsDeliveredAfterFailedRevocation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		leaveEmpty := f.engine.ReservePositions()
 		f.engine.Apply(unlockX())
@@ -189,7 +190,7 @@ func TestGrantIsDeliveredAfterFailedRevocation(t *testing.T) {
 // If a position is granted while the log refuses to cancel it, the grant is the answer, and is not revoked when the grace
 // period ends.
 func TestDeliveredGrantIsNotRevokedLater(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		defer func() { f.Stop(); f.Wait() }()
 		f.intercept(func(cmd *table.Command) error {
@@ -223,7 +224,7 @@ func TestGrantOfEarlierTermMayStand(t *testing.T) {
 		"it leads again": (*Engine).StartClock,
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				r := f.engine.Apply(&table.Command{Op: table.Lock, UID: "c", Keys: holdfast.Keys("y"), Exp: time.Hour})
 				ctx, end := context.WithCancelCause(t.Context())
@@ -249,7 +250,7 @@ func TestLateGrantHasRemainingTimeToLive(t *testing.T) {
 		{2 * time.Hour, time.Hour}, // the hold has been removed
 	} {
 		t.Run(test.late.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				defer func() { f.Stop(); f.Wait() }()
 				ctx, stop := context.WithCancel(t.Context())
@@ -275,7 +276,7 @@ func TestLateGrantHasRemainingTimeToLive(t *testing.T) {
 
 // If a grant expires before its delivery, the request is sent again. The first grant then does not count as delivered.
 func TestGrantThatIsAskedForAgainIsRevoked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		defer func() { f.Stop(); f.Wait() }()
 		ctx, end := context.WithCancelCause(t.Context())
@@ -304,7 +305,7 @@ func TestClientThatRetriesAfterSlowWriteKeepsItsPosition(t *testing.T) {
 	for name, held := range map[string]bool{"queued": true, "granted": false} {
 		for _, reconnects := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s, reconnects %v", name, reconnects), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
 					f := newFixture(t)
 					defer func() { f.Stop(); f.Wait() }()
 					var holder Result

@@ -9,6 +9,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/servicetest"
 )
 
@@ -31,7 +32,7 @@ func (l countingLog) Propose(_ context.Context, cmd table.Command) (Result, erro
 
 // Programs extend their locks every few seconds, and compute the time from a clock.
 func TestOnlyNoticeablyShorterTimeIsLogged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := countingLog{engine: New(0), ops: map[table.Op]int{}}
 		s := NewService(l.engine, l, 0)
 		l.engine.StartClock()

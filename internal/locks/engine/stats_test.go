@@ -11,6 +11,7 @@ import (
 	"holdfast/internal/locks/table"
 	"holdfast/internal/platform/stats"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/servicetest"
 )
 
@@ -22,7 +23,7 @@ func counted(l stats.Locks) string {
 
 // The record of a job that is done expires as planned. An alert takes other expiries for owners that have died.
 func TestEndOfTheRecordOfAJobIsNotAnExpiry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := memory.New()
 		defer s.Close()
 		for _, key := range []string{"report/done", "report"} {
@@ -38,7 +39,7 @@ func TestEndOfTheRecordOfAJobIsNotAnExpiry(t *testing.T) {
 }
 
 func TestCounts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := memory.New()
 		defer s.Close()
 		lock := func(uid string, wait time.Duration, keys ...string) (holdfast.Grant, error) {
@@ -135,7 +136,7 @@ func TestOnlyLeaderCounts(t *testing.T) {
 
 // The oldest waiter is that of this process, even if requests have waited longer elsewhere.
 func TestOldestWaiterIsOfThisProcess(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		k := engine.New(0)
 		ask := func(uid string) *table.Command {
 			return &table.Command{Op: table.Lock, UID: uid, Keys: holdfast.Keys("x"), Exp: time.Hour, Wait: true}

@@ -10,6 +10,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 // After the grace period, a new leader cancels the positions at which no request waits, and only those that are still queued.
@@ -28,7 +29,7 @@ func TestOnlyUnclaimedPositionsAreCancelled(t *testing.T) {
 		}, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				leaveEmpty := f.engine.ReservePositions()
 				test.meanwhile(f)
@@ -48,7 +49,7 @@ func TestOnlyUnclaimedPositionsAreCancelled(t *testing.T) {
 
 // A process that has lost the leadership leaves reserved positions, and the grants to them, to the next leader.
 func TestPositionsAreLeftToNextLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		leaveEmpty := f.engine.ReservePositions()
 		f.intercept(func(cmd *table.Command) error { t.Errorf("proposed %v, want no command", cmd.Op); return nil })
@@ -78,7 +79,7 @@ func TestNewLeaderRenewsAllHolds(t *testing.T) {
 		"it leads after another": func(f *fixture) { f.engine.clock = nil; f.engine.StartClock() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				time.Sleep(time.Minute)
 				synctest.Wait()
@@ -128,7 +129,7 @@ func TestFollowerHasNoLeaseClock(t *testing.T) {
 // The lease clock proposes the end of all expired holds, in batches, and writes nothing while none expires.
 func TestExpiredHoldsAreProposed(t *testing.T) {
 	for _, many := range []int{0, 1, batch, batch + 1, 3 * batch} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			f := newFixture(t)
 			ctx, end := context.WithCancel(t.Context())
 			defer end()
@@ -152,7 +153,7 @@ func TestExpiredHoldsAreProposed(t *testing.T) {
 
 // The clock sleeps while there are no holds. A table that replaces the empty one wakes it.
 func TestHoldsOfReplacedTableExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.engine.ReplaceTable(table.New(0))
 		ctx, end := context.WithCancel(t.Context())
@@ -179,7 +180,7 @@ func TestRedirectEndsWaitsAndWatches(t *testing.T) {
 		"nothing has changed": {func(*fixture) {}, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFixture(t)
 				ctx, end := context.WithCancel(t.Context())
 				defer end()

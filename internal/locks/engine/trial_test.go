@@ -15,6 +15,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 )
 
 var (
@@ -108,7 +109,7 @@ func try(t *testing.T, seed uint64) (report string) {
 			report = fmt.Sprint(left)
 		}
 	}()
-	synctest.Test(t, func(*testing.T) {
+	bubble.Test(t, func(*testing.T) {
 		tr := newTrial(seed)
 		ctx, stop := context.WithCancel(context.Background())
 		var leader, owners sync.WaitGroup

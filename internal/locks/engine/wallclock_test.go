@@ -3,12 +3,13 @@ package engine
 import (
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/bubble"
 )
 
 func TestWallClockIsExact(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 1))
 		var clock wallClock
 		for range 1000 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
 )
 
 func event(key, uid string) []holdfast.Event {
@@ -46,7 +47,7 @@ func TestWatchBeginsWithTheCall(t *testing.T) {
 
 // An event may come after a watcher has read all others, and before it waits.
 func TestEventJustBeforeTheWaitIsNotMissed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := New()
 		f.ExpectWatcher()
 		w := &watcher{feed: f, after: f.next - 1, reset: f.reset}
@@ -158,7 +159,7 @@ func TestExpectedWatcherMissesNoEvent(t *testing.T) {
 // A watcher gets all events that there are before it waits, and wakes for the next one.
 func TestEveryWatcherIsWoken(t *testing.T) {
 	for _, n := range []int{1, segmentSize - 1, segmentSize, segmentSize + 1, 2*segmentSize + 1} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			f := New()
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -191,7 +192,7 @@ func TestEveryWatcherIsWoken(t *testing.T) {
 
 // Reset ends all watches. A watcher that resumes from an earlier ID gets a gap.
 func TestReset(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for name, next := range map[string]uint64{"of long ago": 100, "ahead of the clock": uint64(time.Now().Add(time.Hour).UnixMicro())} {
 			f := New()
 			f.Interrupt()
@@ -234,7 +235,7 @@ func TestReset(t *testing.T) {
 // No events are kept before the first watcher, nor later than Capacity events after the last one has left. They still get
 // their IDs, so that a watcher that resumes gets a gap.
 func TestNoEventsAreKeptWithoutWatchers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := New()
 		before := f.NextID()
 		f.Publish(event("x", "a"))
@@ -296,7 +297,7 @@ func TestSlowWatcherDoesNotBlock(t *testing.T) {
 }
 
 func TestWatchEndsWithItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := New()
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan int)
@@ -334,7 +335,7 @@ func TestWatchEndsBetweenEventsThatAreThere(t *testing.T) {
 }
 
 func TestWatchEndsWithTheFeed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := New()
 		ended := make(chan error)
 		go func() {
@@ -363,7 +364,7 @@ func TestWatcherWakesOnlyForItsFilter(t *testing.T) {
 		"prefix and uid": {holdfast.WatchRequest{Prefix: "job/", UID: "a"}, append(event("job/1", "b"), event("jo", "a")...), event("job/1", "a")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := New()
 				seen := make(chan holdfast.Event, 1)
 				events := f.Watch(t.Context(), test.request)
@@ -391,7 +392,7 @@ func TestWatcherWakesOnlyForItsFilter(t *testing.T) {
 }
 
 func TestWatchersThatLeaveAreForgotten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := New()
 		ctx, cancel := context.WithCancel(t.Context())
 		for _, uid := range []string{"", "a", "a", "b"} {
@@ -414,7 +415,7 @@ func TestWatchersThatLeaveAreForgotten(t *testing.T) {
 
 // Very many watchers of everything see all events in their order, the first one at once, and wake for several at a time.
 func TestManyWatchersPauseBetweenReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := New()
 		const watchers, all = 1500, 40
 		var late, wrong, done, wakes atomic.Int64
@@ -459,7 +460,7 @@ func TestManyWatchersPauseBetweenReads(t *testing.T) {
 }
 
 func TestBacklogEndsPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := New()
 		f.pacer.allowed = time.Now().Add(time.Hour) // every watcher has to pause as long as possible
 		began := time.Now()

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
 )
 
 func named(keys ...string) []holdfast.Event {
@@ -106,7 +107,7 @@ func TestInterruptionWithoutEventsIsNoGap(t *testing.T) {
 
 // A watcher that waits gets a gap when it is known, not with the next event.
 func TestGapIsReportedAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := New()
 		events := f.Watch(t.Context(), holdfast.WatchRequest{})
 		gap := make(chan []holdfast.Event, 1)

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
 )
 
 func granted(key, uid string, version uint64, exp time.Duration) []holdfast.Event {
@@ -35,7 +35,7 @@ func expire(c *Clock) []string {
 // Rule 7. On an idle machine a hold expires less than 2 ms late, since its time to live begins and ends at a whole
 // millisecond.
 func TestHoldExpiresNeverEarlyAndHardlyLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		rng := rand.New(rand.NewPCG(7, 7))
 		begins := []time.Duration{0, 1, time.Millisecond - 1, time.Millisecond, time.Millisecond + 1}
 		for len(begins) < 2000 {
@@ -67,7 +67,7 @@ func TestHoldExpiresNeverEarlyAndHardlyLate(t *testing.T) {
 }
 
 func TestHoldLivesForADay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := New()
 		c.Apply(time.Now(), granted("x", "a", 1, holdfast.MaxExp))
 		time.Sleep(holdfast.MaxExp - time.Second)
@@ -86,7 +86,7 @@ func TestHoldLivesForADay(t *testing.T) {
 }
 
 func TestExtensionNeverShortens(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := New()
 		c.Apply(time.Now(), granted("x", "a", 1, 10*time.Second))
 		time.Sleep(time.Second)
@@ -102,7 +102,7 @@ func TestExtensionNeverShortens(t *testing.T) {
 }
 
 func TestUpgradedHoldExpiresWithItsNewVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := New()
 		c.Apply(time.Now(), granted("x", "a", 1, time.Second))
 		c.Apply(time.Now(), granted("x", "a", 2, time.Second))
@@ -117,7 +117,7 @@ func TestUpgradedHoldExpiresWithItsNewVersion(t *testing.T) {
 
 // Undelivered returns only holds that no other answer has delivered or still delivers (rule 9).
 func TestOnlyUndeliveredHoldsAreRevoked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := New()
 		tokens := func(version uint64) []holdfast.Token { return []holdfast.Token{{Key: "x", Version: version}} }
 		undelivered := func(version uint64, want int) {
@@ -168,7 +168,7 @@ func TestOnlyUndeliveredHoldsAreRevoked(t *testing.T) {
 }
 
 func TestDeliverReturnsTheEarliestExpiry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := New()
 		time.Sleep(time.Minute)
 		c.Apply(time.Now(), granted("x", "a", 1, 3*time.Second))
@@ -191,7 +191,7 @@ func TestDeliverReturnsTheEarliestExpiry(t *testing.T) {
 
 // After Expired has yielded a hold, a command that ends it may be in flight, until the hold is renewed.
 func TestExpiredHoldHasPendingRevocation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := New()
 		c.Apply(time.Now(), granted("x", "a", 1, time.Second))
 		time.Sleep(time.Minute)
@@ -235,7 +235,7 @@ func TestHoldThatHasEnded(t *testing.T) {
 }
 
 func TestEndedHoldDoesNotExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for _, how := range []holdfast.EventType{holdfast.EventReleased, holdfast.EventForced, holdfast.EventExpired} {
 			c := New()
 			c.Apply(time.Now(), granted("x", "a", 1, time.Second))
@@ -266,7 +266,7 @@ func TestUnknownEventPanics(t *testing.T) {
 }
 
 func TestExpiredIsBoundedAndInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := New()
 		c.Apply(time.Now(), granted("late", "a", 1, 3*time.Second))
 		c.Apply(time.Now(), granted("first", "a", 2, 1*time.Second))
@@ -295,7 +295,7 @@ func TestExpiredIsBoundedAndInOrder(t *testing.T) {
 
 // Some of the holds are extended or released before.
 func TestManyHoldsExpireInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := New()
 		const many = 97
 		for i := range many {
@@ -323,7 +323,7 @@ func TestManyHoldsExpireInOrder(t *testing.T) {
 }
 
 func TestEndOfEachHoldIsReportedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := New()
 		var ended []time.Duration
 		c.OnEnd = func(held time.Duration) { ended = append(ended, held) }
@@ -342,7 +342,7 @@ func TestEndOfEachHoldIsReportedOnce(t *testing.T) {
 
 func TestNewLeaderRenewsAllHolds(t *testing.T) {
 	for name, atOnce := range map[string]bool{"in one go": true, "when they are asked for": false} {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testNewLeader(t, atOnce) }) })
+		t.Run(name, func(t *testing.T) { bubble.Test(t, func(t *testing.T) { testNewLeader(t, atOnce) }) })
 	}
 }
 

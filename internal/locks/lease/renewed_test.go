@@ -2,14 +2,14 @@ package lease
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
 )
 
 func TestRenewedSince(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		before := time.Now()
 		time.Sleep(time.Second)
 		inherited := &holdfast.Hold{Key: "old", UID: "a", Version: 1, Exp: time.Minute}

@@ -2,12 +2,12 @@ package storeapi_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/servicetest"
 )
 
@@ -24,7 +24,7 @@ func TestStartLock(t *testing.T) {
 		"held key, until the timeout": {"held", time.Second, true, holdfast.CodeLocked},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				store := memory.New()
 				defer store.Close()
 				if _, err := store.Lock(t.Context(), holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("held"), Exp: time.Hour}); err != nil {

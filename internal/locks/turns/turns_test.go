@@ -8,11 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/needs"
 )
 
 func TestTurnsBeginInOrderOfArrival(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var all Turns
 		a, b, c := Of("one", "a"), Of("one", "b"), Of("two", "a")
 		var mu sync.Mutex
@@ -56,7 +57,7 @@ func TestTurnsBeginInOrderOfArrival(t *testing.T) {
 
 // A request that has to be repeated lets an earlier one pass.
 func TestEarlierRequestPassesRepeatedOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var all Turns
 		began := time.Now()
 		later := all.Take(began.Add(time.Second), 1)
@@ -86,7 +87,7 @@ func TestEarlierRequestPassesRepeatedOne(t *testing.T) {
 // Each request gets its turn, and no two turns with a common name overlap.
 func TestTurnsExcludeEachOther(t *testing.T) {
 	seed := needs.Seed(t)
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var all Turns
 		var busy [8]int
 		var mu sync.Mutex

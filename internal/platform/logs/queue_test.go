@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/bubble"
 )
 
 // stoppedReader reads nothing until resume is closed.
@@ -22,7 +24,7 @@ func (r *stoppedReader) Write(p []byte) (int, error) {
 
 // While the log is not read, the queue drops and counts lines. Later it writes the others, whole and in order.
 func TestStoppedReaderDoesNotBlockWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := &stoppedReader{resume: make(chan struct{})}
 		var reported []uint64
 		q := NewQueue(r, func(_ io.Writer, lines uint64) { reported = append(reported, lines) })
@@ -57,7 +59,7 @@ func TestStoppedReaderDoesNotBlockWrites(t *testing.T) {
 
 // Flush returns when the last line is written, not when it has left the queue.
 func TestFlushWaitsForTheLastWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		written := false
 		q := NewQueue(writerFunc(func() { time.Sleep(time.Second); written = true }), nil)
 		defer close(q.wake)
@@ -80,7 +82,7 @@ func (w writerFunc) Write(p []byte) (int, error) {
 
 // Audit lines fill the queue beyond the limit for other lines, and the report must still fit.
 func TestReportOfDroppedLinesIsNeverDropped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := &stoppedReader{resume: make(chan struct{})}
 		q := NewQueue(r, func(out io.Writer, lines uint64) { fmt.Fprintf(out, "dropped %d\n", lines) })
 		defer close(q.wake)

@@ -3,12 +3,13 @@ package logs
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/bubble"
 )
 
 func TestThrottleAllowsOneLinePerInterval(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for _, every := range []time.Duration{0, time.Second, time.Minute} {
 			throttle := &Throttle{Interval: every}
 			for range 3 {
@@ -26,7 +27,7 @@ func TestThrottleAllowsOneLinePerInterval(t *testing.T) {
 }
 
 func TestThrottleWriterDropsLinesThatComeTooSoon(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var text strings.Builder
 		w := ThrottleWriter(&text)
 		for _, line := range []string{"a\n", "b\n", "c\n"} {

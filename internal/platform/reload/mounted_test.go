@@ -9,8 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/bubble"
 )
 
 // A path below /proc stands for a file that was mounted alone: it goes on to show the old file when another one takes the
@@ -26,7 +27,7 @@ func TestReplacedFileThatIsStillSeenIsReported(t *testing.T) {
 	}
 	defer open.Close()
 	mounted := fmt.Sprintf("/proc/self/fd/%d", open.Fd())
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		files := Stat(name, mounted)
 		var replaced []string

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/bubble"
 )
 
 func TestWatchReportsChanges(t *testing.T) {
@@ -22,7 +24,7 @@ func TestWatchReportsChanges(t *testing.T) {
 		}
 	}
 	write(one, "1")
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		// Not a plain number: the race detector does not take what follows
 		// one another in virtual time for ordered.
@@ -82,7 +84,7 @@ func TestWatchReportsChanges(t *testing.T) {
 // until the file is changed once more.
 func TestFailedChangeIsRetried(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		var told []string
 		tried, outcomes := 0, []error{errors.New("one"), errors.New("one"), errors.New("two"), errors.New("two"), nil}
@@ -110,7 +112,7 @@ func TestFailedChangeIsRetried(t *testing.T) {
 // before it watches.
 func TestChangeBetweenStatAndWatchIsReported(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		files := Stat(file)
 		if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -133,7 +135,7 @@ func TestChangeBetweenStatAndWatchIsReported(t *testing.T) {
 
 // A signal has files read again that look the same.
 func TestSignalReadsUnchangedFiles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		files := Stat(filepath.Join(t.TempDir(), "file"))
 		read := make(chan struct{})

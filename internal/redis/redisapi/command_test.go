@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/servicetest"
 )
 
@@ -58,7 +58,7 @@ func TestLockIsTakenRefusedExtendedAndReleased(t *testing.T) {
 }
 
 func TestUnixTimeInSecondsIsExact(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		in := strconv.FormatInt(time.Now().Unix()+60, 10)
 		time.Sleep(700 * time.Millisecond)
 		for text, want := range map[string]time.Duration{

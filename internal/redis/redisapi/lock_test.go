@@ -10,6 +10,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 )
 
 // queue is a server in virtual time, whose clients send commands without a network.
@@ -21,7 +22,7 @@ type queue struct {
 
 func inQueue(t *testing.T, run func(q *queue)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
 		q := &queue{t, store, New(store, Options{})}
 		run(q)

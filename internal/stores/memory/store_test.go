@@ -12,6 +12,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/engine"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/needs"
 )
 
@@ -32,7 +33,7 @@ func lock(t testing.TB, s *Store, req holdfast.LockRequest) holdfast.Grant {
 
 // The next request is granted as soon as a hold has expired, and never before (rule 7).
 func TestAHoldEndsOnTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := New()
 		defer s.Close()
 		rng := rand.New(rand.NewPCG(1, 2))
@@ -58,7 +59,7 @@ func TestAHoldEndsOnTime(t *testing.T) {
 }
 
 func TestALongerDeadlineDoesNotHideAShorterOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := New()
 		defer s.Close()
 		lock(t, s, holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("long"), Exp: time.Hour})
@@ -75,7 +76,7 @@ func TestALongerDeadlineDoesNotHideAShorterOne(t *testing.T) {
 }
 
 func TestExpiredWaitNamesBlockers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := New()
 		defer s.Close()
 		keys := holdfast.Keys("x")
@@ -140,7 +141,7 @@ func TestUndeliveredGrantIsRevoked(t *testing.T) {
 // A request that is repeated while the first attempt waits shares its queue position, and
 // both get the answer. The end of one attempt does not affect the others.
 func TestRepeatedRequestSharesQueuePosition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := New()
 		defer s.Close()
 		holder := lock(t, s, holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x"), Exp: time.Minute})
@@ -274,7 +275,7 @@ func BenchmarkPair(b *testing.B) {
 
 // A machine without a battery starts in 1970, or at another time long ago. The clock of this test begins in the year 2000.
 func TestVersionsOfWrongClockBeginAtTheBuild(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var last uint64
 		for range 2 {
 			s := New()

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +16,7 @@ import (
 	"holdfast/internal/locks/engine"
 	"holdfast/internal/locks/table"
 	"holdfast/internal/stores/raftstore/disk"
+	"holdfast/internal/test/bubble"
 )
 
 // slowSink takes a second for each write.
@@ -38,7 +38,7 @@ func (*slowSink) Close() error  { return nil }
 // Writing a snapshot uses the disk and a processor for at most half of the time.
 func TestSnapshotIsWrittenAtHalfSpeed(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		held := table.New(0)
 		for i := range 5000 {
 			held.Apply(&table.Command{Op: table.Lock, UID: "u", Keys: holdfast.Keys(fmt.Sprint("key-", i)), Exp: time.Hour})
@@ -64,7 +64,7 @@ func (*fullSink) Close() error { return syscall.ENOSPC }
 
 // Raft would drop the entries of an unfinished snapshot.
 func TestSnapshotThatCannotBeFinishedDoesNotCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		covered := false
 		err := (snapshot{table.New(0).Snapshot(), func(int64) { covered = true }, func() {}}).Persist(&fullSink{})
 		if err != syscall.ENOSPC || covered {

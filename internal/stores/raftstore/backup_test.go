@@ -9,7 +9,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,6 +17,7 @@ import (
 	"holdfast/internal/locks/table"
 	"holdfast/internal/platform/durable"
 	"holdfast/internal/stores/raftstore/disk"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
 )
 
@@ -240,7 +240,7 @@ func (slowReceiver) Write(piece []byte) (int, error) {
 }
 
 func TestBackupUsesHalfOfAProcessor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := &halfSpeedWriter{Writer: slowReceiver{}, began: time.Now()}
 		for _, calculated := range []time.Duration{3 * time.Millisecond, 0, time.Millisecond} {
 			time.Sleep(calculated)

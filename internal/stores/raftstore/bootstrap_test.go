@@ -7,12 +7,12 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/stores/raftstore/disk"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/freeport"
 	"holdfast/internal/test/needs"
 	"holdfast/internal/test/raftsim"
@@ -191,7 +191,7 @@ func TestBootstrapWaitsFiveElectionTimeouts(t *testing.T) {
 		100 * time.Millisecond: 2 * time.Second,
 		time.Second:            5 * time.Second,
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			network := raftsim.NewNetwork(1, 2)
 			disk := raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 			options := Options{

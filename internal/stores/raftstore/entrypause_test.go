@@ -2,8 +2,9 @@ package raftstore
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/bubble"
 )
 
 // gatherWith begins an entry with one command, and returns how many it has in the end, and how long it waited. A client sends
@@ -40,7 +41,7 @@ func TestEntryWaitsForClientsOnSlowDisk(t *testing.T) {
 		{"the disk has stalled", time.Minute, 2, nil, 1, maxPause},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				p := new(entryPause)
 				p.wrote(test.took)
 				if commands, waited := gatherWith(p, test.expected, test.delays...); commands != test.commands || waited != test.waited {
@@ -54,7 +55,7 @@ func TestEntryWaitsForClientsOnSlowDisk(t *testing.T) {
 
 // Clients that send their next request much later must not slow down the others.
 func TestFutileWaitsEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := new(entryPause)
 		p.wrote(8 * time.Millisecond)
 		var sum time.Duration
@@ -76,7 +77,7 @@ func TestFutileWaitsEnd(t *testing.T) {
 
 // An entry that is full before its wait ends leaves no timer to the next one.
 func TestNextEntryHasItsOwnWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p, queue := new(entryPause), make(chan *proposal, 1)
 		p.wrote(8 * time.Millisecond)
 		p.begin(3)

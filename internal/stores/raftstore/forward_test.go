@@ -20,6 +20,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
 )
 
@@ -271,7 +272,7 @@ func TestFormerLeaderDeliversNoGrantToWaiters(t *testing.T) {
 
 // Data in flight to a former leader must not take effect after the new leader has answered the same request.
 func TestAbandonedRequestDoesNotArrive(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		network := raftsim.NewNetwork(1, 2)
 		from, to := raftsim.NewPort(network, 0, "from"), raftsim.NewPort(network, 1, "to")
 		listener, err := to.Listen("to")
@@ -360,7 +361,7 @@ func TestForwardingConnectionsEndAbruptly(t *testing.T) {
 // A paused node accepts connections, and never answers. When another node leads, requests are sent to it, and certainly had no
 // effect before.
 func TestUnansweredDialEndsWithTheClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		defer there.Close()
 		l := newNodeClient(dialing(only{conn: here}), "b@there:1")
@@ -430,7 +431,7 @@ func TestWhichRequestsAreRepeatedAtNextLeader(t *testing.T) {
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				s := leaderWithoutLog(t)
 				asked := 0
 				over := make(chan error)
@@ -462,7 +463,7 @@ func TestWhichRequestsAreRepeatedAtNextLeader(t *testing.T) {
 
 // A former leader may still answer for a moment.
 func TestConnectionsToFormerLeaderAreClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := newNodeClient(peers.New(peers.Options{}), "a@a:1")
 		r := leaderRoute{current: l}
 		r.mu.Lock()

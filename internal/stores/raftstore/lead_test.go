@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/engine"
 	"holdfast/internal/locks/table"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/test/bubble"
 )
 
 // A node may lose the leadership before it begins to serve. Its table may then lack locks that the next leader has granted.
@@ -57,7 +57,7 @@ func ended(t *testing.T) context.Context {
 
 // A read ends with its context, with the store or with the timeout.
 func TestReadTimesOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &Store{reads: make(chan chan<- error, 9), peers: peers.New(peers.Options{}), options: Options{Timeout: time.Minute}, ctx: t.Context()}
 		if err := (log{s}).Verify(t.Context()); err == nil {
 			t.Error("a node that does not lead answers")
@@ -80,7 +80,7 @@ func TestReadTimesOut(t *testing.T) {
 
 // Raft answers nothing after its shutdown.
 func TestWaitForRaftEndsWithContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		silent := make(unanswered)

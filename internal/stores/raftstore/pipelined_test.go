@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
@@ -13,6 +12,7 @@ import (
 	"holdfast/internal/http/api"
 	"holdfast/internal/locks/engine"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/needs"
 	"holdfast/internal/test/racetest"
 	"holdfast/internal/test/servicetest"
@@ -83,7 +83,7 @@ func TestRequestsSentToFormerLeaderAreRepeated(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				s := leaderWithoutLog(t)
 				receive := send(t.Context(), s)
 				s.respond(<-s.queue, answer{err: errNoLeader()})

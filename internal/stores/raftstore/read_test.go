@@ -15,6 +15,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/test/bubble"
 )
 
 func TestOnlyAnswersToThisRoundInThisTermConfirm(t *testing.T) {
@@ -113,7 +114,7 @@ func TestLeaderIsNotConfirmedByEarlierTerm(t *testing.T) {
 
 // Later rounds may have begun before the answer.
 func TestAnswerCountsForRoundOfItsQuestion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		s := &Store{peers: dialing(called{near})}
 		c := &s.confirmations

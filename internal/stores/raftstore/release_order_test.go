@@ -3,10 +3,10 @@ package raftstore
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 
 	"holdfast"
 	"holdfast/internal/locks/turns"
+	"holdfast/internal/test/bubble"
 )
 
 // The leader stops leading while an unlock is in flight. A later lock of the same owner must not reach the next leader first: the
@@ -25,7 +25,7 @@ func TestLaterRequestsWaitForReleaseThatLeaderHasSent(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				s := leaderWithoutLog(t)
 				receive := send(t.Context(), s)
 				p := <-s.queue

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/engine"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/filled"
 	"holdfast/internal/test/servicetest"
 )
@@ -26,7 +26,7 @@ func TestReleaseIsRepeatedAfterUnknownOutcome(t *testing.T) {
 		"done before":     {Returned: []holdfast.Token{token}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				s := leaderWithoutLog(t)
 				go func() {
 					s.respond(<-s.queue, answer{err: errUnknown(nil, "the leader has died")})
@@ -91,7 +91,7 @@ func TestReleaseContinuesAfterItsClientDisconnects(t *testing.T) {
 	} {
 		extended, ends := c.extended, c.extended || c.replaced || c.depends
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				s := leaderWithoutLog(t)
 				if c.alone {
 					s.peers = nil

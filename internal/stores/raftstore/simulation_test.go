@@ -13,9 +13,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/needs"
 	"holdfast/internal/test/proof"
 	"holdfast/internal/test/racetest"
@@ -130,7 +130,7 @@ func inVirtualTime(t *testing.T, f func(*testing.T)) {
 			panic(failed)
 		}
 	}()
-	synctest.Test(t, f)
+	bubble.Test(t, f)
 }
 
 // run lets clients work during faults, and then checks the state. When it returns, all goroutines of the world have ended.

@@ -7,11 +7,11 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/stores/raftstore/disk"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/logtest"
 	"holdfast/internal/test/raftsim"
 )
@@ -64,7 +64,7 @@ func TestMissingLogStopsStart(t *testing.T) {
 
 func TestSlowStartIsLogged(t *testing.T) {
 	for reads, want := range map[time.Duration]int{time.Millisecond: 0, time.Minute: 1} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			log, memory := new(logtest.Log), raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 			s, err := Open(t.Context(), Options{
 				Dir: "large", Logger: slog.New(slog.NewTextHandler(log, nil)),

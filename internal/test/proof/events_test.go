@@ -12,6 +12,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/verify"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 )
 
 // The events of a workload pass the check of holdfast verify: all of them, those from any moment on, those that remain
@@ -52,7 +53,7 @@ func TestEventsHoldTheRules(t *testing.T) {
 
 // eventsOf returns the events of a workload.
 func eventsOf(t *testing.T, seed uint64) (events []holdfast.Event) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
 		defer store.Close()
 		ctx, cancel := context.WithCancel(t.Context())

@@ -9,11 +9,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/bubble"
 )
 
 // work runs a workload in virtual time, and returns the history.
@@ -59,7 +59,7 @@ func TestMemoryHoldsTheRules(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			var history []Op
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				store := memory.New()
 				defer store.Close()
 				history = work(t, seed, 8*time.Second, func(int) holdfast.Service { return store })
@@ -252,7 +252,7 @@ func TestFlawsAreFound(t *testing.T) {
 			t.Parallel()
 			for seed := range uint64(runs) {
 				var history []Op
-				synctest.Test(t, func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
 					store := memory.New()
 					defer store.Close()
 					flaw := flaws(oneInTen(seed))[name]
@@ -272,7 +272,7 @@ func TestFlawsAreFound(t *testing.T) {
 // A loss of all state is found, too.
 func TestLossIsFound(t *testing.T) {
 	var history []Op
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		stores := []*memory.Store{memory.New()}
 		defer func() {
 			for _, store := range stores {

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"holdfast/cmd/holdfast/internal/settings"
 	"holdfast/internal/access/auth"
+	"holdfast/internal/test/bubble"
 )
 
 // Scripts and people make tokens at once.
@@ -41,7 +41,7 @@ func TestEditNamesTheFileOfACommandThatWasKilled(t *testing.T) {
 	if err := os.WriteFile(path+".new", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		file := authFile{AuthFile: settings.NonEmpty(path)}
 		err := file.edit(func(*auth.File) error { return nil })
 		if err == nil || !strings.Contains(err.Error(), path+".new exists") {

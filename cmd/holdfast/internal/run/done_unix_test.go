@@ -16,6 +16,7 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/cmd/holdfast/internal/settings"
 	"holdfast/holdfasttest"
+	"holdfast/internal/test/bubble"
 )
 
 // machine is a machine that starts the same job as others.
@@ -55,7 +56,7 @@ func (m *machine) record() {
 }
 
 func TestJobRunsOnceOnMachinesThatStartAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := holdfasttest.Start(t)
 		ran := make(chan string, 3)
 		for _, name := range []string{"a", "b", "c"} {
@@ -84,7 +85,7 @@ func TestJobRunsOnceOnMachinesThatStartAtOnce(t *testing.T) {
 }
 
 func TestProgramsAndCommandsDoNotRepeatEachOthersJobs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := holdfasttest.Start(t)
 		program := func(key string) (ran bool) {
 			ran, err := server.Client().Once(t.Context(), key, time.Hour, func(context.Context, []holdfast.Token) error {
@@ -118,7 +119,7 @@ func TestProgramsAndCommandsDoNotRepeatEachOthersJobs(t *testing.T) {
 func TestJobRunsAgainOnlyIfItsMachineDiedBeforeItWasRecorded(t *testing.T) {
 	for name, recorded := range map[string]bool{"before": false, "after": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				server := holdfasttest.Start(t)
 				dying := newMachine(t, server, "dying")
 				dying.begin()
@@ -165,7 +166,7 @@ func TestDefaultsOfJobsOutlastAReboot(t *testing.T) {
 // A machine that was suspended may notice the end of its command before anything else.
 func TestCommandThatDidNotHearOfALossEndsWellIfTheServerHasTheHold(t *testing.T) {
 	for away, want := range map[time.Duration]bool{9500 * time.Millisecond: true, 10500 * time.Millisecond: false} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			server := holdfasttest.Start(t)
 			m := newMachine(t, server, "m")
 			held := m.begin()
@@ -184,7 +185,7 @@ func TestCommandThatDidNotHearOfALossEndsWellIfTheServerHasTheHold(t *testing.T)
 
 // A command that was told of the loss may take a while to end.
 func TestLostHoldIsExtendedUntilItsCommandHasEnded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := holdfasttest.Start(t)
 		m := newMachine(t, server, "m")
 		held := m.begin()
@@ -213,7 +214,7 @@ func TestLostHoldIsExtendedUntilItsCommandHasEnded(t *testing.T) {
 
 // With --keep-going, the hold after an outage takes the place of the one before.
 func TestCommandThatWentOnHasOneHold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := holdfasttest.Start(t)
 		m := newMachine(t, server, "a")
 		m.KeepGoing = true

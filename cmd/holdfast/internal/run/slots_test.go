@@ -4,16 +4,16 @@ package run
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
 	"holdfast/holdfasttest"
+	"holdfast/internal/test/bubble"
 )
 
 func TestWaitForASlotNamesTheHolderOfTheNumber(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := holdfasttest.Start(t)
 		locks := server.Client()
 		maintenance := holdfast.LockRequest{UID: "admin", Keys: holdfast.Keys("gpu/0"), Exp: time.Hour}

@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
 )
 
 // CI systems end a job that prints nothing for ten minutes.
@@ -23,7 +23,7 @@ func TestLongWaitIsReportedAgain(t *testing.T) {
 	defer file.Close()
 	defer func(before *os.File) { os.Stderr = before }(os.Stderr)
 	os.Stderr = file
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		stop := reportWait(t.Context(), reportAfter, func(context.Context) (holdfast.Blocker, string) {
 			return holdfast.Blocker{Key: "a", UID: "anna"}, "waiting for anna"
 		})

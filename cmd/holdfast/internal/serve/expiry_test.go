@@ -12,13 +12,14 @@ import (
 
 	"holdfast/cmd/holdfast/internal/settings"
 	"holdfast/internal/access/certs"
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/logtest"
 )
 
 func TestExpiringCertificatesAreLogged(t *testing.T) {
 	const day = 24 * time.Hour
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		authority, err := certs.NewAuthority("test", time.Now(), 300*day)
 		if err != nil {
 			t.Fatal(err)

@@ -5,7 +5,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
+
+	"holdfast/internal/test/bubble"
 )
 
 func TestWrongClockIsLoggedWithStoreInMemory(t *testing.T) {
@@ -18,7 +19,7 @@ func TestWrongClockIsLoggedWithStoreInMemory(t *testing.T) {
 		s.Close()
 		return logged.String()
 	}
-	synctest.Test(t, func(t *testing.T) { // the clock begins in the year 2000
+	bubble.Test(t, func(t *testing.T) { // the clock begins in the year 2000
 		if log := open(t); !strings.Contains(log, "the wall clock is wrong") {
 			t.Errorf("log: %q", log)
 		}

@@ -9,15 +9,15 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
 )
 
 // Each change is logged once, and nothing else.
 func TestReadinessIsLoggedWhenItChanges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		var reason atomic.Pointer[error]
 		reason.Store(new(error))
@@ -52,7 +52,7 @@ func TestReadinessIsLoggedWhenItChanges(t *testing.T) {
 
 // A store that does not answer in time is not ready. The end of the service is not logged as another change.
 func TestSlowReadinessCheckMeansNotReady(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), readyInterval+readyInterval/2)
 		defer cancel()

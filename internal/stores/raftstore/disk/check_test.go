@@ -3,10 +3,10 @@ package disk
 import (
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
 )
 
@@ -23,7 +23,7 @@ func TestLogThatConflictsWithSnapshotIsDropped(t *testing.T) {
 		"it begins after the snapshot":                     {10, 12, 4, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				memory := raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 				for index := c.first; index <= c.last; index++ {
 					memory.StoreLog(&raft.Log{Index: index, Term: c.term})

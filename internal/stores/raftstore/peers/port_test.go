@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/wire"
 )
 
@@ -60,7 +61,7 @@ func TestHTTPClientLearnsThatItHasTheWrongPort(t *testing.T) {
 
 // Any program that reaches the port can cause refusals.
 func TestRefusalsDoNotFillTheLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var text strings.Builder
 		p := &Port{cluster: "C", id: "n1", options: Options{Logger: slog.New(slog.NewTextHandler(&text, nil))}, closing: t.Context()}
 		connect := func(secured bool) {

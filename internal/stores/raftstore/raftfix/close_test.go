@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
 )
 
@@ -25,7 +26,7 @@ func (l *slowLog) FirstIndex() (uint64, error) {
 
 // The log is closed after the transport. After that, nothing may read it.
 func TestClosedTransportDoesNotReadTheLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		disk := raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 		terms, err := NewTerms(disk)
 		if err != nil {

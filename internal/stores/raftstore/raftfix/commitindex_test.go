@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
 )
 
@@ -95,7 +96,7 @@ func (f *follower) receive(t *testing.T, term, prev, prevTerm, commit uint64, en
 // A former leader has an entry that no other node has. The new leader has committed another entry in its place, and first sends a
 // message without entries.
 func TestUncommittedEntryOfFormerLeaderIsNotApplied(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFollower(t)
 		f.receive(t, 2, 1, 1, 3, 2, 3)
 		f.receive(t, 2, 3, 2, 3, 4) // only this node has entry 4 of term 2

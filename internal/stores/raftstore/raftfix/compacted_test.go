@@ -3,10 +3,10 @@ package raftfix
 import (
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
 )
 
@@ -43,7 +43,7 @@ func TestEntriesInSnapshotAreLeftOut(t *testing.T) {
 		"again, before any snapshot":         {[2]uint64{1, 8}, 0, request{0, 1, 9, 8}, request{0, 1, 9, 8}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				memory := raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 				if c.snapshot > 0 {
 					sink, _ := memory.Create(1, c.snapshot, 2, raft.Configuration{}, 1, nil)

@@ -6,14 +6,15 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"holdfast/internal/test/bubble"
 )
 
 func TestRepeatedRaftErrorsAreLoggedOncePerMinute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		logger := Logger(slog.New(slog.NewTextHandler(&out, nil)))
 		says := func(want int, message string, args ...any) {

@@ -3,10 +3,11 @@ package raftfix
 import (
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"holdfast/internal/test/bubble"
 )
 
 // fullPipeline is full: AppendEntries blocks until it is closed.
@@ -27,7 +28,7 @@ func (c *fullPipeline) Close() error {
 }
 
 func TestFullPipelineIsClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := Pipeline{&fullPipeline{closed: make(chan struct{})}}
 		began := time.Now()
 		if _, err := p.AppendEntries(nil, nil); err != raft.ErrPipelineShutdown {

@@ -5,11 +5,11 @@ import (
 	"io"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
 )
 
@@ -44,7 +44,7 @@ func (p outboxPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEn
 }
 
 func TestDeposedLeaderSendsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		memory := raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 		memory.SetUint64(KeyCurrentTerm, 3)
 		terms, err := NewTerms(memory)
@@ -87,7 +87,7 @@ func TestDeposedLeaderSendsNothing(t *testing.T) {
 
 // A leader that has stepped down in its own term must not keep followers from electing another one.
 func TestNodeThatDoesNotLeadSendsNoHeartbeats(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFollower(t)
 		terms, err := NewTerms(f.disk)
 		if err != nil {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"holdfast/internal/test/bubble"
 )
 
 // A leader is paused while it sends a snapshot. The follower must vote for another leader.
@@ -20,7 +22,7 @@ func TestFollowerVotesWhileSnapshotStalls(t *testing.T) {
 		"a snapshot that it does not": {last: 1, wait: 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := newFollower(t)
 				f.receive(t, 2, 1, 1, 0, 2)
 				snapshot, leader := io.Pipe()
@@ -59,7 +61,7 @@ func TestFollowerVotesWhileSnapshotStalls(t *testing.T) {
 }
 
 func TestSnapshotReaderReturnsAllData(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := &Transport{closed: make(chan struct{})}
 		data := bytes.Repeat([]byte("0123456789"), 50_000)
 		source, sender := io.Pipe()

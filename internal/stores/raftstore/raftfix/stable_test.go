@@ -5,10 +5,11 @@ import (
 	"log/slog"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"holdfast/internal/test/bubble"
 )
 
 // fullUntil is a disk that is full until a given time.
@@ -25,7 +26,7 @@ func (f fullUntil) SetUint64(key []byte, value uint64) error {
 }
 
 func TestTermIsWrittenOnceDiskHasRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		inner := raft.NewInmemStore()
 		s := stableStore{StableStore: fullUntil{inner, time.Now().Add(time.Minute)}, closing: t.Context(), logger: slog.New(slog.DiscardHandler)}
 		if err := s.SetUint64([]byte("CurrentTerm"), 7); err != nil {
@@ -39,7 +40,7 @@ func TestTermIsWrittenOnceDiskHasRoom(t *testing.T) {
 
 // A store with a full disk must still close.
 func TestWritingTermEndsWithStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		s := stableStore{StableStore: fullUntil{raft.NewInmemStore(), time.Now().Add(time.Hour)}, closing: ctx, logger: slog.New(slog.DiscardHandler)}
 		done := make(chan struct{})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
 )
 
@@ -28,7 +29,7 @@ func TestHeartbeatDoesNotSetTermBack(t *testing.T) {
 		"of the one that is being written":      {sent: 4, writing: true, concurrent: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				memory := raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 				memory.SetUint64(KeyCurrentTerm, 3)
 				terms, err := NewTerms(memory)
@@ -89,7 +90,7 @@ func (u unread) GetUint64([]byte) (uint64, error) { return 0, u.err }
 
 // After a failed write, the next attempt must write the term.
 func TestFailedWriteLeavesTermUnchanged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		memory := raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 		terms, err := NewTerms(memory)
 		if err != nil {

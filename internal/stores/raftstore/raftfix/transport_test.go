@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
 )
 
@@ -31,7 +32,7 @@ func TestSnapshotOfKnownEntriesIsNotInstalled(t *testing.T) {
 		"it comes from a new leader":           {index: 5, term: 2, leader: 4, success: false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				memory := raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 				memory.SetUint64(KeyCurrentTerm, 3)
 				sink, _ := memory.Create(1, 3, 2, raft.Configuration{}, 1, nil)
@@ -75,7 +76,7 @@ func TestSnapshotOfKnownEntriesIsNotInstalled(t *testing.T) {
 
 // A follower gets a snapshot while it still writes the same entries and newer ones.
 func TestSnapshotOfEntriesBeingWrittenIsNotInstalled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFollower(t)
 		members := raft.Configuration{Servers: []raft.Server{{ID: "n0", Address: "n0@"}, {ID: "n1", Address: "n1@"}, {ID: "n2", Address: "n2@"}}}
 		from := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("n1"), Addr: []byte("n1@")}
@@ -117,7 +118,7 @@ func (d droppingLog) GetLog(index uint64, entry *raft.Log) error {
 }
 
 func TestSnapshotOfEntriesBeingDroppedIsNotInstalled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		memory := raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 		memory.SetUint64(KeyCurrentTerm, 3)
 		for index := uint64(1); index <= 9; index++ {
@@ -138,7 +139,7 @@ func TestSnapshotOfEntriesBeingDroppedIsNotInstalled(t *testing.T) {
 
 // A snapshot has arrived, but cannot be opened, since the process has no free file descriptor.
 func TestSnapshotThatWasNotRestoredIsInstalledAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFollower(t)
 		f.patched.Started(f.raft)
 		f.restoreErrors = []error{errors.New("too many open files")}

@@ -7,11 +7,11 @@ import (
 	"math/rand/v2"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
 )
 
@@ -26,7 +26,7 @@ func fullLog(closing context.Context) (*truncatedLog, *raftsim.Disk) {
 }
 
 func TestLogIsClearedOnceDiskHasRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		log, memory := fullLog(t.Context())
 		for _, some := range [][2]uint64{{4, 7}, {5, 8}, {1, 3}} {
 			if err := log.DeleteRange(some[0], some[1]); !errors.Is(err, syscall.ENOSPC) {
@@ -44,7 +44,7 @@ func TestLogIsClearedOnceDiskHasRoom(t *testing.T) {
 }
 
 func TestEndOfLogIsReplacedOnceDiskHasRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		log, memory := fullLog(t.Context())
 		memory.RefusesDrops, memory.LastWithRoom = false, 5
 		if err := log.StoreLogs([]*raft.Log{{Index: 9}}); !errors.Is(err, syscall.ENOSPC) {
@@ -66,7 +66,7 @@ func TestEndOfLogIsReplacedOnceDiskHasRoom(t *testing.T) {
 
 // A store with a full disk must still close.
 func TestClearingLogEndsWithStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		log, _ := fullLog(ctx)
 		done := make(chan struct{})

@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"holdfast/internal/test/bubble"
 )
 
 // A node that crashes while it writes its vote must not vote later for a candidate with a shorter log.
@@ -15,7 +16,7 @@ func TestCrashDuringVoteLeavesWholeVoteOrNone(t *testing.T) {
 	const self, candidate, other = "self", "candidate", "other"
 	for writes := range 3 { // the number of writes before the crash
 		t.Run(fmt.Sprintf("after %d writes", writes), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				store := raft.NewInmemStore()
 				config := raft.DefaultConfig()
 				config.LocalID, config.LogLevel = self, "OFF"

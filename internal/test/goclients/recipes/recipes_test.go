@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
@@ -19,12 +18,13 @@ import (
 	"holdfast"
 	"holdfast/client"
 	"holdfast/holdfasttest"
+	"holdfast/internal/test/bubble"
 )
 
 var _ = serve // it listens, and waits for a signal
 
 func TestJobOfCronRunsOnOneMachine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := holdfasttest.Start(t)
 		var runs atomic.Int32
 		for range 3 {
@@ -52,7 +52,7 @@ func TestJobOfGocronRunsOnOneMachine(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				server := holdfasttest.Start(t)
 				var runs atomic.Int32
 				for range 3 {
@@ -78,7 +78,7 @@ func TestJobOfGocronRunsOnOneMachine(t *testing.T) {
 }
 
 func TestHandlerRefusesWhileAnotherOneWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := holdfasttest.Start(t)
 		handler := pay(server.Client(), func(context.Context, []holdfast.Token) error { time.Sleep(time.Minute); return nil })
 		status := func() int {
@@ -101,7 +101,7 @@ func TestHandlerRefusesWhileAnotherOneWorks(t *testing.T) {
 func TestWaitIsASpanWithoutAnError(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	otel.SetTracerProvider(trace.NewTracerProvider(trace.WithSpanProcessor(spans)))
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := holdfasttest.Start(t)
 		locks := server.ClientWith(client.Options{Observer: telemetry{}})
 		ctx, request := otel.Tracer("test").Start(t.Context(), "request")
