@@ -112,7 +112,9 @@ func (s *session) logIn(name, token string) reply {
 	}
 	caller := s.server.options.Keyring.Token(token)
 	if caller == nil || name != "default" && name != "" && name != caller.Name() {
+		s.input.arrivals.Suspend() // the locks of other clients must not wait for this delay
 		s.server.attempts.Delay(s.remote.String(), s.server.options.Logger, nil, s.server.ctx.Done())
+		s.input.arrivals.Resume()
 		return errWrongPass
 	}
 	s.identify(caller, s.name)

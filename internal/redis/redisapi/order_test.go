@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"log/slog"
 	"net"
 	"strconv"
 	"strings"
@@ -12,7 +13,10 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/access/auth"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/test/apitest"
+	"holdfast/internal/test/logtest"
 	"holdfast/internal/test/stalled"
 )
 
@@ -303,5 +307,36 @@ func TestPipelineIsNotLate(t *testing.T) {
 				t.Errorf("the lock has waited for the pipeline until %d tickets were cancelled", n)
 			}
 		})
+	}
+}
+
+func TestDelayForAWrongPasswordDelaysNoOtherClient(t *testing.T) {
+	network := stalled.New(t, NewTracker())
+	var log logtest.Log
+	server := New(newMemory(t), Options{
+		Keyring: keyring(auth.Entry{Name: "a", Grants: []auth.Grant{{Verbs: auth.Lock}}}),
+		Logger:  slog.New(slog.NewTextHandler(&log, nil)),
+	})
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	address := serveOn(t, server, network.Listener(l))
+	owner, stranger := dial(t, address), dial(t, address)
+	owner.command("+OK", "AUTH", "token of a")
+
+	// All of these arrive together, and those after the first ten are delayed by a second each.
+	if _, err := stranger.conn.Write([]byte(strings.Repeat("AUTH wrong\r\n", 30))); err != nil {
+		t.Fatal(err)
+	}
+	apitest.Eventually(t, func() string {
+		if !strings.Contains(log.String(), "wrong tokens") {
+			return "the server has not delayed a wrong password yet"
+		}
+		return ""
+	})
+	owner.expect("SET job me NX PX 30000", "+OK")
+	if n := network.Cancelled(); n != 0 {
+		t.Errorf("the lock waited for the delayed connection until the server gave up %d times, want 0", n)
 	}
 }

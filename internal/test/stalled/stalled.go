@@ -66,6 +66,9 @@ func (n *Network) AwaitWaiter(answered <-chan struct{}) {
 	}
 }
 
+// Cancelled returns how often a request has stopped waiting for input that was not handled in time.
+func (n *Network) Cancelled() int { return n.tracker.Cancelled() }
+
 type listener struct {
 	net.Listener
 	network *Network
