@@ -256,6 +256,24 @@ func TestRelockOfAHoldFromBeforeTheStartDoesNotOvertakeUnlock(t *testing.T) {
 	s.wantHolders("k", "me")
 }
 
+func TestRelockDoesNotConfirmAHoldThatExpiredWhileItWaited(t *testing.T) {
+	store := openStore(t)
+	s := openStallable(t, store, false)
+	first, second := s.connect("stream"), s.connect("http/1.1")
+	resume := s.network.Stall(first.conn)
+	first.send("check", `"keys":"other"`)
+	// The first grant of a server may be a relock, so it waits for the stalled connection.
+	locked := second.send("lock", `"uid":"me","keys":"k","exp":20`)
+	s.network.AwaitWaiter(nil)
+	if _, err := store.Lock(t.Context(), lockRequest("next", "k", time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	resume()
+	if status := locked(); status != 409 {
+		t.Errorf("the lock got status %d although its hold had expired, want 409", status)
+	}
+}
+
 func TestNewLockDoesNotWaitForOtherConnections(t *testing.T) {
 	s := openStallable(t, openStore(t), false)
 	time.Sleep(20 * time.Millisecond) // so that the first hold is clearly younger than the server

@@ -142,18 +142,17 @@ func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, from *arrival.
 	})
 }
 
-// confirm returns grant if no earlier unlock can end its holds. Otherwise it applies the lock
-// request again, after these unlocks, and returns the new result.
+// confirm returns grant if no earlier unlock can end its holds, and the wait for that knowledge has
+// used little of their TTL. Otherwise it applies the lock request again, after these unlocks, and
+// returns the new result.
 func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Grant, from *arrival.Conn) (holdfast.Grant, error) {
 	granted := monotonic.Now()
 	turns.From(ctx).End() // the store would make the unlocks wait for this call
 	r.learnVersions(ctx, grant.Tokens[0])
 	from.WaitAll()
 	overlaps, inFlight := r.unlocks.overlaps(call)
-	if !overlaps {
-		if waited := time.Since(granted); waited > grant.Exp/10 { // more than clients keep in reserve
-			grant.Exp = max(time.Millisecond, grant.Exp-waited.Truncate(time.Millisecond))
-		}
+	stale := time.Since(granted) > grant.Exp/10 // more than clients keep in reserve; the holds may have expired
+	if !overlaps && !stale {
 		return grant, nil
 	}
 	// After this wait, an unlock that is still in flight has at least its place in the store's order.
