@@ -7,6 +7,7 @@ import (
 	"holdfast"
 	"holdfast/internal/access/auth"
 	"holdfast/internal/access/certs"
+	"holdfast/internal/http/httpserver"
 )
 
 // access is the right that a route requires. Which keys a caller may lock or list is checked for each call, by auth.Guard.
@@ -64,6 +65,8 @@ func (h *Handler) authenticate(x *exchange) (*auth.Caller, error) {
 			return caller, nil
 		}
 	}
+	done := httpserver.Dismiss(x.request) // the locks of other clients must not wait for this delay
+	defer done()
 	h.attempts.Delay(x.request.RemoteAddr, h.options.Logger, x.request.Context().Done(), h.stopping.Done())
 	return nil, unauthenticated("Authorization: not a valid Bearer token")
 }

@@ -181,6 +181,41 @@ func TestRelockWaitsForTheHandlerOfAnUnlock(t *testing.T) {
 	}
 }
 
+// dismissingHandler delays unlocks as the API delays requests with a wrong access token.
+type dismissingHandler slowHandler
+
+func (h dismissingHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path != "/unlock" {
+		h.Handler.ServeHTTP(w, r)
+		return
+	}
+	done := httpserver.Dismiss(r)
+	defer done()
+	close(h.began)
+	<-h.proceed
+	w.WriteHeader(http.StatusUnauthorized)
+}
+
+func TestRelockDoesNotWaitForADismissedRequest(t *testing.T) {
+	for _, protocol := range []string{"http/1.1", "h2"} {
+		t.Run(protocol, func(t *testing.T) {
+			store, log := openStore(t), slog.New(slog.DiscardHandler)
+			handler := dismissingHandler{New(store, Options{Logger: log}), make(chan struct{}), make(chan struct{})}
+			defer close(handler.proceed)
+			s := &stallable{network: stalled.New(t, httpserver.NewTracker())}
+			run := func(server *httpserver.Server, l net.Listener) error { return server.Serve(s.network.Listener(l)) }
+			s.testServer = &testServer{apitest.Serve(t, store, httpserver.New(handler, httpserver.Limits{}, 10, log), run), handler.Handler}
+			s.Lock("me", "k")
+			s.connect(protocol).send("unlock", `"uid":"stranger","tokens":[]`)
+			apitest.Receive(t, handler.began)
+			s.Lock("me", "k")
+			if n := s.network.Cancelled(); n != 0 {
+				t.Errorf("the relock waited for the dismissed request until the server gave up %d times, want 0", n)
+			}
+		})
+	}
+}
+
 func TestRelockDoesNotOvertakeUnlock(t *testing.T) {
 	for _, test := range []struct {
 		unlock, lock string

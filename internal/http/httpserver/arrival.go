@@ -44,6 +44,22 @@ func pinUnlock(r *http.Request) *arrival.Pin {
 	return nil
 }
 
+// pinKey is the context key of the result of pinUnlock.
+type pinKey struct{}
+
+// Dismiss declares that r will be rejected, so that no lock request waits for it. The handler must
+// call done before it returns.
+func Dismiss(r *http.Request) (done func()) {
+	pin, _ := r.Context().Value(pinKey{}).(*arrival.Pin)
+	pin.Release()
+	if r.ProtoMajor == 2 { // the connection is still being read, and may carry other requests
+		return func() {}
+	}
+	arrivals := Arrivals(r.Context())
+	arrivals.Suspend()
+	return arrivals.Resume
+}
+
 // The layout of HTTP/2 frames (RFC 9113, section 4.1).
 const (
 	frameHeaderSize = 9

@@ -100,7 +100,10 @@ func New(handler Handler, limits Limits, maxStreams int, logger *slog.Logger) *S
 
 // serveHTTP handles every request that net/http has read.
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
-	defer pinUnlock(r).Release()
+	if pin := pinUnlock(r); pin != nil {
+		defer pin.Release()
+		r = r.WithContext(context.WithValue(r.Context(), pinKey{}, pin))
+	}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok && c.tlsState != nil {
 		r.TLS = c.tlsState
 	}
