@@ -123,12 +123,12 @@ func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (sto
 	return result, err
 }
 
-// transactAsUpdate sends the changes of t to a leader of 6b439c89 that has rejected them as a
-// transaction. Such a leader still accepts updates of existing holds, so Redis clients can renew
-// and release their locks during a rolling upgrade, when one node is down.
+// transactAsUpdate sends t to a leader of 6b439c89 that has rejected it as a transaction. Such a
+// leader still accepts updates of existing holds, so Redis clients can renew and release their locks
+// during a rolling upgrade, when one node is down. It applies several updates in several steps, so
+// only a single change can be sent this way.
 func (r remoteLeader) transactAsUpdate(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
-	usesFreeKey := slices.ContainsFunc(t.Changes, func(u storeapi.Update) bool { return u.UID == "" })
-	if usesFreeKey || t.Floor > 0 {
+	if len(t.Changes) != 1 || t.Changes[0].UID == "" || t.Floor > 0 {
 		return storeapi.Transacted{}, holdfast.Unavailable(nil,
 			"the leader runs an earlier version, which accepts this command only when every node is reachable")
 	}

@@ -45,9 +45,12 @@ func TestFollowerChangesHoldsAtLeaderWithoutTransactions(t *testing.T) {
 
 	take := storeapi.Update{Token: holdfast.Token{Key: "y"}, NewNote: "n", Exp: time.Hour}
 	remote, _ := follower.currentLeader() // the store itself would retry until its timeout
-	_, err := remote.Transact(t.Context(), storeapi.Transaction{Owner: "v", Changes: []storeapi.Update{take}})
-	if holdfast.ErrorCode(err) != holdfast.CodeUnavailable || isUnknown(err) {
-		t.Errorf("a transaction that takes a key returned %v; want a rejection with a known outcome", err)
+	release := storeapi.Update{UID: "u", Token: token, Note: "n", Release: true}
+	for _, changes := range [][]storeapi.Update{{take}, {release, release}} {
+		_, err := remote.Transact(t.Context(), storeapi.Transaction{Owner: "v", Changes: changes})
+		if holdfast.ErrorCode(err) != holdfast.CodeUnavailable || isUnknown(err) {
+			t.Errorf("the transaction %+v returned %v; want a rejection with a known outcome", changes, err)
+		}
 	}
 
 	update(storeapi.Update{Note: "other", Release: true}, false)
