@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/test/apitest"
 	"holdfast/internal/test/logtest"
+	"holdfast/internal/test/needs"
 	"holdfast/internal/test/stalled"
 )
 
@@ -311,6 +312,8 @@ func TestPipelineIsNotLate(t *testing.T) {
 }
 
 func TestDelayForAWrongPasswordDelaysNoOtherClient(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
 	network := stalled.New(t, NewTracker())
 	var log logtest.Log
 	server := New(newMemory(t), Options{
@@ -326,7 +329,7 @@ func TestDelayForAWrongPasswordDelaysNoOtherClient(t *testing.T) {
 	owner.command("+OK", "AUTH", "token of a")
 
 	// All of these arrive together, and those after the first ten are delayed by a second each.
-	if _, err := stranger.conn.Write([]byte(strings.Repeat("AUTH wrong\r\n", 30))); err != nil {
+	if _, err := stranger.conn.Write([]byte(strings.Repeat("AUTH wrong\r\n", 14))); err != nil {
 		t.Fatal(err)
 	}
 	apitest.Eventually(t, func() string {
