@@ -165,6 +165,13 @@ func (g *group) jobExited() bool {
 	return err == nil && len(roots) == 0
 }
 
+// survivedKillFor reports whether the job first received SIGKILL at least d ago.
+func (g *group) survivedKillFor(d time.Duration) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return !g.killedAt.IsZero() && time.Since(g.killedAt) >= d
+}
+
 // describeJob names the first processes of the job, for a message.
 func (g *group) describeJob() string {
 	const maxNamed = 5

@@ -24,6 +24,10 @@ const (
 
 	// reportShutdownAfter is when the guard prints which processes it is waiting for.
 	reportShutdownAfter = 2 * time.Second
+
+	// abandonAfter is how long the guard waits for processes that survive SIGKILL after the lock is
+	// lost, such as those of another user. The wait no longer protects anything then.
+	abandonAfter = 2 * time.Second
 )
 
 // shutdown is the state of an interrupted job whose command has exited.
@@ -71,7 +75,17 @@ func (g *guard) commandExited(status syscall.WaitStatus) {
 // finished reports whether the lock may be released. After a normal exit of the command, that is
 // immediately, so that a job can start a daemon.
 func (g *guard) finished() bool {
-	return g.status != nil && (g.shutdown.began.IsZero() || g.group.jobExited())
+	if g.status == nil {
+		return false
+	}
+	if g.shutdown.began.IsZero() || g.group.jobExited() {
+		return true
+	}
+	if g.lost && g.group.survivedKillFor(abandonAfter) {
+		g.say("cannot kill " + g.group.describeJob())
+		return true
+	}
+	return false
 }
 
 // continueShutdown signals the processes that remain after the command, and schedules the next
