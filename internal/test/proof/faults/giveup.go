@@ -127,6 +127,9 @@ func (r *round) excuse(op *proof.Op) {
 	if during(op, r.withoutRedis, redisTimeout) {
 		op.Unanswered = false // the server does not repeat a release that Redis has not answered
 	}
+	if r.leaderEndedAfter(op) {
+		op.GaveUp = false // only the leader that has made a grant knows whether it is safe to revoke
+	}
 	changes := 0
 	for _, at := range r.leaderChanges {
 		if op.Call <= at && at <= until {
@@ -139,6 +142,22 @@ func (r *round) excuse(op *proof.Op) {
 		// have chosen their uid, so another call may rely on the hold.
 		op.GaveUp = false
 	}
+}
+
+// revocationTime is how long a follower may need to notice that its client has given up, and to
+// have the leader revoke the grant.
+const revocationTime = 2 * time.Second
+
+// leaderEndedAfter reports whether the process that led when a client gave up op has ended before a
+// revocation could reach it.
+func (r *round) leaderEndedAfter(op *proof.Op) bool {
+	var leader *Process
+	for i, at := range r.leaderChanges {
+		if at <= op.Return {
+			leader = r.leaders[i]
+		}
+	}
+	return leader != nil && leader.EndedBetween(op.Return, op.Return+int64(revocationTime))
 }
 
 // longer returns for how many more ms something exists whose time begins again with each new leader.
@@ -177,6 +196,7 @@ func (r *round) watchLeaders(ctx context.Context) {
 			r.mu.Lock()
 			for range bytes.Count(log[read[p.Name]:], []byte(`"msg":"leading"`)) {
 				r.leaderChanges = append(r.leaderChanges, now())
+				r.leaders = append(r.leaders, p)
 			}
 			r.mu.Unlock()
 			read[p.Name] = int64(len(log))

@@ -51,6 +51,7 @@ type round struct {
 
 	clientsEnd    int64 // when the clients are stopped
 	leaderChanges []int64
+	leaders       []*Process // the new leader of each change
 	withoutRedis  [][2]int64 // when Redis, or a connection to it, had a fault
 	takenBack     [][2]int64 // when a primary of Redis made changes that were lost
 	betweenNodes  [][2]int64 // when a connection between two nodes had a fault
