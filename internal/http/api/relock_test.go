@@ -309,6 +309,34 @@ func TestRelockDoesNotConfirmAHoldThatExpiredWhileItWaited(t *testing.T) {
 	}
 }
 
+// failsSecondAttempt is a store that is unavailable when a relock is applied again. The first attempt
+// of a request uses StartLock instead of Lock.
+type failsSecondAttempt struct{ storeapi.Store }
+
+func (failsSecondAttempt) Lock(context.Context, holdfast.LockRequest) (holdfast.Grant, error) {
+	return holdfast.Grant{}, holdfast.Unavailable(nil, "the store is full")
+}
+
+func TestFailedSecondAttemptOfARelockHasAnUnknownOutcome(t *testing.T) {
+	s := openStallable(t, failsSecondAttempt{openStore(t)}, false)
+	version := s.Lock("me", "k")
+	first := s.connect("stream")
+	resume := s.network.Stall(first.conn)
+	first.send("unlock", fmt.Sprintf(`"uid":"me","tokens":[{"key":"k","version":%d}]`, version))
+	var rejection struct{ Outcome string }
+	answered := make(chan struct{})
+	go func() {
+		defer close(answered)
+		s.Post("/lock", `{"uid":"me","keys":"k","exp":60000}`).WantStatus(503).Decode(&rejection)
+	}()
+	s.network.AwaitWaiter(answered)
+	resume()
+	apitest.Receive(t, answered)
+	if rejection.Outcome != "unknown" {
+		t.Errorf("got the outcome %q, want \"unknown\"", rejection.Outcome)
+	}
+}
+
 func TestNewLockDoesNotWaitForOtherConnections(t *testing.T) {
 	s := openStallable(t, openStore(t), false)
 	time.Sleep(20 * time.Millisecond) // so that the first hold is clearly younger than the server

@@ -164,10 +164,13 @@ func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Gra
 	again, err := r.service.Lock(ctx, req)
 	r.Revoke(call.UID, grant.Tokens) // spares the holds that the second grant contains
 	req.Wait = time.Until(call.waitEnd).Truncate(time.Millisecond)
-	if holdfast.ErrorCode(err) != holdfast.CodeLocked || req.Wait <= 0 {
-		return again, err
+	if holdfast.ErrorCode(err) == holdfast.CodeLocked && req.Wait > 0 {
+		again, err = r.wait(ctx, call.from, req, func(ctx context.Context) (holdfast.Grant, error) { return r.service.Lock(ctx, req) })
 	}
-	return r.wait(ctx, call.from, req, func(ctx context.Context) (holdfast.Grant, error) { return r.service.Lock(ctx, req) })
+	if holdfast.ErrorCode(err) == holdfast.CodeUnavailable {
+		err = holdfast.Unknown(err) // the first grant took effect, and its revocation may have failed too
+	}
+	return again, err
 }
 
 // learnVersions finds out whether a hold was granted after this server started. Until one was, any
