@@ -84,7 +84,11 @@ func TestNodesChangeTheirCertificateAuthority(t *testing.T) {
 		w := &secured{TCP: peers.TCP{TLS: source.Peer}}
 		n := newNode(t, id, t.TempDir(), nodes...)
 		n.options.Node.network = w
+		n.options.Node.ElectionTimeout = stableElectionTimeout // reconnecting must not cost the leader its office
 		nodes, sources, networks = append(nodes, n.start()), append(sources, source), append(networks, w)
+		if len(nodes) == 1 {
+			n.elect()
+		}
 	}
 	awaitVoters(t, nodes...)
 
