@@ -80,6 +80,10 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 	return spans
 }
 
+// idleLeader is how long a process may still appear to lead after its last entry in the log. That
+// time is missing from the duration of a hold, like the time without any leader.
+const idleLeader = time.Second
+
 // count goes on after a change of the clock.
 func (s *span) count(last, now *change) {
 	s.twoClocks = s.twoClocks || now.process
@@ -87,7 +91,7 @@ func (s *span) count(last, now *change) {
 		s.begin += by
 	}
 	if now.process {
-		s.late += now.to.Sub(now.from)
+		s.late += now.to.Sub(now.from) + idleLeader
 	}
 }
 
