@@ -55,6 +55,9 @@ func Dismiss(r *http.Request) (done func()) {
 	if r.ProtoMajor == 2 { // the connection is still being read, and may carry other requests
 		return func() {}
 	}
+	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
+		c.unpinAhead() // the watch of the previous request may have read this one
+	}
 	arrivals := Arrivals(r.Context())
 	arrivals.Suspend()
 	return arrivals.Resume
