@@ -127,11 +127,11 @@ func Unavailable(cause error, format string, args ...any) *Error {
 // for a request that may still take effect, such as a queued request. If
 // there is no such error, it returns err.
 func Unknown(err error) error {
-	refusal, ok := errors.AsType[*Error](err)
+	rejection, ok := errors.AsType[*Error](err)
 	if !ok {
 		return err
 	}
-	unknown := *refusal
+	unknown := *rejection
 	unknown.OutcomeUnknown = true
 	return &unknown
 }

@@ -41,19 +41,19 @@ func TestRefusalsSayWhy(t *testing.T) {
 // Unknown changes a copy of the refusal, not the original. It returns all other
 // errors unchanged.
 func TestUnknownMarksACopy(t *testing.T) {
-	refusal := holdfast.Unavailable(io.EOF, "gone")
-	unknown := holdfast.Unknown(fmt.Errorf("wrapped: %w", refusal))
+	rejection := holdfast.Unavailable(io.EOF, "gone")
+	unknown := holdfast.Unknown(fmt.Errorf("wrapped: %w", rejection))
 	if e, ok := unknown.(*holdfast.Error); !ok || !e.OutcomeUnknown || e.Code != holdfast.CodeUnavailable || e.Message != "gone" {
 		t.Errorf("%+v", unknown)
 	}
-	if refusal.OutcomeUnknown {
+	if rejection.OutcomeUnknown {
 		t.Error("the refusal has changed")
 	}
 	if holdfast.Unknown(io.EOF) != io.EOF || holdfast.Unknown(nil) != nil {
 		t.Error("another error has changed")
 	}
 	for want, err := range map[holdfast.Code]error{
-		holdfast.CodeUnavailable: fmt.Errorf("wrapped: %w", refusal), "": io.EOF,
+		holdfast.CodeUnavailable: fmt.Errorf("wrapped: %w", rejection), "": io.EOF,
 	} {
 		if got := holdfast.ErrorCode(err); got != want {
 			t.Errorf("the code of %v is %q", err, got)

@@ -27,7 +27,7 @@ func (r LockRequest) Normal() (LockRequest, error) {
 			return r, err
 		}
 	}
-	keys, err := once(r.Keys)
+	keys, err := dedupeAsks(r.Keys)
 	if err != nil {
 		return r, err
 	}
@@ -261,7 +261,7 @@ func (a *Ask) valid() error {
 
 // once returns asks without repeated keys, in the same order. Two asks for a key
 // that differ in mode or limit are an error. A single ask is returned without a copy.
-func once(asks []Ask) ([]Ask, error) {
+func dedupeAsks(asks []Ask) ([]Ask, error) {
 	if len(asks) == 1 {
 		return asks, nil
 	}

@@ -35,12 +35,12 @@ func tokensOf(keys ...string) []holdfast.Token {
 // field. An empty field means that err must be nil.
 func wantInvalid(t *testing.T, err error, field string) {
 	t.Helper()
-	var refusal *holdfast.Error
+	var rejection *holdfast.Error
 	switch {
 	case field == "" && err != nil:
 		t.Errorf("refused: %v", err)
 	case field == "":
-	case !errors.As(err, &refusal) || refusal.Code != holdfast.CodeInvalid || !strings.HasPrefix(refusal.Message, field+":"):
+	case !errors.As(err, &rejection) || rejection.Code != holdfast.CodeInvalid || !strings.HasPrefix(rejection.Message, field+":"):
 		t.Errorf("got %v, want CodeInvalid for %s", err, field)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // Cluster returns the nodes of a cluster, as seen by the node that answers. A server
 // that belongs to no cluster refuses with CodeNotFound.
 func (o Operations) Cluster(ctx context.Context) (holdfast.Cluster, error) {
-	return ask(ctx, o.client, &rpc.Call{Method: http.MethodGet, Path: "cluster", Field: "id"}, wire.Read[holdfast.Cluster])
+	return callAndDecode(ctx, o.client, &rpc.Call{Method: http.MethodGet, Path: "cluster", ResponseField: "id"}, wire.Read[holdfast.Cluster])
 }
 
 // RemoveNode removes a node from the cluster. The node stops, and its data directory
@@ -34,8 +34,8 @@ func (c *Client) changeCluster(ctx context.Context, reason string, call *rpc.Cal
 	if err := holdfast.ValidReason(reason); err != nil {
 		return err
 	}
-	call.Query, call.Field, call.Once = queryOf(map[string]any{"reason": reason}), "id", true
-	_, err := ask(ctx, c, call, wire.Read[holdfast.Cluster])
+	call.Query, call.ResponseField, call.NoRetry = queryOf(map[string]any{"reason": reason}), "id", true
+	_, err := callAndDecode(ctx, c, call, wire.Read[holdfast.Cluster])
 	return err
 }
 

@@ -96,8 +96,8 @@ func ExampleWait() {
 	defer first.Unlock(ctx)
 
 	_, err = locks.Hold(ctx, holdfast.Keys("nightly"), client.Wait(0))
-	if refusal, ok := errors.AsType[*holdfast.Error](err); ok && refusal.Code == holdfast.CodeLocked {
-		fmt.Println(refusal.Blockers[0].UID, "holds it:", refusal.Blockers[0].Note)
+	if rejection, ok := errors.AsType[*holdfast.Error](err); ok && rejection.Code == holdfast.CodeLocked {
+		fmt.Println(rejection.Blockers[0].UID, "holds it:", rejection.Blockers[0].Note)
 	}
 	// Output: machine-1 holds it: report of Monday
 }

@@ -384,9 +384,9 @@ func TestHoldWaitsAsLongAsRequested(t *testing.T) {
 		for _, wait := range []time.Duration{0, 5 * time.Second} {
 			began := time.Now()
 			held, err := w.client.Hold(t.Context(), holdfast.Keys("x"), client.Wait(wait))
-			refusal, ok := errors.AsType[*holdfast.Error](err)
-			if held != nil || !ok || refusal.Code != holdfast.CodeLocked ||
-				refusal.Blockers[0].UID != first.UID() || refusal.Blockers[0].Note != "nightly" {
+			rejection, ok := errors.AsType[*holdfast.Error](err)
+			if held != nil || !ok || rejection.Code != holdfast.CodeLocked ||
+				rejection.Blockers[0].UID != first.UID() || rejection.Blockers[0].Note != "nightly" {
 				t.Fatalf("got %v, %v", held, err)
 			}
 			if took := time.Since(began); took != wait {
@@ -400,8 +400,8 @@ func TestHoldWaitsAsLongAsRequested(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Minute {
 			t.Fatalf("at the end of ctx: %v after %v", err, time.Since(began))
 		}
-		refusal, ok := errors.AsType[*holdfast.Error](err)
-		if !ok || refusal.Blockers[0].UID != first.UID() || !strings.Contains(err.Error(), first.UID()) {
+		rejection, ok := errors.AsType[*holdfast.Error](err)
+		if !ok || rejection.Blockers[0].UID != first.UID() || !strings.Contains(err.Error(), first.UID()) {
 			t.Errorf("the error does not name the holder: %v", err)
 		}
 		if state, _ := w.store.Get(t.Context(), "x"); len(state.Waiters) > 0 {

@@ -21,8 +21,8 @@ func (o Operations) History(ctx context.Context, req holdfast.HistoryRequest) (h
 	if req.ByKey {
 		by = "key"
 	}
-	h, err := ask(ctx, o.client, &rpc.Call{Method: http.MethodGet, Path: "history", Field: "holds", Query: queryOf(map[string]any{
-		"key": req.Key, "prefix": req.Prefix, "uid": req.UID, "search": req.Search, "from": moment(req.From), "until": moment(req.Until),
+	h, err := callAndDecode(ctx, o.client, &rpc.Call{Method: http.MethodGet, Path: "history", ResponseField: "holds", Query: queryOf(map[string]any{
+		"key": req.Key, "prefix": req.Prefix, "uid": req.UID, "search": req.Search, "from": formatTime(req.From), "until": formatTime(req.Until),
 		"limit": req.Limit, "after": req.After, "by": by,
 	})}, wire.Read[holdfast.History])
 	return h, noHistory(err)
@@ -34,8 +34,8 @@ func (o Operations) Contention(ctx context.Context, from time.Time, limit int) (
 	if err := holdfast.ValidLimit(limit); err != nil {
 		return holdfast.Contention{}, err
 	}
-	contention, err := ask(ctx, o.client, &rpc.Call{Method: http.MethodGet, Path: "contention", Field: "prefixes", Query: queryOf(map[string]any{
-		"limit": limit, "from": moment(from),
+	contention, err := callAndDecode(ctx, o.client, &rpc.Call{Method: http.MethodGet, Path: "contention", ResponseField: "prefixes", Query: queryOf(map[string]any{
+		"limit": limit, "from": formatTime(from),
 	})}, wire.Read[holdfast.Contention])
 	return contention, noHistory(err)
 }
@@ -49,7 +49,7 @@ func noHistory(err error) error {
 }
 
 // moment returns a time as a parameter, which is empty for the zero time.
-func moment(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}

@@ -14,9 +14,9 @@ import (
 // asked for.
 func answering(t *testing.T, status int, body string) (*client.Client, *string) {
 	t.Helper()
-	var asked string
+	var pending string
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		asked = r.URL.String()
+		pending = r.URL.String()
 		w.WriteHeader(status)
 		w.Write([]byte(body))
 	}))
@@ -26,20 +26,20 @@ func answering(t *testing.T, status int, body string) (*client.Client, *string) 
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { locks.Close() })
-	return locks, &asked
+	return locks, &pending
 }
 
 func TestHistory(t *testing.T) {
 	const answer = `{"since":"2026-03-01T00:00:00Z","holds":[{"key":"a b","uid":"me","mode":"exclusive","version":5,"waited":1500,` +
 		`"from":"2026-03-01T02:09:58.001Z","until":"2026-03-01T02:31:07Z","end":"expired","added":"later"}],"abandoned":[],"deadlocks":[],"next":"x"}`
-	locks, asked := answering(t, http.StatusOK, answer)
+	locks, pending := answering(t, http.StatusOK, answer)
 	at := time.Date(2026, 3, 1, 3, 10, 0, 0, time.FixedZone("CET", 3600))
 	history, err := locks.History(t.Context(), holdfast.HistoryRequest{Key: "a b", From: at, Until: at, Limit: 7})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := "/history?from=2026-03-01T02%3A10%3A00Z&key=a+b&limit=7&until=2026-03-01T02%3A10%3A00Z"; *asked != want {
-		t.Errorf("asked for %s, want %s", *asked, want)
+	if want := "/history?from=2026-03-01T02%3A10%3A00Z&key=a+b&limit=7&until=2026-03-01T02%3A10%3A00Z"; *pending != want {
+		t.Errorf("asked for %s, want %s", *pending, want)
 	}
 	if len(history.Holds) != 1 || history.Next != "x" {
 		t.Fatalf("%+v", history)
@@ -63,9 +63,9 @@ func TestServerWithoutHistory(t *testing.T) {
 }
 
 func TestReadyAndCount(t *testing.T) {
-	locks, asked := answering(t, http.StatusOK, `{"holds":12,"waiters":34,"status":"ready"}`)
-	if err := locks.Ready(t.Context()); err != nil || *asked != "/readyz" {
-		t.Errorf("%s: %v", *asked, err)
+	locks, pending := answering(t, http.StatusOK, `{"holds":12,"waiters":34,"status":"ready"}`)
+	if err := locks.Ready(t.Context()); err != nil || *pending != "/readyz" {
+		t.Errorf("%s: %v", *pending, err)
 	}
 	if count, err := locks.Count(t.Context()); err != nil || count != (holdfast.Count{Holds: 12, Waiters: 34}) {
 		t.Errorf("%+v, %v", count, err)

@@ -34,20 +34,20 @@ func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, toke
 		if err == nil {
 			err = e.lead(ctx, held, work)
 			if err != nil && ctx.Err() == nil {
-				return markBegun(err)
+				return markWorkError(err)
 			}
 		}
 		if ctx.Err() != nil {
-			return rpc.Ended(ctx)
+			return rpc.ContextError(ctx)
 		}
-		if !mayCampaignAgain(err) || e.last() == nil && rpc.Hopeless(err) {
+		if !mayCampaignAgain(err) || e.last() == nil && rpc.IsPermanent(err) {
 			return err
 		}
 		if backoff = rpc.NextBackoff(backoff); began.Elapsed() > rpc.MaxBackoff {
 			backoff = rpc.NextBackoff(0)
 		}
 		if !timing.Sleep(ctx, backoff/2+rand.N(backoff/2)) {
-			return rpc.Ended(ctx)
+			return rpc.ContextError(ctx)
 		}
 	}
 }

@@ -42,15 +42,15 @@ func (c *Client) checkNested(ctx context.Context, req *holdfast.LockRequest) err
 
 // nameOuter adds to a refusal that the work which asks for the keys holds one of them itself.
 // checkNested does not see that if ctx outlives the hold.
-func (c *Client) nameOuter(ctx context.Context, err error) error {
-	refusal, ok := err.(*holdfast.Error)
-	if !ok || refusal.Code != holdfast.CodeLocked {
+func (c *Client) annotateSelfBlock(ctx context.Context, err error) error {
+	rejection, ok := err.(*holdfast.Error)
+	if !ok || rejection.Code != holdfast.CodeLocked {
 		return err
 	}
 	for held := outerHold(ctx); held != nil; held = outerHold(held.outer) {
-		for _, blocker := range refusal.Blockers {
+		for _, blocker := range rejection.Blockers {
 			if blocker.UID == held.uid && !blocker.Waiting && c.sharesServer(held.client) {
-				named := *refusal
+				named := *rejection
 				named.Message += "; that is the work which asks for it"
 				return &named
 			}

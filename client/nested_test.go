@@ -85,12 +85,12 @@ func TestNestedLocksInOppositeOrdersAreRefused(t *testing.T) {
 		}
 		go work("a", "b")
 		go work("b", "a")
-		refused, done := <-ended, <-ended
-		if refused == nil { // the other one has ended at the same moment
-			refused, done = done, refused
+		rejected, done := <-ended, <-ended
+		if rejected == nil { // the other one has ended at the same moment
+			rejected, done = done, rejected
 		}
-		if holdfast.ErrorCode(refused) != holdfast.CodeDeadlock || done != nil {
-			t.Errorf("they ended with %v and %v; want one refusal", refused, done)
+		if holdfast.ErrorCode(rejected) != holdfast.CodeDeadlock || done != nil {
+			t.Errorf("they ended with %v and %v; want one refusal", rejected, done)
 		}
 	})
 }
@@ -133,8 +133,8 @@ func TestWorkThatWaitsForItselfIsToldSo(t *testing.T) {
 					defer cancel()
 					return w.client.Do(ctx, holdfast.Keys("x"), nothing)
 				})
-				refusal, _ := errors.AsType[*holdfast.Error](err)
-				if refusal == nil || refusal.Code != test.code || time.Since(began) != test.wait || !strings.Contains(err.Error(), "the work") {
+				rejection, _ := errors.AsType[*holdfast.Error](err)
+				if rejection == nil || rejection.Code != test.code || time.Since(began) != test.wait || !strings.Contains(err.Error(), "the work") {
 					t.Errorf("%v after %v", err, time.Since(began))
 					if test.code == holdfast.CodeDeadlock {
 						t.Error("endsWith needs the parent of a context in its field Context: has package context changed?")

@@ -82,9 +82,9 @@ func TestRefusalOfADirectorySaysWhoWorksWhereInIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := w.path(0, "src")
-		refusal, _ := errors.AsType[*holdfast.Error](err)
-		if refusal == nil || len(refusal.Blockers) == 0 || refusal.Blockers[0].Note != "src/api/users.go: editing" {
-			t.Errorf("got %+v, want a blocker with the path in its note", refusal)
+		rejection, _ := errors.AsType[*holdfast.Error](err)
+		if rejection == nil || len(rejection.Blockers) == 0 || rejection.Blockers[0].Note != "src/api/users.go: editing" {
+			t.Errorf("got %+v, want a blocker with the path in its note", rejection)
 		}
 	})
 }

@@ -154,10 +154,10 @@ func TestWaitContinuesWhenTheServerEndsItEarly(t *testing.T) {
 // A node that loses the leader refuses the requests that wait, and still answers
 // pings: the next one is asked.
 func TestWaitGoesToTheNextServerWhenOneRefusesIt(t *testing.T) {
-	refused := isUnclear
-	refused.after = 10 * time.Second
+	rejected := isUnclear
+	rejected.after = 10 * time.Second
 	bubble.Test(t, func(t *testing.T) {
-		s := &script{alive: true, lines: []line{refused, isGranted}}
+		s := &script{alive: true, lines: []line{rejected, isGranted}}
 		c := connectWith(t, client.Options{Transport: s, Plain: true}, "a", "b")
 		_, err := c.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Wait: time.Minute})
 		if err != nil || s.hosts() != "a b" {

@@ -159,7 +159,7 @@ func TestRefusalIsNotRetried(t *testing.T) {
 		answer := line{status: status, body: fmt.Sprintf(`{"error":%q,"message":"so it is"}`, code)}
 		withScript(t, "a b", []line{answer, isFree}, func(t *testing.T, c *client.Client, s *script) {
 			_, err := c.Check(t.Context(), []string{"x"})
-			if refusal, ok := errors.AsType[*holdfast.Error](err); !ok || refusal.Code != code || refusal.Message != "so it is" {
+			if rejection, ok := errors.AsType[*holdfast.Error](err); !ok || rejection.Code != code || rejection.Message != "so it is" {
 				t.Errorf("%s: got %v", code, err)
 			}
 			check(t, c)
@@ -202,7 +202,7 @@ func TestRefusalHasAllFieldsOfTheAnswer(t *testing.T) {
 	circle := line{status: 409, body: `{"error":"deadlock","message":"m","cycle":[{"uid":"a","key":"x"},{"uid":"b","key":"y"}]}`}
 	limit := line{status: 429, body: `{"error":"limit","message":"m"}`, retryAfter: "7"}
 	withScript(t, "a", []line{answer, circle, limit}, func(t *testing.T, c *client.Client, _ *script) {
-		refusal := func() *holdfast.Error {
+		rejection := func() *holdfast.Error {
 			_, err := c.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x")})
 			e, ok := errors.AsType[*holdfast.Error](err)
 			if !ok || e.Message != "m" {
@@ -214,13 +214,13 @@ func TestRefusalHasAllFieldsOfTheAnswer(t *testing.T) {
 			{Key: "x", UID: "u", Version: 12, Mode: holdfast.Shared, Exp: 412 * time.Millisecond, Note: "nightly"},
 			{Key: "x", UID: "v", Waiting: true},
 		}
-		if e := refusal(); len(e.Blockers) != 2 || e.Blockers[0] != want[0] || e.Blockers[1] != want[1] {
+		if e := rejection(); len(e.Blockers) != 2 || e.Blockers[0] != want[0] || e.Blockers[1] != want[1] {
 			t.Errorf("blockers: %+v", e.Blockers)
 		}
-		if e := refusal(); len(e.Cycle) != 2 || e.Cycle[1] != (holdfast.Link{UID: "b", Key: "y"}) {
+		if e := rejection(); len(e.Cycle) != 2 || e.Cycle[1] != (holdfast.Link{UID: "b", Key: "y"}) {
 			t.Errorf("cycle: %+v", e.Cycle)
 		}
-		if e := refusal(); e.Code != holdfast.CodeLimit || e.RetryAfter != 7*time.Second {
+		if e := rejection(); e.Code != holdfast.CodeLimit || e.RetryAfter != 7*time.Second {
 			t.Errorf("limit: %+v", e)
 		}
 	})
@@ -338,8 +338,8 @@ func TestOutcomeUnknown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withScript(t, "a b", test.lines, func(t *testing.T, c *client.Client, _ *script) {
 				_, err := c.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x")})
-				refusal, ok := errors.AsType[*holdfast.Error](err)
-				if !ok || refusal.Code != test.code || refusal.OutcomeUnknown != test.unknown {
+				rejection, ok := errors.AsType[*holdfast.Error](err)
+				if !ok || rejection.Code != test.code || rejection.OutcomeUnknown != test.unknown {
 					t.Errorf("got %+v", err)
 				}
 			})

@@ -30,20 +30,20 @@ import (
 // that has just arrived is returned, so check the error before ctx. If the server is silent, Lock returns 0.1 s after a deadline,
 // and 2 s after a cancellation, and the request is withdrawn in the background.
 func (c *Client) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
-	named := holdRequest{LockRequest: req, request: c.caller.NewRequest()}
+	named := holdRequest{LockRequest: req, requestID: c.caller.NewRequestID()}
 	var began clock.Instant
 	if c.observer != nil {
 		began = clock.Now()
 	}
-	if c.owners.leftHolds.Load() > 0 {
-		defer c.asked(req.UID, c.owners.ask(req.UID, req.Keys))
+	if c.owners.retainedCount.Load() > 0 {
+		defer c.endLock(req.UID, c.owners.beginLock(req.UID, req.Keys))
 	}
 	grant, outcome, err := c.lock(ctx, named)
-	if c.owners.leftHolds.Load() > 0 {
+	if c.owners.retainedCount.Load() > 0 {
 		c.owners.granted(req.UID, grant.Tokens)
 	}
 	if outcome.Abandoned {
-		c.undo(ctx, named, nil)
+		c.revoke(ctx, named, nil)
 	}
 	if c.observer != nil {
 		e := Event{Type: Granted, UID: req.UID, Keys: req.Keys, Tokens: grant.Tokens, Took: began.Elapsed(), Err: err}
@@ -67,12 +67,12 @@ func (c *Client) lock(ctx context.Context, req holdRequest) (holdfast.Grant, rpc
 	}); err != nil {
 		return holdfast.Grant{}, rpc.Outcome{}, err
 	}
-	call := &rpc.Call{Op: wire.OpLock, Lock: normal, Bind: req.bind, Request: req.request, Timeout: req.patience}
+	call := &rpc.Call{Op: wire.OpLock, Lock: normal, Bind: req.bind, RequestID: req.requestID, Timeout: req.patience}
 	body, err := c.caller.Do(ctx, call)
 	if err != nil {
-		refusal, refused := errors.AsType[*holdfast.Error](err)
-		call.Abandoned = call.Abandoned || refused && refusal.OutcomeUnknown
-		return holdfast.Grant{}, call.Outcome, c.nameOuter(ctx, err)
+		rejection, rejected := errors.AsType[*holdfast.Error](err)
+		call.Abandoned = call.Abandoned || rejected && rejection.OutcomeUnknown
+		return holdfast.Grant{}, call.Outcome, c.annotateSelfBlock(ctx, err)
 	}
 	grant, err := wire.ReadGrantOf(body, normal.Keys)
 	return grant, call.Outcome, err
@@ -86,7 +86,7 @@ func (c *Client) lock(ctx context.Context, req holdRequest) (holdfast.Grant, rpc
 // client goes on in the background.
 func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	limit := noLimit
-	if c.caller.Silent.Load() {
+	if c.caller.InOutage.Load() {
 		limit = c.longestUnlock()
 	}
 	var keys []string
@@ -97,18 +97,18 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 		keys, _, err = c.unlock(ctx, req, true)
 	}
 	// Only now, since a context that outlasts ctx costs a fifth of the call.
-	if !usual || ctx.Err() != nil && !rpc.Answered(ctx, err) {
+	if !usual || ctx.Err() != nil && !rpc.Responded(ctx, err) {
 		late, cancel := c.unlockContext(ctx, limit)
 		defer cancel()
 		keys, _, err = c.unlock(late, req, false)
 	}
 	c.endUnlock(inFlight) // before the observer runs, which may lock the keys again
-	err = whyEnded(ctx, err)
+	err = withContextCause(ctx, err)
 	if c.observer != nil {
 		c.observer.Observe(ctx, Event{Type: Released, UID: req.UID, Tokens: req.Tokens, Err: err})
 	}
 	if err == nil && ctx.Err() != nil {
-		err = rpc.Ended(ctx)
+		err = rpc.ContextError(ctx)
 	}
 	return keys, err
 }
@@ -129,24 +129,24 @@ func (c *Client) Release(ctx context.Context, uid string, tokens ...holdfast.Tok
 // could not be reached.
 func (c *Client) send(ctx context.Context, call *rpc.Call) ([]byte, error) {
 	body, err := c.caller.Do(ctx, call)
-	if errors.Is(err, errNoAnswer) {
-		err = cmp.Or(call.LastError, errNoAnswer)
+	if errors.Is(err, errNoResponse) {
+		err = cmp.Or(call.LastError, errNoResponse)
 	}
 	return body, err
 }
 
 // ask sends a call, and reads its answer.
-func ask[A any](ctx context.Context, c *Client, call *rpc.Call, read func(body []byte) (A, error)) (answer A, err error) {
+func callAndDecode[A any](ctx context.Context, c *Client, call *rpc.Call, read func(body []byte) (A, error)) (result A, err error) {
 	body, err := c.send(ctx, call)
 	if err != nil {
-		return answer, err
+		return result, err
 	}
 	return read(body)
 }
 
 // unlock is Unlock, but ends with ctx, and reports whether the first attempt was answered. Without an answer it goes on in the
 // background, unless again says that the caller calls it again after the end of ctx.
-func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, again bool) (_ []string, first bool, err error) {
+func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, callerRetries bool) (_ []string, first bool, err error) {
 	req, err = req.Normal()
 	if err != nil {
 		return nil, false, err
@@ -154,18 +154,18 @@ func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, again b
 	began := monotonic.Now()
 	call := &rpc.Call{Op: wire.OpUnlock, Unlock: req}
 	body, err := c.send(ctx, call)
-	if goesOn := again && ctx.Err() != nil; !goesOn && !rpc.Answered(ctx, err) && !c.caller.LeftToServer(ctx) {
-		c.noAnswer(began)
+	if willRetry := callerRetries && ctx.Err() != nil; !willRetry && !rpc.Responded(ctx, err) && !c.caller.LeftToServer(ctx) {
+		c.recordOutage(began)
 		c.unlockLater(req)
 	}
 	if err != nil {
 		return nil, false, err
 	}
-	answer, err := wire.ReadUnlockedOf(body, req.Tokens)
+	response, err := wire.ReadUnlockedOf(body, req.Tokens)
 	if req.Returned != nil {
-		*req.Returned = answer.Returned
+		*req.Returned = response.Returned
 	}
-	return answer.Unlocked, call.LastError == nil, err
+	return response.Unlocked, call.LastError == nil, err
 }
 
 // Extend renews the time to live of holds. Without an Exp the server decides.
@@ -188,7 +188,7 @@ func (c *Client) extend(ctx context.Context, req holdfast.ExtendRequest, bind bo
 		return holdfast.Extension{}, 0, err
 	}
 	call := &rpc.Call{Op: wire.OpExtend, Bind: bind, Body: func(dst []byte) []byte { return wire.AppendExtend(dst, req) }}
-	extension, err := ask(ctx, c, call, wire.ReadExtension)
+	extension, err := callAndDecode(ctx, c, call, wire.ReadExtension)
 	return extension, call.Grace, err
 }
 
@@ -202,7 +202,7 @@ func (c *Client) check(ctx context.Context, keys []string, patience time.Duratio
 		return false, err
 	}
 	call := &rpc.Call{Op: wire.OpCheck, Timeout: patience, Body: func(dst []byte) []byte { return wire.AppendCheck(dst, keys) }}
-	return ask(ctx, c, call, wire.ReadChecked)
+	return callAndDecode(ctx, c, call, wire.ReadChecked)
 }
 
 // List returns one page of the keys that are held or waited for.
@@ -215,7 +215,7 @@ func (c *Client) List(ctx context.Context, req holdfast.ListRequest) (holdfast.P
 		"prefix": req.Prefix, "uid": req.UID, "waited": req.Waited, "limit": req.Limit, "after": req.After,
 		"waiters": req.Waiters, "search": req.Search, "sort": req.Sort,
 	})
-	return ask(ctx, c, &rpc.Call{Method: http.MethodGet, Path: "locks", Field: "locks", Query: query}, wire.Read[holdfast.Page])
+	return callAndDecode(ctx, c, &rpc.Call{Method: http.MethodGet, Path: "locks", ResponseField: "locks", Query: query}, wire.Read[holdfast.Page])
 }
 
 // Get returns the state of one key.
@@ -228,9 +228,9 @@ func (c *Client) GetLimited(ctx context.Context, key string, limit int) (holdfas
 	if err := cmp.Or(holdfast.ValidKey(key), holdfast.ValidLimit(limit)); err != nil {
 		return holdfast.Lock{}, err
 	}
-	return ask(ctx, c, &rpc.Call{
+	return callAndDecode(ctx, c, &rpc.Call{
 		Method: http.MethodGet, Path: "locks/" + key, EscapedPath: "locks/" + pathSegment(key),
-		Field: "holders", Query: queryOf(map[string]any{"limit": limit}),
+		ResponseField: "holders", Query: queryOf(map[string]any{"limit": limit}),
 	}, wire.Read[holdfast.Lock])
 }
 
@@ -253,16 +253,16 @@ func (c *Client) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfa
 	if req.By != "" { // between the nodes of a cluster; other servers ignore it
 		header.Set("Holdfast-By", url.QueryEscape(req.By))
 	}
-	return ask(ctx, c, &rpc.Call{
-		Method:      http.MethodDelete,
-		Header:      header,
-		Path:        "locks/" + req.Key,
-		EscapedPath: "locks/" + pathSegment(req.Key),
-		Field:       "released",
+	return callAndDecode(ctx, c, &rpc.Call{
+		Method:        http.MethodDelete,
+		Header:        header,
+		Path:          "locks/" + req.Key,
+		EscapedPath:   "locks/" + pathSegment(req.Key),
+		ResponseField: "released",
 		Query: queryOf(map[string]any{
 			"reason": req.Reason, "max_version": req.MaxVersion, "uid": req.UID, "as_of": req.AsOf,
 		}),
-		Once: true,
+		NoRetry: true,
 	}, wire.ReadReleased)
 }
 

@@ -99,21 +99,21 @@ func TestReplacedServiceIsUsedWithAWarning(t *testing.T) {
 func TestServerThatRefusesTheClientIsNotTheOnlyOne(t *testing.T) {
 	speaksTLS := line{status: 400, body: `{"error":"invalid","message":"this port speaks TLS: ask https://"}`}
 	noToken := line{status: 401, body: `{"error":"unauthenticated","message":"not a valid Bearer token"}`}
-	for _, refusal := range []line{speaksTLS, noToken} {
-		withScript(t, "a b c", []line{refusal, isRefused, isFree}, func(t *testing.T, c *client.Client, s *script) {
+	for _, rejection := range []line{speaksTLS, noToken} {
+		withScript(t, "a b c", []line{rejection, isRefused, isFree}, func(t *testing.T, c *client.Client, s *script) {
 			check(t, c)
 			if s.hosts() != "a b c" {
 				t.Errorf("asked %s", s.hosts())
 			}
 		})
-		withScript(t, "a b", []line{refusal, isRefused}, func(t *testing.T, c *client.Client, s *script) {
+		withScript(t, "a b", []line{rejection, isRefused}, func(t *testing.T, c *client.Client, s *script) {
 			began := time.Now()
 			_, err := c.Check(t.Context(), []string{"x"})
-			if err == nil || !strings.Contains(refusal.body, err.Error()[strings.Index(err.Error(), ": ")+2:]) || time.Since(began) != 0 || s.hosts() != "a b" {
+			if err == nil || !strings.Contains(rejection.body, err.Error()[strings.Index(err.Error(), ": ")+2:]) || time.Since(began) != 0 || s.hosts() != "a b" {
 				t.Errorf("asked %s for %v: %v", s.hosts(), time.Since(began), err)
 			}
 		})
-		withScript(t, "a b", []line{refusal, isUnclear, refusal, isFree}, func(t *testing.T, c *client.Client, s *script) {
+		withScript(t, "a b", []line{rejection, isUnclear, rejection, isFree}, func(t *testing.T, c *client.Client, s *script) {
 			check(t, c) // the second one only could not serve for a moment
 		})
 	}

@@ -88,8 +88,8 @@ func TestSlotWaitsForALockedNumber(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		w.lockDirectly(time.Hour, holdfast.Ask{Key: "gpu/0"})
 		_, _, err := w.client.Slot(t.Context(), "gpu", 1, client.Wait(time.Minute), client.AtLeast(time.Hour))
-		refusal, _ := errors.AsType[*holdfast.Error](err)
-		if refusal == nil || refusal.Code != holdfast.CodeLocked || refusal.Blockers[0].Key != "gpu/0" {
+		rejection, _ := errors.AsType[*holdfast.Error](err)
+		if rejection == nil || rejection.Code != holdfast.CodeLocked || rejection.Blockers[0].Key != "gpu/0" {
 			t.Errorf("got %v, want a refusal that names gpu/0", err)
 		}
 		if held, err := w.store.Check(t.Context(), []string{"gpu"}); held || err != nil {

@@ -461,16 +461,16 @@ func TestLockWithoutAnswerIsWithdrawn(t *testing.T) {
 		left := make(chan struct{})
 		n.serve(t, "a", unanswered{store(t), left})
 		c := connectWith(t, client.Options{Transport: n.transport(t), Patience: -1}, "a")
-		refused := make(chan error, 1)
+		rejected := make(chan error, 1)
 		go func() {
 			_, err := c.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Wait: time.Second})
-			refused <- err
+			rejected <- err
 		}()
 		for range 7 {
 			check(t, c) // it answers others
 			time.Sleep(time.Second)
 		}
-		if err := <-refused; holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
+		if err := <-rejected; holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 			t.Errorf("answer: %v", err)
 		}
 		select {

@@ -87,9 +87,9 @@ func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Dur
 	}
 	for _, unlock := range c.unanswered.of(uid, named) {
 		_, err := c.caller.Do(ctx, &rpc.Call{Op: wire.OpUnlock, Unlock: unlock.UnlockRequest, Timeout: timeout})
-		if !rpc.Answered(ctx, err) {
-			if refusal, refused := errors.AsType[*holdfast.Error](err); refused {
-				before := *refusal
+		if !rpc.Responded(ctx, err) {
+			if rejection, rejected := errors.AsType[*holdfast.Error](err); rejected {
+				before := *rejection
 				before.OutcomeUnknown = false // the request of the caller was not sent
 				err = &before
 			}
@@ -108,30 +108,30 @@ type outage struct {
 }
 
 // maxPause is the longest pause between calls of the same outage. A program that ends makes them in a row.
-const maxPause = rpc.DefaultTimeout
+const maxOutageGap = rpc.DefaultTimeout
 
 // noAnswer notes a call that began at a time and has failed without an answer.
-func (c *Client) noAnswer(began time.Time) {
+func (c *Client) recordOutage(began time.Time) {
 	o := &c.outage
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !c.caller.Silent.Load() || began.Sub(o.last) > maxPause {
+	if !c.caller.InOutage.Load() || began.Sub(o.last) > maxOutageGap {
 		o.began = began
 	}
 	o.last = monotonic.Now()
-	c.caller.Silent.Store(true)
+	c.caller.InOutage.Store(true)
 }
 
 // outageAges returns the time since the first call of an outage began, and since the last one failed; zero if there is none.
 func (c *Client) outageAges() (first, last time.Duration) {
-	if !c.caller.Silent.Load() {
+	if !c.caller.InOutage.Load() {
 		return 0, 0
 	}
 	o := &c.outage
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := monotonic.Now()
-	if last = now.Sub(o.last); last > maxPause {
+	if last = now.Sub(o.last); last > maxOutageGap {
 		return 0, 0
 	}
 	return now.Sub(o.began), last

@@ -17,7 +17,7 @@ const (
 	unlockGrace = 5 * time.Second
 
 	// After a deadline, and when the hold must have expired, it is tried for lastChance.
-	lastChance = 100 * time.Millisecond
+	deadlineGrace = 100 * time.Millisecond
 )
 
 // Unlock releases the keys. The hold ends on this side at once. Unlock does nothing if it has succeeded before, or if h is nil.
@@ -46,18 +46,18 @@ func (c *Client) longestUnlock() time.Duration {
 
 // unlockContext returns the ctx for an unlock that may take until limit, and goes on for a moment after the end of ctx.
 func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (late context.Context, cancel context.CancelFunc) {
-	cause := errNoAnswer
+	cause := errNoResponse
 	until := func(d time.Duration) {
 		if d < limit {
 			limit, cause = d, nil
 		}
 	}
 	if ctx.Err() == context.DeadlineExceeded {
-		until(lastChance)
+		until(deadlineGrace)
 	} else if ctx.Err() != nil {
 		until(unlockGrace)
 	} else if deadline, ok := ctx.Deadline(); ok {
-		until(time.Until(deadline) + lastChance)
+		until(time.Until(deadline) + deadlineGrace)
 	}
 	if late = context.WithoutCancel(ctx); limit == noLimit {
 		late, cancel = context.WithCancel(late)
@@ -77,7 +77,7 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (late c
 }
 
 // whyEnded returns the error of an unlock that went on after the end of ctx. errors.Is also finds why ctx has ended.
-func whyEnded(ctx context.Context, err error) error {
+func withContextCause(ctx context.Context, err error) error {
 	if ctx.Err() == nil || !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -95,16 +95,16 @@ func whyEnded(ctx context.Context, err error) error {
 // server answers any call. Each is still sent.
 func (c *Client) unlockTime(limit time.Duration) time.Duration {
 	first, last := c.outageAges()
-	if last < lastChance && first > 0 {
-		return max(limit-first, lastChance/20)
+	if last < deadlineGrace && first > 0 {
+		return max(limit-first, deadlineGrace/20)
 	}
-	return max(limit-first, lastChance)
+	return max(limit-first, deadlineGrace)
 }
 
 // unlockLater repeats an unlock in the background that got no answer.
 func (c *Client) unlockLater(req holdfast.UnlockRequest) {
 	if c.unanswered.add(req) {
-		c.caller.Later(func(ctx context.Context) (done bool) {
+		c.caller.Background(func(ctx context.Context) (done bool) {
 			return c.finishUnlocks(ctx, req.UID, 0, func(t holdfast.Token) bool { return slices.Contains(req.Tokens, t) }) == nil
 		})
 	}
@@ -114,7 +114,7 @@ func (c *Client) unlockLater(req holdfast.UnlockRequest) {
 func (h *Held) unlock(ctx, late context.Context) error {
 	h.stop(ErrUnlocked) // no goroutine of the hold outlives Unlock
 	sent, err := h.sendUnlock(late)
-	err = whyEnded(ctx, err)
+	err = withContextCause(ctx, err)
 	if sent && h.client.observer != nil {
 		h.reportUnlock(late, err)
 	}
@@ -128,9 +128,9 @@ func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 	if h.unlocked {
 		return false, nil
 	}
-	tokens := h.notOfOuter()
-	if h.left != nil {
-		tokens = h.client.owners.remaining(h.left)
+	tokens := h.ownTokens()
+	if h.retained != nil {
+		tokens = h.client.owners.remaining(h.retained)
 	}
 	if len(tokens) == 0 {
 		h.unlocked = true
@@ -140,7 +140,7 @@ func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 	defer h.client.endUnlock(inFlight)
 	for _, other := range h.client.owners.unlocking(h.uid, tokens) {
 		if other != h {
-			h.keepFor(other.rest())
+			h.retainFor(other.retention())
 			other.endAs(ErrUnlocked)
 			other.mu.Lock()
 			other.report(Released, nil)
@@ -148,8 +148,8 @@ func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 			other.mu.Unlock()
 		}
 	}
-	if h.rest() > 0 {
-		err := h.leave(ctx, tokens)
+	if h.retention() > 0 {
+		err := h.retain(ctx, tokens)
 		h.unlocked = err == nil
 		return true, err
 	}
@@ -167,13 +167,13 @@ func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 
 // notOfOuter returns the tokens that no hold has within whose context h was asked for. That
 // one still needs them: it has the same owner. It also keeps them for the rest of h.
-func (h *Held) notOfOuter() []holdfast.Token {
+func (h *Held) ownTokens() []holdfast.Token {
 	tokens := h.tokens
 	for outer := outerHold(h.outer); outer != nil; outer = outerHold(outer.outer) {
 		if outer.uid == h.uid && outer.client == h.client && outer.Err() == nil {
 			own := slices.DeleteFunc(slices.Clone(tokens), func(t holdfast.Token) bool { return slices.Contains(outer.tokens, t) })
 			if len(own) < len(tokens) {
-				outer.keepFor(h.rest())
+				outer.retainFor(h.retention())
 			}
 			tokens = own
 		}

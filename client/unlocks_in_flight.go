@@ -71,7 +71,7 @@ func (u *unlocksInFlight) await(ctx context.Context, uid string, named func(hold
 		select {
 		case <-ended:
 		case <-ctx.Done():
-			return rpc.Ended(ctx)
+			return rpc.ContextError(ctx)
 		}
 	}
 	return nil

@@ -19,11 +19,11 @@ import (
 
 // Without an event so far, the client reports a gap instead.
 func TestWatchContinuesAfterTheLastEvent(t *testing.T) {
-	var asked []string
+	var pending []string
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
-		asked = append(asked, r.Header.Get("Last-Event-ID"))
-		switch len(asked) {
+		pending = append(pending, r.Header.Get("Last-Event-ID"))
+		switch len(pending) {
 		case 1: // cut before anything has happened
 		case 2:
 			fmt.Fprint(w, ": still here\n\nid: 5\nevent: granted\ndata: {\"key\":\"x\",\"uid\":\"a\",\"mode\":\"exclusive\"}\n\nid: 6\nevent: gra")
@@ -53,8 +53,8 @@ func TestWatchContinuesAfterTheLastEvent(t *testing.T) {
 	if want := []string{"gap 0", "granted 5", "released 6"}; !slices.Equal(seen, want) {
 		t.Errorf("seen %q, not %q", seen, want)
 	}
-	if want := []string{"", "", "5"}; !slices.Equal(asked, want) {
-		t.Errorf("asked behind %q, not %q", asked, want)
+	if want := []string{"", "", "5"}; !slices.Equal(pending, want) {
+		t.Errorf("asked behind %q, not %q", pending, want)
 	}
 }
 
@@ -125,9 +125,9 @@ func TestWatchRefusesOtherServices(t *testing.T) {
 // A proxy that has lost its server answers like that.
 func TestWatchPausesWhenStreamsEndAtOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		asked := 0
+		pending := 0
 		transport := roundTrip(func(*http.Request) (*http.Response, error) {
-			asked++
+			pending++
 			time.Sleep(time.Millisecond)
 			header := http.Header{"Content-Type": {"text/event-stream"}}
 			return &http.Response{StatusCode: 200, Header: header, Body: io.NopCloser(strings.NewReader(": still here\n\n"))}, nil
@@ -144,8 +144,8 @@ func TestWatchPausesWhenStreamsEndAtOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if asked < 20 || asked > 100 {
-			t.Errorf("it was asked %d times in a minute", asked)
+		if pending < 20 || pending > 100 {
+			t.Errorf("it was asked %d times in a minute", pending)
 		}
 	})
 }
@@ -206,8 +206,8 @@ func TestWatchLeavesASilentServer(t *testing.T) {
 				change("second")
 				continue
 			case 2:
-				if asked := count.others.Load(); asked != 1 {
-					t.Errorf("it was asked %d times", asked)
+				if pending := count.others.Load(); pending != 1 {
+					t.Errorf("it was asked %d times", pending)
 				}
 				n.setCut(true)
 				cut = time.Now()

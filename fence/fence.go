@@ -47,7 +47,7 @@ func (e *staleError) Is(target error) bool { return target == ErrStale }
 // normal returns the tokens in the order of their keys, without duplicates. All callers lock
 // several keys in this order, so that they cannot deadlock. normal refuses an empty list, which
 // would let every request pass.
-func normal(tokens []holdfast.Token) ([]holdfast.Token, error) {
+func normalize(tokens []holdfast.Token) ([]holdfast.Token, error) {
 	if len(tokens) == 0 {
 		return nil, holdfast.Invalid("tokens: at least one token is needed")
 	}

@@ -43,7 +43,7 @@ func (g *Guard) Check(ctx context.Context, tokens ...holdfast.Token) error {
 // A newer owner waits for fn, so fn should end within a bounded time. fn must not call the
 // Guard for the same keys: it would wait for itself.
 func (g *Guard) Do(ctx context.Context, tokens []holdfast.Token, fn func() error) error {
-	tokens, err := normal(tokens)
+	tokens, err := normalize(tokens)
 	if err != nil {
 		return err
 	}

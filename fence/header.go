@@ -68,7 +68,7 @@ func Tokens(header http.Header) ([]holdfast.Token, error) {
 			tokens = append(tokens, token)
 		}
 	}
-	return normal(tokens)
+	return normalize(tokens)
 }
 
 func readToken(shown string) (holdfast.Token, error) {

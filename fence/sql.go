@@ -50,12 +50,12 @@ import (
 // levels. Above read committed, a row that was inserted after the beginning of the transaction is
 // missing for an update, which then returns ErrStale for the newest owner, too.
 func Exec(ctx context.Context, db execer, token holdfast.Token, query string, args ...any) error {
-	if _, err := normal([]holdfast.Token{token}); err != nil {
+	if _, err := normalize([]holdfast.Token{token}); err != nil {
 		return err
 	}
 	result, err := db.ExecContext(ctx, query, args...)
 	if err != nil {
-		return because(ctx, fmt.Errorf("fence: key %q: %w", token.Key, err))
+		return withCause(ctx, fmt.Errorf("fence: key %q: %w", token.Key, err))
 	}
 	changed, err := result.RowsAffected()
 	if err != nil {

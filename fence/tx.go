@@ -70,13 +70,13 @@ func CheckTx(ctx context.Context, tx *sql.Tx, tokens ...holdfast.Token) error {
 
 // checkTx is CheckTx, and tells PostgreSQL from SQLite.
 func checkTx(ctx context.Context, tx *sql.Tx, tokens []holdfast.Token) (isPostgres bool, err error) {
-	tokens, err = normal(tokens)
+	tokens, err = normalize(tokens)
 	if err != nil {
 		return false, err
 	}
 	_, err = tx.ExecContext(ctx, limitIdle)
 	if isPostgres = err == nil; err != nil && !strings.Contains(err.Error(), "no such function") { // the words of SQLite
-		return false, because(ctx, fmt.Errorf("fence: %w", err))
+		return false, withCause(ctx, fmt.Errorf("fence: %w", err))
 	}
 	for _, token := range tokens {
 		if err := Exec(ctx, tx, token, updateVersion, token.Key, int64(token.Version)); err != nil {
@@ -93,7 +93,7 @@ func checkTx(ctx context.Context, tx *sql.Tx, tokens []holdfast.Token) (isPostgr
 func DoTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, tokens []holdfast.Token, fn func(tx *sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, opts)
 	if err != nil {
-		return because(ctx, fmt.Errorf("fence: begin: %w", err))
+		return withCause(ctx, fmt.Errorf("fence: begin: %w", err))
 	}
 	defer tx.Rollback() // does nothing after a commit
 	isPostgres, err := checkTx(ctx, tx, tokens)
@@ -101,10 +101,10 @@ func DoTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, tokens []holdfas
 		return err
 	}
 	if err := fn(tx); err != nil {
-		return because(ctx, err)
+		return withCause(ctx, err)
 	}
 	if err := commit(ctx, tx, isPostgres); err != nil {
-		return because(ctx, err)
+		return withCause(ctx, err)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func commit(ctx context.Context, tx *sql.Tx, isPostgres bool) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, sql.ErrTxDone), // fn has ended the transaction
-		isPostgres && !isRefusal(err):
+		isPostgres && !isCommitRejected(err):
 		return fmt.Errorf("fence: %w: %w", ErrInDoubt, err)
 	default:
 		return fmt.Errorf("fence: %w: %w", ErrRolledBack, err)
@@ -129,12 +129,12 @@ func commit(ctx context.Context, tx *sql.Tx, isPostgres bool) error {
 // isRefusal reports whether PostgreSQL has answered that it does not commit. If the connection has
 // ended, no driver knows: pgx calls a commit safe to retry, although the server may have committed
 // before it ended the session.
-func isRefusal(err error) bool {
+func isCommitRejected(err error) bool {
 	if refusal, ok := errors.AsType[interface {
 		error
 		SQLState() string
 	}](err); ok {
-		return !comesWithTheEnd(refusal.SQLState())
+		return !isDisconnectState(refusal.SQLState())
 	}
 	// After the error of a statement, PostgreSQL rolls back without an error. pgx and lib/pq report
 	// it with these words.
@@ -143,13 +143,13 @@ func isRefusal(err error) bool {
 
 // comesWithTheEnd reports whether PostgreSQL sends this SQLSTATE when it ends connections. It may have committed before, and have
 // waited for a synchronous replica.
-func comesWithTheEnd(state string) bool {
+func isDisconnectState(state string) bool {
 	return slices.ContainsFunc([]string{"08", "40003", "57P", "58", "XX"}, func(class string) bool { return strings.HasPrefix(state, class) })
 }
 
 // because adds the cause of ctx to an error, if ctx has ended: drivers often say only that the
 // transaction or the connection has ended.
-func because(ctx context.Context, err error) error {
+func withCause(ctx context.Context, err error) error {
 	for _, reason := range []error{ctx.Err(), context.Cause(ctx)} {
 		if reason != nil && !errors.Is(err, reason) {
 			err = fmt.Errorf("%w: %w", err, reason)

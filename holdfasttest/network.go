@@ -6,13 +6,13 @@ import (
 )
 
 // switchboard decides whether clients can reach a server.
-type switchboard struct {
+type connGate struct {
 	mu          sync.Mutex
 	unreachable bool
 	conns       []net.Conn // also closed ones
 }
 
-func (s *switchboard) setReachable(reachable bool) {
+func (s *connGate) setReachable(reachable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unreachable = !reachable
@@ -25,7 +25,7 @@ func (s *switchboard) setReachable(reachable bool) {
 }
 
 // add registers a connection, and reports whether the server may accept it.
-func (s *switchboard) add(conn net.Conn) bool {
+func (s *connGate) add(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unreachable {
@@ -36,12 +36,12 @@ func (s *switchboard) add(conn net.Conn) bool {
 }
 
 // switchedListener closes new connections while the server is unreachable.
-type switchedListener struct {
+type gatedListener struct {
 	net.Listener
-	network *switchboard
+	network *connGate
 }
 
-func (l switchedListener) Accept() (net.Conn, error) {
+func (l gatedListener) Accept() (net.Conn, error) {
 	for {
 		accepted, err := l.Listener.Accept()
 		if err != nil {

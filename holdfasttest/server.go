@@ -30,7 +30,7 @@ type Server struct {
 	http     *httpserver.Server
 	inMemory *memnet.Listener
 	onSocket func() (url string)
-	network  switchboard
+	network  connGate
 	serving  sync.WaitGroup
 }
 
@@ -74,7 +74,7 @@ func (s *Server) logHolders() {
 // serve accepts connections on l.
 func (s *Server) serve(l net.Listener) {
 	s.serving.Go(func() {
-		if err := s.http.Serve(switchedListener{l, &s.network}); err != nil {
+		if err := s.http.Serve(gatedListener{l, &s.network}); err != nil {
 			s.t.Errorf("holdfasttest: %v", err)
 		}
 	})
@@ -90,7 +90,7 @@ func (s *Server) Client() *client.Client {
 // ClientWith returns a client with options. Transport and TLS are not used.
 func (s *Server) ClientWith(options client.Options) *client.Client {
 	s.t.Helper()
-	transport := &tracked{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	transport := &trackingTransport{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return s.inMemory.Dial(ctx)
 	}}}
 	options.Transport = transport
@@ -108,13 +108,13 @@ func (s *Server) ClientWith(options client.Options) *client.Client {
 }
 
 // tracked knows what a client does in the background, such as an unlock that had no answer. No goroutine may outlast a test.
-type tracked struct {
+type trackingTransport struct {
 	*http.Transport
 	background sync.WaitGroup
 }
 
 // RunInBackground is called by the client.
-func (t *tracked) RunInBackground(errands func()) { t.background.Go(errands) }
+func (t *trackingTransport) RunInBackground(tasks func()) { t.background.Go(tasks) }
 
 // URL returns the URL of the server, for other processes and for code that makes its own
 // client. The first call makes the server listen on a free port of 127.0.0.1.

@@ -27,20 +27,20 @@ type Call struct {
 
 	// Field is a JSON field that each answer has; empty means none. It distinguishes the answers of a lock service
 	// from others with status 200.
-	Field string
+	ResponseField string
 
 	// ContentType is the type that [Caller.Open] accepts; empty means any.
 	ContentType string
 
 	// Request is the name by which a lock request can be withdrawn; see [Caller.NewRequest]. Calls for the same grant may
 	// share it.
-	Request string
+	RequestID string
 
 	Timeout time.Duration // replaces Options.Timeout if it is not zero
 
-	Bind bool // on the stream: the holds end with the connection
-	Last bool // treated as an unlock: the client does nothing more for the hold
-	Once bool // not sent again if an earlier attempt may have succeeded
+	Bind    bool // on the stream: the holds end with the connection
+	Final   bool // treated as an unlock: the client does nothing more for the hold
+	NoRetry bool // not sent again if an earlier attempt may have succeeded
 
 	Outcome
 
@@ -50,7 +50,7 @@ type Call struct {
 }
 
 // answerFields has the Field of each Op.
-var answerFields = [...]string{wire.OpLock: "tokens", wire.OpUnlock: "unlocked", wire.OpExtend: "tokens", wire.OpCheck: "locked"}
+var responseFields = [...]string{wire.OpLock: "tokens", wire.OpUnlock: "unlocked", wire.OpExtend: "tokens", wire.OpCheck: "locked"}
 
 // Outcome is what the attempts of a call have shown besides its answer.
 type Outcome struct {
@@ -69,15 +69,15 @@ type Outcome struct {
 }
 
 // grants reports whether the call asks for a hold. The end of ctx must not leave an undelivered grant behind then.
-func (c *Call) grants() bool { return c.Op == wire.OpLock }
+func (c *Call) isLock() bool { return c.Op == wire.OpLock }
 
 // extends reports whether the call keeps a hold alive. Its next attempt does not
 // rely on a stream that is silent, nor does that of an unlock.
-func (c *Call) extends() bool { return c.Op == wire.OpExtend }
+func (c *Call) isRenewal() bool { return c.Op == wire.OpExtend }
 
 // unlocks reports whether the call releases holds, which otherwise stay until they
 // expire: a server that is at a limit is asked again.
-func (c *Call) unlocks() bool { return c.Op == wire.OpUnlock || c.Last }
+func (c *Call) isUnlock() bool { return c.Op == wire.OpUnlock || c.Final }
 
 // appendBody appends the body of an attempt that begins now to dst, and returns how long the server may wait: what is left of
 // Lock.Wait. As the deadline of a ctx, that time does not pass while the machine is suspended.
@@ -97,17 +97,17 @@ func (c *Call) appendBody(dst []byte, now time.Time) (body []byte, wait time.Dur
 // failure is why an attempt returned no answer.
 type failure struct {
 	*holdfast.Error
-	retry    bool // another attempt may succeed
-	hopeless bool // it may do so only after a change of the settings: see cure
-	refused  bool // this server refuses the client, and another one may not
-	ofAll    bool // a search has found no server that can serve
+	retry        bool // another attempt may succeed
+	permanent    bool // it may do so only after a change of the settings: see cure
+	accessDenied bool // this server refuses the client, and another one may not
+	allServers   bool // a search has found no server that can serve
 }
 
 func (f *failure) copy() *failure {
 	if f == nil {
 		return nil
 	}
-	own, refusal := *f, *f.Error
-	own.Error = &refusal
+	own, rejection := *f, *f.Error
+	own.Error = &rejection
 	return &own
 }

@@ -37,36 +37,36 @@ type Options struct {
 
 // Caller sends calls to several servers. It is safe for concurrent use.
 type Caller struct {
-	options    Options
-	servers    servers
-	header     http.Header // of every request
-	transport  http.RoundTripper
-	transports []*http.Transport // to the addresses of names
-	passingOn  passingOn         // the transport, if it is that of a server; otherwise nil
-	invalid    error             // why no request can be sent; nil if it can
-	served     atomic.Bool       // a server has answered: the settings are right, or were
-	Silent     atomic.Bool       // no call was answered since the client has set it
-	service    service
-	Holds      atomic.Int64  // those that are extended: the streams of a client without any close when it makes no calls
-	names      string        // begins the names of all lock requests
-	lastName   atomic.Uint64 // the number that ends the newest
+	options       Options
+	servers       servers
+	header        http.Header // of every request
+	transport     http.RoundTripper
+	transports    []*http.Transport // to the addresses of names
+	forwarder     forwarder         // the transport, if it is that of a server; otherwise nil
+	invalid       error             // why no request can be sent; nil if it can
+	served        atomic.Bool       // a server has answered: the settings are right, or were
+	InOutage      atomic.Bool       // no call was answered since the client has set it
+	service       service
+	Holds         atomic.Int64  // those that are extended: the streams of a client without any close when it makes no calls
+	requestPrefix string        // begins the names of all lock requests
+	requestSeq    atomic.Uint64 // the number that ends the newest
 
 	mu     sync.Mutex
 	broken chan struct{} // see Broken; nil if it was not called since a stream broke
 
-	errands Queue // see Later
-	closed  atomic.Bool
+	tasks  Queue // see Later
+	closed atomic.Bool
 }
 
 // New returns a Caller of these servers. It sends nothing yet.
 func New(servers []*url.URL, options Options) *Caller {
 	options.Timeout = cmp.Or(options.Timeout, DefaultTimeout)
 	c := &Caller{
-		options:   options,
-		header:    http.Header{"User-Agent": {"holdfast-go"}},
-		transport: options.Transport,
-		invalid:   checkToken(options.Token),
-		names:     rand.Text()[:14] + "-", // a name has at least 16 letters
+		options:       options,
+		header:        http.Header{"User-Agent": {"holdfast-go"}},
+		transport:     options.Transport,
+		invalid:       checkToken(options.Token),
+		requestPrefix: rand.Text()[:14] + "-", // a name has at least 16 letters
 	}
 	if c.transport == nil {
 		own := newTransport()
@@ -79,10 +79,10 @@ func New(servers []*url.URL, options Options) *Caller {
 	if options.Token != "" {
 		c.header.Set("Authorization", "Bearer "+options.Token)
 	}
-	c.passingOn, _ = c.transport.(passingOn)
+	c.forwarder, _ = c.transport.(forwarder)
 	var hosts []*host
 	for _, server := range servers {
-		h := &host{whole: newEndpoint(c, server, c.transport)}
+		h := &host{byName: newEndpoint(c, server, c.transport)}
 		if options.Transport == nil && isName(server) {
 			h.connect = c.connectTo(server, options.TLS)
 		}
@@ -90,7 +90,7 @@ func New(servers []*url.URL, options Options) *Caller {
 	}
 	c.servers.lookUp = net.DefaultResolver.LookupHost
 	c.servers.hosts = hosts
-	c.servers.gather()
+	c.servers.rebuild()
 	return c
 }
 
@@ -139,8 +139,8 @@ func newTransport() *http.Transport {
 	protocols.SetHTTP1(true)
 	return &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
-		DialContext:         (&net.Dialer{Timeout: answerTimeout}).DialContext,
-		TLSHandshakeTimeout: answerTimeout,
+		DialContext:         (&net.Dialer{Timeout: responseTimeout}).DialContext,
+		TLSHandshakeTimeout: responseTimeout,
 		Protocols:           protocols,
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: 256,

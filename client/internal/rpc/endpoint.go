@@ -25,7 +25,7 @@ type endpoint struct {
 	pathKnown atomic.Bool // see checkPath
 
 	// cutOff is the time in ns after which a proxy cut off a request that waited; zero if none did.
-	cutOff atomic.Int64
+	proxyTimeout atomic.Int64
 
 	pinging  chan struct{} // holds an element while a call uses the next two fields
 	pingedAt clock.Instant // when the last shared ping was answered, or failed
@@ -56,8 +56,8 @@ func (e *endpoint) newRequest(ctx context.Context, call *Call, body []byte) *htt
 	}
 	request.URL, request.Host, request.Header = &target, e.host, maps.Clone(e.caller.header)
 	maps.Copy(request.Header, call.Header)
-	if call.Request != "" {
-		request.Header[headerRequest] = []string{call.Request}
+	if call.RequestID != "" {
+		request.Header[headerRequest] = []string{call.RequestID}
 	}
 	if call.traceParent != "" {
 		request.Header[headerTrace] = []string{call.traceParent}
@@ -73,7 +73,7 @@ func (e *endpoint) newRequest(ctx context.Context, call *Call, body []byte) *htt
 
 // ping asks the server for an answer of any kind. It fails when there is none.
 func (e *endpoint) ping(ctx context.Context) (*http.Response, []byte, *failure) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	response, err := e.transport.RoundTrip(e.newRequest(ctx, &Call{Method: http.MethodGet, Path: "ping"}, nil))
 	if err == nil {
@@ -86,7 +86,7 @@ func (e *endpoint) ping(ctx context.Context) (*http.Response, []byte, *failure) 
 	if ctx.Err() == context.DeadlineExceeded {
 		err = errSilent
 	}
-	failed := noAnswer(e.url, err)
+	failed := noResponse(e.url, err)
 	failed.OutcomeUnknown = false // the call was not sent
 	return nil, nil, failed
 }
@@ -125,7 +125,7 @@ const pingEvery = 4 * time.Second
 
 // awaitStandstill closes found when the server stands still, and a request that waits there would get no answer. It returns at the
 // end of ctx.
-func (e *endpoint) awaitStandstill(ctx context.Context, found chan<- struct{}) {
+func (e *endpoint) awaitStall(ctx context.Context, found chan<- struct{}) {
 	for timing.Sleep(ctx, pingEvery) {
 		if e.sharedPing(ctx).silent {
 			close(found)
@@ -140,7 +140,7 @@ func (e *endpoint) canServe(ctx context.Context) *failure {
 	if failed != nil || response.StatusCode == http.StatusOK {
 		return failed
 	}
-	if failed = refusedBy(e.url, &Call{Path: "ping"}, response, body); !failed.retry {
+	if failed = failureFromResponse(e.url, &Call{Path: "ping"}, response, body); !failed.retry {
 		return nil // the call itself will show what is wrong
 	}
 	failed.OutcomeUnknown = false // the call was not sent

@@ -86,7 +86,7 @@ func (l *waiterList) evictNewest() bool {
 func (c *Caller) tryEvicting(ctx context.Context, call *Call, timeout time.Duration) (*endpoint, []byte, *failure) {
 	for evictions := 0; ; evictions++ {
 		server, body, failed := c.try(ctx, call, timeout)
-		mayEvict := (call.extends() || call.unlocks()) && evictions < maxEvictions
+		mayEvict := (call.isRenewal() || call.isUnlock()) && evictions < maxEvictions
 		if !mayEvict || !failed.atFileLimit() {
 			return server, body, failed
 		}

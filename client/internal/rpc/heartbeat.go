@@ -29,7 +29,7 @@ const (
 // heartbeat checks from time to time whether the server still says something.
 type heartbeat struct {
 	timer    *time.Timer
-	resting  bool          // no call is in flight, and it checks less often
+	relaxed  bool          // no call is in flight, and it checks less often
 	quiet    int           // the number of checks since the last message
 	received uint64        // stream.received at the last check
 	lastID   uint64        // the newest call at that time
@@ -39,15 +39,15 @@ type heartbeat struct {
 }
 
 // revive closes the stream if the process stood still, and the server does not answer a ping.
-func (s *stream) revive() {
+func (s *stream) probeAfterStall() {
 	now := time.Now().UnixNano() // the wall clock also goes on while the machine is suspended
 	if last := s.lastCall.Swap(now); last <= now && now-last < int64(s.interval) {
 		return // the next lines cost as much as the rest of the call
 	}
 	s.mu.Lock()
-	stoodStill := s.err == nil && s.heartbeat.alive.Elapsed() > aliveBeats*s.interval
+	stalled := s.err == nil && s.heartbeat.alive.Elapsed() > aliveBeats*s.interval
 	s.mu.Unlock()
-	if !stoodStill {
+	if !stalled {
 		return
 	}
 	received := s.received.Load()
@@ -67,14 +67,14 @@ func (s *stream) revive() {
 func (s *stream) startHeartbeat() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.heartbeat = heartbeat{resting: true, checked: clock.Now(), alive: clock.Now(), used: clock.Now()}
+	s.heartbeat = heartbeat{relaxed: true, checked: clock.Now(), alive: clock.Now(), used: clock.Now()}
 	s.heartbeat.timer = time.AfterFunc(s.interval, s.beat)
 }
 
 // watchNow lets the heartbeat check more often, because a lock request may wait for long. The caller holds mu.
-func (s *stream) watchNow() {
-	if h := &s.heartbeat; h.resting {
-		h.resting = false
+func (s *stream) tightenHeartbeat() {
+	if h := &s.heartbeat; h.relaxed {
+		h.relaxed = false
 		h.timer.Reset(min(watchEvery, s.interval))
 	}
 }
@@ -97,10 +97,10 @@ func (s *stream) beat() {
 	if !unused {
 		h.lastID, h.used = s.lastID, clock.Now()
 	}
-	silent := h.quiet > maxQuiet || h.quiet > 1 && h.resting
-	idle := unused && h.resting && (s.closeIdle || h.used.Elapsed() >= maxIdle && s.endpoint.caller.Holds.Load() == 0)
+	silent := h.quiet > maxQuiet || h.quiet > 1 && h.relaxed
+	idle := unused && h.relaxed && (s.closeIdle || h.used.Elapsed() >= maxIdle && s.endpoint.caller.Holds.Load() == 0)
 	s.draining = s.draining || idle
-	if h.resting = len(s.pending) == 0; h.resting {
+	if h.relaxed = len(s.pending) == 0; h.relaxed {
 		h.timer.Reset(s.interval)
 	} else {
 		h.timer.Reset(min(watchEvery, s.interval))

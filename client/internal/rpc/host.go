@@ -14,7 +14,7 @@ import (
 // host is what one URL stands for: a server, or several. A name may have the addresses of several servers, as that of a headless
 // service of Kubernetes. A dialer takes the next address only if it cannot connect, so each address gets an endpoint.
 type host struct {
-	whole     *endpoint                      // connects to the name, or to whatever the URL has in its place
+	byName    *endpoint                      // connects to the name, or to whatever the URL has in its place
 	connect   func(address string) *endpoint // returns an endpoint for an address; nil if there is no name to look up
 	addresses []*endpoint                    // of a name with several; otherwise empty
 }
@@ -23,12 +23,12 @@ func (h *host) endpoints() []*endpoint {
 	if len(h.addresses) > 0 {
 		return h.addresses
 	}
-	return []*endpoint{h.whole}
+	return []*endpoint{h.byName}
 }
 
 // setAddresses sets the addresses of the name, and reports whether there are others than before. An address keeps its endpoint.
 func (h *host) setAddresses(found []string) (changed bool) {
-	port := cmp.Or(h.whole.url.Port(), map[string]string{"http": "80", "https": "443"}[h.whole.url.Scheme])
+	port := cmp.Or(h.byName.url.Port(), map[string]string{"http": "80", "https": "443"}[h.byName.url.Scheme])
 	var endpoints []*endpoint
 	for _, address := range found {
 		address = net.JoinHostPort(address, port)

@@ -52,21 +52,21 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 	server := l.endpoint.url
 	for {
 		s := l.current.Load()
-		if s != nil && (call.extends() || call.unlocks()) && s.suspect() {
+		if s != nil && (call.isRenewal() || call.isUnlock()) && s.suspect() {
 			return nil, nil, true
 		}
 		if s != nil {
-			s.revive()
+			s.probeAfterStall()
 			pending, err := s.send(call)
 			if err == nil {
-				answer, failed := s.await(ctx, call, pending)
+				body, failed := s.await(ctx, call, pending)
 				if failed != nil && websocket.IsCloseError(failed.Cause, websocket.CloseMessageTooBig) && ctx.Err() == nil {
 					// A proxy has another limit than the server. HTTP requests show which of the calls was too
 					// large. The others may have been carried out.
 					call.LastError = failed.Error
 					return nil, nil, true
 				}
-				return answer, failed, false
+				return body, failed, false
 			}
 			if err == errTooLarge {
 				return nil, nil, true // the server refuses the HTTP request and says why
@@ -76,15 +76,15 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 			}
 		}
 		opened, err := l.open(ctx, s, call)
-		if refusal, ok := errors.AsType[*holdfast.Error](err); ok { // of a busy server, or one of another service
-			if refusal.Busy && (call.extends() || call.unlocks()) {
+		if rejection, ok := errors.AsType[*holdfast.Error](err); ok { // of a busy server, or one of another service
+			if rejection.Busy && (call.isRenewal() || call.isUnlock()) {
 				return nil, nil, true // it still answers these as HTTP requests
 			}
-			own := *refusal
-			return nil, &failure{Error: &own, retry: true, hopeless: !own.Busy}, false
+			own := *rejection
+			return nil, &failure{Error: &own, retry: true, permanent: !own.Busy}, false
 		}
 		if err != nil {
-			failed := noAnswer(server, err)
+			failed := noResponse(server, err)
 			failed.OutcomeUnknown = false // the call was not sent
 			return nil, failed, false
 		}
@@ -123,17 +123,17 @@ func (l *lazyStream) open(ctx context.Context, ended *stream, call *Call) (bool,
 	if o == nil {
 		o = &opening{done: make(chan struct{})}
 		var dialing context.Context
-		dialing, o.cancel = context.WithTimeout(context.Background(), answerTimeout)
+		dialing, o.cancel = context.WithTimeout(context.Background(), responseTimeout)
 		l.opening = o
 		go l.dial(dialing, o)
 	}
-	inBackground := l.retryIn > 0 && !call.grants()
+	inBackground := l.retryIn > 0 && !call.isLock()
 	l.mu.Unlock()
 	if inBackground {
 		return false, nil
 	}
 	var halfTime <-chan time.Time
-	if deadline, ok := ctx.Deadline(); ok && (call.extends() || call.unlocks()) {
+	if deadline, ok := ctx.Deadline(); ok && (call.isRenewal() || call.isUnlock()) {
 		// The other half is for an HTTP request on another connection.
 		timer := time.NewTimer(time.Until(deadline) / 2)
 		defer timer.Stop()
@@ -170,7 +170,7 @@ func (l *lazyStream) dial(ctx context.Context, o *opening) {
 	}
 	if err == nil {
 		l.retryIn = 0
-		heartbeat := min(wire.HeartbeatEvery, l.endpoint.renewalInterval())
+		heartbeat := min(wire.HeartbeatEvery, l.endpoint.resendInterval())
 		l.current.Store(newStream(l.endpoint, socket, header, heartbeat, l.closeIdle))
 		return
 	}

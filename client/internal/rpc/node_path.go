@@ -27,9 +27,9 @@ func (e *endpoint) checkPath(ctx context.Context) *failure {
 		e.pathKnown.Store(true)
 		return nil
 	case response.StatusCode == http.StatusNotFound && wire.ReadError(body).Code == holdfast.CodeNotFound:
-		failed = atWrongURL(e.url, "leave out /api: that has only the calls of the Node service")
+		failed = wrongURLFailure(e.url, "leave out /api: that has only the calls of the Node service")
 	default:
-		failed = foreign(e.url, response.StatusCode, body)
+		failed = unexpectedResponse(e.url, response.StatusCode, body)
 		failed.Message += "; is it at the URL without /api?"
 	}
 	failed.OutcomeUnknown = false // the call was not sent

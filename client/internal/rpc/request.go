@@ -12,10 +12,10 @@ import (
 
 const (
 	// answerTimeout is how long a server may take to answer, in addition to the requested wait.
-	answerTimeout = 5 * time.Second
+	responseTimeout = 5 * time.Second
 
 	// maxAnswer limits the size of an answer in bytes. The largest page is smaller.
-	maxAnswer = 256 << 20
+	maxResponseSize = 256 << 20
 )
 
 func (c *Caller) attempt(ctx context.Context, e *endpoint, call *Call) ([]byte, *failure) {
@@ -23,15 +23,15 @@ func (c *Caller) attempt(ctx context.Context, e *endpoint, call *Call) ([]byte, 
 		return nil, failed
 	}
 	if call.Op != 0 {
-		call.Method, call.Path, call.Field = http.MethodPost, call.Op.String(), answerFields[call.Op]
+		call.Method, call.Path, call.ResponseField = http.MethodPost, call.Op.String(), responseFields[call.Op]
 	}
-	answer, failed := c.send(ctx, e, call)
+	body, failed := c.send(ctx, e, call)
 	if failed != nil && failed.Cause != nil { // the server itself has not answered
 		if proxy := proxyOf(e.transport, e.url); proxy != nil {
 			failed.Message += "; the request went through the proxy " + proxy.Host + ", see NO_PROXY"
 		}
 	}
-	return answer, failed
+	return body, failed
 }
 
 // send sends the call to one server: over the stream if there is one.
@@ -41,13 +41,13 @@ func (c *Caller) send(ctx context.Context, e *endpoint, call *Call) ([]byte, *fa
 		return nil, call.open(e)
 	}
 	if call.Op != 0 && !c.options.Plain {
-		answer, failed, noStream := e.stream.attempt(ctx, call)
+		body, failed, noStream := e.stream.attempt(ctx, call)
 		if !noStream {
 			call.MaybeBound = call.MaybeBound || call.Bind && failed != nil && failed.OutcomeUnknown
-			return answer, failed
+			return body, failed
 		}
 	}
-	if call.grants() && (e.stream.silent.Load() || c.service.isNew(e.url.Host)) { // another service would keep what it grants
+	if call.isLock() && (e.stream.silent.Load() || c.service.isNew(e.url.Host)) { // another service would keep what it grants
 		if _, _, failed := e.ping(ctx); failed != nil {
 			return nil, failed
 		}
@@ -60,7 +60,7 @@ func (c *Caller) send(ctx context.Context, e *endpoint, call *Call) ([]byte, *fa
 
 func (c *Caller) request(ctx context.Context, e *endpoint, call *Call) ([]byte, *failure) {
 	var body []byte
-	timeout := answerTimeout
+	timeout := responseTimeout
 	if call.Op != 0 || call.Body != nil {
 		var wait time.Duration
 		body, wait = call.appendBody(make([]byte, 0, 160), time.Now()) // enough for most
@@ -78,24 +78,24 @@ func (c *Caller) exchange(ctx context.Context, e *endpoint, call *Call, body []b
 	response, err := e.transport.RoundTrip(e.newRequest(ctx, call, body))
 	if err != nil {
 		err = timeoutOr(ctx, err)
-		if call.extends() && errors.Is(err, context.DeadlineExceeded) || context.Cause(ctx) == errHalfTime {
+		if call.isRenewal() && errors.Is(err, context.DeadlineExceeded) || context.Cause(ctx) == errHalfTime {
 			c.CloseIdleConnections() // they may be as silent, and the next attempts have no time to find out
 		}
-		return nil, noAnswer(e.url, err)
+		return nil, noResponse(e.url, err)
 	}
 	defer response.Body.Close()
 	response.Body = progressBody{response.Body, timer}
-	answer, err := readBody(response)
+	responseBody, err := readBody(response)
 	if err != nil {
-		return nil, noAnswer(e.url, timeoutOr(ctx, err))
+		return nil, noResponse(e.url, timeoutOr(ctx, err))
 	}
 	if failed := c.service.check(e.url.Host, response.Header); failed != nil {
 		return nil, failed
 	}
-	if response.StatusCode == http.StatusOK && call.isAnswer(answer) {
-		return answer, nil
+	if response.StatusCode == http.StatusOK && call.isExpectedBody(responseBody) {
+		return responseBody, nil
 	}
-	return nil, refusedBy(e.url, call, response, answer)
+	return nil, failureFromResponse(e.url, call, response, responseBody)
 }
 
 // Open sends the call until a server begins to answer, and returns that answer. It may take any time to arrive. Closing its body
@@ -115,7 +115,7 @@ func (c *Caller) Open(ctx context.Context, call *Call) (*http.Response, error) {
 
 func open(ctx context.Context, e *endpoint, call *Call) (*http.Response, *failure) {
 	ctx, cancel := context.WithCancel(ctx)
-	timer := time.AfterFunc(answerTimeout, cancel)
+	timer := time.AfterFunc(responseTimeout, cancel)
 	response, err := e.transport.RoundTrip(e.newRequest(ctx, call, nil))
 	if !timer.Stop() && (err == nil || errors.Is(err, context.Canceled)) {
 		if err == nil {
@@ -125,7 +125,7 @@ func open(ctx context.Context, e *endpoint, call *Call) (*http.Response, *failur
 	}
 	if err != nil {
 		cancel()
-		return nil, noAnswer(e.url, err)
+		return nil, noResponse(e.url, err)
 	}
 	response.Body = cancelBody{response.Body, cancel}
 	if failed := e.caller.service.check(e.url.Host, response.Header); failed != nil {
@@ -137,13 +137,13 @@ func open(ctx context.Context, e *endpoint, call *Call) (*http.Response, *failur
 	}
 	defer response.Body.Close()
 	if response.StatusCode == http.StatusOK {
-		return nil, foreign(e.url, response.StatusCode, nil)
+		return nil, unexpectedResponse(e.url, response.StatusCode, nil)
 	}
-	answer, err := readBody(response)
+	body, err := readBody(response)
 	if err != nil {
-		return nil, noAnswer(e.url, err)
+		return nil, noResponse(e.url, err)
 	}
-	return nil, refusedBy(e.url, call, response, answer)
+	return nil, failureFromResponse(e.url, call, response, body)
 }
 
 // progressBody is the body of an answer that times out only when no byte arrives: the answer may be large, and the link slow.
@@ -155,7 +155,7 @@ type progressBody struct {
 func (b progressBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if n > 0 {
-		b.timer.Reset(answerTimeout)
+		b.timer.Reset(responseTimeout)
 	}
 	return n, err
 }
@@ -180,9 +180,9 @@ func timeoutOr(ctx context.Context, err error) error {
 }
 
 func readBody(response *http.Response) ([]byte, error) {
-	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer+1))
-	if err == nil && len(answer) > maxAnswer {
-		err = fmt.Errorf("the answer has more than %d bytes", maxAnswer)
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponseSize+1))
+	if err == nil && len(body) > maxResponseSize {
+		err = fmt.Errorf("the answer has more than %d bytes", maxResponseSize)
 	}
-	return answer, err
+	return body, err
 }

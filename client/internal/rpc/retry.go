@@ -27,7 +27,7 @@ const (
 	minHalved = time.Second
 
 	// maxSilence is longer than an attempt takes at a silent server that was not asked to wait: the stream, and then the call.
-	maxSilence = 3 * answerTimeout
+	maxSilence = 3 * responseTimeout
 )
 
 // Do sends the call until a server answers, and returns the body of the answer. It begins with the server that answered last,
@@ -36,7 +36,7 @@ const (
 // client.
 func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 	if ctx.Err() != nil {
-		return nil, Ended(ctx)
+		return nil, ContextError(ctx)
 	}
 	if c.invalid != nil {
 		return nil, c.invalid
@@ -46,7 +46,7 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 			call.traceParent = parent[:wire.TraceParentLength] // what may follow needs escapes
 		}
 	}
-	r := retries{timeout: cmp.Or(call.Timeout, c.options.Timeout), urgent: call.extends()}
+	r := retries{timeout: cmp.Or(call.Timeout, c.options.Timeout), urgent: call.isRenewal()}
 	for {
 		began := monotonic.Now()
 		if call.Lock.Wait > 0 && call.waitUntil.IsZero() {
@@ -58,18 +58,18 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 		}
 		if ctx.Err() != nil {
 			call.Abandoned = r.outcomeUnknown || failed.OutcomeUnknown
-			return nil, Ended(ctx)
+			return nil, ContextError(ctx)
 		}
 		call.LastError = failed.Error
-		if call.Lock.Wait > 0 && failed.retry && c.wasCutOff(ctx, server, failed, time.Since(began), r.timeout) {
+		if call.Lock.Wait > 0 && failed.retry && c.hitProxyTimeout(ctx, server, failed, time.Since(began), r.timeout) {
 			r.failures, r.outcomeUnknown = 0, true // a server served the call until now, and may have done what was asked
 			continue
 		}
 		if failed.retry && !failed.atFileLimit() {
-			c.servers.leave(server)
+			c.servers.markFailed(server)
 		}
 		r.add(failed, began)
-		last, roundOver := r.next(failed, call.Once, int(c.servers.count.Load()), c.served.Load())
+		last, roundOver := r.next(failed, call.NoRetry, int(c.servers.count.Load()), c.served.Load())
 		if last != nil {
 			return nil, r.finalError(last)
 		}
@@ -78,12 +78,12 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 		}
 		pause, timedOut := r.backOff()
 		if timedOut {
-			return nil, r.finalError(r.verdict())
+			return nil, r.finalError(r.bestFailure())
 		}
 		if !timing.Sleep(ctx, pause) {
 			call.Abandoned = r.outcomeUnknown
 			// The server's error is text only: errors.Is finds that of ctx.
-			return nil, fmt.Errorf("%w: %v", Ended(ctx), r.verdict().Error)
+			return nil, fmt.Errorf("%w: %v", ContextError(ctx), r.bestFailure().Error)
 		}
 		r.busy, r.mostInformative = r.stillBusy(), nil
 	}
@@ -92,8 +92,8 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 // try sends the call once, to the server that is to be asked now.
 func (c *Caller) try(ctx context.Context, call *Call, timeout time.Duration) (server *endpoint, body []byte, failed *failure) {
 	server, failed = c.servers.choose(ctx)
-	if failed != nil && !(failed.Busy && (call.extends() || call.unlocks())) { // a busy server still answers these
-		failed.ofAll = true
+	if failed != nil && !(failed.Busy && (call.isRenewal() || call.isUnlock())) { // a busy server still answers these
+		failed.allServers = true
 		return server, nil, failed
 	}
 	attempt, cancel := attemptContext(ctx, call, timeout)
@@ -104,20 +104,20 @@ func (c *Caller) try(ctx context.Context, call *Call, timeout time.Duration) (se
 		if !c.served.Load() {
 			c.served.Store(true)
 		}
-		if c.Silent.Load() {
-			c.Silent.Store(false)
+		if c.InOutage.Load() {
+			c.InOutage.Store(false)
 		}
-	case ctx.Err() == context.DeadlineExceeded && !call.grants(): // a lock request whose caller stops waiting says nothing about the server
-		c.servers.leave(server)
+	case ctx.Err() == context.DeadlineExceeded && !call.isLock(): // a lock request whose caller stops waiting says nothing about the server
+		c.servers.markFailed(server)
 	}
-	if failed != nil && call.unlocks() && failed.Code == holdfast.CodeLimit {
+	if failed != nil && call.isUnlock() && failed.Code == holdfast.CodeLimit {
 		failed.retry = true
 	}
 	return server, body, failed
 }
 
 // Ended returns why ctx has ended. If the program gave a cause, errors.Is finds both.
-func Ended(ctx context.Context) error {
+func ContextError(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	if errors.Is(cause, ctx.Err()) {
 		return cause
@@ -134,7 +134,7 @@ type retries struct {
 	backoff         time.Duration // the last one
 	retryAfter      time.Duration // the shortest that a server asked for in this round; zero if none did
 	outcomeUnknown  bool          // an attempt may have done what was asked
-	hopeless        int           // the number of failures since the last one that was not hopeless
+	permanentStreak int           // the number of failures since the last one that was not hopeless
 	mostInformative *failure      // of this round
 	busy            *failure      // the refusal of a busy server in an earlier round; nil if none is still busy
 }
@@ -145,8 +145,8 @@ var errHalfTime = errors.New("half of the time is over")
 // attemptContext returns the ctx for an attempt. When a program ends, an unlock has no more time than a silent server may take to
 // answer. An attempt gets half of that, since the key stays locked if the process ends before another one.
 func attemptContext(ctx context.Context, call *Call, timeout time.Duration) (context.Context, context.CancelFunc) {
-	if deadline, limited := ctx.Deadline(); limited && call.unlocks() && timeout > 0 {
-		if left := time.Until(deadline); left > minHalved && left <= answerTimeout {
+	if deadline, limited := ctx.Deadline(); limited && call.isUnlock() && timeout > 0 {
+		if left := time.Until(deadline); left > minHalved && left <= responseTimeout {
 			return context.WithTimeoutCause(ctx, left/2, errHalfTime)
 		}
 	}
@@ -159,11 +159,11 @@ func (r *retries) add(failed *failure, began time.Time) {
 		r.began, r.backoff = monotonic.Now(), 0
 	}
 	r.failures++
-	if r.hopeless++; !failed.hopeless {
-		r.hopeless = 0
+	if r.permanentStreak++; !failed.permanent {
+		r.permanentStreak = 0
 	}
 	r.outcomeUnknown = r.outcomeUnknown || failed.OutcomeUnknown
-	if r.mostInformative == nil || failed.informative() >= r.mostInformative.informative() {
+	if r.mostInformative == nil || failed.rank() >= r.mostInformative.rank() {
 		r.mostInformative = failed
 	}
 	if failed.RetryAfter > 0 && !(r.urgent && failed.Busy) && (r.retryAfter == 0 || failed.RetryAfter < r.retryAfter) {
@@ -178,10 +178,10 @@ func (r *retries) next(failed *failure, once bool, count int, served bool) (last
 	switch {
 	case !failed.retry || once && failed.OutcomeUnknown:
 		return failed, true
-	case !failed.ofAll && r.failures%count != 0:
+	case !failed.allServers && r.failures%count != 0:
 		return nil, false
-	case r.mostInformative.refused, !served && (r.hopeless >= count || failed.ofAll && failed.hopeless):
-		return r.verdict(), true
+	case r.mostInformative.accessDenied, !served && (r.permanentStreak >= count || failed.allServers && failed.permanent):
+		return r.bestFailure(), true
 	}
 	return nil, true
 }
@@ -189,24 +189,24 @@ func (r *retries) next(failed *failure, once bool, count int, served bool) (last
 // informative ranks failures by what they say of the whole service. A server that answers knows, for example, which nodes of its
 // cluster are away; one that refuses the client may be the only one that does, and one that does not answer is only away itself. A
 // busy server can serve: a caller that works without its lock if no server can serve must not do so then.
-func (f *failure) informative() int {
+func (f *failure) rank() int {
 	switch {
 	case f.Busy:
 		return 5
-	case f.refused:
+	case f.accessDenied:
 		return 3
 	case f.Cause == nil:
 		return 4
-	case f.hopeless:
+	case f.permanent:
 		return 2
-	case !f.away():
+	case !f.unreachable():
 		return 1
 	}
 	return 0
 }
 
 // away reports whether the server refuses connections, as when it does not run.
-func (f *failure) away() bool {
+func (f *failure) unreachable() bool {
 	op, ok := errors.AsType[*net.OpError](f.Cause)
 	return ok && op.Op == "dial" && !op.Timeout() && !f.atFileLimit()
 }
@@ -217,14 +217,14 @@ func (r *retries) stillBusy() *failure {
 	switch {
 	case r.mostInformative.Busy:
 		return r.mostInformative
-	case r.mostInformative.informative() == 1:
+	case r.mostInformative.rank() == 1:
 		return r.busy
 	}
 	return nil
 }
 
 // verdict returns the failure that says why the call has failed.
-func (r *retries) verdict() *failure { return cmp.Or(r.stillBusy(), r.mostInformative) }
+func (r *retries) bestFailure() *failure { return cmp.Or(r.stillBusy(), r.mostInformative) }
 
 // backOff returns the pause before the next round. Its jitter keeps clients that lost the same server, or that it had no room
 // for, from coming back together. timedOut reports that the next round would begin after the timeout.

@@ -16,16 +16,16 @@ func TestWhatFollowsOnAFailedAttempt(t *testing.T) {
 		return f
 	}
 	wrong := func() *failure {
-		return &failure{Error: holdfast.Unavailable(errors.New("TLS"), "wrong"), retry: true, hopeless: true}
+		return &failure{Error: holdfast.Unavailable(errors.New("TLS"), "wrong"), retry: true, permanent: true}
 	}
 	noLeader := func() *failure { return &failure{Error: holdfast.Unavailable(nil, "no leader"), retry: true} }
 	unknownClient := func() *failure {
-		return &failure{Error: &holdfast.Error{Code: holdfast.CodeUnauthenticated, Message: "who?"}, retry: true, refused: true}
+		return &failure{Error: &holdfast.Error{Code: holdfast.CodeUnauthenticated, Message: "who?"}, retry: true, accessDenied: true}
 	}
 	locked := func() *failure { return &failure{Error: &holdfast.Error{Code: holdfast.CodeLocked, Message: "locked"}} }
 	none := func() *failure {
 		f := wrong()
-		f.ofAll = true
+		f.allServers = true
 		return f
 	}
 	type failures = []func() *failure

@@ -28,13 +28,13 @@ type servers struct {
 	count   atomic.Int32             // of all
 	lookUp  func(ctx context.Context, name string) (addresses []string, err error)
 
-	mu       sync.Mutex
-	hosts    []*host
-	all      []*endpoint // of the hosts, in their order
-	left     *endpoint   // the last one that has failed; nil if none has
-	search   *search     // nil if none is in progress
-	lookedUp clock.Instant
-	closed   bool
+	mu         sync.Mutex
+	hosts      []*host
+	all        []*endpoint // of the hosts, in their order
+	lastFailed *endpoint   // the last one that has failed; nil if none has
+	search     *search     // nil if none is in progress
+	lookedUp   clock.Instant
+	closed     bool
 }
 
 // search is a search for the server to ask. All calls that need one share it.
@@ -45,7 +45,7 @@ type search struct {
 }
 
 // gather sets all. The caller holds mu.
-func (s *servers) gather() {
+func (s *servers) rebuild() {
 	before := s.all
 	s.all = nil
 	for _, h := range s.hosts {
@@ -80,13 +80,13 @@ func (s *servers) closeStreams() {
 }
 
 // leave lets the next call find another server, unless another call did so.
-func (s *servers) leave(e *endpoint) {
+func (s *servers) markFailed(e *endpoint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e == nil || e != s.current.Load() {
 		return
 	}
-	s.left = e
+	s.lastFailed = e
 	s.current.Store(nil)
 	if !slices.Contains(s.all, e) {
 		go e.stream.drain()
@@ -96,7 +96,7 @@ func (s *servers) leave(e *endpoint) {
 // next returns the servers, beginning with the one after that which has failed last, and whether to compare them by a ping. The
 // caller holds mu.
 func (s *servers) next() (all []*endpoint, compare bool) {
-	after := slices.Index(s.all, s.left) + 1
+	after := slices.Index(s.all, s.lastFailed) + 1
 	compare = slices.ContainsFunc(s.hosts, func(h *host) bool { return len(h.addresses) > 0 })
 	return slices.Concat(s.all[after:], s.all[:after]), compare
 }
@@ -122,9 +122,9 @@ func (s *servers) choose(ctx context.Context) (*endpoint, *failure) {
 	case <-shared.done:
 		return shared.found, shared.failed.copy()
 	case <-ctx.Done():
-		failed := noAnswer(s.hosts[0].whole.url, ctx.Err())
+		failed := noResponse(s.hosts[0].byName.url, ctx.Err())
 		failed.OutcomeUnknown = false // the call was not sent
-		return s.hosts[0].whole, failed
+		return s.hosts[0].byName, failed
 	}
 }
 
@@ -159,8 +159,8 @@ func (s *servers) lookUpNames() (changed bool) {
 	found := make([][]string, len(s.hosts))
 	var lookups sync.WaitGroup
 	for i, h := range s.hosts {
-		if h.connect != nil && proxyOf(h.whole.transport, h.whole.url) == nil { // a proxy looks up the name itself
-			lookups.Go(func() { found[i], _ = s.lookUp(ctx, h.whole.url.Hostname()) })
+		if h.connect != nil && proxyOf(h.byName.transport, h.byName.url) == nil { // a proxy looks up the name itself
+			lookups.Go(func() { found[i], _ = s.lookUp(ctx, h.byName.url.Hostname()) })
 		}
 	}
 	lookups.Wait()
@@ -172,40 +172,40 @@ func (s *servers) lookUpNames() (changed bool) {
 			changed = h.setAddresses(found[i]) || changed
 		}
 	}
-	s.gather()
+	s.rebuild()
 	return changed
 }
 
 // fastest returns the first of the servers that answers a ping. If none does, it fails as choose does.
 func fastest(servers []*endpoint) (*endpoint, *failure) {
-	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 	defer cancel()
-	type answer struct {
+	type pingOutcome struct {
 		from   *endpoint
 		failed *failure
 	}
-	answers := make(chan answer, len(servers))
+	results := make(chan pingOutcome, len(servers))
 	timer := time.NewTimer(headStart)
 	defer timer.Stop()
 	asked := 0
 	ask := func() {
 		if asked < len(servers) {
 			e := servers[asked]
-			go func() { answers <- answer{e, e.canServe(ctx)} }()
+			go func() { results <- pingOutcome{e, e.canServe(ctx)} }()
 			asked++
 			timer.Reset(headStart)
 		}
 	}
 	ask()
-	var mostInformative answer
-	hopeless := true
+	var mostInformative pingOutcome
+	allPermanent := true
 	for ended := 0; ended < len(servers); {
 		select {
-		case a := <-answers:
+		case a := <-results:
 			if a.failed == nil {
 				return a.from, nil
 			}
-			if hopeless = hopeless && a.failed.hopeless; ended == 0 || a.failed.informative() > mostInformative.failed.informative() {
+			if allPermanent = allPermanent && a.failed.permanent; ended == 0 || a.failed.rank() > mostInformative.failed.rank() {
 				mostInformative = a
 			}
 			ended++
@@ -214,6 +214,6 @@ func fastest(servers []*endpoint) (*endpoint, *failure) {
 			ask()
 		}
 	}
-	mostInformative.failed.hopeless = hopeless
+	mostInformative.failed.permanent = allPermanent
 	return mostInformative.from, mostInformative.failed
 }

@@ -91,7 +91,7 @@ func (c *cluster) caller(timeout time.Duration) *Caller {
 // check sends a call, and returns the server that has answered it.
 func (c *cluster) check(caller *Caller) (string, error) {
 	_, err := caller.Do(c.t.Context(), &Call{
-		Op: wire.OpCheck, Method: http.MethodPost, Path: "check", Field: "locked", Body: func(dst []byte) []byte { return append(dst, `{"keys":"x"}`...) },
+		Op: wire.OpCheck, Method: http.MethodPost, Path: "check", ResponseField: "locked", Body: func(dst []byte) []byte { return append(dst, `{"keys":"x"}`...) },
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -226,7 +226,7 @@ func TestPatienceIsForAllAddressesTogether(t *testing.T) {
 		limit   time.Duration
 	}{
 		"away":      {nil, holdfast.CodeUnavailable, 4 * time.Second},
-		"silent":    {silent, holdfast.CodeUnavailable, 2*answerTimeout + time.Second},
+		"silent":    {silent, holdfast.CodeUnavailable, 2*responseTimeout + time.Second},
 		"full":      {full, holdfast.CodeLimit, 4 * time.Second},
 		"no leader": {noLeader, holdfast.CodeUnavailable, 4 * time.Second},
 	} {
@@ -241,7 +241,7 @@ func TestPatienceIsForAllAddressesTogether(t *testing.T) {
 			if took := time.Since(began); holdfast.ErrorCode(err) != test.want || took > test.limit {
 				t.Errorf("%s: %v after %v", name, err, took)
 			}
-			time.Sleep(answerTimeout) // for the pings
+			time.Sleep(responseTimeout) // for the pings
 		})
 	}
 }
@@ -252,7 +252,7 @@ func TestUnlockReachesFullServers(t *testing.T) {
 		c.serve("10.0.0.1", full)
 		c.serve("10.0.0.2", full)
 		began := time.Now()
-		_, err := c.caller(0).Do(t.Context(), &Call{Op: wire.OpUnlock, Method: http.MethodPost, Path: "unlock", Field: "unlocked"})
+		_, err := c.caller(0).Do(t.Context(), &Call{Op: wire.OpUnlock, Method: http.MethodPost, Path: "unlock", ResponseField: "unlocked"})
 		if took := time.Since(began); err != nil || took > headStart {
 			t.Errorf("%v after %v", err, took)
 		}

@@ -51,5 +51,5 @@ func (s *service) check(address string, header http.Header) *failure {
 	e := holdfast.Unavailable(nil, "%s belongs to another lock service than %s: several servers must be one cluster or share one Redis",
 		address, s.addresses[0])
 	e.RetryAfter = 0
-	return &failure{Error: e, retry: true, hopeless: true}
+	return &failure{Error: e, retry: true, permanent: true}
 }

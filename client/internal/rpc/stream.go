@@ -20,13 +20,13 @@ const maxStreamCalls = 4096
 // stream is a WebSocket that carries any number of calls. Requests that arrive while
 // a message is being written share the next one.
 type stream struct {
-	endpoint   *endpoint
-	socket     *websocket.Conn
-	conn       *upgradedConn // below socket
-	interval   time.Duration // after this time without data, the server is pinged
-	closeIdle  bool          // it is closed when it carries no call for an interval
-	named      bool          // the server knows names of lock requests; that of another node does not
-	goroutines sync.WaitGroup
+	endpoint          *endpoint
+	socket            *websocket.Conn
+	conn              *upgradedConn // below socket
+	interval          time.Duration // after this time without data, the server is pinged
+	closeIdle         bool          // it is closed when it carries no call for an interval
+	supportsRequestID bool          // the server knows names of lock requests; that of another node does not
+	goroutines        sync.WaitGroup
 
 	received atomic.Uint64 // messages and pongs
 	lastCall atomic.Int64  // when revive was called, by the wall clock in ns
@@ -56,7 +56,7 @@ type stream struct {
 // pendingCall is a call that waits for its answer.
 type pendingCall struct {
 	id       uint64
-	answer   chan wire.Answer // without a Status: the stream has ended; see also statusTimeout
+	response chan wire.Answer // without a Status: the stream has ended; see also statusTimeout
 	deadline time.Time        // for the answer
 	received uint64           // stream.received when the call was sent
 	reads    bool             // its caller reads the answer
@@ -76,16 +76,16 @@ var (
 func newStream(e *endpoint, socket *websocket.Conn, header http.Header, interval time.Duration, closeIdle bool) *stream {
 	maxMessage, _ := strconv.Atoi(header.Get("Holdfast-Max-Message"))
 	s := &stream{
-		endpoint:  e,
-		socket:    socket,
-		conn:      socket.NetConn().(*upgradedConn),
-		interval:  interval,
-		closeIdle: closeIdle,
-		named:     strings.Contains(header.Get("Holdfast-Fields"), fieldRequest),
-		pending:   map[uint64]*pendingCall{},
-		outbox:    outbox{maxMessage: maxMessage},
+		endpoint:          e,
+		socket:            socket,
+		conn:              socket.NetConn().(*upgradedConn),
+		interval:          interval,
+		closeIdle:         closeIdle,
+		supportsRequestID: strings.Contains(header.Get("Holdfast-Fields"), fieldRequest),
+		pending:           map[uint64]*pendingCall{},
+		outbox:            outbox{maxMessage: maxMessage},
 	}
-	socket.SetReadLimit(maxAnswer)
+	socket.SetReadLimit(maxResponseSize)
 	socket.SetPongHandler(func(string) error { s.received.Add(1); return nil })
 	socket.SetPingHandler(func(message string) error {
 		// Not in the goroutine that reads: the server may write the answer to a ping of this side and read nothing until then.
@@ -137,7 +137,7 @@ func (s *stream) close(err error) {
 	}
 	s.socket.Close()
 	for _, call := range pending {
-		call.answer <- wire.Answer{}
+		call.response <- wire.Answer{}
 	}
 	if err != errClosed {
 		s.endpoint.caller.streamBroke()

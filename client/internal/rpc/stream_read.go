@@ -14,30 +14,30 @@ import (
 
 // readAlone limits how long a lone call reads in the goroutine of its caller, which does not notice the end of its ctx in that time. It
 // also limits how long the connection stays unread after the answer.
-const readAlone = 5 * time.Millisecond
+const inlineReadTimeout = 5 * time.Millisecond
 
 // readAnswer reads the answer to a lone call in the goroutine of its caller: a wake-up by another goroutine takes longer than the
 // answer of the server. It leaves later answers and other messages to read.
-func (s *stream) readAnswer() {
-	if answers, err := wire.ReadAnswers(s.conn.await(readAlone), nil); err == nil {
-		s.conn.ahead = nil
-		if err := s.deliver(answers); err != nil {
+func (s *stream) readInline() {
+	if responses, err := wire.ReadAnswers(s.conn.tryReadMessage(inlineReadTimeout), nil); err == nil {
+		s.conn.unread = nil
+		if err := s.deliver(responses); err != nil {
 			s.close(err)
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.rests() {
+	if !s.parkReader() {
 		s.goroutines.Go(s.read)
 	}
 }
 
 // rests reports whether no call waits for an answer. Then the next call may read its own, until readIdle runs. The goroutine that has
 // read calls it, and holds mu.
-func (s *stream) rests() bool {
+func (s *stream) parkReader() bool {
 	s.reading = s.err == nil && len(s.pending) > 0
 	if !s.reading && s.idle == nil {
-		s.idle = time.AfterFunc(readAlone, s.readIdle)
+		s.idle = time.AfterFunc(inlineReadTimeout, s.readIdle)
 	}
 	return !s.reading
 }
@@ -56,49 +56,49 @@ func (s *stream) readIdle() {
 // read delivers answers until the stream ends or rests.
 func (s *stream) read() {
 	var message bytes.Buffer
-	var answers []wire.Answer
-	for resting := false; !resting; {
+	var responses []wire.Answer
+	for parked := false; !parked; {
 		_, r, err := s.socket.NextReader()
 		if err == nil {
 			message.Reset()
 			_, err = message.ReadFrom(r)
 		}
 		if err == nil {
-			answers, err = wire.ReadAnswers(message.Bytes(), answers[:0])
+			responses, err = wire.ReadAnswers(message.Bytes(), responses[:0])
 		}
 		if err == nil {
-			err = s.deliver(answers)
+			err = s.deliver(responses)
 		}
 		if err != nil {
 			s.close(err)
 			return
 		}
-		clear(answers)
+		clear(responses)
 		if message.Cap() > maxKeptBuffer {
 			message = bytes.Buffer{}
 		}
 		s.mu.Lock()
-		resting = s.rests()
+		parked = s.parkReader()
 		s.mu.Unlock()
 	}
 }
 
 // deliver passes the answers in a message to the callers that wait for them. An error ends the stream.
-func (s *stream) deliver(answers []wire.Answer) error {
+func (s *stream) deliver(responses []wire.Answer) error {
 	// First, or this message would count as a sign of life after the next call of a caller.
 	s.received.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, answer := range answers {
-		if answer.ID == 0 {
-			return fmt.Errorf("the server did not understand a message: %w", wire.ReadError(answer.Body))
+	for _, response := range responses {
+		if response.ID == 0 {
+			return fmt.Errorf("the server did not understand a message: %w", wire.ReadError(response.Body))
 		}
-		if answer.Status <= 0 {
+		if response.Status <= 0 {
 			return errors.New("an answer has no status")
 		}
-		if call, waits := s.pending[answer.ID]; waits {
-			delete(s.pending, answer.ID)
-			call.answer <- answer // it has room for one
+		if call, waits := s.pending[response.ID]; waits {
+			delete(s.pending, response.ID)
+			call.response <- response // it has room for one
 		} else if s.unclaimed > 0 {
 			s.unclaimed--
 		}
@@ -111,45 +111,45 @@ func (s *stream) deliver(answers []wire.Answer) error {
 
 func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([]byte, *failure) {
 	if pending.reads {
-		s.readAnswer()
+		s.readInline()
 	}
 	select {
-	case answer := <-pending.answer:
-		if answer.Status == statusTimeout {
+	case response := <-pending.response:
+		if response.Status == statusTimeout {
 			if s.received.Load() == pending.received {
 				s.close(errSilent) // the other calls need not wait any longer either
-			} else if call.grants() {
+			} else if call.isLock() {
 				s.withdraw(pending.id, 0)
 			}
 		}
-		return s.result(call, pending, answer, context.DeadlineExceeded)
+		return s.result(call, pending, response, context.DeadlineExceeded)
 	case <-ctx.Done():
-		if !call.grants() {
-			if call.extends() && ctx.Err() == context.DeadlineExceeded || context.Cause(ctx) == errHalfTime {
+		if !call.isLock() {
+			if call.isRenewal() && ctx.Err() == context.DeadlineExceeded || context.Cause(ctx) == errHalfTime {
 				s.missedCall.Store(pending.received + 1)
 			}
 			return s.abandon(pending, ctx.Err())
 		}
 		// The answer says what became of the request: withdrawn, or granted just before.
 		s.withdraw(pending.id, s.endpoint.caller.grace(ctx))
-		return s.result(call, pending, <-pending.answer, ctx.Err())
+		return s.result(call, pending, <-pending.response, ctx.Err())
 	}
 }
 
 // result reads an answer. If it is a timeout, timeout is the reason.
-func (s *stream) result(call *Call, pending *pendingCall, answer wire.Answer, timeout error) ([]byte, *failure) {
-	switch answer.Status {
+func (s *stream) result(call *Call, pending *pendingCall, response wire.Answer, timeout error) ([]byte, *failure) {
+	switch response.Status {
 	case 0:
 		return s.abandon(pending, nil)
 	case statusTimeout:
 		return s.abandon(pending, timeout)
 	}
 	s.calls.Put(pending)
-	if answer.Status == http.StatusOK {
-		call.Grace = answer.Grace
-		return answer.Body, nil
+	if response.Status == http.StatusOK {
+		call.Grace = response.Grace
+		return response.Body, nil
 	}
-	return nil, refused(s.endpoint.url, answer.Status, answer.RetryAfter, answer.Body)
+	return nil, failureFromStatus(s.endpoint.url, response.Status, response.RetryAfter, response.Body)
 }
 
 // abandon stops waiting for an answer, and returns the failure of the attempt. Without a cause, it is why the stream has ended.
@@ -166,7 +166,7 @@ func (s *stream) abandon(call *pendingCall, cause error) ([]byte, *failure) {
 	if finished {
 		s.close(errClosed)
 	}
-	failed := noAnswer(s.endpoint.url, cause)
+	failed := noResponse(s.endpoint.url, cause)
 	failed.OutcomeUnknown = mayArrive
 	return nil, failed
 }
@@ -197,6 +197,6 @@ func (s *stream) expireCalls() {
 		}
 		delete(s.pending, id)
 		s.unclaimed++
-		call.answer <- wire.Answer{Head: wire.Head{Status: statusTimeout}}
+		call.response <- wire.Answer{Head: wire.Head{Status: statusTimeout}}
 	}
 }

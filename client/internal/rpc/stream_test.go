@@ -88,8 +88,8 @@ func TestEachCallTimesOutAtItsOwnDeadline(t *testing.T) {
 				if _, failed := s.await(t.Context(), call, pending); failed == nil || !failed.OutcomeUnknown {
 					t.Errorf("answer: %v", failed)
 				}
-				if took := time.Since(began); took != wait+answerTimeout {
-					t.Errorf("timeout after %v; want %v", took, wait+answerTimeout)
+				if took := time.Since(began); took != wait+responseTimeout {
+					t.Errorf("timeout after %v; want %v", took, wait+responseTimeout)
 				}
 			})
 			synctest.Wait()
@@ -104,10 +104,10 @@ func TestEachCallTimesOutAtItsOwnDeadline(t *testing.T) {
 // Otherwise a stream that goes silent after an answer would not count as silent for the next call.
 func TestMessageIsCountedBeforeItsAnswersAreDelivered(t *testing.T) {
 	s := disconnected()
-	waiting := &pendingCall{answer: make(chan wire.Answer)}
+	waiting := &pendingCall{response: make(chan wire.Answer)}
 	s.pending[1] = waiting
 	go s.deliver([]wire.Answer{{Head: wire.Head{ID: 1, Status: 200}}})
-	<-waiting.answer
+	<-waiting.response
 	if received := s.received.Load(); received != 1 {
 		t.Errorf("%d messages were counted; want 1", received)
 	}
@@ -116,14 +116,14 @@ func TestMessageIsCountedBeforeItsAnswersAreDelivered(t *testing.T) {
 // An answer without an id is about the message as a whole.
 func TestAnswerWithoutIDEndsTheStream(t *testing.T) {
 	s := disconnected()
-	one, two := &pendingCall{answer: make(chan wire.Answer, 1)}, &pendingCall{answer: make(chan wire.Answer, 1)}
+	one, two := &pendingCall{response: make(chan wire.Answer, 1)}, &pendingCall{response: make(chan wire.Answer, 1)}
 	s.pending = map[uint64]*pendingCall{1: one, 2: two}
 	err := s.deliver([]wire.Answer{{Head: wire.Head{ID: 1, Status: 200}}, {Body: []byte(`{"error":"invalid","message":"m"}`)}, {Head: wire.Head{ID: 2}}})
 	if holdfast.ErrorCode(err) != holdfast.CodeInvalid {
 		t.Errorf("error: %v", err)
 	}
-	if len(one.answer) != 1 || len(two.answer) != 0 || s.pending[1] != nil || s.pending[2] != two {
-		t.Errorf("%d and %d answers, pending: %v", len(one.answer), len(two.answer), s.pending)
+	if len(one.response) != 1 || len(two.response) != 0 || s.pending[1] != nil || s.pending[2] != two {
+		t.Errorf("%d and %d answers, pending: %v", len(one.response), len(two.response), s.pending)
 	}
 }
 

@@ -43,22 +43,22 @@ func (s *stream) send(call *Call) (*pendingCall, error) {
 	s.lastID++
 	pending, ok := s.calls.Get().(*pendingCall)
 	if !ok {
-		pending = &pendingCall{answer: make(chan wire.Answer, 1)}
+		pending = &pendingCall{response: make(chan wire.Answer, 1)}
 	}
-	pending.id, pending.deadline, pending.received = s.lastID, now.Add(answerTimeout+wait), s.received.Load()
+	pending.id, pending.deadline, pending.received = s.lastID, now.Add(responseTimeout+wait), s.received.Load()
 	pending.reads, s.reading = !s.reading, true
 	s.pending[pending.id] = pending
 	s.scheduleExpiry(pending.deadline)
 	s.outbox.begin(len(body))
 	s.outbox.open = wire.AppendCall(s.outbox.open, pending.id, call.Op, call.Bind, body)
-	if s.named && call.Request != "" {
-		s.outbox.open = appendField(s.outbox.open, fieldRequest, call.Request)
+	if s.supportsRequestID && call.RequestID != "" {
+		s.outbox.open = appendField(s.outbox.open, fieldRequest, call.RequestID)
 	}
 	if call.traceParent != "" {
 		s.outbox.open = appendField(s.outbox.open, fieldTrace, call.traceParent)
 	}
 	if wait > 0 { // otherwise the call itself finds out soon
-		s.watchNow()
+		s.tightenHeartbeat()
 	}
 	if s.canWriteDirectly() {
 		s.flush()

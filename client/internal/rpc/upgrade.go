@@ -26,9 +26,9 @@ type upgradedConn struct {
 	err  error              // why the upgrade failed
 	conn io.ReadWriteCloser // nil until the upgrade has succeeded
 
-	below    net.Conn      // what conn reads from; nil if the transport does not tell
+	raw      net.Conn      // what conn reads from; nil if the transport does not tell
 	received [4 << 10]byte // buffer of await
-	ahead    []byte        // what is left in it for Read
+	unread   []byte        // what is left in it for Read
 }
 
 func (u *upgradedConn) Write(p []byte) (int, error) {
@@ -51,7 +51,7 @@ func (u *upgradedConn) upgrade() error {
 	if err != nil {
 		return err
 	}
-	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { u.below = got.Conn }}
+	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { u.raw = got.Conn }}
 	request := u.endpoint.newRequest(httptrace.WithClientTrace(u.ctx, trace), &Call{Method: http.MethodGet, Path: "stream"}, nil)
 	request.Header[headerKeepPlace] = keepPlace
 	for _, name := range []string{"Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version"} {
@@ -66,7 +66,7 @@ func (u *upgradedConn) upgrade() error {
 		defer response.Body.Close()
 		if response.StatusCode == http.StatusTooManyRequests && response.Close { // otherwise only the stream is refused
 			if body, err := readBody(response); err == nil {
-				if failed := refusedBy(u.endpoint.url, &Call{}, response, body); failed.Busy {
+				if failed := failureFromResponse(u.endpoint.url, &Call{}, response, body); failed.Busy {
 					return failed.Error
 				}
 			}
@@ -88,9 +88,9 @@ func (u *upgradedConn) Read(p []byte) (int, error) {
 	if u.conn == nil {
 		return 0, io.EOF
 	}
-	if len(u.ahead) > 0 {
-		n := copy(p, u.ahead)
-		u.ahead = u.ahead[n:]
+	if len(u.unread) > 0 {
+		n := copy(p, u.unread)
+		u.unread = u.unread[n:]
 		return n, nil
 	}
 	return u.conn.Read(p)
@@ -98,16 +98,16 @@ func (u *upgradedConn) Read(p []byte) (int, error) {
 
 // await returns the next message, if that arrives within a time and is all that arrives. It returns nil, and leaves to Read what
 // has arrived, if it is something else.
-func (u *upgradedConn) await(atMost time.Duration) []byte {
-	if u.below == nil || len(u.ahead) > 0 {
+func (u *upgradedConn) tryReadMessage(timeout time.Duration) []byte {
+	if u.raw == nil || len(u.unread) > 0 {
 		return nil
 	}
-	u.below.SetReadDeadline(time.Now().Add(atMost))
+	u.raw.SetReadDeadline(time.Now().Add(timeout))
 	n, _ := u.conn.Read(u.received[:]) // the next Read returns the error again, unless the time was over
-	u.below.SetReadDeadline(time.Time{})
-	u.ahead = u.received[:n]
+	u.raw.SetReadDeadline(time.Time{})
+	u.unread = u.received[:n]
 	const text, long = 0x81, 126 // the beginning of a frame; see RFC 6455
-	switch frame := u.ahead; {
+	switch frame := u.unread; {
 	case n > 2 && frame[0] == text && int(frame[1]) == n-2:
 		return frame[2:]
 	case n > 4 && frame[0] == text && frame[1] == long && int(binary.BigEndian.Uint16(frame[2:])) == n-4:

@@ -21,30 +21,32 @@ const headerKeepPlace = "Holdfast-Keep-Place"
 
 var keepPlace = []string{"true"} // shared, and must not be changed
 
-func (c *Caller) NewRequest() string { return c.names + strconv.FormatUint(c.lastName.Add(1), 36) }
+func (c *Caller) NewRequestID() string {
+	return c.requestPrefix + strconv.FormatUint(c.requestSeq.Add(1), 36)
+}
 
 // Withdraw withdraws a lock request whose caller has given up. It reports whether nothing is left of the request, whether it
 // waited, was granted, or has not arrived yet. If not, the servers cannot say: it may have been granted. An error means that
 // no server has answered.
 func (c *Caller) Withdraw(ctx context.Context, uid, request string) (withdrawn bool, err error) {
 	body, _ := json.Marshal(map[string]string{"uid": uid, "request": request}) // it cannot fail
-	answer, err := c.Do(ctx, &Call{
-		Method: http.MethodPost, Path: "withdraw", Field: "withdrawn", Body: func([]byte) []byte { return body },
+	response, err := c.Do(ctx, &Call{
+		Method: http.MethodPost, Path: "withdraw", ResponseField: "withdrawn", Body: func([]byte) []byte { return body },
 	})
-	if !Answered(ctx, err) {
+	if !Responded(ctx, err) {
 		return false, err
 	}
 	var read struct{ Withdrawn bool }
-	return err == nil && json.Unmarshal(answer, &read) == nil && read.Withdrawn, nil
+	return err == nil && json.Unmarshal(response, &read) == nil && read.Withdrawn, nil
 }
 
 // Answered reports whether a call got the answer of a server that can serve.
-func Answered(ctx context.Context, err error) bool {
+func Responded(ctx context.Context, err error) bool {
 	if err == nil {
 		return true
 	}
-	refusal, refused := errors.AsType[*holdfast.Error](err)
-	return refused && ctx.Err() == nil && refusal.Code != holdfast.CodeUnavailable && refusal.Code != holdfast.CodeLimit
+	rejection, rejected := errors.AsType[*holdfast.Error](err)
+	return rejected && ctx.Err() == nil && rejection.Code != holdfast.CodeUnavailable && rejection.Code != holdfast.CodeLimit
 }
 
 // A lock request whose ctx has ended takes up to two steps before its call returns: the server has to say what has become of
@@ -58,7 +60,7 @@ const (
 // grace returns how long a step may take after the end of ctx.
 func (c *Caller) grace(ctx context.Context) time.Duration {
 	switch {
-	case c.passingOn != nil:
+	case c.forwarder != nil:
 		return serverGrace
 	case ctx.Err() == context.DeadlineExceeded:
 		return deadlineGrace

@@ -21,9 +21,9 @@ func TestWhatPassesIsAskedAgain(t *testing.T) {
 		{&tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}, true},
 		{&tls.CertificateVerificationError{Err: x509.CertificateInvalidError{Reason: x509.NotAuthorizedToSign}}, true},
 	} {
-		failed := noAnswer(&url.URL{Host: "a"}, test.cause)
-		if failed.hopeless != test.hopeless || Hopeless(failed.Error) != test.hopeless {
-			t.Errorf("%v: hopeless is %t", test.cause, failed.hopeless)
+		failed := noResponse(&url.URL{Host: "a"}, test.cause)
+		if failed.permanent != test.hopeless || IsPermanent(failed.Error) != test.hopeless {
+			t.Errorf("%v: hopeless is %t", test.cause, failed.permanent)
 		}
 	}
 }

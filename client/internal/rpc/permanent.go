@@ -14,7 +14,7 @@ import (
 // cure returns what is wrong with the settings of the client or of the server, and how to
 // mend it, if that is why an attempt got no answer. No other attempt succeeds before that, unless
 // it passes by itself: after the boot of a machine its clock is set, and certificates are renewed.
-func cure(cause error) (text string, passes bool) {
+func diagnose(cause error) (text string, transient bool) {
 	text = cause.Error()
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](cause); ok && invalid.Reason == x509.Expired {
 		return text + "; renew the certificate of the server, or set the clock", true
@@ -22,11 +22,11 @@ func cure(cause error) (text string, passes bool) {
 	if strings.Contains(text, "remote error: tls: expired certificate") {
 		return text + "; renew the client certificate, or set the clock of the server", true
 	}
-	return lasting(cause, text), false
+	return diagnosePermanent(cause, text), false
 }
 
 // lasting is cure for what no repetition changes.
-func lasting(cause error, text string) string {
+func diagnosePermanent(cause error, text string) string {
 	if _, ok := errors.AsType[wrongURL](cause); ok {
 		return text
 	}
@@ -61,13 +61,13 @@ func lasting(cause error, text string) string {
 }
 
 // Hopeless reports whether a call failed because of the settings of the client or of the server, so that it will fail again.
-func Hopeless(err error) bool {
-	refusal, ok := errors.AsType[*holdfast.Error](err)
-	if !ok || refusal.Code != holdfast.CodeUnavailable || refusal.Cause == nil {
+func IsPermanent(err error) bool {
+	rejection, ok := errors.AsType[*holdfast.Error](err)
+	if !ok || rejection.Code != holdfast.CodeUnavailable || rejection.Cause == nil {
 		return false
 	}
-	known, passes := cure(refusal.Cause)
-	return known != "" && !passes
+	known, transient := diagnose(rejection.Cause)
+	return known != "" && !transient
 }
 
 func checkToken(token string) error {

@@ -12,39 +12,39 @@ import (
 const (
 	// maxRenewal is the time after which a waiting HTTP request is sent again. nginx and most other proxies cut off a request
 	// that has no answer after 60 s, and nginx then takes the server for a broken one.
-	maxRenewal = 30 * time.Second
+	maxResendInterval = 30 * time.Second
 
 	// minRenewal is the shortest such time, behind a proxy that cuts off earlier.
-	minRenewal = 5 * time.Second
+	minResendInterval = 5 * time.Second
 
 	// minCutOff is the shortest time for which a proxy or a server lets a request wait.
-	minCutOff = time.Second
+	minProxyTimeout = time.Second
 
 	// overlaps is the part of the renewal interval for which both requests wait, so
 	// that the server has received the new one before the old one ends.
-	overlaps = 5
+	overlapDivisor = 5
 )
 
 // renewalInterval returns how often traffic must show a proxy that a waiting call is alive.
-func (e *endpoint) renewalInterval() time.Duration {
-	if cutOff := time.Duration(e.cutOff.Load()); cutOff > 0 {
-		return min(max(cutOff/2, minRenewal), maxRenewal)
+func (e *endpoint) resendInterval() time.Duration {
+	if cutOff := time.Duration(e.proxyTimeout.Load()); cutOff > 0 {
+		return min(max(cutOff/2, minResendInterval), maxResendInterval)
 	}
-	return maxRenewal
+	return maxResendInterval
 }
 
 // wasCutOff reports whether an attempt failed after it had waited for a while although
 // the server can be reached: a proxy has a shorter timeout than the wait.
-func (c *Caller) wasCutOff(ctx context.Context, e *endpoint, failed *failure, waited, timeout time.Duration) bool {
-	refused := failed.Cause == nil // by the server itself, such as one that has lost its leader
+func (c *Caller) hitProxyTimeout(ctx context.Context, e *endpoint, failed *failure, waited, timeout time.Duration) bool {
+	rejected := failed.Cause == nil // by the server itself, such as one that has lost its leader
 	silent := errors.Is(failed.Cause, context.DeadlineExceeded) || errors.Is(failed.Cause, errSilent)
-	if refused || !failed.OutcomeUnknown || silent || failed.atFileLimit() || timeout < 0 {
+	if rejected || !failed.OutcomeUnknown || silent || failed.atFileLimit() || timeout < 0 {
 		return false
 	}
-	if waited < minCutOff || !e.sharedPing(ctx).alive {
+	if waited < minProxyTimeout || !e.sharedPing(ctx).alive {
 		return false
 	}
-	e.cutOff.Store(int64(waited))
+	e.proxyTimeout.Store(int64(waited))
 	return true
 }
 
@@ -52,7 +52,7 @@ func (c *Caller) wasCutOff(ctx context.Context, e *endpoint, failed *failure, wa
 type waitingRequest struct {
 	began  time.Time
 	drop   context.CancelFunc // closes its connection
-	answer []byte
+	body   []byte
 	failed *failure
 }
 
@@ -79,7 +79,7 @@ func (w *waitingCall) send(ctx context.Context, enough time.Duration) bool {
 	w.open = append(w.open, r)
 	go func() {
 		defer drop()
-		r.answer, r.failed = w.caller.exchange(attempt, w.endpoint, &w.Call, body, answerTimeout+wait)
+		r.body, r.failed = w.caller.exchange(attempt, w.endpoint, &w.Call, body, responseTimeout+wait)
 		select {
 		case w.ended <- r:
 		case <-w.returned:
@@ -100,7 +100,7 @@ func (w *waitingCall) dropOlder() {
 // sendAgain sends a request again that the server has refused after a while because others hold the keys. With --max-wait it does so
 // before the wait is over, and reserves the queue position for a moment.
 func (w *waitingCall) sendAgain(ctx context.Context, r *waitingRequest) bool {
-	return r.failed.Code == holdfast.CodeLocked && time.Since(r.began) >= minCutOff && ctx.Err() == nil && w.send(ctx, minCutOff)
+	return r.failed.Code == holdfast.CodeLocked && time.Since(r.began) >= minProxyTimeout && ctx.Err() == nil && w.send(ctx, minProxyTimeout)
 }
 
 func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([]byte, *failure) {
@@ -108,19 +108,19 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 	defer close(w.returned)
 	all, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	if c.passingOn == nil { // a server limits its connections itself
+	if c.forwarder == nil { // a server limits its connections itself
 		remove := httpWaiters.add(end)
 		defer remove()
 	}
 	if context.Cause(all) == errEvicted {
-		failed := noAnswer(e.url, errEvicted)
+		failed := noResponse(e.url, errEvicted)
 		failed.OutcomeUnknown = false // the call was not sent
 		return nil, failed
 	}
 	silent := make(chan struct{}) // closed when the server stands still
-	go e.awaitStandstill(all, silent)
-	interval := e.renewalInterval()
-	overlap := interval / overlaps
+	go e.awaitStall(all, silent)
+	interval := e.resendInterval()
+	overlap := interval / overlapDivisor
 	w.send(all, -1)
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
@@ -129,13 +129,13 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 		select {
 		case r := <-w.ended:
 			if r.failed == nil {
-				return r.answer, nil
+				return r.body, nil
 			}
 			w.open = slices.DeleteFunc(w.open, func(other *waitingRequest) bool { return other == r })
 			switch {
 			case context.Cause(all) == errEvicted:
-				return nil, noAnswer(e.url, errEvicted)
-			case len(w.open) > 0 && !r.failed.away():
+				return nil, noResponse(e.url, errEvicted)
+			case len(w.open) > 0 && !r.failed.unreachable():
 				// Another request keeps the queue position: the successor of r, or its predecessor
 				// if r is a renewal that was rejected, for example by a busy server.
 			case w.sendAgain(all, r):
@@ -146,7 +146,7 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 				return nil, r.failed
 			}
 		case <-silent:
-			return nil, noAnswer(e.url, errSilent)
+			return nil, noResponse(e.url, errSilent)
 		case <-timer.C:
 			if len(w.open) > 1 { // the renewal was not rejected during the overlap, so it is in the queue
 				w.dropOlder()

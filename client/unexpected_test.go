@@ -39,8 +39,8 @@ func TestCallGoesOnAfterTheAnswerOfAnotherService(t *testing.T) {
 			})
 			withScript(t, "a", []line{foreign}, func(t *testing.T, c *client.Client, s *script) {
 				_, err := c.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x")})
-				refusal, ok := errors.AsType[*holdfast.Error](err)
-				if !ok || refusal.Code != holdfast.CodeUnavailable || !refusal.OutcomeUnknown || !strings.Contains(err.Error(), "not that of a lock service") {
+				rejection, ok := errors.AsType[*holdfast.Error](err)
+				if !ok || rejection.Code != holdfast.CodeUnavailable || !rejection.OutcomeUnknown || !strings.Contains(err.Error(), "not that of a lock service") {
 					t.Errorf("got %+v", err)
 				}
 				if strings.Contains(err.Error(), "secret") {
@@ -111,8 +111,8 @@ func TestServerAtApiLocksNothing(t *testing.T) {
 	for _, options := range []client.Options{{}, {Plain: true}} {
 		began := time.Now()
 		_, err := connectWith(t, options, url+"/api").Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour})
-		refusal, ok := errors.AsType[*holdfast.Error](err)
-		if !ok || refusal.OutcomeUnknown || !strings.Contains(refusal.Message, "leave out /api") || time.Since(began) > defaultPatience/2 {
+		rejection, ok := errors.AsType[*holdfast.Error](err)
+		if !ok || rejection.OutcomeUnknown || !strings.Contains(rejection.Message, "leave out /api") || time.Since(began) > defaultPatience/2 {
 			t.Errorf("got %+v after %v", err, time.Since(began))
 		}
 		if locked, err := state.Check(t.Context(), []string{"x"}); err != nil || locked {

@@ -17,12 +17,12 @@ import (
 var errSilent = errors.New("nothing was received from it")
 
 // noAnswer is the failure of an attempt without an answer.
-func noAnswer(server *url.URL, cause error) *failure {
+func noResponse(server *url.URL, cause error) *failure {
 	why := cause.Error()
 	if errors.Is(cause, context.DeadlineExceeded) {
 		why = "it takes too long"
 	}
-	known, passes := cure(cause)
+	known, transient := diagnose(cause)
 	if known != "" {
 		why = known
 	} else if strings.Contains(why, "refused") {
@@ -33,28 +33,28 @@ func noAnswer(server *url.URL, cause error) *failure {
 	// Without a connection the server has not received the request.
 	op, ok := errors.AsType[*net.OpError](cause)
 	e.OutcomeUnknown = !ok || op.Op != "dial"
-	return &failure{Error: e, retry: true, hopeless: known != "" && !passes}
+	return &failure{Error: e, retry: true, permanent: known != "" && !transient}
 }
 
-func refusedBy(server *url.URL, call *Call, response *http.Response, body []byte) *failure {
+func failureFromResponse(server *url.URL, call *Call, response *http.Response, body []byte) *failure {
 	if failed := redirected(server, call, response); failed != nil {
 		return failed
 	}
 	seconds, _ := strconv.ParseInt(response.Header.Get("Retry-After"), 10, 64)
-	return refused(server, response.StatusCode, seconds, body)
+	return failureFromStatus(server, response.StatusCode, seconds, body)
 }
 
 // refused reads a refusal, and takes anything else for the answer of another service.
-func refused(server *url.URL, status int, retryAfter int64, body []byte) *failure {
+func failureFromStatus(server *url.URL, status int, retryAfter int64, body []byte) *failure {
 	e := wire.ReadError(body)
-	if !isRefusal(status, e) {
-		return foreign(server, status, body).withRetryAfter(retryAfter)
+	if !isServiceError(status, e) {
+		return unexpectedResponse(server, status, body).withRetryAfter(retryAfter)
 	}
 	if e.Code == holdfast.CodeInvalid && strings.HasPrefix(e.Message, "unknown ") {
 		e.Message += "; if the server is older than this client, upgrade it"
 	}
 	// Servers are changed one after the other: to TLS, or to new access tokens.
-	refused := status == http.StatusUnauthorized || status == http.StatusBadRequest && strings.Contains(e.Message, "this port speaks TLS")
-	failed := &failure{Error: e, retry: e.Busy || status >= http.StatusInternalServerError || refused, refused: refused}
+	denied := status == http.StatusUnauthorized || status == http.StatusBadRequest && strings.Contains(e.Message, "this port speaks TLS")
+	failed := &failure{Error: e, retry: e.Busy || status >= http.StatusInternalServerError || denied, accessDenied: denied}
 	return failed.withRetryAfter(retryAfter)
 }

@@ -17,14 +17,14 @@ import (
 // of the request, so the call is sent again as if there had been none.
 
 // isAnswer reports whether a body with status 200 may be the answer of a lock service.
-func (c *Call) isAnswer(body []byte) bool {
-	return c.Field == "" ||
-		bytes.HasPrefix(bytes.TrimLeft(body, " \t\r\n"), []byte("{")) && bytes.Contains(body, []byte(`"`+c.Field+`"`))
+func (c *Call) isExpectedBody(body []byte) bool {
+	return c.ResponseField == "" ||
+		bytes.HasPrefix(bytes.TrimLeft(body, " \t\r\n"), []byte("{")) && bytes.Contains(body, []byte(`"`+c.ResponseField+`"`))
 }
 
 // isRefusal reports whether an answer with this status and error comes from a lock service. Other
 // services have errors in JSON as well, such as "Not Found".
-func isRefusal(status int, e *holdfast.Error) bool {
+func isServiceError(status int, e *holdfast.Error) bool {
 	switch {
 	case e.Cause != nil || status < http.StatusBadRequest:
 		return false
@@ -35,7 +35,7 @@ func isRefusal(status int, e *holdfast.Error) bool {
 }
 
 // foreign is the failure of an attempt that another service has answered.
-func foreign(server *url.URL, status int, body []byte) *failure {
+func unexpectedResponse(server *url.URL, status int, body []byte) *failure {
 	e := wire.ReadError(nil)
 	e.Message = fmt.Sprintf("%s: the answer, status %d, is not that of a lock service", server.Host, status)
 	if status == http.StatusBadRequest && server.Scheme == "http" && bytes.Contains(body, []byte("HTTPS")) {
@@ -51,10 +51,10 @@ type wrongURL string
 func (w wrongURL) Error() string { return string(w) }
 
 // atWrongURL is the failure of an attempt that no repetition cures, since the URL of the server is wrong.
-func atWrongURL(server *url.URL, cure string) *failure {
-	e := holdfast.Unavailable(wrongURL(cure), "%s: %s", server.Host, cure)
+func wrongURLFailure(server *url.URL, hint string) *failure {
+	e := holdfast.Unavailable(wrongURL(hint), "%s: %s", server.Host, hint)
 	e.RetryAfter = 0
-	return &failure{Error: e, retry: true, hopeless: true}
+	return &failure{Error: e, retry: true, permanent: true}
 }
 
 // redirected returns the failure of an attempt that was answered with a redirect, or nil if it
@@ -72,9 +72,9 @@ func redirected(server *url.URL, call *Call, response *http.Response) *failure {
 	switch response.StatusCode {
 	case http.StatusMovedPermanently, http.StatusPermanentRedirect:
 		target.Path, target.RawPath = strings.TrimSuffix(target.Path, call.Path), ""
-		return atWrongURL(server, "it has moved; its URL is "+target.String())
+		return wrongURLFailure(server, "it has moved; its URL is "+target.String())
 	}
-	failed := foreign(server, response.StatusCode, nil)
+	failed := unexpectedResponse(server, response.StatusCode, nil)
 	failed.Message += "; it leads to " + target.String()
 	return failed
 }
