@@ -62,7 +62,7 @@ func useAll(t *testing.T, c *client.Client) {
 }
 
 func TestTLS(t *testing.T) {
-	authority, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	authority, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

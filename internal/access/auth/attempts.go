@@ -27,9 +27,9 @@ const (
 // tokens from the same address are not delayed. Attempts is safe for concurrent use, and its
 // memory is bounded.
 type Attempts struct {
-	mu    sync.Mutex
-	began time.Time // of the window
-	now   map[netip.Prefix]int
+	mu          sync.Mutex
+	windowStart time.Time // of the window
+	failures    map[netip.Prefix]int
 }
 
 // Failed counts a failed attempt, and returns the delay of its answer. first says that it is the
@@ -37,22 +37,22 @@ type Attempts struct {
 func (a *Attempts) Failed(from netip.Addr, now time.Time) (delay time.Duration, first bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.now == nil || now.Sub(a.began) >= attemptsWindow {
-		a.now, a.began = map[netip.Prefix]int{}, now
+	if a.failures == nil || now.Sub(a.windowStart) >= attemptsWindow {
+		a.failures, a.windowStart = map[netip.Prefix]int{}, now
 	}
 	client := ClientNetwork(from)
-	if _, known := a.now[client]; !known && len(a.now) >= maxAddresses {
+	if _, known := a.failures[client]; !known && len(a.failures) >= maxAddresses {
 		client = netip.Prefix{}
 	}
-	a.now[client]++
-	if a.now[client] <= freeAttempts {
+	a.failures[client]++
+	if a.failures[client] <= freeAttempts {
 		return 0, false
 	}
-	return attemptDelay, a.now[client] == freeAttempts+1
+	return attemptDelay, a.failures[client] == freeAttempts+1
 }
 
 // Delay counts a failed attempt from an address with a port, and returns after the delay of its answer, or when gone or stopping is closed.
-func (a *Attempts) Delay(from string, log *slog.Logger, gone, stopping <-chan struct{}) {
+func (a *Attempts) Delay(from string, log *slog.Logger, disconnected, stopping <-chan struct{}) {
 	address, _ := netip.ParseAddrPort(from)
 	delay, first := a.Failed(address.Addr(), time.Now())
 	if first {
@@ -63,7 +63,7 @@ func (a *Attempts) Delay(from string, log *slog.Logger, gone, stopping <-chan st
 	}
 	select {
 	case <-time.After(delay):
-	case <-gone:
+	case <-disconnected:
 	case <-stopping:
 	}
 }

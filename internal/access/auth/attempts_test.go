@@ -64,7 +64,7 @@ func TestFailuresOfManyAddressesUseLittleMemory(t *testing.T) {
 	if delay, _ := a.Failed(netip.AddrFrom4([4]byte{10, 0, 0, 0}), time.Unix(0, 0)); delay != 0 {
 		t.Error("an address that is counted by itself is delayed with the others")
 	}
-	if len(a.now) > maxAddresses+1 {
-		t.Errorf("%d addresses are kept, want %d at most", len(a.now), maxAddresses+1)
+	if len(a.failures) > maxAddresses+1 {
+		t.Errorf("%d addresses are kept, want %d at most", len(a.failures), maxAddresses+1)
 	}
 }

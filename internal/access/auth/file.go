@@ -73,13 +73,13 @@ func ParseFile(text []byte) (*File, error) {
 	}
 	file := new(File)
 	if err := json.Unmarshal(text, file, json.RejectUnknownMembers(true), json.MatchCaseInsensitiveNames(true)); err != nil {
-		return nil, locate(text, err)
+		return nil, withLineNumber(text, err)
 	}
 	return file, file.valid()
 }
 
 // locate adds the line number to an error of the JSON parser.
-func locate(text []byte, err error) error {
+func withLineNumber(text []byte, err error) error {
 	var offset int64
 	if syntactic, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		offset = syntactic.ByteOffset
@@ -173,8 +173,8 @@ func (e *Entry) valid() error {
 			return fmt.Errorf("grants: %q begins no key", g.Prefix)
 		case seen[g.Prefix]:
 			return fmt.Errorf("grants: two on %q", g.Prefix)
-		case g.Prefix != "" && g.Verbs&aboutService != 0:
-			return fmt.Errorf("grants: %v on %q: it is about no key, and belongs to the empty prefix", g.Verbs&aboutService, g.Prefix)
+		case g.Prefix != "" && g.Verbs&serviceVerbs != 0:
+			return fmt.Errorf("grants: %v on %q: it is about no key, and belongs to the empty prefix", g.Verbs&serviceVerbs, g.Prefix)
 		}
 		seen[g.Prefix] = true
 	}

@@ -25,7 +25,7 @@ func newGrants(list []Grant) grants {
 }
 
 // on returns the right that counts for a key; the zero Grant if there is none.
-func (g grants) on(key string) Grant {
+func (g grants) match(key string) Grant {
 	for _, grant := range g {
 		if strings.HasPrefix(key, grant.Prefix) {
 			return grant
@@ -34,10 +34,10 @@ func (g grants) on(key string) Grant {
 	return Grant{}
 }
 
-func (g grants) allow(verb Verbs, key string) bool { return g.on(key).Verbs&verb != 0 }
+func (g grants) allow(verb Verbs, key string) bool { return g.match(key).Verbs&verb != 0 }
 
 // everywhere reports whether a verb is allowed on every key with a prefix.
-func (g grants) everywhere(verb Verbs, prefix string) bool {
+func (g grants) allowAll(verb Verbs, prefix string) bool {
 	if !g.allow(verb, prefix) {
 		return false
 	}
@@ -48,7 +48,7 @@ func (g grants) everywhere(verb Verbs, prefix string) bool {
 
 // within returns prefixes that cover all keys with the given prefix on which the verb is allowed.
 // They are in order, and none contains another. They may cover other keys, too.
-func (g grants) within(verb Verbs, prefix string) []string { return g.scope(verb).Roots(prefix) }
+func (g grants) allowedRoots(verb Verbs, prefix string) []string { return g.scope(verb).Roots(prefix) }
 
 // scope returns the set of keys on which verb is allowed.
 func (g grants) scope(verb Verbs) storeapi.Scope {

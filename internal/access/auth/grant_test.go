@@ -30,11 +30,11 @@ func TestLongestPrefixApplies(t *testing.T) {
 		{"a/secret/mine", Lock},
 		{"a/secret/mine/x", Lock},
 	} {
-		if got := g.on(test.key).Verbs; got != test.want {
+		if got := g.match(test.key).Verbs; got != test.want {
 			t.Errorf("%s: %v, want %v", test.key, got, test.want)
 		}
 	}
-	if got := newGrants(nil).on("a").Verbs; got != 0 {
+	if got := newGrants(nil).match("a").Verbs; got != 0 {
 		t.Errorf("without a right: %v", got)
 	}
 }
@@ -44,7 +44,7 @@ func TestRightsOnPrefixesMatchThoseOnEachKey(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := drawGrants(t)
 		prefix := rapid.StringMatching("[ab]{0,3}").Draw(t, "prefix")
-		within := g.within(List, prefix)
+		within := g.allowedRoots(List, prefix)
 		if !slices.IsSorted(within) {
 			t.Fatalf("within %q: %q", prefix, within)
 		}
@@ -64,8 +64,8 @@ func TestRightsOnPrefixesMatchThoseOnEachKey(t *testing.T) {
 				t.Fatalf("key %q is in %d of %q", key, found, within)
 			}
 		}
-		if g.everywhere(List, prefix) != all {
-			t.Fatalf("everywhere under %q: %v, but %v", prefix, g.everywhere(List, prefix), all)
+		if g.allowAll(List, prefix) != all {
+			t.Fatalf("everywhere under %q: %v, but %v", prefix, g.allowAll(List, prefix), all)
 		}
 	})
 }

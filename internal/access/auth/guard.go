@@ -31,9 +31,9 @@ func (g *guard) StartLock(ctx context.Context, req holdfast.LockRequest) (storea
 	if err != nil {
 		return storeapi.Call[holdfast.Grant]{}, err
 	}
-	req.Within = e.usable(req.Within)
+	req.Within = e.usableUIDs(req.Within)
 	lock, err := g.store.StartLock(ctx, req)
-	return e.lockStarted(ctx, req, lock, err)
+	return e.wrapLockCall(ctx, req, lock, err)
 }
 
 // mayLock returns the entry of the caller, or an error if it may not make the request.
@@ -56,29 +56,29 @@ func mayLock(ctx context.Context, req holdfast.LockRequest) (*entry, error) {
 
 // lockStarted wraps a step of a Lock. It hides in refusals what the caller may not know, and ends the wait when the caller
 // loses the right to the lock.
-func (e *entry) lockStarted(
+func (e *entry) wrapLockCall(
 	ctx context.Context, req holdfast.LockRequest, lock storeapi.Call[holdfast.Grant], err error,
 ) (storeapi.Call[holdfast.Grant], error) {
 	if err != nil {
-		return lock, e.hide(err)
+		return lock, e.redact(err)
 	}
 	if receive := lock.Receive; receive != nil {
 		lock.Receive = func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
 			lock, err := receive(ctx)
-			return e.lockStarted(ctx, req, lock, err)
+			return e.wrapLockCall(ctx, req, lock, err)
 		}
 	}
 	if wait := lock.Wait; wait != nil {
 		caller := callerOf(ctx)
 		lock.Wait = func(ctx context.Context) (holdfast.Grant, error) {
 			call, release := caller.ring.long.begin(ctx, func() error {
-				_, err := mayLock(With(context.Background(), caller), req)
+				_, err := mayLock(WithCaller(context.Background(), caller), req)
 				return err
 			})
 			defer release()
 			grant, err := wait(call)
 			if err != nil {
-				err = cmp.Or(call.allowed(), e.hide(err))
+				err = cmp.Or(call.allowed(), e.redact(err))
 			}
 			return grant, err
 		}
@@ -89,7 +89,7 @@ func (e *entry) lockStarted(
 // authorize returns the entry of the caller in ctx. It fails if there is none, if the request is invalid, which invalid says, or if the
 // caller lacks the verb on one of the keys.
 func authorize(ctx context.Context, invalid error, verb Verbs, keys ...string) (*entry, error) {
-	e, err := current(ctx)
+	e, err := currentEntry(ctx)
 	if err = cmp.Or(err, invalid); err != nil {
 		return nil, err
 	}
@@ -131,7 +131,7 @@ func (g *guard) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfas
 	if err := e.mayChange(req.UID, req.Tokens); err != nil {
 		return holdfast.Extension{}, err
 	}
-	if req.Tokens == nil && !e.grants.everywhere(Lock, "") {
+	if req.Tokens == nil && !e.grants.allowAll(Lock, "") {
 		return g.extendAllowed(ctx, e, req)
 	}
 	return g.store.Extend(ctx, req)
@@ -141,8 +141,8 @@ func (g *guard) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfas
 // others as skipped if the caller may list them. The answer is marked as restricted even if there
 // are no others: that would reveal whether there are.
 func (g *guard) extendAllowed(ctx context.Context, e *entry, req holdfast.ExtendRequest) (holdfast.Extension, error) {
-	if len(e.grants.within(Lock, "")) == 0 {
-		return holdfast.Extension{}, e.noneUnder(Lock, "")
+	if len(e.grants.allowedRoots(Lock, "")) == 0 {
+		return holdfast.Extension{}, e.errNoKeysAllowed(Lock, "")
 	}
 	all := holdfast.Extension{Restricted: true}
 	var held []holdfast.Token
@@ -259,7 +259,7 @@ func (e *entry) mayUse(uid string) error {
 	return forbidden("uid %q: %q may only use uids that begin with %q, and each owner needs its own", uid, e.Name, e.UID)
 }
 
-func (e *entry) usable(uids []string) []string {
+func (e *entry) usableUIDs(uids []string) []string {
 	foreign := func(uid string) bool { return e.mayUse(uid) != nil }
 	if !slices.ContainsFunc(uids, foreign) {
 		return uids
@@ -286,18 +286,18 @@ const hidden = "(hidden)"
 // hide replaces in a refusal what the caller may not know. Blockers are on keys that it may lock,
 // but a cycle can contain others. An owner is shown if it waits for a key that is shown, or holds
 // one.
-func (e *entry) hide(err error) error {
-	refusal, ok := errors.AsType[*holdfast.Error](err)
-	if !ok || refusal.Code != holdfast.CodeDeadlock {
+func (e *entry) redact(err error) error {
+	deadlock, ok := errors.AsType[*holdfast.Error](err)
+	if !ok || deadlock.Code != holdfast.CodeDeadlock {
 		return err
 	}
-	n := len(refusal.Cycle)
+	n := len(deadlock.Cycle)
 	shown := func(i int) bool {
-		key := refusal.Cycle[(i+n)%n].Key
+		key := deadlock.Cycle[(i+n)%n].Key
 		return e.grants.allow(Lock, key) || e.grants.allow(List, key)
 	}
 	cycle := make([]holdfast.Link, n)
-	for i, link := range refusal.Cycle {
+	for i, link := range deadlock.Cycle {
 		cycle[i] = holdfast.Link{UID: hidden, Key: hidden}
 		if shown(i) {
 			cycle[i].Key = link.Key

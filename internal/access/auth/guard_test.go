@@ -27,43 +27,43 @@ type asCaller struct {
 }
 
 func (a asCaller) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
-	return a.Store.Lock(With(ctx, a.caller), req)
+	return a.Store.Lock(WithCaller(ctx, a.caller), req)
 }
 func (a asCaller) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
-	return a.Store.Unlock(With(ctx, a.caller), req)
+	return a.Store.Unlock(WithCaller(ctx, a.caller), req)
 }
 func (a asCaller) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
-	return a.Store.Extend(With(ctx, a.caller), req)
+	return a.Store.Extend(WithCaller(ctx, a.caller), req)
 }
 func (a asCaller) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
-	return a.Store.Transact(With(ctx, a.caller), t)
+	return a.Store.Transact(WithCaller(ctx, a.caller), t)
 }
 func (a asCaller) Check(ctx context.Context, keys []string) (bool, error) {
-	return a.Store.Check(With(ctx, a.caller), keys)
+	return a.Store.Check(WithCaller(ctx, a.caller), keys)
 }
 func (a asCaller) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
-	return a.Store.List(With(ctx, a.caller), req)
+	return a.Store.List(WithCaller(ctx, a.caller), req)
 }
 func (a asCaller) Get(ctx context.Context, key string) (holdfast.Lock, error) {
-	return a.Store.Get(With(ctx, a.caller), key)
+	return a.Store.Get(WithCaller(ctx, a.caller), key)
 }
 func (a asCaller) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
-	return a.Store.GetLimited(With(ctx, a.caller), key, limit)
+	return a.Store.GetLimited(WithCaller(ctx, a.caller), key, limit)
 }
 func (a asCaller) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
-	return a.Store.GetMulti(With(ctx, a.caller), keys)
+	return a.Store.GetMulti(WithCaller(ctx, a.caller), keys)
 }
 func (a asCaller) History(ctx context.Context, req holdfast.HistoryRequest, _ storeapi.Scope) (holdfast.History, error) {
-	return a.Store.History(With(ctx, a.caller), req, nil)
+	return a.Store.History(WithCaller(ctx, a.caller), req, nil)
 }
 func (a asCaller) Contention(ctx context.Context, from time.Time, limit int, _ storeapi.Scope) (holdfast.Contention, error) {
-	return a.Store.Contention(With(ctx, a.caller), from, limit, nil)
+	return a.Store.Contention(WithCaller(ctx, a.caller), from, limit, nil)
 }
 func (a asCaller) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
-	return a.Store.Force(With(ctx, a.caller), req)
+	return a.Store.Force(WithCaller(ctx, a.caller), req)
 }
 func (a asCaller) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2[holdfast.Event, error], error) {
-	return a.Store.Watch(With(ctx, a.caller), req)
+	return a.Store.Watch(WithCaller(ctx, a.caller), req)
 }
 
 // guardedStore is a store with access control, and its callers.
@@ -97,7 +97,7 @@ func (h *guardedStore) addCaller(name, uid string, grants ...string) asCaller {
 	if err := h.file.Add(e); err != nil {
 		h.t.Fatal(err)
 	}
-	h.ring.Use(h.file)
+	h.ring.Replace(h.file)
 	return asCaller{Guard(servicetest.Pipelined{Store: h.store}), h.ring.Certificate(name)}
 }
 
@@ -260,7 +260,7 @@ func TestListShowsOnlyAllowedKeys(t *testing.T) {
 			}
 		}
 		ring := NewKeyring(&File{Entries: []Entry{{Name: "n", Certificate: "c", Grants: g}}})
-		ctx := With(t.Context(), ring.Certificate("c"))
+		ctx := WithCaller(t.Context(), ring.Certificate("c"))
 		req := holdfast.ListRequest{Prefix: prefix, Limit: limit}
 		for more := true; more; more = req.After != "" {
 			page, err := Guard(store).List(ctx, req)
@@ -421,7 +421,7 @@ func TestRevokedTokenEndsCallsInFlight(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.file.Remove("some")
-	h.ring.Use(h.file)
+	h.ring.Replace(h.file)
 	hold(t, free, "u", "a")
 	received := 0
 	for event, err := range watched {
@@ -435,7 +435,7 @@ func TestRevokedTokenEndsCallsInFlight(t *testing.T) {
 	if _, err := s.Get(t.Context(), "a"); holdfast.ErrorCode(err) != holdfast.CodeUnauthenticated {
 		t.Errorf("got %v", err)
 	}
-	if s.caller.Service(List) == nil {
+	if s.caller.AuthorizeService(List) == nil {
 		t.Error("the revoked caller may still list all keys")
 	}
 	again := h.addCaller("some", "", "b=list") // the same certificate, with less
@@ -492,7 +492,7 @@ func TestRightsForTheService(t *testing.T) {
 		{nil, false, false, false},
 	} {
 		c := h.addCaller(fmt.Sprint("name ", test.grants), "", test.grants...).caller
-		for i, got := range []error{c.Service(Admin), c.Service(Metrics), c.Service(Admin | List)} {
+		for i, got := range []error{c.AuthorizeService(Admin), c.AuthorizeService(Metrics), c.AuthorizeService(Admin | List)} {
 			want := []bool{test.admin, test.metrics, test.either}[i]
 			if want != (got == nil) || !want && holdfast.ErrorCode(got) != holdfast.CodeForbidden {
 				t.Errorf("%q, %d: %v", test.grants, i, got)

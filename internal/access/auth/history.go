@@ -18,25 +18,25 @@ func (g *guard) History(ctx context.Context, req holdfast.HistoryRequest, _ stor
 	}
 	if req.Key != "" {
 		err = e.may(List, req.Key)
-	} else if len(e.grants.within(List, req.Prefix)) == 0 {
-		err = e.noneUnder(List, req.Prefix)
+	} else if len(e.grants.allowedRoots(List, req.Prefix)) == 0 {
+		err = e.errNoKeysAllowed(List, req.Prefix)
 	}
 	if err != nil {
 		return holdfast.History{}, err
 	}
 	h, err := g.store.History(ctx, req, e.grants.scope(List))
-	h.AllKeys = new(req.Key != "" || e.grants.everywhere(List, req.Prefix))
+	h.AllKeys = new(req.Key != "" || e.grants.allowAll(List, req.Prefix))
 	return h, err
 }
 
 // Contention returns the prefixes under which the caller may list every key.
 func (g *guard) Contention(ctx context.Context, from time.Time, limit int, _ storeapi.Scope) (holdfast.Contention, error) {
-	e, err := current(ctx)
+	e, err := currentEntry(ctx)
 	if err != nil {
 		return holdfast.Contention{}, err
 	}
-	if len(e.grants.within(List, "")) == 0 {
-		return holdfast.Contention{}, e.noneUnder(List, "")
+	if len(e.grants.allowedRoots(List, "")) == 0 {
+		return holdfast.Contention{}, e.errNoKeysAllowed(List, "")
 	}
 	return g.store.Contention(ctx, from, limit, e.grants.scope(List))
 }

@@ -29,12 +29,12 @@ type entry struct {
 
 func NewKeyring(f *File) *Keyring {
 	k := new(Keyring)
-	k.Use(f)
+	k.Replace(f)
 	return k
 }
 
 // Use replaces the entries by those of another file. It ends calls in flight that the new ones do not allow.
-func (k *Keyring) Use(f *File) {
+func (k *Keyring) Replace(f *File) {
 	next := &entries{tokens: map[[sha256.Size]byte]*entry{}, certificates: map[string]*entry{}}
 	for _, e := range f.Entries {
 		known := &entry{e, newGrants(e.Grants)}
@@ -68,7 +68,7 @@ type Caller struct {
 
 // Token returns the caller with a bearer token; nil if there is none.
 func (k *Keyring) Token(token string) *Caller {
-	return (&Caller{ring: k, hash: sha256.Sum256([]byte(token))}).known()
+	return (&Caller{ring: k, hash: sha256.Sum256([]byte(token))}).resolve()
 }
 
 // Certificate returns the caller with a common name in its client certificate, which must have
@@ -77,11 +77,11 @@ func (k *Keyring) Certificate(name string) *Caller {
 	if name == "" {
 		return nil
 	}
-	return (&Caller{ring: k, certificate: name}).known()
+	return (&Caller{ring: k, certificate: name}).resolve()
 }
 
 // known sets the name of c, and returns c; nil if the keyring has no entry for it.
-func (c *Caller) known() *Caller {
+func (c *Caller) resolve() *Caller {
 	e, err := c.entry()
 	if err != nil {
 		return nil
@@ -110,12 +110,12 @@ func (c *Caller) Name() string { return c.name }
 
 // Service fails with CodeForbidden unless the caller has one of the verbs for the service as a
 // whole. For List that means every key.
-func (c *Caller) Service(verbs Verbs) error {
+func (c *Caller) AuthorizeService(verbs Verbs) error {
 	e, err := c.entry()
 	if err != nil {
 		return err
 	}
-	if e.grants.on("").Verbs&verbs&aboutService != 0 || verbs&List != 0 && e.grants.everywhere(List, "") {
+	if e.grants.match("").Verbs&verbs&serviceVerbs != 0 || verbs&List != 0 && e.grants.allowAll(List, "") {
 		return nil
 	}
 	return forbidden("%q needs the right %s", e.Name, strings.Join(verbs.Words(), " or "))
@@ -123,7 +123,7 @@ func (c *Caller) Service(verbs Verbs) error {
 
 // Key reports whether the caller may do one of the verbs to a key. It answers
 // CodeForbidden if not.
-func (c *Caller) Key(verbs Verbs, key string) error {
+func (c *Caller) AuthorizeKey(verbs Verbs, key string) error {
 	e, err := c.entry()
 	if err != nil {
 		return err
@@ -132,9 +132,9 @@ func (c *Caller) Key(verbs Verbs, key string) error {
 }
 
 // Prefix is like Key for all keys that begin with prefix.
-func (c *Caller) Prefix(verb Verbs, prefix string) error {
+func (c *Caller) AuthorizePrefix(verb Verbs, prefix string) error {
 	e, err := c.entry()
-	if err == nil && !e.grants.everywhere(verb, prefix) {
+	if err == nil && !e.grants.allowAll(verb, prefix) {
 		return forbidden("prefix %q: %q has no right to %v every key that begins so", prefix, e.Name, verb)
 	}
 	return err
@@ -150,7 +150,7 @@ func (c *Caller) UID() string {
 
 type callerKey struct{}
 
-func With(ctx context.Context, c *Caller) context.Context {
+func WithCaller(ctx context.Context, c *Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
@@ -159,7 +159,7 @@ func callerOf(ctx context.Context) *Caller {
 	return c
 }
 
-func current(ctx context.Context) (*entry, error) { return callerOf(ctx).entry() }
+func currentEntry(ctx context.Context) (*entry, error) { return callerOf(ctx).entry() }
 
 // UnknownCertificate is the refusal of a caller whose client certificate was verified, but whose common name has no entry.
 func UnknownCertificate(name string) *holdfast.Error {

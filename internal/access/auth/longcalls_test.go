@@ -56,7 +56,7 @@ func TestWaitingLockEndsWhenItsTokenIsRevoked(t *testing.T) {
 				lock := func(as *Caller, uid string) <-chan error {
 					done := make(chan error, 1)
 					go func() {
-						_, err := guard.Lock(With(t.Context(), as), holdfast.LockRequest{UID: uid, Keys: holdfast.Keys("x"), Exp: time.Hour, Wait: time.Hour})
+						_, err := guard.Lock(WithCaller(t.Context(), as), holdfast.LockRequest{UID: uid, Keys: holdfast.Keys("x"), Exp: time.Hour, Wait: time.Hour})
 						done <- err
 					}()
 					synctest.Wait()
@@ -67,7 +67,7 @@ func TestWaitingLockEndsWhenItsTokenIsRevoked(t *testing.T) {
 				}
 				first := lock(ring.Certificate("old"), "first")
 				second := store.await(t, "second")
-				ring.Use(test.next)
+				ring.Replace(test.next)
 				synctest.Wait()
 				select {
 				case err := <-first:
@@ -124,7 +124,7 @@ func TestEventsEndWhenTheRightIsRevoked(t *testing.T) {
 				store := newReservingStore(0)
 				defer store.Stop()
 				ring := NewKeyring(fileOf(entryFor("old", Watch)))
-				events, err := Guard(store).Watch(With(t.Context(), ring.Certificate("old")), holdfast.WatchRequest{})
+				events, err := Guard(store).Watch(WithCaller(t.Context(), ring.Certificate("old")), holdfast.WatchRequest{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -137,7 +137,7 @@ func TestEventsEndWhenTheRightIsRevoked(t *testing.T) {
 					done <- last
 				}()
 				synctest.Wait()
-				ring.Use(test.next)
+				ring.Replace(test.next)
 				synctest.Wait()
 				select {
 				case err := <-done:

@@ -16,13 +16,13 @@ func (g *guard) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Pa
 	if err != nil {
 		return holdfast.Page{}, err
 	}
-	if len(e.grants.within(List, req.Prefix)) == 0 {
-		return holdfast.Page{}, e.noneUnder(List, req.Prefix)
+	if len(e.grants.allowedRoots(List, req.Prefix)) == 0 {
+		return holdfast.Page{}, e.errNoKeysAllowed(List, req.Prefix)
 	}
 	return g.list(ctx, e, List, req)
 }
 
-func (e *entry) noneUnder(verb Verbs, prefix string) error {
+func (e *entry) errNoKeysAllowed(verb Verbs, prefix string) error {
 	if prefix == "" {
 		return forbidden("%q has no right to %v any key", e.Name, verb)
 	}
@@ -54,18 +54,18 @@ func (g *guard) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2
 	if err != nil {
 		return nil, err
 	}
-	within := e.grants.within(Watch, req.Prefix)
+	within := e.grants.allowedRoots(Watch, req.Prefix)
 	if len(within) == 0 {
-		return nil, e.noneUnder(Watch, req.Prefix)
+		return nil, e.errNoKeysAllowed(Watch, req.Prefix)
 	}
 	if len(within) == 1 {
 		req.Prefix = within[0]
 	}
 	caller := callerOf(ctx)
 	call, release := caller.ring.long.begin(ctx, func() error {
-		e, err := current(With(context.Background(), caller))
-		if err == nil && len(e.grants.within(Watch, req.Prefix)) == 0 {
-			err = e.noneUnder(Watch, req.Prefix)
+		e, err := currentEntry(WithCaller(context.Background(), caller))
+		if err == nil && len(e.grants.allowedRoots(Watch, req.Prefix)) == 0 {
+			err = e.errNoKeysAllowed(Watch, req.Prefix)
 		}
 		return err
 	})
@@ -78,8 +78,8 @@ func (g *guard) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2
 	return func(yield func(holdfast.Event, error) bool) {
 		defer release()
 		for event, err := range watched {
-			e, gone := current(ctx)
-			if err = cmp.Or(err, gone); err != nil {
+			e, authErr := currentEntry(ctx)
+			if err = cmp.Or(err, authErr); err != nil {
 				yield(holdfast.Event{}, cmp.Or(call.allowed(), err))
 				return
 			}

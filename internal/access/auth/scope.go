@@ -12,8 +12,8 @@ func (c *Caller) LockScope(uid string) (storeapi.Scope, error) {
 	if err := e.mayUse(uid); err != nil {
 		return nil, err
 	}
-	if len(e.grants.within(Lock, "")) == 0 {
-		return nil, e.noneUnder(Lock, "")
+	if len(e.grants.allowedRoots(Lock, "")) == 0 {
+		return nil, e.errNoKeysAllowed(Lock, "")
 	}
 	return e.grants.scope(Lock), nil
 }

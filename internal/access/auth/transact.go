@@ -11,7 +11,7 @@ import (
 // Transact needs the verb lock on the keys that change, and lock or list on those that are only
 // compared.
 func (g *guard) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
-	e, err := current(ctx)
+	e, err := currentEntry(ctx)
 	for i := range t.Changes {
 		if err != nil {
 			break

@@ -22,7 +22,7 @@ const (
 	Admin                     // back up, and change the cluster
 	Metrics                   // read the metrics
 
-	aboutService = Admin | Metrics
+	serviceVerbs = Admin | Metrics
 )
 
 // verbNames are the names of the verbs, in the order of their bits.

@@ -23,7 +23,7 @@ type shop struct {
 
 func openShop(t testing.TB) *shop {
 	t.Helper()
-	authority, err := NewAuthority("test", time.Now(), time.Hour)
+	authority, err := NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -406,7 +406,7 @@ func TestWhichHostIsThisMachineAlone(t *testing.T) {
 		"localhost.test":   false,
 		"127.0.0.1.test":   false,
 	} {
-		if Loopback(host) != want {
+		if IsLoopbackHost(host) != want {
 			t.Errorf("%q: %v", host, !want)
 		}
 	}
@@ -421,7 +421,7 @@ func TestWhatIsReachedFromThisMachineOnly(t *testing.T) {
 		&net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}:  false,
 		&net.UnixAddr{Name: "127.0.0.1"}:         false,
 	} {
-		if OnLoopback(at) != want {
+		if IsLoopbackAddr(at) != want {
 			t.Errorf("%v: %v", at, !want)
 		}
 	}

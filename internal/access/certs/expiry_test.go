@@ -9,7 +9,7 @@ import (
 
 func TestRenewalIsDueAMonthBeforeTheExpiryOrAfterThreeQuarters(t *testing.T) {
 	const day = 24 * time.Hour
-	authority, err := NewAuthority("test", time.Now(), 1000*day)
+	authority, err := NewCA("test", time.Now(), 1000*day)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -112,7 +112,7 @@ func (s *Source) Reload() error {
 	}
 	next.ClientAuth, next.ClientCAs, next.NextProtos = s.auth, next.RootCAs, s.protos
 	if s.peers {
-		next.VerifyConnection = func(state tls.ConnectionState) error { return goodForNodes(state, next.RootCAs) }
+		next.VerifyConnection = func(state tls.ConnectionState) error { return verifyPeerUsage(state, next.RootCAs) }
 	}
 	s.current.Store(next)
 	return nil
@@ -120,15 +120,15 @@ func (s *Source) Reload() error {
 
 // goodForNodes checks that the certificate of the other side is valid for servers and
 // clients; crypto/tls checks only one of them.
-func goodForNodes(state tls.ConnectionState, trusted *x509.CertPool) error {
-	between := x509.NewCertPool()
+func verifyPeerUsage(state tls.ConnectionState, trusted *x509.CertPool) error {
+	intermediates := x509.NewCertPool()
 	for _, certificate := range state.PeerCertificates[1:] {
-		between.AddCert(certificate)
+		intermediates.AddCert(certificate)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{
 			Roots:         trusted,
-			Intermediates: between,
+			Intermediates: intermediates,
 			KeyUsages:     []x509.ExtKeyUsage{usage},
 		})
 		if err != nil {

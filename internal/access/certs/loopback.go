@@ -8,7 +8,7 @@ import (
 
 // Loopback reports whether a host is reachable from this machine only: localhost or a
 // loopback address.
-func Loopback(host string) bool {
+func IsLoopbackHost(host string) bool {
 	if strings.EqualFold(strings.TrimSuffix(host, "."), "localhost") {
 		return true
 	}
@@ -17,7 +17,7 @@ func Loopback(host string) bool {
 }
 
 // OnLoopback reports whether an address is reachable from this machine only.
-func OnLoopback(at net.Addr) bool {
+func IsLoopbackAddr(at net.Addr) bool {
 	tcp, ok := at.(*net.TCPAddr)
 	return ok && tcp.IP.IsLoopback()
 }

@@ -124,7 +124,7 @@ func (p Pair) parse() (tls.Certificate, error) {
 			case err == nil && i > 0:
 				return pair, fmt.Errorf("the chain is in the wrong order: the certificate of the key begins in line %d and must be the first", c.line)
 			case err == nil:
-				pair.Certificate = inOrder(chain)
+				pair.Certificate = orderChain(chain)
 				return pair, nil
 			case mismatch == nil:
 				mismatch = err
@@ -136,7 +136,7 @@ func (p Pair) parse() (tls.Certificate, error) {
 
 // inOrder returns a chain with each certificate followed by that of its issuer,
 // as clients of TLS 1.2 may require. Unrelated certificates come last.
-func inOrder(chain []certificate) [][]byte {
+func orderChain(chain []certificate) [][]byte {
 	rest := slices.Clone(chain)
 	var ordered [][]byte
 	for at := 0; at >= 0; {

@@ -164,7 +164,7 @@ func chainOf(t *testing.T) (root, between, leaf, key string) {
 	template := newTemplate("between", time.Now(), time.Hour)
 	template.SerialNumber = big.NewInt(7)
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
-	other := must[Pair](t)(NewAuthority("between", time.Now(), time.Hour))
+	other := must[Pair](t)(NewCA("between", time.Now(), time.Hour))
 	otherKey := must[tls.Certificate](t)(other.parse())
 	// The root of the shop signs no authorities (MaxPathLenZero): these are about
 	// the order, and no program verifies them.

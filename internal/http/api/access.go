@@ -35,16 +35,16 @@ func (h *Handler) authorize(x *exchange, required access) error {
 		return err
 	}
 	x.caller = caller
-	x.request = x.request.WithContext(auth.With(x.request.Context(), caller))
+	x.request = x.request.WithContext(auth.WithCaller(x.request.Context(), caller))
 	switch required {
 	case accessCaller:
 		return nil
 	case accessViewer:
-		return caller.Service(auth.Admin | auth.List)
+		return caller.AuthorizeService(auth.Admin | auth.List)
 	case accessMetrics:
-		return caller.Service(auth.Metrics)
+		return caller.AuthorizeService(auth.Metrics)
 	}
-	return caller.Service(auth.Admin)
+	return caller.AuthorizeService(auth.Admin)
 }
 
 // authenticate returns the caller of a request: that of its bearer token or, if it has none, that of its client certificate.

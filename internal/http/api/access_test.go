@@ -109,7 +109,7 @@ func (l *guarded) addCaller(name, uid string, grants ...auth.Grant) {
 			l.t.Fatal(err)
 		}
 	}
-	l.ring.Use(l.file)
+	l.ring.Replace(l.file)
 }
 
 // do sends a request to the handler, each time from another address.
@@ -176,7 +176,7 @@ func TestEachRouteRequiresItsRight(t *testing.T) {
 	l.addCaller("revoked", "", auth.Grant{Prefix: "", Verbs: everything | auth.Admin | auth.Metrics})
 	l.file.Remove("revoked")
 	l.file.Remove("revoked, certified")
-	l.ring.Use(l.file)
+	l.ring.Replace(l.file)
 
 	other, _ := auth.NewToken()
 	good := "Bearer " + l.tokens["lock"]
@@ -346,7 +346,7 @@ func TestEventsEndWhenTheTokenIsRevoked(t *testing.T) {
 	if _, event, _ := s.event(events); event != "granted" {
 		t.Errorf("got event %s, want granted", event)
 	}
-	ring.Use(new(auth.File))
+	ring.Replace(new(auth.File))
 	hold("b")
 	if rest, err := io.ReadAll(events); err != nil || strings.Contains(string(rest), `"b"`) {
 		t.Errorf("got %q, %v after the token was revoked, want the end", rest, err)
@@ -363,7 +363,7 @@ func TestCallerRevokedDuringTheCallIsAuditedByName(t *testing.T) {
 	}
 	ring := auth.NewKeyring(file)
 	s := openOver(t, openStore(t), Options{Keyring: ring, Logger: log.logger(), Backup: func(_ context.Context, w io.Writer) error {
-		ring.Use(new(auth.File))
+		ring.Replace(new(auth.File))
 		_, err := io.WriteString(w, "all")
 		return err
 	}})

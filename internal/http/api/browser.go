@@ -30,7 +30,7 @@ func (h *Handler) checkOrigin(r *http.Request, required access) error {
 	// cannot: the browser would first ask this server whether it may send the header.
 	forwarded, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",") // each further proxy adds one
 	forwarded = strings.TrimSpace(forwarded)
-	local := certs.Loopback(hostname(r.Host))
+	local := certs.IsLoopbackHost(hostname(r.Host))
 	if (forwarded == "" || !local) && h.origins.Check(&checked) == nil {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (h *Handler) checkHost(x *exchange) error {
 	configured := func(name string) bool {
 		return name != "" && strings.EqualFold(strings.TrimSuffix(host, "."), strings.TrimSuffix(name, "."))
 	}
-	if certs.Loopback(host) || slices.ContainsFunc(h.options.Hosts, configured) || h.hasCertificateFor(host) {
+	if certs.IsLoopbackHost(host) || slices.ContainsFunc(h.options.Hosts, configured) || h.hasCertificateFor(host) {
 		return nil
 	}
 	if h.options.Keyring != nil && len(r.Header["Authorization"]) > 0 {

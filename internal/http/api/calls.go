@@ -131,7 +131,7 @@ func (x *exchange) mayForce() wire.MayForce {
 	if x.caller == nil {
 		return nil
 	}
-	return func(key string) bool { return x.caller.Key(auth.Force, key) == nil }
+	return func(key string) bool { return x.caller.AuthorizeKey(auth.Force, key) == nil }
 }
 
 // count is GET /count.

@@ -216,7 +216,7 @@ func (h *Handler) Stop() { h.stop(errStopping) }
 // Begin sets the address and the TLS config of the server. Without TLS, secure is nil.
 func (h *Handler) Begin(at net.Addr, secure *tls.Config) {
 	h.certificate.Store(secure)
-	h.onLoopback.Store(certs.OnLoopback(at))
+	h.onLoopback.Store(certs.IsLoopbackAddr(at))
 }
 
 // Finish waits until all streams have ended, and leaves the bound holds to expire. When

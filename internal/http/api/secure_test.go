@@ -32,7 +32,7 @@ type secured struct {
 
 func openSecured(t testing.TB, auth tls.ClientAuthType, options Options) *secured {
 	t.Helper()
-	authority, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	authority, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,7 +40,7 @@ func TestHTTP2ClientWithoutAWindowIsDisconnected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
 		defer store.Close()
-		authority, err := certs.NewAuthority("test", time.Now(), time.Hour)
+		authority, err := certs.NewCA("test", time.Now(), time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -64,7 +64,7 @@ func TestRightsAreCheckedForEachCallOfAStream(t *testing.T) {
 	ring := auth.NewKeyring(file)
 	eachWay(t, func(t *testing.T, s *testServer) {
 		let(auth.Grant{Prefix: "a/", Verbs: auth.Lock | auth.Check})
-		ring.Use(file)
+		ring.Replace(file)
 		c := s.OpenStreamAs(token)
 		c.Send(`{"id":1,"op":"lock","uid":"u","keys":"a/1","exp":60000}`)
 		c.Next().WantStatus(200)
@@ -85,12 +85,12 @@ func TestRightsAreCheckedForEachCallOfAStream(t *testing.T) {
 
 		// Changed rights apply to the next message.
 		let(auth.Grant{Prefix: "a/", Verbs: auth.Check})
-		ring.Use(file)
+		ring.Replace(file)
 		c.Send(`[{"id":3,"op":"lock","uid":"u","keys":"a/1"},{"id":4,"op":"check","keys":"a/1"}]`)
 		if got := c.NextSorted(2); !strings.HasPrefix(got[0], `{"id":3,"status":403,`) || !strings.HasPrefix(got[1], `{"id":4,"status":200,`) {
 			t.Errorf("got %s, want 403 for the lock and 200 for the check", got)
 		}
-		ring.Use(new(auth.File))
+		ring.Replace(new(auth.File))
 		c.Send(`{"id":5,"op":"check","keys":"a/1"}`)
 		c.Next().WantStatus(401)
 	}, func(o *Options) { o.Keyring = ring })
@@ -108,7 +108,7 @@ func TestBoundHoldsOfARevokedTokenAreReleased(t *testing.T) {
 	c := s.OpenStreamAs(token)
 	c.Send(`{"id":1,"op":"lock","uid":"u","keys":"a","exp":86400000,"bind":true}`)
 	c.Next().WantStatus(200)
-	ring.Use(new(auth.File))
+	ring.Replace(new(auth.File))
 	c.Close()
 	apitest.Eventually(t, func() string {
 		state, err := s.Service.Get(t.Context(), "a")

@@ -141,7 +141,7 @@ func (c *conn) take(p []byte) int {
 
 func (c *conn) read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.Note(0, err)
+	c.Record(0, err)
 	if err != nil && err != io.EOF && !errors.Is(err, os.ErrDeadlineExceeded) {
 		c.cutOff.Store(true)
 	}
@@ -187,7 +187,7 @@ func (c *conn) write(p []byte) (int, error) {
 			n += rest
 		}
 	}
-	c.Note(n, err)
+	c.Record(n, err)
 	if unsent {
 		c.unread.wrote(c, err)
 	}

@@ -165,7 +165,7 @@ func TestHealthProbesAreAnsweredWhileManyClientsReconnect(t *testing.T) {
 // fullWithTLS starts a TLS server that is at its connection limit. It returns the listener and the
 // TLS configuration for clients.
 func fullWithTLS(t *testing.T) (*memnet.Listener, *tls.Config) {
-	ca, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	ca, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func TestLedgerForgetsWhatTheClientHasReceived(t *testing.T) {
 		l.Prune(&conn)
 		l.Add(i+1, Grant{Tokens: []holdfast.Token{{Version: i + 1}}})
 	}
-	conn.Note(minFull-5, nil)
+	conn.Record(minFull-5, nil)
 	l.Prune(&conn)
 	if n := len(l.answers); n != 5 {
 		t.Errorf("%d grants are left, want 5", n)

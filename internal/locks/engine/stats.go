@@ -69,7 +69,7 @@ func (e *Engine) countPrefixes(now int64, out *table.Outcome) {
 }
 
 // CountPrefixes makes the waits for keys with these prefixes count on their own; see [stats.Counts].
-func (s *Service) CountPrefixes(prefixes []string) { s.engine.counts.ByPrefix.Name(prefixes) }
+func (s *Service) CountPrefixes(prefixes []string) { s.engine.counts.ByPrefix.Set(prefixes) }
 
 // countWait adds the time that a position was queued here.
 func (e *Engine) countWait(q *queuePosition) {

@@ -19,7 +19,7 @@ const (
 	sleepEvery = 64
 
 	// maxFutile limits pollPolicy.futile, and so the number of reads between two attempts to poll to 64.
-	maxFutile = 9
+	maxMisses = 9
 )
 
 // lastActive has the connection that received data last, and the time since which it is the only one, in ns since start.
@@ -64,7 +64,7 @@ type pollPolicy struct {
 
 	// Polling is futile if the sender needs the processor that the reader keeps busy: data then arrives only while the
 	// reader sleeps.
-	futile int // the number of futile polls minus that of useful ones; from 0 to maxFutile
+	misses int // the number of futile polls minus that of useful ones; from 0 to maxFutile
 	skip   int // the number of next reads that do not poll, after futile polls
 }
 
@@ -89,10 +89,10 @@ func (p *pollPolicy) end(began, now time.Time) {
 	}
 	switch {
 	case p.polling && p.fast:
-		p.futile = max(0, p.futile-1) // not 0 at once: the data may have been there before
+		p.misses = max(0, p.misses-1) // not 0 at once: the data may have been there before
 	case p.polling:
-		p.futile = min(p.futile+1, maxFutile)
-		p.skip = 1 << p.futile >> 3 // none for the first two, which may be chance
+		p.misses = min(p.misses+1, maxMisses)
+		p.skip = 1 << p.misses >> 3 // none for the first two, which may be chance
 	}
 	p.mustSleep, p.polling = false, false
 	if lastActive.policy.Load() != p {

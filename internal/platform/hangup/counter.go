@@ -15,7 +15,7 @@ type Counter struct {
 }
 
 // Note notes the result of a Read, with written zero, or of a Write.
-func (c *Counter) Note(written int, err error) {
+func (c *Counter) Record(written int, err error) {
 	if written > 0 {
 		c.sent.Add(uint64(written))
 	}

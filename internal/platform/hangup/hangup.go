@@ -46,7 +46,7 @@ func received(ctx context.Context, c net.Conn) uint64 {
 		return Sent(c)
 	}
 	for pause := shortPause; ; pause = min(2*pause, longPause) {
-		d, known := look(s)
+		d, known := deliveryOf(s)
 		switch {
 		case !known || d.acknowledged:
 			return Sent(c)
@@ -66,7 +66,7 @@ func Acknowledged(c net.Conn) (bytes uint64, known bool) {
 	if s == nil {
 		return 0, false
 	}
-	d, known := look(s)
+	d, known := deliveryOf(s)
 	return d.bytes, known
 }
 

@@ -40,7 +40,7 @@ func pair(t *testing.T, secure bool) (client, server net.Conn) {
 
 func certificate(t *testing.T) tls.Certificate {
 	t.Helper()
-	authority, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	authority, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,13 +81,13 @@ func (c *counting) NetConn() net.Conn { return c.Conn }
 
 func (c *counting) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.Note(0, err)
+	c.Record(0, err)
 	return n, err
 }
 
 func (c *counting) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
-	c.Note(n, err)
+	c.Record(n, err)
 	return n, err
 }
 
@@ -164,7 +164,7 @@ func TestClientIsThereInDoubt(t *testing.T) {
 	defer near.Close()
 	far.Close()
 	piped := &counting{Conn: near}
-	piped.Note(7, nil)
+	piped.Record(7, nil)
 	if Ended(piped) || Received(piped) != 7 {
 		t.Error("a pipe has told something")
 	}

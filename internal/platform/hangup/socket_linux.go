@@ -12,7 +12,7 @@ func ended(s syscall.RawConn) bool {
 }
 
 // look returns what TCP_INFO says of the data, unless all its counters are zero: old versions of Linux do not count.
-func look(s syscall.RawConn) (delivery, bool) {
+func deliveryOf(s syscall.RawConn) (delivery, bool) {
 	info, known := tcpInfo(s)
 	if !known {
 		return delivery{}, false

@@ -6,4 +6,4 @@ import "syscall"
 
 func ended(syscall.RawConn) bool { return false }
 
-func look(syscall.RawConn) (delivery, bool) { return delivery{}, false }
+func deliveryOf(syscall.RawConn) (delivery, bool) { return delivery{}, false }

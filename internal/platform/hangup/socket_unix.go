@@ -18,4 +18,4 @@ func ended(s syscall.RawConn) bool {
 	return end
 }
 
-func look(syscall.RawConn) (delivery, bool) { return delivery{}, false }
+func deliveryOf(syscall.RawConn) (delivery, bool) { return delivery{}, false }

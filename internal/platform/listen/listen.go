@@ -28,7 +28,7 @@ type result struct {
 }
 
 // freePorts is how many ports are tried if any free one will do: it may be taken at the second address.
-const freePorts = 100
+const maxPortAttempts = 100
 
 // HalfTakenError means that another process has the port at one of the addresses of localhost.
 type HalfTakenError struct {
@@ -49,7 +49,7 @@ func TCP(config net.ListenConfig, address string) (*Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return over(sockets...), nil
+	return newListener(sockets...), nil
 }
 
 // Tracked is TCP for connections whose input tracker tracks.
@@ -68,7 +68,7 @@ func Tracked(config net.ListenConfig, address string, tracker *arrival.Tracker) 
 		}
 		sockets[i] = tracked
 	}
-	return over(sockets...), nil
+	return newListener(sockets...), nil
 }
 
 // open returns the sockets of a Listener.
@@ -82,18 +82,18 @@ func open(config net.ListenConfig, address string) ([]net.Listener, error) {
 		return []net.Listener{socket}, nil
 	}
 	for tried := 1; ; tried++ {
-		sockets, err := both(config, port)
+		sockets, err := listenLocalhost(config, port)
 		if err == nil {
 			return sockets, nil
 		}
-		if _, half := errors.AsType[*HalfTakenError](err); port != "0" || !half || tried == freePorts {
+		if _, half := errors.AsType[*HalfTakenError](err); port != "0" || !half || tried == maxPortAttempts {
 			return nil, err
 		}
 	}
 }
 
 // both listens at the addresses of localhost that the machine has.
-func both(config net.ListenConfig, port string) (sockets []net.Listener, err error) {
+func listenLocalhost(config net.ListenConfig, port string) (sockets []net.Listener, err error) {
 	var missing error
 	for _, host := range []string{"127.0.0.1", "::1"} {
 		socket, err := config.Listen(context.Background(), "tcp", net.JoinHostPort(host, port))
@@ -124,7 +124,7 @@ func both(config net.ListenConfig, port string) (sockets []net.Listener, err err
 	return sockets, nil
 }
 
-func over(sockets ...net.Listener) *Listener {
+func newListener(sockets ...net.Listener) *Listener {
 	l := &Listener{sockets: sockets, accepted: make(chan result), closed: make(chan struct{})}
 	for _, socket := range sockets {
 		l.running.Go(func() { l.accept(socket) })
@@ -181,17 +181,19 @@ func (l *Listener) Close() (err error) {
 func (l *Listener) Addr() net.Addr { return l.sockets[0].Addr() }
 
 // Lend returns a listener with the same connections, whose Close leaves l open.
-func (l *Listener) Lend() net.Listener { return &lent{Listener: l, ended: make(chan struct{})} }
+func (l *Listener) Lend() net.Listener {
+	return &borrowedListener{Listener: l, ended: make(chan struct{})}
+}
 
-type lent struct {
+type borrowedListener struct {
 	*Listener
 	ended chan struct{}
 	once  sync.Once
 }
 
-func (l *lent) Accept() (net.Conn, error) { return l.acceptUntil(l.ended) }
+func (l *borrowedListener) Accept() (net.Conn, error) { return l.acceptUntil(l.ended) }
 
-func (l *lent) Close() error {
+func (l *borrowedListener) Close() error {
 	l.once.Do(func() { close(l.ended) })
 	return nil
 }

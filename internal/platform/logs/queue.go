@@ -27,11 +27,11 @@ const (
 type Queue struct {
 	out io.Writer
 
-	mu      sync.Mutex
-	queued  []byte // whole lines
-	writing bool
-	ending  bool
-	wake    chan struct{} // has a buffer of one
+	mu           sync.Mutex
+	queued       []byte // whole lines
+	writing      bool
+	shuttingDown bool
+	wake         chan struct{} // has a buffer of one
 
 	dropped atomic.Uint64
 	report  func(out io.Writer, lines uint64)
@@ -51,11 +51,11 @@ func (q *Queue) Dropped() uint64 { return q.dropped.Load() }
 func (q *Queue) Write(line []byte) (int, error) { return q.add(line, maxQueued) }
 
 // Last returns a writer for whole lines that are dropped last.
-func (q *Queue) Last() io.Writer { return last{q} }
+func (q *Queue) Important() io.Writer { return importantWriter{q} }
 
-type last struct{ q *Queue }
+type importantWriter struct{ q *Queue }
 
-func (l last) Write(line []byte) (int, error) { return l.q.add(line, maxQueued+reserve) }
+func (l importantWriter) Write(line []byte) (int, error) { return l.q.add(line, maxQueued+reserve) }
 
 // unlimited is the writer for reports of dropped lines. If a report were dropped, its count would be
 // lost. Each report follows a write that has made room, so reports cannot pile up.
@@ -64,16 +64,16 @@ type unlimited struct{ q *Queue }
 func (u unlimited) Write(line []byte) (int, error) { return u.q.add(line, math.MaxInt) }
 
 // End must be called when the program ends. All later lines say why it ends, and are dropped last.
-func (q *Queue) End() {
+func (q *Queue) BeginShutdown() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.ending = true
+	q.shuttingDown = true
 }
 
 func (q *Queue) add(line []byte, limit int) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.ending {
+	if q.shuttingDown {
 		limit = max(limit, maxQueued+reserve)
 	}
 	if len(q.queued)+len(line) > limit {

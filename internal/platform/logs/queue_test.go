@@ -40,8 +40,8 @@ func TestStoppedReaderDoesNotBlockWrites(t *testing.T) {
 				want.WriteString(line)
 			}
 		}
-		io.WriteString(q.Last(), "audit\n")
-		q.End()
+		io.WriteString(q.Important(), "audit\n")
+		q.BeginShutdown()
 		io.WriteString(q, "end\n")
 		q.Flush(time.Second) // in vain
 		close(r.resume)
@@ -92,7 +92,7 @@ func TestReportOfDroppedLinesIsNeverDropped(t *testing.T) {
 			io.WriteString(q, "request\n")
 		}
 		for q.Dropped() < 200 {
-			io.WriteString(q.Last(), "audit\n")
+			io.WriteString(q.Important(), "audit\n")
 		}
 		close(r.resume)
 		synctest.Wait()

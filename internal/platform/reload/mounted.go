@@ -45,7 +45,7 @@ func mountPoints(mountinfo string) map[string]bool {
 // reportReplaced reports files that have lost their last name since before.
 func (f *Files) reportReplaced(before []os.FileInfo) {
 	for i, info := range f.infos {
-		if f.Replaced != nil && hasNoName(info) && !(hasNoName(before[i]) && os.SameFile(before[i], info)) {
+		if f.Replaced != nil && isUnlinked(info) && !(isUnlinked(before[i]) && os.SameFile(before[i], info)) {
 			f.Replaced(f.names[i])
 		}
 	}

@@ -4,4 +4,4 @@ package reload
 
 import "os"
 
-func hasNoName(os.FileInfo) bool { return false }
+func isUnlinked(os.FileInfo) bool { return false }

@@ -8,7 +8,7 @@ import (
 )
 
 // hasNoName reports whether a file that is there has been removed from every directory.
-func hasNoName(info os.FileInfo) bool {
+func isUnlinked(info os.FileInfo) bool {
 	if info == nil {
 		return false
 	}

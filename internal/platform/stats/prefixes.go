@@ -19,7 +19,7 @@ type PrefixWaits struct {
 }
 
 // Name sets the prefixes. Their waits count from then on. Empty and repeated ones are left out.
-func (p *Prefixes) Name(prefixes []string) {
+func (p *Prefixes) Set(prefixes []string) {
 	var named []PrefixWaits
 	for i, prefix := range prefixes {
 		if prefix != "" && !slices.Contains(prefixes[:i], prefix) {

@@ -98,7 +98,7 @@ func TestARevokedTokenEndsTheSession(t *testing.T) {
 	c := dial(t, serve(t, newMemory(t), Options{Keyring: ring}))
 	c.command("+OK", "AUTH", "token of web")
 	c.expect("SET job 1 NX PX 30000", "+OK")
-	ring.Use(&auth.File{})
+	ring.Replace(&auth.File{})
 	c.expect("GET job", "-NOAUTH…")
 	c.expect("SET other 1 NX PX 30000", "-NOAUTH…")
 }
@@ -111,7 +111,7 @@ func TestOwnersFollowTheAuthFile(t *testing.T) {
 	c.command("+OK", "AUTH", "token of web")
 	c.expect("SET job 1 NX PX 30000", "+OK")
 	entry.UID = "new-"
-	ring.Use(&auth.File{Entries: []auth.Entry{entry}})
+	ring.Replace(&auth.File{Entries: []auth.Entry{entry}})
 	c.expect("SET other 1 NX PX 30000", "+OK")
 	c.expect("DEL other", "1")
 }

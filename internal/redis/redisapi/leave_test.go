@@ -49,7 +49,7 @@ func (s *stopped) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 
 // secure returns options with a certificate, and a function that connects to their server.
 func secure(t *testing.T) (Options, func(address string) *testClient) {
-	authority, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	authority, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -187,7 +187,7 @@ func TestSubscriptionEndsWithTheRightToIt(t *testing.T) {
 			b.command("+OK", "AUTH", "token of publisher")
 			b.expect("PUBLISH job/1 before", "1")
 			subscriber.receive()
-			ring.Use(fileWith(append(test.next, publisher)...))
+			ring.Replace(fileWith(append(test.next, publisher)...))
 			if test.ends {
 				b.expect("PUBLISH job/1 after", "0")
 				if text, err := io.ReadAll(subscriber.lines); err != nil || len(text) > 0 {

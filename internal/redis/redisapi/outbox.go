@@ -56,7 +56,7 @@ func (o *outbox) Read(p []byte) (int, error) {
 		return 0, os.ErrDeadlineExceeded
 	}
 	n, err := o.Conn.Read(p)
-	o.Note(0, err)
+	o.Record(0, err)
 	if n > 0 && o.queueing.Load() {
 		o.received.Store(true)
 	}
@@ -75,7 +75,7 @@ func (o *outbox) Write(p []byte) (int, error) {
 	o.direct.Store(true)
 	n, err := o.Conn.Write(p)
 	o.direct.Store(false)
-	o.Note(n, err)
+	o.Record(n, err)
 	if err == nil {
 		return n, nil
 	}
@@ -153,7 +153,7 @@ func (o *outbox) push(p []byte) error {
 		o.received.Store(false)
 		o.Conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 		n, err := o.Conn.Write(p)
-		o.Note(n, err)
+		o.Record(n, err)
 		p = p[n:]
 		if err == nil || !errors.Is(err, os.ErrDeadlineExceeded) || n == 0 && !o.received.Load() {
 			return err

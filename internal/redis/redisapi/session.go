@@ -66,7 +66,7 @@ func (s *session) identify(caller *auth.Caller, name string) {
 	s.name = name
 	s.access = &access{
 		server: s.server, caller: caller, client: cmp.Or(s.shortName(), s.remote.String()),
-		ctx: auth.With(s.server.ctx, caller), lockCtx: auth.With(s.disconnected, caller),
+		ctx: auth.WithCaller(s.server.ctx, caller), lockCtx: auth.WithCaller(s.disconnected, caller),
 	}
 }
 

@@ -243,7 +243,7 @@ func mayReceive(caller *auth.Caller, to subscription) error {
 	case caller == nil:
 		return nil
 	}
-	return caller.Prefix(auth.Lock, literal(to.name))
+	return caller.AuthorizePrefix(auth.Lock, literal(to.name))
 }
 
 // onlySubscribes refuses commands that clients with subscriptions cannot send in version 2 of the protocol.

@@ -44,7 +44,7 @@ func mayUse(caller *auth.Caller, verbs auth.Verbs, key string) error {
 	if caller == nil {
 		return nil
 	}
-	return caller.Key(verbs, key)
+	return caller.AuthorizeKey(verbs, key)
 }
 
 func (a *access) read(key string) (holdfast.Lock, error) {

@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	announceFor   = time.Minute // how long a message to a node that does not answer is repeated
-	announcePause = time.Second // between two attempts
+	announceTimeout       = time.Minute // how long a message to a node that does not answer is repeated
+	announceRetryInterval = time.Second // between two attempts
 
 	// maxAnnouncing limits the messages in flight. Further ones are not sent.
-	maxAnnouncing = 4096
+	maxAnnouncementsInFlight = 4096
 )
 
 // announcer sends messages to all other nodes.
 type announcer struct {
-	answer   func(ctx context.Context, message []byte) bool // see storeapi.Store; nil for none
+	handler  func(ctx context.Context, message []byte) bool // see storeapi.Store; nil for none
 	inFlight chan struct{}                                  // a semaphore; see maxAnnouncing
 
 	mu    sync.Mutex
 	nodes byMember[*nodeClient]
 }
 
-func (s *Store) OnAnnouncement(answer func(ctx context.Context, message []byte) bool) (others bool) {
+func (s *Store) OnAnnouncement(handler func(ctx context.Context, message []byte) bool) (others bool) {
 	s.announcer.mu.Lock()
 	defer s.announcer.mu.Unlock()
-	s.announcer.answer = storeapi.AnswerBoth(s.announcer.answer, answer)
+	s.announcer.handler = storeapi.AnswerBoth(s.announcer.handler, handler)
 	return s.peers != nil
 }
 
@@ -44,42 +44,42 @@ func (s *Store) Announce(ctx context.Context, message []byte) bool {
 		return false
 	}
 	nodes := s.otherNodes()
-	answers := make(chan bool, len(nodes))
-	asked := 0
+	results := make(chan bool, len(nodes))
+	sent := 0
 	for _, node := range nodes {
 		select {
 		case s.announcer.inFlight <- struct{}{}:
 		default:
 			continue
 		}
-		asked++
+		sent++
 		go func() {
 			defer func() { <-s.announcer.inFlight }()
-			answers <- s.announceTo(node, message)
+			results <- s.announceTo(node, message)
 		}()
 	}
-	heard := false
-	for range asked {
+	handled := false
+	for range sent {
 		select {
-		case answer := <-answers:
-			heard = heard || answer
+		case ok := <-results:
+			handled = handled || ok
 		case <-ctx.Done():
-			return heard
+			return handled
 		}
 	}
-	return heard
+	return handled
 }
 
 // announceTo sends a message to a node until it answers.
 func (s *Store) announceTo(node *nodeClient, message []byte) bool {
-	ctx, cancel := context.WithTimeout(node.closing, announceFor)
+	ctx, cancel := context.WithTimeout(node.closing, announceTimeout)
 	defer cancel()
 	for {
-		answer, status, err := node.post(ctx, announcePath, json.RawMessage(message))
+		body, status, err := node.post(ctx, announcePath, json.RawMessage(message))
 		if err == nil {
-			return status == http.StatusOK && string(answer) == "true"
+			return status == http.StatusOK && string(body) == "true"
 		}
-		if !timing.Sleep(ctx, announcePause) {
+		if !timing.Sleep(ctx, announceRetryInterval) {
 			return false
 		}
 	}
@@ -97,15 +97,15 @@ func (s *Store) otherNodes() []*nodeClient {
 	})
 }
 
-func (l Leading) serveAnnouncement(w http.ResponseWriter, r *http.Request) {
-	message, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxInternal))
+func (l LocalLeader) serveAnnouncement(w http.ResponseWriter, r *http.Request) {
+	message, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxInternalBody))
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	a := &l.s.announcer
 	a.mu.Lock()
-	answer := a.answer
+	handler := a.handler
 	a.mu.Unlock()
-	io.WriteString(w, strconv.FormatBool(answer != nil && answer(r.Context(), message)))
+	io.WriteString(w, strconv.FormatBool(handler != nil && handler(r.Context(), message)))
 }

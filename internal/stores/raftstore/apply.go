@@ -50,8 +50,8 @@ func (m stateMachine) Apply(entry *raft.Log) any {
 		panic(fmt.Sprintf("entry %d of the log cannot be applied: %v", entry.Index, err))
 	}
 	m.s.versions.applied(entry, 0)
-	now := timeOf(entry)
-	led := m.hasLedIn(entry)
+	now := appendTime(entry)
+	led := m.appendedAsLeader(entry)
 	var undelivered []table.Grant
 	for _, cmd := range commands {
 		cmd.Time, cmd.Process, cmd.ClockSet = cmp.Or(commands[0].Time, now), process, commands[0].ClockSet
@@ -71,7 +71,7 @@ func (m stateMachine) Apply(entry *raft.Log) any {
 
 // timeOf returns the time at which a leader appended an entry to its log; zero if it is not known. In entries of servers up to ab2d4f92
 // it stands for [table.Command.Time].
-func timeOf(entry *raft.Log) int64 {
+func appendTime(entry *raft.Log) int64 {
 	if entry.AppendedAt.IsZero() {
 		return 0
 	}
@@ -104,10 +104,10 @@ func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 		}
 		undelivered = append(undelivered, grants...)
 	}
-	if m.hasLedIn(entry) {
+	if m.appendedAsLeader(entry) {
 		m.s.revokeUnclaimed(entry.Term, undelivered)
 	}
-	reply := func() { m.s.answerEntry(b, func(p *proposal) answer { return p.applied }) }
+	reply := func() { m.s.completeEntry(b, func(p *proposal) outcome { return p.applied }) }
 	if len(b.proposals) < manyCommands {
 		reply()
 	} else {
@@ -117,7 +117,7 @@ func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 
 // hasLedIn reports whether this node appended the entry to the log as the leader. If it applies the entry as a follower, it has
 // delivered none of the grants in it.
-func (m stateMachine) hasLedIn(entry *raft.Log) bool {
+func (m stateMachine) appendedAsLeader(entry *raft.Log) bool {
 	return m.s.peers != nil && entry.Term > 0 && entry.Term == m.s.term.Load()
 }
 

@@ -19,15 +19,15 @@ import (
 )
 
 // lostVersions is more than the number of versions that can be granted between a backup and the loss of the original (rule 5).
-const lostVersions = 1 << 40
+const restoreVersionGap = 1 << 40
 
 // Backup writes the state at a moment after the call; see [Store.Backup].
-func (l Leading) Backup(ctx context.Context, w io.Writer) error {
-	if err := (log{l.s}).Verify(ctx); err != nil {
+func (l LocalLeader) Backup(ctx context.Context, w io.Writer) error {
+	if err := (replicatedLog{l.s}).Verify(ctx); err != nil {
 		return err
 	}
 	snapshot := l.s.engine.Snapshot()
-	snapshot.Service = l.s.service
+	snapshot.Service = l.s.serviceName
 	_, err := snapshot.WriteTo(&halfSpeedWriter{Writer: w, began: time.Now()})
 	return err
 }
@@ -101,7 +101,7 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	if err != nil {
 		return fmt.Errorf("the backup cannot be used: %w", err)
 	}
-	floor := t.Version() + lostVersions
+	floor := t.Version() + restoreVersionGap
 	if clock := time.Now().UnixMicro(); clock < engine.MaxClock {
 		floor = max(floor, uint64(clock))
 	}
@@ -117,7 +117,7 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	if err := disk.BeginRestore(options.Dir); err != nil {
 		return err
 	}
-	options.restoring, options.service = true, t.Service
+	options.restoring, options.serviceName = true, t.Service
 	s, err := Open(ctx, options)
 	if err != nil {
 		return err

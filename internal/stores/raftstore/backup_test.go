@@ -45,7 +45,7 @@ func TestBackupRestoresTableWithLaterVersions(t *testing.T) {
 		t.Fatal(held, err)
 	}
 	next := lock(t, second, holdfast.LockRequest{UID: "b", Keys: holdfast.Keys("new"), Exp: time.Hour})
-	if next.Tokens[0].Version < lost.Tokens[0].Version+lostVersions/2 {
+	if next.Tokens[0].Version < lost.Tokens[0].Version+restoreVersionGap/2 {
 		t.Fatalf("version %d was granted after version %d, which was lost", next.Tokens[0].Version, lost.Tokens[0].Version)
 	}
 	if next.Tokens[0].Version >= holdfast.VersionEnd {
@@ -96,7 +96,7 @@ func TestInterruptedRestoreDoesNotReuseVersions(t *testing.T) {
 	cutOff := Restore(t.Context(), &backup, options)
 	second := open(t, options.Dir)
 	next := lock(t, second, holdfast.LockRequest{UID: "b", Keys: holdfast.Keys("new"), Exp: time.Hour})
-	if next.Tokens[0].Version < kept.Tokens[0].Version+lostVersions {
+	if next.Tokens[0].Version < kept.Tokens[0].Version+restoreVersionGap {
 		t.Errorf("version %d after %d; the restore: %v", next.Tokens[0].Version, kept.Tokens[0].Version, cutOff)
 	}
 }

@@ -28,7 +28,7 @@ const (
 
 // bootstrapWait returns how long this node listens for an existing cluster before it bootstraps a new one.
 func (n *Node) bootstrapWait() time.Duration {
-	return cmp.Or(n.listenFor, max(bootstrapTimeouts*n.electionTimeout(), minBootstrapWait))
+	return cmp.Or(n.bootstrapWaitOverride, max(bootstrapTimeouts*n.electionTimeout(), minBootstrapWait))
 }
 
 // bootstrap makes this node the first one of a new cluster, unless an existing cluster calls it.
@@ -67,7 +67,7 @@ func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) 
 func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 	node, dir := m.store.options.Node, m.store.options.Dir
 	m.store.options.Logger.Info("listening for an existing cluster before beginning a new one", "node", node.ID, "for", node.bootstrapWait().String())
-	call, err := m.store.peers.AwaitCall(ctx, node.bootstrapWait())
+	call, err := m.store.peers.AwaitHandshake(ctx, node.bootstrapWait())
 	switch {
 	case err != nil || call == nil:
 		return err
@@ -83,18 +83,18 @@ func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 		return err
 	}
 	return fmt.Errorf("node %s of cluster %s calls this node: %s; then start this one with --join. "+
-		"If that cluster is given up, stop its nodes and delete %s", call.From, call.Cluster, emptyVoter(node.ID, node.PeerAddr), dir)
+		"If that cluster is given up, stop its nodes and delete %s", call.From, call.Cluster, emptyVoterMessage(node.ID, node.PeerAddr), dir)
 }
 
 // emptyVoter returns the refusal for a node that has the ID of a voter, but an empty disk. It might vote twice in a term, and has
 // lost the entries that it has confirmed.
-func emptyVoter(id, address string) string {
+func emptyVoterMessage(id, address string) string {
 	return fmt.Sprintf("there is a node %s in the cluster, at %s, and the data directory of this one is empty; "+
 		"choose another ID, or, if that node has lost its data, remove it first: holdfast cluster remove %[1]s", id, address)
 }
 
 // errTwoClusters returns the error for a node that has its own state, and is called by a cluster with another state.
-func errTwoClusters(call *peers.Greeting, dir string) error {
+func errTwoClusters(call *peers.Handshake, dir string) error {
 	return fmt.Errorf("two clusters have a node %s: node %s of cluster %s calls this one, which has begun a cluster of its own in %s. "+
 		"Give up one of them: stop the nodes of that cluster; or remove this node there (holdfast cluster remove %[1]s), "+
 		"and start it with --join and an empty data directory", call.To, call.From, call.Cluster, dir)
@@ -103,7 +103,7 @@ func errTwoClusters(call *peers.Greeting, dir string) error {
 // handleOtherCluster ends this process when a node of another cluster calls it, if this node has bootstrapped its cluster with an
 // empty disk and is still its only member. The other cluster is older, and could not call in time. Once this cluster has other
 // members, both continue, and refuse each other's connections.
-func (m *membership) handleOtherCluster(call *peers.Greeting) {
+func (m *membership) handleOtherCluster(call *peers.Handshake) {
 	if !m.yieldsTo(call, m.identity) {
 		return
 	}
@@ -118,6 +118,6 @@ func (m *membership) handleOtherCluster(call *peers.Greeting) {
 }
 
 // yieldsTo reports whether a node with this identity must end when another cluster calls it.
-func (m *membership) yieldsTo(call *peers.Greeting, i *disk.Identity) bool {
+func (m *membership) yieldsTo(call *peers.Handshake, i *disk.Identity) bool {
 	return call.To == i.ID && i.Founder && i.Empty && len(m.servers()) == 1
 }

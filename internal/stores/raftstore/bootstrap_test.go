@@ -35,7 +35,7 @@ func (n *node) refusesStart(reason string) {
 func (n *node) loseDisk() {
 	n.options.Dir = n.t.TempDir()
 	n.options.Node.Join = nil
-	n.options.Node.listenFor = time.Minute
+	n.options.Node.bootstrapWaitOverride = time.Minute
 }
 
 func TestFirstNodeThatLostItsDiskBootstrapsNoSecondCluster(t *testing.T) {
@@ -49,7 +49,7 @@ func TestFirstNodeThatLostItsDiskBootstrapsNoSecondCluster(t *testing.T) {
 	if err := b.RemoveNode(t.Context(), "a"); err != nil {
 		t.Fatal(err)
 	}
-	a.options.Node.listenFor = time.Millisecond
+	a.options.Node.bootstrapWaitOverride = time.Millisecond
 	a.refusesStart("node a has not joined its cluster yet")
 	a.options.Node.Join = asking(t, b.url)
 	a.start()
@@ -103,7 +103,7 @@ func TestNewNodeAtAddressOfMemberBootstrapsNoCluster(t *testing.T) {
 	if err := b.RemoveNode(t.Context(), "a"); err != nil {
 		t.Fatal(err)
 	}
-	a.options.Node.listenFor = time.Millisecond
+	a.options.Node.bootstrapWaitOverride = time.Millisecond
 	a.start() // a was never a member
 	awaitVoters(t, a)
 }
@@ -118,7 +118,7 @@ func TestSecondClusterEndsWhenFirstOneCalls(t *testing.T) {
 		n.stop()
 	}
 	a.loseDisk()
-	a.options.Node.listenFor = time.Millisecond
+	a.options.Node.bootstrapWaitOverride = time.Millisecond
 	a.start()
 	awaitVoters(t, a)
 	lock(t, a, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour})
@@ -135,11 +135,11 @@ func TestSecondClusterEndsWhenFirstOneCalls(t *testing.T) {
 	c.start()
 	awaitLeader(t, b, c)
 
-	a.options.Node.listenFor = time.Minute
+	a.options.Node.bootstrapWaitOverride = time.Minute
 	a.refusesStart("two clusters have a node a")
 	b.stop()
 	c.stop()
-	a.options.Node.listenFor = time.Second
+	a.options.Node.bootstrapWaitOverride = time.Second
 	a.start() // the second cluster has ended
 	if held, err := a.Check(t.Context(), []string{"x"}); err != nil || !held {
 		t.Fatal(held, err)
@@ -168,7 +168,7 @@ func TestClusterWithMembersOrStateContinuesAfterCall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := newNode(t, "a", t.TempDir()).start()
 			awaitVoters(t, a)
-			call := &peers.Greeting{Purpose: peers.ForRaft, Cluster: "another", From: "z", To: "a"}
+			call := &peers.Handshake{Purpose: peers.ForRaft, Cluster: "another", From: "z", To: "a"}
 			changed := *a.members.identity
 			change(&changed)
 			if a.members.yieldsTo(call, &changed) || !a.members.yieldsTo(call, a.members.identity) {
@@ -177,7 +177,7 @@ func TestClusterWithMembersOrStateContinuesAfterCall(t *testing.T) {
 		})
 	}
 	nodes := cluster(t, "a", "b")
-	nodes[0].members.handleOtherCluster(&peers.Greeting{Purpose: peers.ForRaft, Cluster: "another", From: "z", To: "a"})
+	nodes[0].members.handleOtherCluster(&peers.Handshake{Purpose: peers.ForRaft, Cluster: "another", From: "z", To: "a"})
 	select {
 	case err := <-nodes[0].Failed():
 		t.Fatal(err)
@@ -229,7 +229,7 @@ func TestBootstrapWaitsFiveElectionTimeouts(t *testing.T) {
 
 func TestBootstrapWaitEndsWithContext(t *testing.T) {
 	n := newNode(t, "a", t.TempDir())
-	n.options.Node.listenFor = time.Hour
+	n.options.Node.bootstrapWaitOverride = time.Hour
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(10*time.Millisecond, cancel)
 	if s, err := Open(ctx, n.options); !errors.Is(err, context.Canceled) {

@@ -42,10 +42,10 @@ func TestCommandInFlightAtCloseIsAnsweredAsUnknown(t *testing.T) {
 // Close does not wait forever for a command that raft never answers.
 func TestStoreClosesWithoutAnswerFromRaft(t *testing.T) {
 	s := open(t, t.TempDir())
-	p := &proposal{cmd: table.Command{Op: table.Expire}, answer: make(chan answer, 1)}
+	p := &proposal{cmd: table.Command{Op: table.Expire}, done: make(chan outcome, 1)}
 	b := newPendingEntry(1<<40, []*proposal{p}, func() {})
 	s.entries.Store(b.number, b)
-	s.running.Go(func() { s.result(p, <-p.answer) })
+	s.running.Go(func() { s.result(p, <-p.done) })
 	closed := make(chan error, 1)
 	go func() { closed <- s.Close() }()
 	select {

@@ -27,7 +27,7 @@ func (s *Store) Cluster(ctx context.Context) (holdfast.Cluster, error) {
 		c.Problem = s.members.errNoMajority().Message
 	}
 	servers := s.members.servers()
-	replies := s.members.askStates(ctx, servers)
+	replies := s.members.queryStates(ctx, servers)
 	var furthest uint64
 	for _, r := range replies {
 		if r != nil {
@@ -64,7 +64,7 @@ func roleOf(member raft.Server, leader raft.ServerID) holdfast.Role {
 // so its answer may be lost.
 func (s *Store) StepDown(ctx context.Context) error {
 	_, before := s.raft.LeaderWithID()
-	err := askLeaderOnce(ctx, s, func(l leader) error { return l.StepDown(ctx) })
+	err := callLeaderOnce(ctx, s, func(l leader) error { return l.StepDown(ctx) })
 	if isUnknown(err) && before != "" {
 		if _, now := s.raft.LeaderWithID(); now != "" && now != before {
 			return nil
@@ -73,10 +73,10 @@ func (s *Store) StepDown(ctx context.Context) error {
 	return err
 }
 
-func (l Leading) Cluster(ctx context.Context) (holdfast.Cluster, error) { return l.s.Cluster(ctx) }
+func (l LocalLeader) Cluster(ctx context.Context) (holdfast.Cluster, error) { return l.s.Cluster(ctx) }
 
 // StepDown lets another node lead, if this one does.
-func (l Leading) StepDown(ctx context.Context) error {
+func (l LocalLeader) StepDown(ctx context.Context) error {
 	switch {
 	case !l.s.leading.Load():
 		return errNoLeader()
@@ -93,29 +93,29 @@ func (l Leading) StepDown(ctx context.Context) error {
 	}
 }
 
-func (s *Store) answerTo(q peers.Question) peers.Reply {
-	if s.gone.Load() && (q.Op == peers.AskState || q.Op == peers.AskTerm) {
-		return peers.Reply{Refusal: errNoDir().Message, Again: true}
+func (s *Store) handlePeerRequest(q peers.Request) peers.Response {
+	if s.dataDirLost.Load() && (q.Op == peers.OpState || q.Op == peers.OpTerm) {
+		return peers.Response{Error: errDataDirLost().Message, Retry: true}
 	}
 	switch q.Op {
-	case peers.AskState:
-		return peers.Reply{API: s.options.Node.API, Applied: s.raft.AppliedIndex(), Last: s.raft.LastIndex(), Level: s.knownLevel()}
-	case peers.AskJoin:
+	case peers.OpState:
+		return peers.Response{API: s.options.Node.API, Applied: s.raft.AppliedIndex(), Last: s.raft.LastIndex(), Level: s.knownLevel()}
+	case peers.OpJoin:
 		return s.members.admit(q)
-	case peers.AskMember:
+	case peers.OpMember:
 		return s.members.isMember(q.ID)
-	case peers.AskTerm:
+	case peers.OpTerm:
 		if !s.members.logHasAdmission() {
-			return peers.Reply{Refusal: raftfix.ErrNotAdmitted.Error(), Again: true} // before it lost its disk, the node may have known a later term
+			return peers.Response{Error: raftfix.ErrNotAdmitted.Error(), Retry: true} // before it lost its disk, the node may have known a later term
 		}
-		return peers.Reply{Term: s.raft.CurrentTerm()}
-	case peers.AskRevoke:
+		return peers.Response{Term: s.raft.CurrentTerm()}
+	case peers.OpRevoke:
 		return s.revokeInherited(q)
-	case peers.AskRelease:
-		if err := s.releaseUnlessRenewed(s.ctx, lateRelease{q.Unlock(), q.Note}, q.Exp); err != nil {
-			return peers.Reply{Refusal: err.Error(), Again: true}
+	case peers.OpRelease:
+		if err := s.releaseUnlessRenewed(s.ctx, lateRelease{q.Unlock(), q.Note}, q.Age); err != nil {
+			return peers.Response{Error: err.Error(), Retry: true}
 		}
-		return peers.Reply{}
+		return peers.Response{}
 	}
-	return peers.Reply{Refusal: fmt.Sprintf("this node does not know the question %q; it may be of an older version", q.Op)}
+	return peers.Response{Error: fmt.Sprintf("this node does not know the question %q; it may be of an older version", q.Op)}
 }

@@ -41,7 +41,7 @@ func newNode(t testing.TB, id, dir string, join ...*node) *node {
 		Dir: dir, Logger: slog.New(slog.DiscardHandler), GracePeriod: 500 * time.Millisecond,
 		Node: &Node{
 			ID: id, PeerAddr: freeport.Address(t), API: n.url, ElectionTimeout: time.Second, // the machine may be busy
-			Serve: serveLeading, network: &cable{}, listenFor: time.Millisecond,
+			Serve: serveLeading, network: &cable{}, bootstrapWaitOverride: time.Millisecond,
 		},
 	}
 	var urls []string
@@ -137,9 +137,9 @@ func asking(t testing.TB, urls ...string) *client.Client {
 }
 
 // serveLeading serves requests that other nodes forward, as the command does.
-func serveLeading(service Leading, listener net.Listener) (stop func()) {
+func serveLeading(service LocalLeader, listener net.Listener) (stop func()) {
 	return serve(api.New(service, api.Options{
-		Logger: slog.New(slog.DiscardHandler), Cluster: service, Backup: service.Backup, Internal: service.Internal(),
+		Logger: slog.New(slog.DiscardHandler), Cluster: service, Backup: service.Backup, Internal: service.InternalHandlers(),
 		Lost: storeapi.ErrMayReconnect, RevokeLater: service.RevokeLater, PassedOn: true,
 	}), listener).stop
 }
@@ -395,10 +395,10 @@ func TestNodeOutsideTheClusterKnowsNoMembers(t *testing.T) {
 }
 
 // mute carries out a request, and never answers.
-type mute struct{ Leading }
+type mute struct{ LocalLeader }
 
 func (m mute) StepDown(ctx context.Context) error {
-	m.Leading.StepDown(ctx)
+	m.LocalLeader.StepDown(ctx)
 	<-ctx.Done()
 	return context.Cause(ctx)
 }
@@ -406,7 +406,7 @@ func (m mute) StepDown(ctx context.Context) error {
 func TestStepDownSucceedsWhenAnotherNodeLeads(t *testing.T) {
 	t.Parallel()
 	a := newNode(t, "a", t.TempDir())
-	a.options.Node.Serve = func(service Leading, listener net.Listener) (stop func()) {
+	a.options.Node.Serve = func(service LocalLeader, listener net.Listener) (stop func()) {
 		return serve(api.New(service, api.Options{Logger: slog.New(slog.DiscardHandler), Cluster: mute{service}, Lost: storeapi.ErrMayReconnect, RevokeLater: service.RevokeLater}), listener).stop
 	}
 	a.start()
@@ -435,7 +435,7 @@ func TestStepDownTimesOut(t *testing.T) {
 	defer close(d.stall) // before the node is stopped
 	go a.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour})
 	eventually(t, func() bool { return a.disk.Log.WriteBegan.Load() != 0 })
-	if err := (Leading{a.Service, a.Store}).StepDown(t.Context()); holdfast.ErrorCode(err) == "" {
+	if err := (LocalLeader{a.Service, a.Store}).StepDown(t.Context()); holdfast.ErrorCode(err) == "" {
 		t.Fatal(err)
 	}
 }
@@ -445,7 +445,7 @@ func TestUnknownOutcomeStaysUnknownWhenNodeStops(t *testing.T) {
 	s := &Store{options: Options{Timeout: time.Minute}, ctx: t.Context(), route: leaderRoute{changed: make(chan struct{})}}
 	s.leading.Store(true)
 	attempts := 0
-	_, err := askLeader(t.Context(), s, request{harmless: true}, func(leader) (int, error) {
+	_, err := callLeader(t.Context(), s, request{idempotent: true}, func(leader) (int, error) {
 		if attempts++; attempts == 1 {
 			return 0, errUnknown(nil, "it may have happened")
 		}

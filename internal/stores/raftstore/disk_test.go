@@ -252,7 +252,7 @@ func (d *badDisk) StoreLogs(logs []*raft.Log) error {
 func (d *badDisk) storage(options disk.Options) (disk.Storage, error) {
 	kept, err := disk.OpenStorage(options)
 	d.LogStore, kept.Logs = kept.Logs, d
-	kept.WaitsForRoom = d.waits.Load
+	kept.WaitingForSpace = d.waits.Load
 	return kept, err
 }
 

@@ -43,7 +43,7 @@ func TestEntryWaitsForClientsOnSlowDisk(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				p := new(entryPause)
-				p.wrote(test.took)
+				p.recordWrite(test.took)
 				if commands, waited := gatherWith(p, test.expected, test.delays...); commands != test.commands || waited != test.waited {
 					t.Errorf("%d commands after %v, want %d after %v", commands, waited, test.commands, test.waited)
 				}
@@ -57,7 +57,7 @@ func TestEntryWaitsForClientsOnSlowDisk(t *testing.T) {
 func TestFutileWaitsEnd(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p := new(entryPause)
-		p.wrote(8 * time.Millisecond)
+		p.recordWrite(8 * time.Millisecond)
 		var sum time.Duration
 		for range 1000 {
 			_, waited := gatherWith(p, 10)
@@ -79,7 +79,7 @@ func TestFutileWaitsEnd(t *testing.T) {
 func TestNextEntryHasItsOwnWait(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p, queue := new(entryPause), make(chan *proposal, 1)
-		p.wrote(8 * time.Millisecond)
+		p.recordWrite(8 * time.Millisecond)
 		p.begin(3)
 		queue <- new(proposal)
 		p.next(queue, 1)

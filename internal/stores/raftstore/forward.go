@@ -22,84 +22,84 @@ const retryInterval = 50 * time.Millisecond
 
 // askLeader sends a request to the leader. While there is none, it tries again until the timeout. A request that may have had an
 // effect is repeated only if that is harmless. Requests about the same hold are sent in the order of their arrival.
-func askLeader[T any](ctx context.Context, s *Store, r request, ask func(leader) (T, error)) (T, error) {
-	return askLeaderAfter(ctx, s, r, nil, ask)
+func callLeader[T any](ctx context.Context, s *Store, r request, call func(leader) (T, error)) (T, error) {
+	return resumeLeaderCall(ctx, s, r, nil, call)
 }
 
 // askLeaderAfter is askLeader for a request that was already sent while this node led: sent, which may be nil, returns the answer.
-func askLeaderAfter[T any](ctx context.Context, s *Store, r request, sent func() (T, error), ask func(leader) (T, error)) (answer T, err error) {
+func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, sent func() (T, error), call func(leader) (T, error)) (result T, err error) {
 	r.arrived = cmp.Or(r.arrived, time.Now())
-	a := attempts{turn: turn{s: s, r: &r, taken: turns.From(ctx)}, since: r.arrived}
+	a := retryState{sequencer: sequencer{s: s, r: &r, guard: turns.From(ctx)}, since: r.arrived}
 	defer func() { err = a.end(ctx, err) }()
 	for {
 		l, changed := s.currentLeader()
-		attempt := ask
+		attempt := call
 		if first := sent; first != nil {
-			l, attempt, sent = Leading{s.Service, s}, func(leader) (T, error) { return first() }, nil
+			l, attempt, sent = LocalLeader{s.Service, s}, func(leader) (T, error) { return first() }, nil
 		} else if l != nil && a.needed(l) {
 			if err = a.begin(ctx); err != nil {
-				return answer, orUnknown(err, a.unknown)
+				return result, markUnknownIf(err, a.unknown)
 			}
 			l, changed = s.currentLeader()
 		}
-		asked := time.Now()
+		started := time.Now()
 		if l != nil {
-			answer, err = attempt(l)
+			result, err = attempt(l)
 		} else {
 			err = s.members.errNoMajority()
 		}
-		if again, final := a.conclude(ctx, l, time.Since(asked), err); !again {
-			return answer, final
+		if retry, final := a.shouldRetry(ctx, l, time.Since(started), err); !retry {
+			return result, final
 		}
-		a.retreat()
+		a.yield()
 		select {
 		case <-changed:
 		case <-time.After(retryInterval):
 		case <-ctx.Done():
-			return answer, orUnknown(context.Cause(ctx), a.unknown)
+			return result, markUnknownIf(context.Cause(ctx), a.unknown)
 		case <-s.ctx.Done():
 		}
 	}
 }
 
 // attempts are those to get the answer to one request.
-type attempts struct {
-	turn
+type retryState struct {
+	sequencer
 	unknown bool      // one of them got no answer, and may have had an effect
 	since   time.Time // when there was a leader last; at first, when the request arrived
 }
 
 // conclude reports whether an attempt that ended with err must be repeated. Otherwise it returns the error for the caller.
-func (a *attempts) conclude(ctx context.Context, l leader, took time.Duration, err error) (again bool, _ error) {
+func (a *retryState) shouldRetry(ctx context.Context, l leader, took time.Duration, err error) (retry bool, _ error) {
 	timeout := a.s.options.Timeout
-	refusal, ok := errors.AsType[*holdfast.Error](err)
-	if !ok || refusal.Code != holdfast.CodeUnavailable {
+	apiErr, ok := errors.AsType[*holdfast.Error](err)
+	if !ok || apiErr.Code != holdfast.CodeUnavailable {
 		// If ctx has ended, its cause may be an error of ours, too. It says nothing of an earlier attempt unless this
 		// attempt has reached a leader, as after a long wait.
 		gaveUp := err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx))
-		return false, orUnknown(err, a.unknown && gaveUp && took < timeout)
+		return false, markUnknownIf(err, a.unknown && gaveUp && took < timeout)
 	}
-	a.unknown = a.unknown || refusal.OutcomeUnknown
+	a.unknown = a.unknown || apiErr.OutcomeUnknown
 	if took > timeout {
 		a.since = time.Now()
 	}
 	switch {
 	case ctx.Err() != nil || a.s.route.isClosed(): // the request may not have been withdrawn at another node
-		return false, orUnknown(err, a.unknown || l != nil && !isHere(l))
-	case time.Since(a.since) > timeout || refusal.OutcomeUnknown && !a.r.harmless:
-		last := *refusal
+		return false, markUnknownIf(err, a.unknown || l != nil && !isLocal(l))
+	case time.Since(a.since) > timeout || apiErr.OutcomeUnknown && !a.r.idempotent:
+		last := *apiErr
 		last.RetryAfter = time.Second
-		return false, orUnknown(&last, a.unknown)
+		return false, markUnknownIf(&last, a.unknown)
 	}
 	return true, nil
 }
 
-func isHere(l leader) bool {
-	_, here := l.(Leading)
+func isLocal(l leader) bool {
+	_, here := l.(LocalLeader)
 	return here
 }
 
-func orUnknown(err error, unknown bool) error {
+func markUnknownIf(err error, unknown bool) error {
 	if unknown {
 		return holdfast.Unknown(err)
 	}
@@ -107,27 +107,27 @@ func orUnknown(err error, unknown bool) error {
 }
 
 // askLeaderOnce is askLeader for a request that has no result and must not be repeated.
-func askLeaderOnce(ctx context.Context, s *Store, do func(leader) error) error {
-	_, err := askLeader(ctx, s, request{}, func(l leader) (struct{}, error) { return struct{}{}, do(l) })
+func callLeaderOnce(ctx context.Context, s *Store, do func(leader) error) error {
+	_, err := callLeader(ctx, s, request{}, func(l leader) (struct{}, error) { return struct{}{}, do(l) })
 	return err
 }
 
 func (s *Store) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
-	if s.isAlone(turns.OfKeys(req.UID, req.Keys)) {
+	if s.canSkipRouting(turns.OfKeys(req.UID, req.Keys)) {
 		return s.Service.Lock(ctx, req)
 	}
 	req, err := req.Normal()
 	if err != nil {
 		return holdfast.Grant{}, err
 	}
-	return s.lockAfter(ctx, req, time.Now(), nil)
+	return s.resumeLock(ctx, req, time.Now(), nil)
 }
 
 // lockAfter is the Lock of a node of a cluster, as askLeaderAfter says.
-func (s *Store) lockAfter(ctx context.Context, req holdfast.LockRequest, began time.Time, sent func() (holdfast.Grant, error)) (holdfast.Grant, error) {
+func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, began time.Time, sent func() (holdfast.Grant, error)) (holdfast.Grant, error) {
 	wait := req.Wait
-	r := request{arrived: began, harmless: true, wait: wait, holds: turns.OfKeys(req.UID, req.Keys)}
-	return askLeaderAfter(ctx, s, r, sent, func(l leader) (holdfast.Grant, error) {
+	r := request{arrived: began, idempotent: true, wait: wait, holds: turns.OfKeys(req.UID, req.Keys)}
+	return resumeLeaderCall(ctx, s, r, sent, func(l leader) (holdfast.Grant, error) {
 		req.Wait = max(0, wait-time.Since(began).Truncate(time.Millisecond))
 		return l.Lock(ctx, req)
 	})
@@ -139,7 +139,7 @@ func (s *Store) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi
 	began := time.Now()
 	var receive func(context.Context) (storeapi.Call[holdfast.Grant], error)
 	if !s.mustWait(turns.OfKeys(req.UID, req.Keys)) {
-		receive = engine.SendLock(s.Service, log{s}, req)
+		receive = engine.SendLock(s.Service, replicatedLog{s}, req)
 	}
 	switch {
 	case receive == nil:
@@ -157,7 +157,7 @@ func (s *Store) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi
 			return lock, err
 		}
 		lock.Wait = func(ctx context.Context) (holdfast.Grant, error) {
-			return s.lockAfter(ctx, req, began, func() (holdfast.Grant, error) { return sent(ctx) })
+			return s.resumeLock(ctx, req, began, func() (holdfast.Grant, error) { return sent(ctx) })
 		}
 		return lock, nil
 	}}, nil
@@ -169,18 +169,18 @@ func (s *Store) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (stor
 	holds := turns.OfTokens(req.UID, req.Tokens)
 	var sent func() ([]string, error)
 	if !s.mustWait(holds) {
-		sent = engine.SendUnlock(log{s}, req)
+		sent = engine.SendUnlock(replicatedLog{s}, req)
 	}
 	if sent == nil {
 		return storeapi.Later(s.Unlock, req), nil
 	}
 	var turn *turns.Turn
 	if s.peers != nil {
-		turn = s.turns.Take(began, holds()...) // see needed
+		turn = s.latches.Take(began, holds()...) // see needed
 	}
 	return storeapi.Call[[]string]{Receive: func(ctx context.Context) (unlock storeapi.Call[[]string], err error) {
 		if turn == nil {
-			unlock.Answer, err = s.releaseAlone(ctx, req, began, sent)
+			unlock.Answer, err = s.releaseOnSingleNode(ctx, req, began, sent)
 			return unlock, err
 		}
 		defer turn.End()
@@ -191,52 +191,52 @@ func (s *Store) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (stor
 
 func (s *Store) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	began := time.Now()
-	if s.isAlone(turns.OfTokens(req.UID, req.Tokens)) {
-		return s.releaseAlone(ctx, req, began, func() ([]string, error) { return s.Service.Unlock(ctx, req) })
+	if s.canSkipRouting(turns.OfTokens(req.UID, req.Tokens)) {
+		return s.releaseOnSingleNode(ctx, req, began, func() ([]string, error) { return s.Service.Unlock(ctx, req) })
 	}
 	return s.release(ctx, req, began, nil)
 }
 
 func (s *Store) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
-	if s.isAlone(turns.OfTokens(req.UID, req.Tokens)) {
+	if s.canSkipRouting(turns.OfTokens(req.UID, req.Tokens)) {
 		return s.Service.Extend(ctx, req)
 	}
 	req, err := req.Normal()
 	if err != nil {
 		return holdfast.Extension{}, err
 	}
-	r := request{harmless: true, holds: turns.OfTokens(req.UID, req.Tokens)}
-	return askLeader(ctx, s, r, func(l leader) (holdfast.Extension, error) { return l.Extend(ctx, req) })
+	r := request{idempotent: true, holds: turns.OfTokens(req.UID, req.Tokens)}
+	return callLeader(ctx, s, r, func(l leader) (holdfast.Extension, error) { return l.Extend(ctx, req) })
 }
 
 func (s *Store) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
-	return askLeader(ctx, s, request{}, func(l leader) ([]holdfast.Released, error) { return l.Force(ctx, req) })
+	return callLeader(ctx, s, request{}, func(l leader) ([]holdfast.Released, error) { return l.Force(ctx, req) })
 }
 
 func (s *Store) Check(ctx context.Context, keys []string) (bool, error) {
-	return askLeader(ctx, s, request{harmless: true}, func(l leader) (bool, error) { return l.Check(ctx, keys) })
+	return callLeader(ctx, s, request{idempotent: true}, func(l leader) (bool, error) { return l.Check(ctx, keys) })
 }
 
 func (s *Store) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
-	return askLeader(ctx, s, request{harmless: true}, func(l leader) (holdfast.Page, error) { return l.List(ctx, req) })
+	return callLeader(ctx, s, request{idempotent: true}, func(l leader) (holdfast.Page, error) { return l.List(ctx, req) })
 }
 
 func (s *Store) Get(ctx context.Context, key string) (holdfast.Lock, error) {
-	return askLeader(ctx, s, request{harmless: true}, func(l leader) (holdfast.Lock, error) { return l.Get(ctx, key) })
+	return callLeader(ctx, s, request{idempotent: true}, func(l leader) (holdfast.Lock, error) { return l.Get(ctx, key) })
 }
 
 func (s *Store) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
-	return askLeader(ctx, s, request{harmless: true}, func(l leader) (holdfast.Lock, error) { return l.GetLimited(ctx, key, limit) })
+	return callLeader(ctx, s, request{idempotent: true}, func(l leader) (holdfast.Lock, error) { return l.GetLimited(ctx, key, limit) })
 }
 
 func (s *Store) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
-	return askLeader(ctx, s, request{harmless: true}, func(l leader) ([]holdfast.Lock, error) { return l.GetMulti(ctx, keys) })
+	return callLeader(ctx, s, request{idempotent: true}, func(l leader) ([]holdfast.Lock, error) { return l.GetMulti(ctx, keys) })
 }
 
 // Watch follows events from leader to leader. Each leader numbers events by itself, so a change of the leader is a gap.
 func (s *Store) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2[holdfast.Event, error], error) {
 	open := func() (iter.Seq2[holdfast.Event, error], error) {
-		return askLeader(ctx, s, request{harmless: true}, func(l leader) (iter.Seq2[holdfast.Event, error], error) { return l.Watch(ctx, req) })
+		return callLeader(ctx, s, request{idempotent: true}, func(l leader) (iter.Seq2[holdfast.Event, error], error) { return l.Watch(ctx, req) })
 	}
 	events, err := open()
 	if err != nil || s.peers == nil {
@@ -275,5 +275,5 @@ func (s *Store) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2
 // Backup writes the state as it is at some moment after the call. It includes everything that was answered before. Clients can
 // lock in the meantime. The data has a checksum; Restore makes a data directory from it.
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
-	return askLeaderOnce(ctx, s, func(l leader) error { return l.Backup(ctx, w) })
+	return callLeaderOnce(ctx, s, func(l leader) error { return l.Backup(ctx, w) })
 }

@@ -232,12 +232,12 @@ func TestFormerLeaderAnswersNoGrant(t *testing.T) {
 	b := newNode(t, "b", t.TempDir(), a)
 	b.start() // it does not get in, and so does not lead
 	for op, certain := range map[table.Op]bool{table.Lock: false, table.Extend: false, table.Unlock: true} {
-		p := &proposal{cmd: table.Command{Op: op, UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour}, answer: make(chan answer, 1)}
+		p := &proposal{cmd: table.Command{Op: op, UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour}, done: make(chan outcome, 1)}
 		entry := newPendingEntry(uint64(op)+1<<40, []*proposal{p}, func() {})
 		b.entries.Store(entry.number, entry)
 		stateMachine{b.Store}.Apply(&raft.Log{Data: b.encode(entry)})
 		b.entries.Delete(entry.number)
-		err := (<-p.answer).err
+		err := (<-p.done).err
 		refusal, ok := errors.AsType[*holdfast.Error](err)
 		if certain && err != nil || !certain && (!ok || !refusal.OutcomeUnknown) {
 			t.Errorf("%v: %v", op, err)
@@ -257,12 +257,12 @@ func TestFormerLeaderDeliversNoGrantToWaiters(t *testing.T) {
 	b.start() // it does not get in, and so does not lead
 	held := b.engine.Apply(&table.Command{Op: table.Lock, UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour})
 	b.engine.Apply(&table.Command{Op: table.Lock, UID: "v", Keys: holdfast.Keys("x"), Exp: time.Hour, Wait: true})
-	p := &proposal{cmd: table.Command{Op: table.Unlock, UID: "u", Tokens: held.Tokens}, answer: make(chan answer, 1)}
+	p := &proposal{cmd: table.Command{Op: table.Unlock, UID: "u", Tokens: held.Tokens}, done: make(chan outcome, 1)}
 	entry := newPendingEntry(1<<40, []*proposal{p}, func() {})
 	b.entries.Store(entry.number, entry)
 	stateMachine{b.Store}.Apply(&raft.Log{Data: b.encode(entry)})
 	b.entries.Delete(entry.number)
-	if a := <-p.answer; a.err != nil || len(a.result.Tokens) != 1 {
+	if a := <-p.done; a.err != nil || len(a.result.Tokens) != 1 {
 		t.Errorf("answer: %+v", a)
 	}
 	if told, left := b.Stats().Waited.Read().Count(), b.Stats().Abandoned.Read().Count(); told != 0 || left != 1 {
@@ -287,7 +287,7 @@ func TestAbandonedRequestDoesNotArrive(t *testing.T) {
 		if _, err := ours.Write([]byte("a request")); err != nil {
 			t.Error(err)
 		}
-		endAbruptly(ours)
+		resetOnClose(ours)
 		ours.Close()
 		if n, err := theirs.Read(make([]byte, 20)); n > 0 || !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("%d bytes arrived, and the error is %v", n, err)
@@ -391,7 +391,7 @@ func leaderWithoutLog(t *testing.T) *Store {
 		engine: k, queue: make(chan *proposal, 1), reads: make(chan chan<- error, 1), writerDone: make(chan struct{}), ctx: t.Context(), peers: peers.New(peers.Options{}),
 		options: Options{Timeout: 3 * time.Second}, route: leaderRoute{changed: make(chan struct{})},
 	}
-	s.Service = engine.NewService(k, log{s}, time.Second)
+	s.Service = engine.NewService(k, replicatedLog{s}, time.Second)
 	s.leading.Store(true)
 	return s
 }
@@ -444,7 +444,7 @@ func TestWhichRequestsAreRepeatedAtNextLeader(t *testing.T) {
 						if late := time.Since(began) >= time.Second; p.cmd.Op == table.Lock && p.cmd.Wait == late {
 							t.Errorf("after %v, the command still waits: %v", time.Since(began), p.cmd.Wait)
 						}
-						s.respond(p, answer{err: errUnknown(nil, "gone")})
+						s.respond(p, outcome{err: errUnknown(nil, "gone")})
 						continue
 					case read := <-s.reads:
 						read <- nil

@@ -33,11 +33,11 @@ func (s *Store) readHistory() {
 }
 
 func (s *Store) writeHistory() {
-	if s.options.Dir == "" || s.options.HistoryBytes < 0 || s.disk.IsGone() {
+	if s.options.Dir == "" || s.options.HistoryBytes < 0 || s.disk.IsLost() {
 		return
 	}
 	err := durable.Replace(s.historyFile(), func(w io.Writer) error {
-		return s.engine.SaveHistory(&halfSpeedWriter{Writer: w, began: time.Now(), disk: true})
+		return s.engine.SaveHistory(&halfSpeedWriter{Writer: w, began: time.Now(), throttleDisk: true})
 	})
 	if err != nil {
 		s.options.Logger.Warn("the history of locks cannot be written; after a restart, a part of it may be missing", "file", s.historyFile(), "error", err)

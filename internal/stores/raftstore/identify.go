@@ -84,7 +84,7 @@ func (m *membership) checkCluster(ctx context.Context, found *disk.Identity) err
 func (m *membership) clusterToJoin(ctx context.Context) (string, error) {
 	for logged := false; ; logged = true {
 		c, err := m.store.options.Node.Join.Cluster(ctx)
-		if waits := m.store.options.Node.Waits; waits != nil {
+		if waits := m.store.options.Node.OnWaiting; waits != nil {
 			waits(err != nil)
 		}
 		if err == nil {
@@ -96,7 +96,7 @@ func (m *membership) clusterToJoin(ctx context.Context) (string, error) {
 		if holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 			return "", fmt.Errorf("no cluster to join: %w", err)
 		}
-		if m.store.options.Node.First && m.othersWait(ctx) {
+		if m.store.options.Node.First && m.othersAreWaiting(ctx) {
 			return "", nil
 		}
 		if !logged {
@@ -110,13 +110,13 @@ func (m *membership) clusterToJoin(ctx context.Context) (string, error) {
 
 // othersWait reports whether every other server in --join is in no cluster yet, and leaves it to this node to begin one. A server that
 // does not answer may be in a cluster.
-func (m *membership) othersWait(ctx context.Context) bool {
+func (m *membership) othersAreWaiting(ctx context.Context) bool {
 	for _, other := range m.store.options.Node.JoinEach {
 		_, err := other.Cluster(ctx)
-		if refusal, ok := errors.AsType[*holdfast.Error](err); !ok || !refusal.NoCluster {
+		if apiErr, ok := errors.AsType[*holdfast.Error](err); !ok || !apiErr.NoCluster {
 			return false
 		}
 	}
-	mayBegin := m.store.options.Node.MayBegin
+	mayBegin := m.store.options.Node.MayBootstrap
 	return len(m.store.options.Node.JoinEach) > 0 && (mayBegin == nil || mayBegin(ctx))
 }

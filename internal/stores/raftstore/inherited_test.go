@@ -23,7 +23,7 @@ func TestNextLeaderRevokesUndeliveredGrant(t *testing.T) {
 	for _, key := range []string{"undelivered", "confirmed", "of an earlier term"} {
 		grants[key] = lock(t, leader, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys(key), Exp: time.Hour}).Tokens
 	}
-	many := make([]string, maxHoldsAsked+1)
+	many := make([]string, maxHoldsPerRequest+1)
 	for i := range many {
 		many[i] = fmt.Sprint("many ", i)
 	}
@@ -33,7 +33,7 @@ func TestNextLeaderRevokesUndeliveredGrant(t *testing.T) {
 	grants["upgraded"] = lock(t, leader, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("upgraded"), Exp: time.Hour}).Tokens
 
 	for _, key := range []string{"undelivered", "many", "upgraded"} {
-		log{leader.Store}.RevokeAtNextLeader(leader.term.Load(), "u", func() []holdfast.Token { return grants[key] })
+		replicatedLog{leader.Store}.RevokeAtNextLeader(leader.term.Load(), "u", func() []holdfast.Token { return grants[key] })
 	}
 	if err := leader.StepDown(t.Context()); err != nil {
 		t.Fatal(err)
@@ -51,11 +51,11 @@ func TestNextLeaderRevokesUndeliveredGrant(t *testing.T) {
 	if _, err := next.Extend(t.Context(), holdfast.ExtendRequest{UID: "u", Tokens: grants["confirmed"], Exp: time.Minute}); err != nil {
 		t.Fatal(err)
 	}
-	for _, q := range []peers.Question{
+	for _, q := range []peers.Request{
 		{UID: "u", Tokens: grants["confirmed"], Term: next.term.Load() - 1},
 		{UID: "u", Tokens: grants["of an earlier term"], Term: next.term.Load() - 2}, // a leader in between may have confirmed it
 	} {
-		if reply := next.revokeInherited(q); reply.Refusal != "" {
+		if reply := next.revokeInherited(q); reply.Error != "" {
 			t.Fatalf("%+v", reply)
 		}
 		if held, err := next.Check(t.Context(), []string{q.Tokens[0].Key}); err != nil || !held {
@@ -95,7 +95,7 @@ func TestGrantThatFormerLeaderHasNotDeliveredIsRevoked(t *testing.T) {
 				if confirmed {
 					lock(t, other, req)
 				}
-				time.Sleep(2*simKeep + inheritanceTime)
+				time.Sleep(2*simKeep + nextLeaderTimeout)
 				if held() != confirmed {
 					t.Errorf("held in the end: %v", !confirmed)
 				}
@@ -129,7 +129,7 @@ func TestFormerLeaderPassesRevocationOn(t *testing.T) {
 				t.Errorf("%s: left behind: %v, %v", key, left, err)
 			}
 		}
-		time.Sleep(inheritanceTime)
+		time.Sleep(nextLeaderTimeout)
 		for key := range grants {
 			if held, err := former.Check(context.Background(), []string{key}); err != nil || held != (key != "undelivered") {
 				t.Errorf("%s: held: %v, %v", key, held, err)
@@ -167,7 +167,7 @@ func TestUnansweredGrantIsRevokedByLeaderThatReturns(t *testing.T) {
 		heal()
 		w.eventually("it leads again", func() bool { return l.leading.Load() })
 		lock(t, l, request("answered by the new clock"))
-		time.Sleep(2*simKeep + inheritanceTime)
+		time.Sleep(2*simKeep + nextLeaderTimeout)
 		for key, want := range map[string]bool{"unanswered": false, "answered later": true, "answered by the new clock": true} {
 			if held, err := l.Check(context.Background(), []string{key}); err != nil || held != want {
 				t.Errorf("%s: held: %v, %v", key, held, err)

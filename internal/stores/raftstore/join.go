@@ -57,7 +57,7 @@ func (m *membership) recordAdmission(since uint64) error {
 // confirmed may still be missing here.
 
 // endlessTimeout is longer than this node ever waits for the leader.
-const endlessTimeout = 1000 * time.Hour
+const disabledElectionTimeout = 1000 * time.Hour
 
 // logHasAdmission reports whether the log has reached the entry with which this node was admitted. An earlier node with the same
 // ID is then no longer a member in this log.
@@ -67,11 +67,11 @@ func (m *membership) logHasAdmission() bool {
 }
 
 // mayStand is logHasAdmission, and also lets this node stand for election once the log has reached that entry.
-func (m *membership) mayStand() bool {
+func (m *membership) enableElections() bool {
 	if !m.logHasAdmission() {
 		return false
 	}
-	if m.store.raft.ReloadableConfig().HeartbeatTimeout != endlessTimeout {
+	if m.store.raft.ReloadableConfig().HeartbeatTimeout != disabledElectionTimeout {
 		return true
 	}
 	err := m.store.reconfigure(func(c *raft.ReloadableConfig) {
@@ -87,7 +87,7 @@ func (m *membership) mayStand() bool {
 // joinCluster makes this node a voter at its current address. It tries until that succeeds, and returns false if the cluster
 // refuses or the store is closed.
 func (m *membership) joinCluster() bool {
-	q := peers.Question{Op: peers.AskJoin, ID: m.identity.ID, Peer: m.store.peers.Address(), Level: m.store.knownLevel()}
+	q := peers.Request{Op: peers.OpJoin, ID: m.identity.ID, Peer: m.store.peers.Address(), Level: m.store.knownLevel()}
 	lastError := ""
 	defer time.AfterFunc(noLeaderWarning, func() {
 		if m.store.raft.LastContact().IsZero() {
@@ -95,7 +95,7 @@ func (m *membership) joinCluster() bool {
 		}
 	}).Stop()
 	for logged := false; ; logged = true {
-		if m.mayStand() && m.isVoter() {
+		if m.enableElections() && m.isVoter() {
 			if logged {
 				m.store.options.Logger.Info("this node is a voter of the cluster now", "node", q.ID, "cluster", m.identity.Cluster)
 			}
@@ -104,15 +104,15 @@ func (m *membership) joinCluster() bool {
 		if !logged {
 			m.store.options.Logger.Info("joining the cluster", "node", q.ID, "cluster", m.identity.Cluster)
 		}
-		var r peers.Reply
-		q.Fresh = !m.admitted.Load()
+		var r peers.Response
+		q.EmptyDisk = !m.admitted.Load()
 		asked, err := m.joinTargets()
 		for _, node := range asked {
-			if r, err = m.store.peers.Ask(m.store.ctx, node, q); err == nil && !r.Again {
+			if r, err = m.store.peers.Call(m.store.ctx, node, q); err == nil && !r.Retry {
 				break
 			}
 		}
-		if err == nil && r.Refusal == "" {
+		if err == nil && r.Error == "" {
 			err = m.recordAdmission(r.Since)
 		}
 		if err != nil && err.Error() != lastError && m.store.ctx.Err() == nil {
@@ -120,11 +120,11 @@ func (m *membership) joinCluster() bool {
 			m.store.options.Logger.Warn("the cluster cannot be asked yet; trying again", "error", err)
 		}
 		switch {
-		case err == nil && r.Refusal != "" && !r.Again:
-			m.store.fail(fmt.Errorf("the cluster does not take this node in: %s", r.Refusal))
+		case err == nil && r.Error != "" && !r.Retry:
+			m.store.fail(fmt.Errorf("the cluster does not take this node in: %s", r.Error))
 			return false
-		case err == nil && r.Refusal == "":
-			q.Voter = m.mayStand() && m.store.raft.AppliedIndex()+maxLagForVote >= r.Last
+		case err == nil && r.Error == "":
+			q.Voter = m.enableElections() && m.store.raft.AppliedIndex()+maxLagForVote >= r.Last
 		}
 		if !timing.Sleep(m.store.ctx, joinInterval) {
 			return false
@@ -142,12 +142,12 @@ func (m *membership) isVoter() bool {
 // ask no node.
 func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
 	// With an endless timeout, raft does not notice that a leader has stopped.
-	if leader, _ := m.store.raft.LeaderWithID(); leader != "" && (m.mayStand() || m.store.options.Node.Join == nil) {
+	if leader, _ := m.store.raft.LeaderWithID(); leader != "" && (m.enableElections() || m.store.options.Node.Join == nil) {
 		return []raft.ServerAddress{leader}, nil
 	}
 	err := error(errNoLeader())
 	if m.store.options.Node.Join != nil {
-		ctx, cancel := context.WithTimeout(m.store.ctx, peers.GreetTimeout)
+		ctx, cancel := context.WithTimeout(m.store.ctx, peers.Timeout)
 		defer cancel()
 		var c holdfast.Cluster
 		if c, err = m.store.options.Node.Join.Cluster(ctx); err == nil {
@@ -159,7 +159,7 @@ func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
 			}
 		}
 	}
-	if !m.mayStand() {
+	if !m.enableElections() {
 		return nil, err
 	}
 	// A leader does not reach a node that has moved, and a member needs no --join to find the others.
@@ -200,8 +200,8 @@ func (m *membership) wasRemoved() bool {
 		return false
 	}
 	for _, other := range m.others() {
-		r, err := m.store.peers.Ask(m.store.ctx, other.Address, peers.Question{Op: peers.AskMember, ID: m.identity.ID})
-		if err == nil && r.Refusal == "" && !r.Member {
+		r, err := m.store.peers.Call(m.store.ctx, other.Address, peers.Request{Op: peers.OpMember, ID: m.identity.ID})
+		if err == nil && r.Error == "" && !r.Member {
 			return true
 		}
 	}

@@ -57,7 +57,7 @@ func TestAdmissionCountsOnceItIsOnDisk(t *testing.T) {
 	if err := s.members.recordAdmission(7); err == nil {
 		t.Error("an admission succeeds although it cannot be written")
 	}
-	if s.members.admitted.Load() || s.members.mayStand() {
+	if s.members.admitted.Load() || s.members.enableElections() {
 		t.Error("the node takes part without an admission on disk")
 	}
 	s.options.Dir = dir
@@ -97,7 +97,7 @@ func TestNodeThatLostItsDiskDoesNotVote(t *testing.T) {
 				t.Fatalf("the leaders are %v", leaders)
 			}
 		}
-		if r := lost.running().answerTo(peers.Question{Op: peers.AskTerm}); r.Refusal == "" {
+		if r := lost.running().handlePeerRequest(peers.Request{Op: peers.OpTerm}); r.Error == "" {
 			t.Errorf("the node with an empty disk answers with the term %d", r.Term)
 		}
 		leader.keepDown(-1)
@@ -142,7 +142,7 @@ func TestRemovalIsAnsweredOnceItIsCommitted(t *testing.T) {
 		leader := w.leader()
 		gone := w.nodes[(leader.index+1)%3]
 		heal := w.cut(func(from, to int) bool { return from == leader.index || to == leader.index })
-		l := Leading{leader.running().Service, leader.running().Store}
+		l := LocalLeader{leader.running().Service, leader.running().Store}
 		first := make(chan error, 1)
 		go func() {
 			free := l.s.members.lock()
@@ -169,7 +169,7 @@ func TestMemberChangeThatCannotBeWrittenHasNoEffect(t *testing.T) {
 		other := w.nodes[(leader.index+1)%3]
 		first := leader.running()
 		room := leader.onDisk(func(d *raftsim.Disk) { d.Full = true }, func(d *raftsim.Disk) { d.Full = false })
-		if err := (Leading{first.Service, first.Store}).RemoveNode(context.Background(), other.id); err == nil {
+		if err := (LocalLeader{first.Service, first.Store}).RemoveNode(context.Background(), other.id); err == nil {
 			t.Error("a removal succeeds although it cannot be written")
 		}
 		w.eventually("the node is started again", func() bool { l := leader.running(); return l != nil && l != first })
@@ -221,7 +221,7 @@ func TestAdmittedNodeDoesNotVoteAtOnce(t *testing.T) {
 			t.Error(err)
 		}
 		for _, n := range lost {
-			if err := (Leading{l.Service, l.Store}).RemoveNode(context.Background(), n.id); err != nil {
+			if err := (LocalLeader{l.Service, l.Store}).RemoveNode(context.Background(), n.id); err != nil {
 				t.Error(err)
 			}
 			n.loseDisk(rng, false)
@@ -237,7 +237,7 @@ func TestAdmittedNodeDoesNotVoteAtOnce(t *testing.T) {
 			n.crash(0)
 		}
 		for _, n := range lost {
-			if r := n.running().answerTo(peers.Question{Op: peers.AskTerm}); r.Refusal == "" {
+			if r := n.running().handlePeerRequest(peers.Request{Op: peers.OpTerm}); r.Error == "" {
 				t.Errorf("%s answers with the term %d", n.id, r.Term)
 			}
 		}
@@ -266,16 +266,16 @@ func TestObjectionsToAdmission(t *testing.T) {
 		leader := w.leader()
 		other := w.nodes[(leader.index+1)%3]
 		for _, c := range []struct {
-			asks    peers.Question
+			asks    peers.Request
 			refusal string
 		}{
-			{peers.Question{ID: "new", Peer: other.address, Fresh: true}, "has the address"},
-			{peers.Question{ID: other.id, Peer: "elsewhere:7000"}, "it answers at"},
-			{peers.Question{ID: "new", Peer: "elsewhere:7000"}, "was removed"},
-			{peers.Question{ID: other.id, Peer: other.address, Fresh: true}, "is empty"},
-			{peers.Question{ID: "n e w", Peer: "elsewhere:7000", Fresh: true}, "cannot be the ID"},
+			{peers.Request{ID: "new", Peer: other.address, EmptyDisk: true}, "has the address"},
+			{peers.Request{ID: other.id, Peer: "elsewhere:7000"}, "it answers at"},
+			{peers.Request{ID: "new", Peer: "elsewhere:7000"}, "was removed"},
+			{peers.Request{ID: other.id, Peer: other.address, EmptyDisk: true}, "is empty"},
+			{peers.Request{ID: "n e w", Peer: "elsewhere:7000", EmptyDisk: true}, "cannot be the ID"},
 		} {
-			if r := leader.running().members.admit(c.asks); r.Again || !strings.Contains(r.Refusal, c.refusal) {
+			if r := leader.running().members.admit(c.asks); r.Retry || !strings.Contains(r.Error, c.refusal) {
 				t.Errorf("%+v: %+v", c.asks, r)
 			}
 		}

@@ -17,7 +17,7 @@ func (s *Store) watchLeadership() {
 	notLeading := func() {}
 	stop := notLeading
 	defer func() { stop() }()
-	gone := s.goneNoticed
+	dataDirLost := s.dataDirLostCh
 	for {
 		select {
 		case leader := <-s.raft.LeaderCh():
@@ -26,8 +26,8 @@ func (s *Store) watchLeadership() {
 			if leader {
 				stop = s.takeOver()
 			}
-		case <-gone:
-			gone = nil
+		case <-dataDirLost:
+			dataDirLost = nil
 			if s.leading.Load() { // requests that wait must not be granted
 				stop()
 				stop = s.takeOver()
@@ -69,11 +69,11 @@ func (s *Store) takeOver() (stop func()) {
 		s.options.Logger.Info("leading", "term", term)
 		s.updateRoute()
 		grace := s.options.GracePeriod
-		if s.gone.Load() {
+		if s.dataDirLost.Load() {
 			grace = 10 * time.Millisecond // a request in the queue must not get a key that is released
 		}
-		done.Go(func() { cancelUnclaimed(ctx, log{s}, grace) })
-		s.engine.RunClock(ctx, log{s})
+		done.Go(func() { cancelUnclaimed(ctx, replicatedLog{s}, grace) })
+		s.engine.RunClock(ctx, replicatedLog{s})
 	})
 	return func() {
 		if s.leading.Swap(false) {
@@ -89,7 +89,7 @@ func (s *Store) takeOver() (stop func()) {
 // conflict ends this node after the leader has sent a snapshot that conflicts with the end of the log. That end was never
 // committed, and has been dropped. But raft would continue as if the entries were still there, and refuse all entries of the
 // leader.
-func (s *Store) conflict(last, snapshot uint64) {
+func (s *Store) failOnLogConflict(last, snapshot uint64) {
 	s.fail(fmt.Errorf("entries %d to %d of the log were never committed; start this node again", snapshot, last))
 }
 
@@ -152,7 +152,7 @@ func (s *Store) transferLeadership(ctx context.Context) error {
 	if !ok {
 		return errors.New("no other node answers")
 	}
-	return wait(ctx, func() raft.Future { return s.raft.LeadershipTransferToServer(next.ID, next.Address) })
+	return awaitFuture(ctx, func() raft.Future { return s.raft.LeadershipTransferToServer(next.ID, next.Address) })
 }
 
 // successor returns the voter that has applied the most entries, among those that answer. Raft would choose by the entries that
@@ -162,7 +162,7 @@ func (s *Store) successor(ctx context.Context) (next raft.Server, ok bool) {
 	defer cancel()
 	voters := otherVoters(s.members.servers(), s.members.identity.ID)
 	var furthest uint64
-	for i, r := range s.members.askStates(ctx, voters) {
+	for i, r := range s.members.queryStates(ctx, voters) {
 		if r != nil && (!ok || r.Applied > furthest) {
 			next, furthest, ok = voters[i], r.Applied, true
 		}
@@ -171,11 +171,11 @@ func (s *Store) successor(ctx context.Context) (next raft.Server, ok bool) {
 }
 
 // wait waits for the answer of raft, or until ctx ends.
-func wait[F raft.Future](ctx context.Context, ask func() F) error {
-	answer := make(chan error, 1)
-	go func() { answer <- ask().Error() }()
+func awaitFuture[F raft.Future](ctx context.Context, start func() F) error {
+	done := make(chan error, 1)
+	go func() { done <- start().Error() }()
 	select {
-	case err := <-answer:
+	case err := <-done:
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -184,7 +184,7 @@ func wait[F raft.Future](ctx context.Context, ask func() F) error {
 
 // barrier returns when all entries written before the call are applied.
 func (s *Store) barrier(ctx context.Context) error {
-	return wait(ctx, func() raft.Future { return s.raft.Barrier(s.options.Timeout) })
+	return awaitFuture(ctx, func() raft.Future { return s.raft.Barrier(s.options.Timeout) })
 }
 
 // When a process ends, the system of its machine closes its connections and refuses new ones. So the other nodes notice the end
@@ -194,16 +194,16 @@ func (s *Store) barrier(ctx context.Context) error {
 // succeed must be called when the connection to another node has ended, and cannot be opened again. If that node was the leader,
 // and is silent, this node stands for election. The voters do so one after the other, in the order of their IDs, to avoid split
 // votes.
-func (s *Store) succeed(ctx context.Context, ended string) {
+func (s *Store) campaignIfLeaderExited(ctx context.Context, ended string) {
 	if _, leader := s.raft.LeaderWithID(); string(leader) != ended || !s.members.isVoter() {
 		return
 	}
 	// Longer than the interval between two messages of a leader: this node hears a leader that still runs.
-	turn := s.options.Node.electionTimeout() / 4
-	began, wait := time.Now(), turn
+	stagger := s.options.Node.electionTimeout() / 4
+	began, wait := time.Now(), stagger
 	for _, other := range otherVoters(s.members.servers(), s.members.identity.ID) {
 		if string(other.ID) != ended && string(other.ID) < s.members.identity.ID {
-			wait += turn
+			wait += stagger
 		}
 	}
 	if !timing.Sleep(ctx, wait) {
@@ -211,9 +211,9 @@ func (s *Store) succeed(ctx context.Context, ended string) {
 	}
 	_, leader := s.raft.LeaderWithID()
 	hasLeader := leader != "" && string(leader) != ended
-	if hasLeader || s.raft.LastContact().After(began) || s.raft.State() != raft.Follower || !s.members.mayStand() {
+	if hasLeader || s.raft.LastContact().After(began) || s.raft.State() != raft.Follower || !s.members.enableElections() {
 		return
 	}
 	s.options.Logger.Info("the leader has closed its connections, and is silent; standing for election", "leader", ended)
-	s.transport.StandNow()
+	s.transport.Campaign()
 }

@@ -33,7 +33,7 @@ func TestNodeServesOnlyAfterItsBarrier(t *testing.T) {
 func TestConflictingLogEndsNode(t *testing.T) {
 	s := &Store{failed: make(chan error, 1)}
 	s.leading.Store(true)
-	s.conflict(9, 5)
+	s.failOnLogConflict(9, 5)
 	s.fail(errors.New("another reason")) // only the first reason is reported
 	if err := <-s.failed; err.Error() != "entries 5 to 9 of the log were never committed; start this node again" {
 		t.Error(err)
@@ -41,7 +41,7 @@ func TestConflictingLogEndsNode(t *testing.T) {
 	if s.leading.Load() {
 		t.Error("the node still leads")
 	}
-	if _, err := (log{s}).Propose(t.Context(), table.Command{Op: table.RaiseVersion}); err == nil {
+	if _, err := (replicatedLog{s}).Propose(t.Context(), table.Command{Op: table.RaiseVersion}); err == nil {
 		t.Error("the node still accepts commands")
 	}
 }
@@ -59,20 +59,20 @@ func ended(t *testing.T) context.Context {
 func TestReadTimesOut(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := &Store{reads: make(chan chan<- error, 9), peers: peers.New(peers.Options{}), options: Options{Timeout: time.Minute}, ctx: t.Context()}
-		if err := (log{s}).Verify(t.Context()); err == nil {
+		if err := (replicatedLog{s}).Verify(t.Context()); err == nil {
 			t.Error("a node that does not lead answers")
 		}
 		s.leading.Store(true)
 		began := time.Now()
-		if err := (log{s}).Verify(t.Context()); holdfast.ErrorCode(err) != holdfast.CodeUnavailable || time.Since(began) != time.Minute {
+		if err := (replicatedLog{s}).Verify(t.Context()); holdfast.ErrorCode(err) != holdfast.CodeUnavailable || time.Since(began) != time.Minute {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 		s.ctx = ended(t)
-		if err := (log{s}).Verify(t.Context()); err == nil || err.Error() != engine.ErrStopping().Error() {
+		if err := (replicatedLog{s}).Verify(t.Context()); err == nil || err.Error() != engine.ErrStopping().Error() {
 			t.Errorf("after Close: %v", err)
 		}
 		s.ctx = t.Context()
-		if err := (log{s}).Verify(ended(t)); err != errGone {
+		if err := (replicatedLog{s}).Verify(ended(t)); err != errGone {
 			t.Errorf("after the end of ctx: %v", err)
 		}
 	})
@@ -85,7 +85,7 @@ func TestWaitForRaftEndsWithContext(t *testing.T) {
 		defer cancel()
 		silent := make(unanswered)
 		defer close(silent)
-		if err := wait(ctx, func() unanswered { return silent }); err != context.DeadlineExceeded {
+		if err := awaitFuture(ctx, func() unanswered { return silent }); err != context.DeadlineExceeded {
 			t.Error(err)
 		}
 	})

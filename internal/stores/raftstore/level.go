@@ -16,23 +16,23 @@ import (
 
 // knownLevel returns the highest level that this node reports to the others.
 func (s *Store) knownLevel() table.Level {
-	if s.options.isOfLevel0 {
+	if s.options.reportLevel0 {
 		return 0
 	}
 	return table.KnownLevel
 }
 
 // leastLevel returns the level that every member knows, even an absent one: that of the last release before this one, 6b439c89.
-func (s *Store) leastLevel() table.Level {
-	if s.options.besideLevel0 {
+func (s *Store) minClusterLevel() table.Level {
+	if s.options.allowLevel0Peers {
 		return 0
 	}
 	return table.Level2
 }
 
 // refuseOlder ends this node if another one is of a release before the last. They would not understand each other.
-func (s *Store) refuseOlder(node string, r peers.Reply) {
-	if r.Refusal == "" && r.Level < s.leastLevel() {
+func (s *Store) failIfPeerTooOld(node string, r peers.Response) {
+	if r.Error == "" && r.Level < s.minClusterLevel() {
 		s.fail(fmt.Errorf("node %s runs a version of holdfast from before 6b439c89, and this one cannot run beside it: upgrade it to that version first, "+
 			"or stop all nodes, and start all with this version", node))
 	}
@@ -48,9 +48,9 @@ func (s *Store) raiseLevel(ctx context.Context, cmd table.Command) (engine.Resul
 	if s.engine.Level() >= cmd.Level {
 		return engine.Result{}, nil
 	}
-	if s.peers != nil && cmd.Level > s.leastLevel() {
+	if s.peers != nil && cmd.Level > s.minClusterLevel() {
 		members := s.members.servers()
-		for i, r := range s.members.askStates(ctx, members) {
+		for i, r := range s.members.queryStates(ctx, members) {
 			if r == nil || r.Level < cmd.Level {
 				return engine.Result{}, holdfast.Unavailable(nil, "node %s is away, or of an earlier version", members[i].ID)
 			}

@@ -18,7 +18,7 @@ import (
 
 // raise asks the leader to raise the level to the highest one.
 func (w *world) raise() error {
-	_, err := log{w.leader().running().Store}.Propose(context.Background(), table.Command{Op: table.RaiseLevel, Level: table.KnownLevel})
+	_, err := replicatedLog{w.leader().running().Store}.Propose(context.Background(), table.Command{Op: table.RaiseLevel, Level: table.KnownLevel})
 	return err
 }
 
@@ -73,8 +73,8 @@ func TestEarlierVersionCannotJoinAboveItsLevel(t *testing.T) {
 		w := newWorld(t, 1, 3, false, func(w *world) { w.spare.isOfLevel0 = true })
 		w.leader()
 		w.eventually("the level rises", func() bool { return w.raise() == nil })
-		r := w.leader().running().members.admit(peers.Question{ID: w.spare.id, Peer: w.spare.address, Fresh: true})
-		if r.Again || !strings.Contains(r.Refusal, "start it with the version of the other nodes") {
+		r := w.leader().running().members.admit(peers.Request{ID: w.spare.id, Peer: w.spare.address, EmptyDisk: true})
+		if r.Retry || !strings.Contains(r.Error, "start it with the version of the other nodes") {
 			t.Errorf("the answer to a question without a level: %+v", r)
 		}
 		w.spare.keepDown(-1)
@@ -102,11 +102,11 @@ func TestTransactionWhileAMemberIsAway(t *testing.T) {
 
 // Releases before the last are not served: a node that starts beside one of them ends, and the others go on.
 func TestNodeEndsBesideAnOlderRelease(t *testing.T) {
-	nodes := clusterWith(t, func(o *Options) { o.isOfLevel0, o.besideLevel0 = true, true }, "a", "b", "c")
+	nodes := clusterWith(t, func(o *Options) { o.reportLevel0, o.allowLevel0Peers = true, true }, "a", "b", "c")
 	_, others := leaderOf(t, nodes)
 	upgraded := others[0]
 	upgraded.stop()
-	upgraded.options.isOfLevel0, upgraded.options.besideLevel0 = false, false
+	upgraded.options.reportLevel0, upgraded.options.allowLevel0Peers = false, false
 	upgraded.start()
 	select {
 	case err := <-upgraded.Failed():

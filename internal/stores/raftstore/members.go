@@ -38,7 +38,7 @@ type membership struct {
 	identity *disk.Identity // of this node; nil for a single node
 	admitted atomic.Bool    // this node may take part in raft; see recordAdmission
 	changing chan struct{}  // see lock
-	presence presence
+	health   peerHealth
 
 	rivalOnce sync.Once // for handleOtherCluster
 }
@@ -81,21 +81,21 @@ func (b *byMember[T]) update(ctx context.Context, members []raft.Server, begin f
 }
 
 // askStates asks members for their state, all at the same time. The reply of a member that does not answer is nil.
-func (m *membership) askStates(ctx context.Context, members []raft.Server) []*peers.Reply {
+func (m *membership) queryStates(ctx context.Context, members []raft.Server) []*peers.Response {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	replies := make([]*peers.Reply, len(members))
-	question := peers.Question{Op: peers.AskState}
+	replies := make([]*peers.Response, len(members))
+	request := peers.Request{Op: peers.OpState}
 	var asked sync.WaitGroup
 	for i, member := range members {
 		if string(member.ID) == m.identity.ID {
-			if own := m.store.answerTo(question); own.Refusal == "" {
+			if own := m.store.handlePeerRequest(request); own.Error == "" {
 				replies[i] = &own
 			}
 			continue
 		}
 		asked.Go(func() {
-			if r, err := m.store.peers.Ask(ctx, member.Address, question); err == nil && r.Refusal == "" {
+			if r, err := m.store.peers.Call(ctx, member.Address, request); err == nil && r.Error == "" {
 				replies[i] = &r
 			}
 		})
@@ -115,12 +115,12 @@ func (m *membership) member(id string) (raft.Server, bool) {
 
 // RemoveNode removes a node from the cluster. The node then stops.
 func (s *Store) RemoveNode(ctx context.Context, id string) error {
-	return askLeaderOnce(ctx, s, func(l leader) error { return l.RemoveNode(ctx, id) })
+	return callLeaderOnce(ctx, s, func(l leader) error { return l.RemoveNode(ctx, id) })
 }
 
 // RemoveNode removes a node, if this one leads. A leader cannot remove itself: it lets another node lead, and the caller has to
 // ask the new leader.
-func (l Leading) RemoveNode(ctx context.Context, id string) error {
+func (l LocalLeader) RemoveNode(ctx context.Context, id string) error {
 	switch {
 	case !l.s.leading.Load():
 		return errNoLeader()
@@ -155,19 +155,19 @@ func (l Leading) RemoveNode(ctx context.Context, id string) error {
 // its log and never commit it.
 func (m *membership) checkMajorityWithout(ctx context.Context, id string) error {
 	voters := otherVoters(m.servers(), m.identity.ID)
-	replies := m.askStates(ctx, voters)
+	replies := m.queryStates(ctx, voters)
 	majority := func(without string) bool {
-		all, there := 1, 1 // this node
+		all, reachable := 1, 1 // this node
 		for i, member := range voters {
 			if string(member.ID) == without {
 				continue
 			}
 			all++
 			if replies[i] != nil {
-				there++
+				reachable++
 			}
 		}
-		return there > all/2
+		return reachable > all/2
 	}
 	switch {
 	case majority(id):
@@ -189,19 +189,19 @@ func membershipError(err error) error {
 }
 
 // admit makes a node a member, or a voter. Only the leader can do this.
-func (m *membership) admit(q peers.Question) peers.Reply {
+func (m *membership) admit(q peers.Request) peers.Response {
 	free := m.lock()
 	if free == nil {
-		return peers.Reply{Refusal: "this node does not lead", Again: true}
+		return peers.Response{Error: "this node does not lead", Retry: true}
 	}
 	defer free()
 	if !disk.ValidNodeID(q.ID) {
-		return peers.Reply{Refusal: fmt.Sprintf("%q cannot be the ID of a node", q.ID)}
+		return peers.Response{Error: fmt.Sprintf("%q cannot be the ID of a node", q.ID)}
 	}
 	node := peers.Address(q.ID, q.Peer)
 	known, ok := m.member(q.ID)
-	if refusal := m.objection(q, known, ok); refusal != "" {
-		return peers.Reply{Refusal: refusal}
+	if reason := m.rejectionReason(q, known, ok); reason != "" {
+		return peers.Response{Error: reason}
 	}
 	voter := q.Voter || ok && known.Suffrage == raft.Voter && known.Address != node
 	if voter || !ok || known.Address != node {
@@ -210,17 +210,17 @@ func (m *membership) admit(q peers.Question) peers.Reply {
 			add = m.store.raft.AddVoter
 		}
 		if err := m.change(func() raft.IndexFuture { return add(raft.ServerID(q.ID), node, 0, changeTimeout) }); err != nil {
-			return peers.Reply{Refusal: err.Error(), Again: true}
+			return peers.Response{Error: err.Error(), Retry: true}
 		}
-		logs.Audit(m.store.options.Logger, "add node", q.By, slog.String("node", q.ID), slog.String("peer", q.Peer), slog.Bool("voter", voter),
+		logs.Audit(m.store.options.Logger, "add node", q.Sender, slog.String("node", q.ID), slog.String("peer", q.Peer), slog.Bool("voter", voter),
 			slog.String("reason", "it asked to join"))
 	}
-	return peers.Reply{Last: m.store.raft.LastIndex(), Since: m.store.raft.CommitIndex()}
+	return peers.Response{Last: m.store.raft.LastIndex(), Since: m.store.raft.CommitIndex()}
 }
 
 // objection returns the reason not to admit a node; "" if there is none.
-func (m *membership) objection(q peers.Question, known raft.Server, ok bool) string {
-	if q.Level < max(m.store.engine.Level(), m.store.leastLevel()) {
+func (m *membership) rejectionReason(q peers.Request, known raft.Server, ok bool) string {
+	if q.Level < max(m.store.engine.Level(), m.store.minClusterLevel()) {
 		return fmt.Sprintf("node %s runs an earlier version of holdfast, which cannot read the state of the cluster; start it with the version of the other nodes", q.ID)
 	}
 	for _, member := range m.servers() {
@@ -228,15 +228,15 @@ func (m *membership) objection(q peers.Question, known raft.Server, ok bool) str
 			return fmt.Sprintf("node %s has the address %s already", member.ID, q.Peer)
 		}
 	}
-	if !ok && q.Fresh {
+	if !ok && q.EmptyDisk {
 		return ""
 	}
 	if !ok {
 		return fmt.Sprintf("node %s was removed from it; to let it join again, start it with an empty data directory", q.ID)
 	}
 	_, address := peers.SplitAddress(known.Address)
-	if q.Fresh && known.Suffrage == raft.Voter {
-		return emptyVoter(q.ID, address)
+	if q.EmptyDisk && known.Suffrage == raft.Voter {
+		return emptyVoterMessage(q.ID, address)
 	}
 	if address != q.Peer && !m.isUnreachable(known) {
 		return fmt.Sprintf("there is a node %s in the cluster already, and it answers at %s", q.ID, address)
@@ -247,22 +247,22 @@ func (m *membership) objection(q peers.Question, known raft.Server, ok bool) str
 // isUnreachable reports whether a member no longer answers at its address. Another node may answer there, if they have exchanged
 // their addresses.
 func (m *membership) isUnreachable(member raft.Server) bool {
-	_, err := m.store.peers.Ask(m.store.ctx, member.Address, peers.Question{Op: peers.AskState})
+	_, err := m.store.peers.Call(m.store.ctx, member.Address, peers.Request{Op: peers.OpState})
 	return err != nil
 }
 
 // isMember answers the question whether a node is in the cluster. Only the leader knows.
-func (m *membership) isMember(id string) peers.Reply {
-	if err := (log{m.store}).Verify(m.store.ctx); err != nil {
-		return peers.Reply{Refusal: "this node does not lead", Again: true}
+func (m *membership) isMember(id string) peers.Response {
+	if err := (replicatedLog{m.store}).Verify(m.store.ctx); err != nil {
+		return peers.Response{Error: "this node does not lead", Retry: true}
 	}
 	free := m.lock()
 	if free == nil {
-		return peers.Reply{Refusal: "this node does not lead", Again: true}
+		return peers.Response{Error: "this node does not lead", Retry: true}
 	}
 	defer free()
 	_, in := m.member(id)
-	return peers.Reply{Member: in}
+	return peers.Response{Member: in}
 }
 
 // lock prevents changes of the members until free is called. It waits for a change in progress, which may still fail. It returns
@@ -284,7 +284,7 @@ func (m *membership) lock() (free func()) {
 // change changes the members. In hashicorp/raft v1.7.3, a change that cannot be written still takes effect in this process, until
 // the next start. So the store fails then.
 func (m *membership) change(ask func() raft.IndexFuture) error {
-	err := wait(m.store.ctx, ask)
+	err := awaitFuture(m.store.ctx, ask)
 	if err != nil && strings.HasPrefix(err.Error(), "unable to store logs") {
 		m.store.fail(fmt.Errorf("a change of the members could not be written; start this node again: %w", err))
 	}

@@ -16,8 +16,8 @@ import (
 
 type nodeClient struct {
 	*client.Client
-	node  raft.ServerAddress
-	plain http.RoundTripper // for requests that are not part of the API
+	node      raft.ServerAddress
+	transport http.RoundTripper // for requests that are not part of the API
 
 	closing context.Context // ended by close
 	stop    context.CancelFunc
@@ -43,7 +43,7 @@ func newNodeClient(p *peers.Port, node raft.ServerAddress) *nodeClient {
 			if err != nil {
 				return nil, err
 			}
-			endAbruptly(c)
+			resetOnClose(c)
 			added := &forwardingConn{c, &l.conns}
 			l.conns.Store(added, nil)
 			if l.closing.Err() != nil { // perhaps close has not seen it
@@ -57,8 +57,8 @@ func newNodeClient(p *peers.Port, node raft.ServerAddress) *nodeClient {
 		IdleConnTimeout:     time.Minute,
 	}
 	// The port for nodes accepts this name, as every service on the loopback interface does.
-	l.plain = transport
-	l.Client, _ = client.Options{Patience: -1, Transport: forwarding{transport}}.New("http://localhost")
+	l.transport = transport
+	l.Client, _ = client.Options{Patience: -1, Transport: forwardingTransport{transport}}.New("http://localhost")
 	return l
 }
 
@@ -73,7 +73,7 @@ func (l *nodeClient) close() {
 
 // endAbruptly makes a connection end with a reset when it is closed, or when this process is killed. That drops data in flight: the
 // request is sent to another leader, and must not take effect here after that leader has answered.
-func endAbruptly(c net.Conn) {
+func resetOnClose(c net.Conn) {
 	if secured, ok := c.(*tls.Conn); ok {
 		c = secured.NetConn()
 	}

@@ -19,34 +19,36 @@ import (
 
 // endings counts the commands in flight that may end or shorten holds. The counters are chosen by hash: if two holds share a
 // counter, an extension may be written to the log needlessly.
-type endings [1 << 14]atomic.Int32
+type pendingReleases [1 << 14]atomic.Int32
 
-func (e *endings) of(uid, key string) *atomic.Int32 { return &e[turns.Of(uid, key)%turns.Name(len(e))] }
+func (e *pendingReleases) counter(uid, key string) *atomic.Int32 {
+	return &e[turns.Of(uid, key)%turns.Name(len(e))]
+}
 
 // add counts a command if it may end holds. The lease clock already knows of commands that revoke or expire holds.
-func (e *endings) add(cmd *table.Command, n int32) {
+func (e *pendingReleases) add(cmd *table.Command, n int32) {
 	if cmd.Op == table.Extend || cmd.Op == table.Revoke {
 		return
 	}
 	for i := range cmd.Tokens {
-		e.of(cmd.UID, cmd.Tokens[i].Key).Add(n)
+		e.counter(cmd.UID, cmd.Tokens[i].Key).Add(n)
 	}
 	for i := range cmd.Changes {
-		e.of(cmd.Changes[i].UID, cmd.Changes[i].Token.Key).Add(n)
+		e.counter(cmd.Changes[i].UID, cmd.Changes[i].Token.Key).Add(n)
 	}
 }
 
 // any reports whether a command in flight may end or shorten a hold.
-func (e *endings) any(uid, key string) bool { return e.of(uid, key).Load() > 0 }
+func (e *pendingReleases) contains(uid, key string) bool { return e.counter(uid, key).Load() > 0 }
 
 // queuedAfter is the time after which a request that can wait counts as queued at the leader. Later requests of its owner for the
 // same keys then proceed.
 const queuedAfter = 100 * time.Millisecond
 
 type request struct {
-	arrived  time.Time
-	harmless bool // repeating it is harmless, even if it has had an effect
-	wait     time.Duration
+	arrived    time.Time
+	idempotent bool // repeating it is harmless, even if it has had an effect
+	wait       time.Duration
 
 	// holds returns the names of the holds that the request may change, if its order matters. Nil means none.
 	holds turns.Holds
@@ -58,27 +60,27 @@ type request struct {
 
 // mustWait reports whether a request has to wait for an earlier one, even if this node could write it to its log.
 func (s *Store) mustWait(holds turns.Holds) bool {
-	return s.turns.Any() && s.turns.Taken(holds()...)
+	return s.latches.Any() && s.latches.Taken(holds()...)
 }
 
 // isAlone reports whether this is a single node without an earlier request for the same holds.
-func (s *Store) isAlone(holds turns.Holds) bool { return s.peers == nil && !s.mustWait(holds) }
+func (s *Store) canSkipRouting(holds turns.Holds) bool { return s.peers == nil && !s.mustWait(holds) }
 
 func (s *Store) Arrange(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func()) {
 	if s.peers == nil {
 		return nil, nil // the log keeps the order
 	}
 	names := append(turns.OfKeys(uid, keys)(), turns.OfTokens(uid, tokens)()...)
-	turn := s.turns.Take(time.Now(), names...)
+	turn := s.latches.Take(time.Now(), names...)
 	return turn.In, turn.End
 }
 
 // turn is the position of a request among those about the same holds.
-type turn struct {
-	s     *Store
-	r     *request
-	taken *turns.Turn // nil if there is none yet
-	own   bool        // the turn was taken in this call, not before it
+type sequencer struct {
+	s         *Store
+	r         *request
+	guard     *turns.Turn // nil if there is none yet
+	ownsGuard bool        // the turn was taken in this call, not before it
 
 	queued *time.Timer // ends the turn when the request counts as queued; nil before
 }
@@ -86,47 +88,49 @@ type turn struct {
 // needed reports whether the request has to wait for its turn before it asks the leader. If this node leads, its log keeps the
 // order, unless earlier requests are not in the log yet. A release always needs a turn: if this node stops leading, later
 // requests must not reach the next leader first.
-func (t *turn) needed(l leader) bool {
+func (t *sequencer) needed(l leader) bool {
 	if t.r.holds == nil {
 		return false
 	}
-	return t.taken != nil || !isHere(l) || t.r.releases != nil && t.s.peers != nil || t.s.turns.Any()
+	return t.guard != nil || !isLocal(l) || t.r.releases != nil && t.s.peers != nil || t.s.latches.Any()
 }
 
 // begin returns when earlier requests about the same holds have been answered.
-func (t *turn) begin(ctx context.Context) error {
-	if t.taken == nil {
+func (t *sequencer) begin(ctx context.Context) error {
+	if t.guard == nil {
 		t.take()
 	}
-	err := t.taken.Begin(ctx, t.s.options.Timeout)
+	err := t.guard.Begin(ctx, t.s.options.Timeout)
 	if err == nil && t.r.wait > 0 {
-		t.queued = time.AfterFunc(queuedAfter, t.taken.End)
+		t.queued = time.AfterFunc(queuedAfter, t.guard.End)
 	}
 	return err
 }
 
-func (t *turn) take() { t.taken, t.own = t.s.turns.Take(t.r.arrived, t.r.holds()...), true }
+func (t *sequencer) take() {
+	t.guard, t.ownsGuard = t.s.latches.Take(t.r.arrived, t.r.holds()...), true
+}
 
 // retreat lets earlier requests pass before this one is repeated.
-func (t *turn) retreat() {
+func (t *sequencer) yield() {
 	if t.queued != nil {
 		t.queued.Stop()
 	}
 	switch {
 	case t.r.holds == nil:
-	case t.taken == nil:
+	case t.guard == nil:
 		t.take()
 	default:
-		t.taken.Retreat()
+		t.guard.Retreat()
 	}
 }
 
 // end lets later requests begin, and returns the error for the caller. A failed release first continues in the background.
-func (t *turn) end(ctx context.Context, err error) error {
+func (t *sequencer) end(ctx context.Context, err error) error {
 	unavailable := holdfast.ErrorCode(err) == holdfast.CodeUnavailable
 	failed := unavailable || err != nil && ctx.Err() != nil
 	if failed && t.r.releases != nil && !t.s.route.isClosed() && t.s.ctx.Err() == nil {
-		later := t.s.turns.Take(t.r.arrived, t.r.holds()...)
+		later := t.s.latches.Take(t.r.arrived, t.r.holds()...)
 		unlocks := t.r.releases()
 		t.s.running.Go(func() {
 			defer later.End()
@@ -138,8 +142,8 @@ func (t *turn) end(ctx context.Context, err error) error {
 			err = errMayBeHeld(err)
 		}
 	}
-	if t.own {
-		t.taken.End()
+	if t.ownsGuard {
+		t.guard.End()
 	}
 	return err
 }

@@ -117,11 +117,11 @@ func TestExtensionDoesNotOvertakeShorterTimeToLive(t *testing.T) {
 	d := &badDisk{stall: make(chan struct{})}
 	s := openOn(t, d, 0)
 	tokens := lock(t, s, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour}).Tokens
-	if _, err := (log{s}).Propose(t.Context(), table.Command{Op: table.RaiseLevel, Level: table.KnownLevel}); err != nil {
+	if _, err := (replicatedLog{s}).Propose(t.Context(), table.Command{Op: table.RaiseLevel, Level: table.KnownLevel}); err != nil {
 		t.Fatal(err)
 	}
 	d.stallAfterEntries(t, s)
-	shortened := log{s}.Send(table.Command{Op: table.Shorten, UID: "u", Tokens: tokens, Exp: time.Second})
+	shortened := replicatedLog{s}.Send(table.Command{Op: table.Shorten, UID: "u", Tokens: tokens, Exp: time.Second})
 	extended := make(chan error, 1)
 	go func() {
 		_, err := s.Extend(t.Context(), holdfast.ExtendRequest{UID: "u", Tokens: tokens, Exp: time.Minute})

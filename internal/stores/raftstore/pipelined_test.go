@@ -86,8 +86,8 @@ func TestRequestsSentToFormerLeaderAreRepeated(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				s := leaderWithoutLog(t)
 				receive := send(t.Context(), s)
-				s.respond(<-s.queue, answer{err: errNoLeader()})
-				go func() { s.respond(<-s.queue, answer{result: engine.Result{Status: table.Granted}}) }()
+				s.respond(<-s.queue, outcome{err: errNoLeader()})
+				go func() { s.respond(<-s.queue, outcome{result: engine.Result{Status: table.Granted}}) }()
 				if err := receive(); err != nil {
 					t.Error(err)
 				}

@@ -26,19 +26,19 @@ const (
 )
 
 // log proposes commands of the engine to raft.
-type log struct{ s *Store }
+type replicatedLog struct{ s *Store }
 
-var _ engine.PipelinedLog = log{}
+var _ engine.PipelinedLog = replicatedLog{}
 
 // proposal is a command in flight. Either it is answered or it times out; state says which happened first.
 type proposal struct {
 	store   *Store
 	cmd     table.Command
 	state   atomic.Int32
-	answer  chan answer // has a buffer of one
-	applied answer      // the result of the state machine, set by applyOwn
-	counted bool        // in inFlight and endings
-	late    bool        // its entry took so long that timeOut may still use it
+	done    chan outcome // has a buffer of one
+	applied outcome      // the result of the state machine, set by applyOwn
+	tracked bool         // in inFlight and endings
+	late    bool         // its entry took so long that timeOut may still use it
 }
 
 // keys returns the number of keys in the command, which determine its size.
@@ -48,11 +48,11 @@ func (p *proposal) keys() int {
 
 const (
 	pending int32 = iota
-	answered
+	completed
 	timedOut
 )
 
-type answer struct {
+type outcome struct {
 	result engine.Result
 	err    error
 }
@@ -68,8 +68,8 @@ type pendingEntry struct {
 	onDone    func()        // called when the proposals are answered
 }
 
-func newPendingEntry(number uint64, proposals []*proposal, landed func()) *pendingEntry {
-	return &pendingEntry{number: number, startedAt: time.Now(), proposals: proposals, done: make(chan struct{}), onDone: landed}
+func newPendingEntry(number uint64, proposals []*proposal, onDone func()) *pendingEntry {
+	return &pendingEntry{number: number, startedAt: time.Now(), proposals: proposals, done: make(chan struct{}), onDone: onDone}
 }
 
 // claim returns true for the first caller, which has to answer the proposals.
@@ -84,15 +84,15 @@ func (b *pendingEntry) claim() bool {
 // Propose applies a command. A command that only renews holds, with the same or a shorter time to live, needs no entry in the
 // log: the leader confirms that it still leads, and moves the deadlines in its lease clock. A later leader restarts the time to
 // live of these holds, so they end even later there. A Lock that is refused without a wait needs no entry either.
-func (l log) Propose(ctx context.Context, cmd table.Command) (engine.Result, error) {
+func (l replicatedLog) Propose(ctx context.Context, cmd table.Command) (engine.Result, error) {
 	if !l.s.leading.Load() {
 		return engine.Result{}, errNoLeader()
 	}
 	if cmd.Op == table.RaiseLevel {
 		return l.s.raiseLevel(ctx, cmd)
 	}
-	if l.s.refusesNew(&cmd) {
-		return engine.Result{}, errNoDir()
+	if l.s.blockedByLostDataDir(&cmd) {
+		return engine.Result{}, errDataDirLost()
 	}
 	if l.s.engine.OnlyExtends(&cmd) {
 		if err := l.Verify(ctx); err != nil {
@@ -103,7 +103,7 @@ func (l log) Propose(ctx context.Context, cmd table.Command) (engine.Result, err
 		}
 	}
 	term := l.s.term.Load() // before the table is read
-	if r, refused := l.s.refuse(&cmd); refused {
+	if r, rejected := l.s.rejectLocally(&cmd); rejected {
 		if err := l.Verify(ctx); err != nil {
 			return engine.Result{}, err
 		}
@@ -119,7 +119,7 @@ func (l log) Propose(ctx context.Context, cmd table.Command) (engine.Result, err
 
 // refuse refuses a Lock command without an entry, if no earlier command is in flight that might change the outcome. Otherwise the
 // command goes to the log with the others.
-func (s *Store) refuse(cmd *table.Command) (engine.Result, bool) {
+func (s *Store) rejectLocally(cmd *table.Command) (engine.Result, bool) {
 	if s.inFlight.Load() > 0 { // before the table is read
 		return engine.Result{}, false
 	}
@@ -128,8 +128,8 @@ func (s *Store) refuse(cmd *table.Command) (engine.Result, bool) {
 
 // Send queues a command for the log, and does not wait for its result. It returns nil if the caller has to use Propose: the
 // command may need no entry, or this node does not lead. Commands take effect in the order in which they were sent.
-func (l log) Send(cmd table.Command) engine.SentCommand {
-	if !l.s.leading.Load() || l.s.refusesNew(&cmd) {
+func (l replicatedLog) Send(cmd table.Command) engine.SentCommand {
+	if !l.s.leading.Load() || l.s.blockedByLostDataDir(&cmd) {
 		return nil
 	}
 	if l.s.engine.OnlyExtends(&cmd) {
@@ -141,7 +141,7 @@ func (l log) Send(cmd table.Command) engine.SentCommand {
 		}
 	}
 	term := l.s.term.Load()
-	if r, refused := l.s.refuse(&cmd); refused {
+	if r, rejected := l.s.rejectLocally(&cmd); rejected {
 		if l.s.peers != nil || l.s.checkLatest() != nil || l.s.term.Load() != term {
 			return nil
 		}
@@ -150,14 +150,14 @@ func (l log) Send(cmd table.Command) engine.SentCommand {
 	if l.s.outOfVersions(&cmd) {
 		return nil
 	}
-	p := l.s.proposal(cmd)
+	p := l.s.newProposal(cmd)
 	select {
 	case l.s.queue <- p:
 	default:
-		p.arrived()
+		p.untrack()
 		return nil
 	}
-	l.s.answerIfStopped()
+	l.s.rejectQueuedIfStopped()
 	return p
 }
 
@@ -166,79 +166,79 @@ type readyResult engine.Result
 
 func (r readyResult) Receive() (engine.Result, error) { return engine.Result(r), nil }
 
-func (p *proposal) Receive() (engine.Result, error) { return p.store.result(p, <-p.answer) }
+func (p *proposal) Receive() (engine.Result, error) { return p.store.result(p, <-p.done) }
 
 // proposal returns a proposal for a command. It reuses an old one if possible.
-func (s *Store) proposal(cmd table.Command) *proposal {
+func (s *Store) newProposal(cmd table.Command) *proposal {
 	p, ok := s.proposals.Get().(*proposal)
 	if !ok {
-		p = &proposal{store: s, answer: make(chan answer, 1)}
+		p = &proposal{store: s, done: make(chan outcome, 1)}
 	}
 	p.cmd = cmd
 	p.state.Store(pending)
 	// A Lock that does not wait makes no other request grantable, and does not count: otherwise clients that poll would write
 	// each other's refusals to the log.
-	if p.counted = cmd.Op != table.Lock || cmd.Wait; p.counted {
+	if p.tracked = cmd.Op != table.Lock || cmd.Wait; p.tracked {
 		s.inFlight.Add(1)
-		s.endings.add(&p.cmd, 1)
+		s.pendingReleases.add(&p.cmd, 1)
 	}
 	return p
 }
 
 // arrived records that the command is no longer in flight: it was applied, or never will be.
-func (p *proposal) arrived() {
-	if p.counted {
-		p.counted = false
+func (p *proposal) untrack() {
+	if p.tracked {
+		p.tracked = false
 		p.store.inFlight.Add(-1)
-		p.store.endings.add(&p.cmd, -1)
+		p.store.pendingReleases.add(&p.cmd, -1)
 	}
 }
 
 // propose writes a command to the log and applies it. Once the command is queued, propose waits for its result even if ctx ends,
 // up to the timeout of the store. So the caller can revoke the changes at once, and does not ask for the next key before that.
 func (s *Store) propose(ctx context.Context, cmd table.Command) (engine.Result, error) {
-	p := s.proposal(cmd)
+	p := s.newProposal(cmd)
 	select {
 	case s.queue <- p: // the usual case; a select with three cases is slower
 	default:
 		select {
 		case s.queue <- p:
 		case <-ctx.Done():
-			p.arrived()
+			p.untrack()
 			return engine.Result{}, context.Cause(ctx)
 		case <-s.ctx.Done():
-			p.arrived()
+			p.untrack()
 			return engine.Result{}, engine.ErrStopping()
 		}
 	}
-	s.answerIfStopped()
+	s.rejectQueuedIfStopped()
 	return p.Receive()
 }
 
 // answerIfStopped answers commands that were queued after the writer had stopped.
-func (s *Store) answerIfStopped() {
+func (s *Store) rejectQueuedIfStopped() {
 	select {
 	case <-s.writerDone:
-		s.refuseQueue(engine.ErrStopping())
+		s.rejectQueued(engine.ErrStopping())
 	default:
 	}
 }
 
 // result returns an answer, and keeps the proposal for reuse if nothing else refers to it.
-func (s *Store) result(p *proposal, a answer) (engine.Result, error) {
-	if p.state.Load() == answered && !p.late {
-		p.cmd, p.applied = table.Command{}, answer{}
+func (s *Store) result(p *proposal, a outcome) (engine.Result, error) {
+	if p.state.Load() == completed && !p.late {
+		p.cmd, p.applied = table.Command{}, outcome{}
 		s.proposals.Put(p)
 	}
 	return a.result, a.err
 }
 
 // respond answers a proposal. If its caller has timed out, it revokes what the command has changed.
-func (s *Store) respond(p *proposal, a answer) {
-	p.arrived()
+func (s *Store) respond(p *proposal, a outcome) {
+	p.untrack()
 	switch {
-	case p.state.CompareAndSwap(pending, answered):
-		p.answer <- a
+	case p.state.CompareAndSwap(pending, completed):
+		p.done <- a
 	case a.err == nil:
 		result := a.result // capturing a would move it to the heap on every call
 		s.running.Go(func() { s.Abandon(&p.cmd, result) })
@@ -256,14 +256,14 @@ func (s *Store) watchWrites() {
 			b := v.(*pendingEntry)
 			if time.Since(b.startedAt) > s.options.Timeout && !b.claimed.Load() {
 				s.timeOut(b)
-				s.refuseQueue(holdfast.Unavailable(nil, "nothing was written for %s", s.options.Timeout))
+				s.rejectQueued(holdfast.Unavailable(nil, "nothing was written for %s", s.options.Timeout))
 			}
 			return true
 		})
-		s.entriesStall.Store(uncommitted.Observe(s.oldestUncommitted(), time.Now(), every) > 2*s.options.Timeout)
+		s.commitStalled.Store(uncommitted.Observe(s.oldestUncommitted(), time.Now(), every) > 2*s.options.Timeout)
 		stalled := watched.Observe(s.disk.Log.WriteBegan.Load(), time.Now(), every)
 		// A single node with a full disk continues when there is space again.
-		waits := s.peers == nil && s.disk.WaitsForRoom != nil && s.disk.WaitsForRoom()
+		waits := s.peers == nil && s.disk.WaitingForSpace != nil && s.disk.WaitingForSpace()
 		if stalled > 2*s.options.Timeout && s.raft.State() == raft.Leader && !waits {
 			s.fail(fmt.Errorf("the disk has not finished a write for %s", stalled.Round(time.Millisecond)))
 		}
@@ -283,7 +283,7 @@ func (s *Store) oldestUncommitted() int64 {
 func (s *Store) timeOut(b *pendingEntry) {
 	for _, p := range b.proposals {
 		if p.state.CompareAndSwap(pending, timedOut) {
-			p.answer <- answer{err: errUnknown(nil, "it was not written within %s", s.options.Timeout)}
+			p.done <- outcome{err: errUnknown(nil, "it was not written within %s", s.options.Timeout)}
 		}
 	}
 }
@@ -306,7 +306,7 @@ func errUnknown(cause error, format string, args ...any) error {
 // the next entry, so that one write to disk serves many of them. It ends with the store, after the entries in flight have been
 // answered: raft never answers an entry that it receives during its shutdown.
 func (s *Store) writeEntries() {
-	defer s.refuseQueue(engine.ErrStopping())
+	defer s.rejectQueued(engine.ErrStopping())
 	defer close(s.writerDone)
 	slots := make(chan struct{}, maxPendingEntries)
 	defer s.awaitEntries(slots)
@@ -347,7 +347,7 @@ func (s *Store) writeEntries() {
 		var b *pendingEntry
 		b = newPendingEntry(number, s.gather(first, &pause), func() {
 			if !s.options.neverPause {
-				pause.wrote(time.Since(b.startedAt))
+				pause.recordWrite(time.Since(b.startedAt))
 			}
 			s.entries.Delete(number)
 			<-slots
@@ -358,7 +358,7 @@ func (s *Store) writeEntries() {
 		future := s.raft.Apply(s.encode(b), 0)
 		go func() {
 			if err := future.Error(); err != nil {
-				s.failEntry(b, refusal(err))
+				s.failEntry(b, entryError(err))
 			}
 		}()
 		earlier = b
@@ -405,7 +405,7 @@ func (s *Store) gather(first *proposal, pause *entryPause) []*proposal {
 }
 
 // refusal returns the error for commands whose entry failed.
-func refusal(err error) error {
+func entryError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress),
 		errors.Is(err, raft.ErrEnqueueTimeout):
@@ -420,25 +420,25 @@ func refusal(err error) error {
 // failEntry answers the commands of an entry, unless they were answered already.
 func (s *Store) failEntry(b *pendingEntry, err error) {
 	if b.claim() {
-		s.answerEntry(b, func(*proposal) answer { return answer{err: err} })
+		s.completeEntry(b, func(*proposal) outcome { return outcome{err: err} })
 	}
 }
 
-func (s *Store) answerEntry(b *pendingEntry, answerOf func(*proposal) answer) {
+func (s *Store) completeEntry(b *pendingEntry, outcomeOf func(*proposal) outcome) {
 	late := time.Since(b.startedAt) > s.options.Timeout/2
 	for _, p := range b.proposals {
 		p.late = late
-		s.respond(p, answerOf(p))
+		s.respond(p, outcomeOf(p))
 	}
 	b.onDone()
 }
 
 // refuseQueue refuses the commands in the queue. The engine proposes those without a client again later, such as the end of a hold.
-func (s *Store) refuseQueue(err error) {
+func (s *Store) rejectQueued(err error) {
 	for range len(s.queue) {
 		select {
 		case p := <-s.queue:
-			s.respond(p, answer{err: err})
+			s.respond(p, outcome{err: err})
 		default:
 			return
 		}
@@ -448,8 +448,8 @@ func (s *Store) refuseQueue(err error) {
 // failEntries answers the entries in flight after raft has stopped. They may be in the log, and be applied at the next start.
 func (s *Store) failEntries() {
 	s.entries.Range(func(_, b any) bool {
-		s.failEntry(b.(*pendingEntry), refusal(raft.ErrRaftShutdown))
+		s.failEntry(b.(*pendingEntry), entryError(raft.ErrRaftShutdown))
 		return true
 	})
-	s.refuseQueue(engine.ErrStopping())
+	s.rejectQueued(engine.ErrStopping())
 }

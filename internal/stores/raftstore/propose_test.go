@@ -54,7 +54,7 @@ func TestOutcomeOfFailedEntry(t *testing.T) {
 		raft.ErrRaftShutdown:                 true,
 		syscall.EIO:                          true,
 	} {
-		if err := refusal(cause); holdfast.ErrorCode(err) != holdfast.CodeUnavailable || isUnknown(err) != unknown {
+		if err := entryError(cause); holdfast.ErrorCode(err) != holdfast.CodeUnavailable || isUnknown(err) != unknown {
 			t.Errorf("%v: got %v, want unavailable with an unknown outcome: %v", cause, err, unknown)
 		}
 	}
@@ -64,14 +64,14 @@ func TestOutcomeOfFailedEntry(t *testing.T) {
 func TestProposalsOfLateEntryAreNotUsedAgain(t *testing.T) {
 	s := openInMemory(t)
 	for range 100 {
-		old := s.proposal(table.Command{Op: table.Unlock, UID: "one"})
+		old := s.newProposal(table.Command{Op: table.Unlock, UID: "one"})
 		entry := newPendingEntry(1, []*proposal{old}, func() {})
 		entry.startedAt = time.Now().Add(-2 * s.options.Timeout)
-		s.answerEntry(entry, func(*proposal) answer { return answer{result: engine.Result{}} })
+		s.completeEntry(entry, func(*proposal) outcome { return outcome{result: engine.Result{}} })
 		if _, err := old.Receive(); err != nil {
 			t.Fatal(err)
 		}
-		next := s.proposal(table.Command{Op: table.Lock, UID: "two"})
+		next := s.newProposal(table.Command{Op: table.Lock, UID: "two"})
 		if next == old {
 			t.Fatal("the proposal was reused for another request")
 		}

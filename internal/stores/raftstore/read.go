@@ -16,24 +16,24 @@ import (
 // Verify returns when the table has everything that was answered before the call. It does not write to the log: the leader
 // confirms that it still leads, and its table has all answered commands, since they are applied before the answer. One round trip
 // serves all requests that arrived before it. A single node needs none.
-func (l log) Verify(ctx context.Context) error {
+func (l replicatedLog) Verify(ctx context.Context) error {
 	if !l.s.leading.Load() {
 		return errNoLeader()
 	}
 	if l.s.peers == nil {
 		return l.s.checkLatest()
 	}
-	answer := make(chan error, 1)
+	result := make(chan error, 1)
 	timeout := time.After(l.s.options.Timeout)
 	select {
-	case l.s.reads <- answer:
+	case l.s.reads <- result:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-l.s.ctx.Done():
 		return engine.ErrStopping()
 	}
 	select {
-	case err := <-answer:
+	case err := <-result:
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -45,7 +45,7 @@ func (l log) Verify(ctx context.Context) error {
 }
 
 // answerReads answers reads until the store is closed.
-func (s *Store) answerReads() {
+func (s *Store) confirmReads() {
 	var waiting []chan<- error
 	for {
 		select {
@@ -58,8 +58,8 @@ func (s *Store) answerReads() {
 			waiting = append(waiting, <-s.reads)
 		}
 		err := s.checkLatest()
-		for _, answer := range waiting {
-			answer <- err
+		for _, result := range waiting {
+			result <- err
 		}
 	}
 }
@@ -100,17 +100,17 @@ type confirmer struct {
 	id   string
 	wake chan struct{} // signals a new round; has a buffer of one
 
-	answered uint64 // the last round in which it confirmed the term
-	term     uint64
-	failed   uint64 // the last round in which the question failed
-	err      error  // why the question failed
+	confirmedRound uint64 // the last round in which it confirmed the term
+	term           uint64
+	failedRound    uint64 // the last round in which the question failed
+	err            error  // why the question failed
 }
 
 // stateInterval is how often a leader that waits for a majority checks whether raft has stepped down.
 const stateInterval = 20 * time.Millisecond
 
 // errNoAnswers means that no majority has confirmed the term.
-var errNoAnswers = errors.New("the other nodes do not answer")
+var errNotConfirmed = errors.New("the other nodes do not answer")
 
 // confirmLeadership returns nil if this node still leads in the term in which it began to serve, and no other node had become the
 // leader before the call. In a cluster, only one goroutine may call it at a time; on a single node, any number.
@@ -122,9 +122,9 @@ func (s *Store) confirmLeadership() error {
 	if s.peers == nil {
 		return nil
 	}
-	others, round := s.askForTerms()
+	others, round := s.startTermRound()
 	if !s.confirmations.byEntry {
-		if err := s.awaitTerms(others, round, term); err != errNoAnswers {
+		if err := s.awaitTerms(others, round, term); err != errNotConfirmed {
 			return err
 		}
 	}
@@ -138,7 +138,7 @@ func (s *Store) confirmLeadership() error {
 	}
 	confirmed, _, _ := s.confirmations.count(others, round, term)
 	s.confirmations.byEntry = confirmed+1 < majorityWith(others)
-	s.noteRefusals(s.confirmations.byEntry, others)
+	s.recordDialFailures(s.confirmations.byEntry, others)
 	return nil
 }
 
@@ -151,17 +151,17 @@ func (s *Store) awaitTerms(others []*confirmer, round, term uint64) error {
 	ticker := time.NewTicker(stateInterval)
 	defer ticker.Stop()
 	for {
-		confirmed, possible, news := s.confirmations.count(others, round, term)
+		confirmed, possible, changed := s.confirmations.count(others, round, term)
 		switch {
 		case confirmed+1 >= majorityWith(others):
 			return nil
 		case !s.leadsIn(term):
 			return raft.ErrNotLeader
 		case possible+1 < majorityWith(others) || time.Now().After(end):
-			return errNoAnswers
+			return errNotConfirmed
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ticker.C:
 		case <-s.ctx.Done():
 			return raft.ErrRaftShutdown
@@ -175,14 +175,14 @@ func (s *Store) leadsIn(term uint64) bool {
 }
 
 // askForTerms begins a round: it asks all other voters for their term.
-func (s *Store) askForTerms() (others []*confirmer, round uint64) {
+func (s *Store) startTermRound() (others []*confirmer, round uint64) {
 	c := &s.confirmations
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.round++
 	others = c.nodes.update(s.ctx, otherVoters(s.members.servers(), s.members.identity.ID), func(ctx context.Context, member raft.Server) *confirmer {
 		other := &confirmer{id: string(member.ID), wake: make(chan struct{}, 1)}
-		s.running.Go(func() { s.askForTerm(ctx, other, member.Address) })
+		s.running.Go(func() { s.pollTerm(ctx, other, member.Address) })
 		return other
 	})
 	for _, other := range others {
@@ -199,15 +199,15 @@ func otherVoters(members []raft.Server, self string) []raft.Server {
 }
 
 // count returns the number of nodes that have confirmed a term in answer to a round, and the number that have or still may.
-func (c *confirmations) count(others []*confirmer, round, term uint64) (confirmed, possible int, news <-chan struct{}) {
+func (c *confirmations) count(others []*confirmer, round, term uint64) (confirmed, possible int, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, other := range others {
 		switch {
-		case other.answered >= round && other.term == term:
+		case other.confirmedRound >= round && other.term == term:
 			confirmed++
 			possible++
-		case other.answered < round && other.failed < round:
+		case other.confirmedRound < round && other.failedRound < round:
 			possible++
 		}
 	}
@@ -218,9 +218,9 @@ func (c *confirmations) count(others []*confirmer, round, term uint64) (confirme
 }
 
 // askForTerm asks one node for its term each time it is woken, until ctx ends.
-func (s *Store) askForTerm(ctx context.Context, other *confirmer, node raft.ServerAddress) {
+func (s *Store) pollTerm(ctx context.Context, other *confirmer, node raft.ServerAddress) {
 	c := &s.confirmations
-	var conn *peers.QuestionConn
+	var conn *peers.RPCConn
 	defer func() { conn.Close() }()
 	for {
 		select {
@@ -231,13 +231,13 @@ func (s *Store) askForTerm(ctx context.Context, other *confirmer, node raft.Serv
 		c.mu.Lock()
 		round := c.round // before the question is sent
 		c.mu.Unlock()
-		next, r, err := s.peers.AskOver(ctx, conn, node, peers.Question{Op: peers.AskTerm})
+		next, r, err := s.peers.CallOver(ctx, conn, node, peers.Request{Op: peers.OpTerm})
 		conn = next
 		c.mu.Lock()
-		if err == nil && r.Refusal == "" {
-			other.answered, other.term = round, r.Term
+		if err == nil && r.Error == "" {
+			other.confirmedRound, other.term = round, r.Term
 		} else {
-			other.failed, other.err = round, err
+			other.failedRound, other.err = round, err
 		}
 		if c.changed != nil {
 			close(c.changed)

@@ -21,10 +21,10 @@ import (
 func TestOnlyAnswersToThisRoundInThisTermConfirm(t *testing.T) {
 	var c confirmations
 	others := []*confirmer{
-		{answered: 7, term: 3},            // in time
-		{answered: 6, term: 3},            // to an earlier question
-		{answered: 7, term: 4},            // the node knows of a later leader
-		{answered: 6, term: 3, failed: 7}, // the node cannot be asked
+		{confirmedRound: 7, term: 3},                 // in time
+		{confirmedRound: 6, term: 3},                 // to an earlier question
+		{confirmedRound: 7, term: 4},                 // the node knows of a later leader
+		{confirmedRound: 6, term: 3, failedRound: 7}, // the node cannot be asked
 	}
 	confirmed, possible, news := c.count(others, 7, 3)
 	if confirmed != 1 || possible != 2 || news == nil {
@@ -78,11 +78,11 @@ func TestLeaderIsNotConfirmedByEarlierTerm(t *testing.T) {
 	s := open(t, t.TempDir())
 	req := holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x"), Exp: time.Hour}
 	lock(t, s, req)
-	if err := (log{s}).Verify(t.Context()); err != nil {
+	if err := (replicatedLog{s}).Verify(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	s.term.Add(^uint64(0))
-	if err := (log{s}).Verify(t.Context()); holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
+	if err := (replicatedLog{s}).Verify(t.Context()); holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 		t.Errorf("Verify returns %v", err)
 	}
 	// While commands are in flight, a request goes through the log, which is as safe.
@@ -104,10 +104,10 @@ func TestLeaderIsNotConfirmedByEarlierTerm(t *testing.T) {
 		_, err := s.Lock(t.Context(), req)
 		return err
 	})
-	if err := (Leading{s.Service, s}).Backup(t.Context(), io.Discard); holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
+	if err := (LocalLeader{s.Service, s}).Backup(t.Context(), io.Discard); holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 		t.Errorf("Backup returns %v", err)
 	}
-	if r := s.members.isMember("b"); r.Refusal == "" || !r.Again {
+	if r := s.members.isMember("b"); r.Error == "" || !r.Retry {
 		t.Errorf("the node says who is a member: %+v", r)
 	}
 }
@@ -122,7 +122,7 @@ func TestAnswerCountsForRoundOfItsQuestion(t *testing.T) {
 		other := &confirmer{wake: make(chan struct{}, 1)}
 		ctx, leave := context.WithCancel(t.Context())
 		defer leave()
-		go s.askForTerm(ctx, other, peers.Address("b", "b:1"))
+		go s.pollTerm(ctx, other, peers.Address("b", "b:1"))
 		other.wake <- struct{}{}
 		lines := bufio.NewReader(far)
 		lines.ReadString('\n')
@@ -135,8 +135,8 @@ func TestAnswerCountsForRoundOfItsQuestion(t *testing.T) {
 		synctest.Wait()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if other.answered != 1 || other.term != 3 {
-			t.Errorf("the answer counts for round %d with term %d, want round 1 with term 3", other.answered, other.term)
+		if other.confirmedRound != 1 || other.term != 3 {
+			t.Errorf("the answer counts for round %d with term %d, want round 1 with term 3", other.confirmedRound, other.term)
 		}
 	})
 }
@@ -152,8 +152,8 @@ func TestQuestionIsAskedAgainOverNewConnection(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, "a", t.TempDir()).start()
 	awaitVoters(t, n)
-	ask := func(line *peers.QuestionConn) (*peers.QuestionConn, error) {
-		line, r, err := n.peers.AskOver(t.Context(), line, n.peers.Self(), peers.Question{Op: peers.AskTerm})
+	ask := func(line *peers.RPCConn) (*peers.RPCConn, error) {
+		line, r, err := n.peers.CallOver(t.Context(), line, n.peers.Self(), peers.Request{Op: peers.OpTerm})
 		if err == nil && r.Term == 0 {
 			t.Errorf("the answer is %+v", r)
 		}

@@ -13,8 +13,8 @@ import (
 // wait. A follower that has just started forwards requests, but still copies the state. If it counted as ready, a rolling update
 // would stop the next node, and the others could not grant locks until this one has the whole log.
 func (s *Store) Ready(ctx context.Context) error {
-	if s.gone.Load() {
-		return errNoDir()
+	if s.dataDirLost.Load() {
+		return errDataDirLost()
 	}
 	if err := s.CanServe(ctx); err != nil || s.peers == nil || s.leading.Load() {
 		return err
@@ -33,10 +33,10 @@ func (s *Store) CanServe(context.Context) error {
 	switch leader, _ := s.currentLeader(); {
 	case leader == nil:
 		return s.members.errNoMajority()
-	case isHere(leader):
+	case isLocal(leader):
 		return nil
 	}
-	if reason := s.refused.reason.Load(); reason != nil {
+	if reason := s.dialFailure.reason.Load(); reason != nil {
 		return holdfast.Unavailable(nil, "this node cannot forward requests to the leader: %s", *reason)
 	}
 	return nil
@@ -47,7 +47,7 @@ const (
 
 	// catchUpGoalFor is how long the node tries to reach the end of the leader's log before it asks for a new end. If the leader
 	// changes, the entries there may never be committed.
-	catchUpGoalFor = time.Second
+	catchUpGoalLifetime = time.Second
 )
 
 // catchUp returns when this node has applied everything that its cluster had committed at a moment after the start.
@@ -61,19 +61,19 @@ func (s *Store) catchUp() {
 		case s.leading.Load() || goal > 0 && s.raft.AppliedIndex() >= goal:
 			s.caughtUp.Store(true)
 			return
-		case time.Since(asked) > catchUpGoalFor && s.members.mayStand() && s.members.isVoter():
-			goal, asked = s.endOfLeader(), time.Now()
+		case time.Since(asked) > catchUpGoalLifetime && s.members.enableElections() && s.members.isVoter():
+			goal, asked = s.leaderLastIndex(), time.Now()
 		}
 	}
 }
 
 // endOfLeader returns the index of the last entry in the leader's log; 0 if it is not known.
-func (s *Store) endOfLeader() uint64 {
+func (s *Store) leaderLastIndex() uint64 {
 	leader, _ := s.raft.LeaderWithID()
 	if leader == "" {
 		return 0
 	}
-	r, err := s.peers.Ask(s.ctx, leader, peers.Question{Op: peers.AskState})
+	r, err := s.peers.Call(s.ctx, leader, peers.Request{Op: peers.OpState})
 	if err != nil {
 		return 0
 	}

@@ -18,19 +18,19 @@ import (
 // without an answer, it counts as released.
 
 // releaseLonger is how long a node repeats a release in the background after the request has failed.
-const releaseLonger = 30 * time.Second
+const backgroundReleaseTimeout = 30 * time.Second
 
 // maxHoldsAsked is the number of holds that fit into one question to the leader, whatever the length of their keys.
-const maxHoldsAsked = 16
+const maxHoldsPerRequest = 16
 
 func errMayBeHeld(cause error) error {
-	return errUnknown(cause, "there is no answer from a leader, so the lock may still be held; the release goes on for %s", releaseLonger)
+	return errUnknown(cause, "there is no answer from a leader, so the lock may still be held; the release goes on for %s", backgroundReleaseTimeout)
 }
 
 // isUnknown reports whether a change may have happened in spite of an error.
 func isUnknown(err error) bool {
-	refusal, ok := errors.AsType[*holdfast.Error](err)
-	return ok && refusal.OutcomeUnknown
+	apiErr, ok := errors.AsType[*holdfast.Error](err)
+	return ok && apiErr.OutcomeUnknown
 }
 
 // release sends an unlock to the leader, and repeats it until it gets an answer. If an attempt without an answer has released
@@ -43,13 +43,13 @@ func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began t
 	// Without a timeout, the store would ask a suspended leader forever.
 	ctx, cancel := context.WithTimeoutCause(ctx, 4*s.options.Timeout, errMayBeHeld(nil))
 	defer cancel()
-	r := request{arrived: began, harmless: true, holds: turns.OfTokens(req.UID, req.Tokens)}
-	r.releases = func() []lateRelease { return []lateRelease{{UnlockRequest: ownCopy(req)}} }
-	return askLeaderAfter(ctx, s, r, sent, func(l leader) ([]string, error) { return l.Unlock(ctx, req) })
+	r := request{arrived: began, idempotent: true, holds: turns.OfTokens(req.UID, req.Tokens)}
+	r.releases = func() []lateRelease { return []lateRelease{{UnlockRequest: detachedCopy(req)}} }
+	return resumeLeaderCall(ctx, s, r, sent, func(l leader) ([]string, error) { return l.Unlock(ctx, req) })
 }
 
 // releaseAlone is release for a single node. Usually the first attempt succeeds, and needs nothing else.
-func (s *Store) releaseAlone(ctx context.Context, req holdfast.UnlockRequest, began time.Time, first func() ([]string, error)) ([]string, error) {
+func (s *Store) releaseOnSingleNode(ctx context.Context, req holdfast.UnlockRequest, began time.Time, first func() ([]string, error)) ([]string, error) {
 	keys, err := first()
 	if err == nil || holdfast.ErrorCode(err) != holdfast.CodeUnavailable && ctx.Err() == nil {
 		return keys, err
@@ -58,7 +58,7 @@ func (s *Store) releaseAlone(ctx context.Context, req holdfast.UnlockRequest, be
 }
 
 // ownCopy returns a copy of an unlock for use after the call has returned: the caller may change its request, and reads Returned.
-func ownCopy(req holdfast.UnlockRequest) holdfast.UnlockRequest {
+func detachedCopy(req holdfast.UnlockRequest) holdfast.UnlockRequest {
 	req.Tokens, req.Returned = slices.Clone(req.Tokens), nil
 	return req
 }
@@ -82,11 +82,11 @@ func lateReleases(updates []storeapi.Update) []lateRelease {
 // releaseLater repeats a release in the background for releaseLonger. Later requests at this node about the same holds wait for
 // the end of its turn. It does not release holds that their owner has extended through another node since `arrived`.
 func (s *Store) releaseLater(req lateRelease, arrived time.Time, turn *turns.Turn) {
-	ctx, cancel := context.WithTimeout(s.ctx, releaseLonger)
+	ctx, cancel := context.WithTimeout(s.ctx, backgroundReleaseTimeout)
 	defer cancel()
 	for ctx.Err() == nil && !s.route.isClosed() {
 		l, changed := s.currentLeader()
-		if l != nil && turn.Begin(ctx, releaseLonger) == nil && s.releaseAtLeader(ctx, req, arrived) {
+		if l != nil && turn.Begin(ctx, backgroundReleaseTimeout) == nil && s.releaseAtLeader(ctx, req, arrived) {
 			return
 		}
 		select {
@@ -99,25 +99,25 @@ func (s *Store) releaseLater(req lateRelease, arrived time.Time, turn *turns.Tur
 
 // releaseAtLeader asks the leader for a late release, and reports whether the leader has answered.
 func (s *Store) releaseAtLeader(ctx context.Context, req lateRelease, arrived time.Time) bool {
-	return s.askAboutHolds(ctx, req.Tokens, func(some []holdfast.Token) peers.Question {
+	return s.sendHoldsToLeader(ctx, req.Tokens, func(some []holdfast.Token) peers.Request {
 		part := req.UnlockRequest
 		part.Tokens = some
-		question := peers.ReleaseQuestion(part, time.Since(arrived))
-		question.Note = req.note
-		return question
+		request := peers.NewReleaseRequest(part, time.Since(arrived))
+		request.Note = req.note
+		return request
 	})
 }
 
 // askAboutHolds asks the leader a question about each few of these holds, and reports whether it has answered.
-func (s *Store) askAboutHolds(ctx context.Context, holds []holdfast.Token, question func(some []holdfast.Token) peers.Question) bool {
-	for some := range slices.Chunk(holds, maxHoldsAsked) {
-		reply, err := peers.Reply{Again: true}, error(nil)
+func (s *Store) sendHoldsToLeader(ctx context.Context, holds []holdfast.Token, newRequest func(some []holdfast.Token) peers.Request) bool {
+	for some := range slices.Chunk(holds, maxHoldsPerRequest) {
+		reply, err := peers.Response{Retry: true}, error(nil)
 		if s.leading.Load() {
-			reply = s.answerTo(question(some))
+			reply = s.handlePeerRequest(newRequest(some))
 		} else if leader, _ := s.raft.LeaderWithID(); leader != "" && s.peers != nil {
-			reply, err = s.peers.Ask(ctx, leader, question(some))
+			reply, err = s.peers.Call(ctx, leader, newRequest(some))
 		}
-		if err != nil || reply.Again {
+		if err != nil || reply.Retry {
 			return false
 		}
 	}
@@ -131,8 +131,8 @@ func (s *Store) releaseUnlessRenewed(ctx context.Context, req lateRelease, ago t
 		return errNoLeader()
 	}
 	unlock := table.Command{Op: table.Unlock, UID: req.UID, Tokens: req.Tokens}
-	s.endings.add(&unlock, 1) // from now on, extensions come after the release in the log
-	defer s.endings.add(&unlock, -1)
+	s.pendingReleases.add(&unlock, 1) // from now on, extensions come after the release in the log
+	defer s.pendingReleases.add(&unlock, -1)
 	req.Tokens = s.engine.NotRenewedSince(req.UID, req.Tokens, time.Now().Add(-ago))
 	if len(req.Tokens) == 0 {
 		return nil

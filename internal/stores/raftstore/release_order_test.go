@@ -32,11 +32,11 @@ func TestLaterRequestsWaitForReleaseThatLeaderHasSent(t *testing.T) {
 				if !s.mustWait(turns.OfKeys("u", holdfast.Keys("x"))) {
 					t.Error("a later lock does not wait")
 				}
-				s.respond(p, answer{})
+				s.respond(p, outcome{})
 				if _, err := receive(); err != nil {
 					t.Error(err)
 				}
-				if s.turns.Any() {
+				if s.latches.Any() {
 					t.Error("the turn has not ended")
 				}
 			})

@@ -29,8 +29,8 @@ func TestReleaseIsRepeatedAfterUnknownOutcome(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				s := leaderWithoutLog(t)
 				go func() {
-					s.respond(<-s.queue, answer{err: errUnknown(nil, "the leader has died")})
-					s.respond(<-s.queue, answer{result: second})
+					s.respond(<-s.queue, outcome{err: errUnknown(nil, "the leader has died")})
+					s.respond(<-s.queue, outcome{result: second})
 				}()
 				var returned []holdfast.Token
 				keys, err := s.Unlock(t.Context(), holdfast.UnlockRequest{UID: "u", Tokens: []holdfast.Token{token}, Returned: &returned})
@@ -117,7 +117,7 @@ func TestReleaseContinuesAfterItsClientDisconnects(t *testing.T) {
 						if c.replaced {
 							s.engine.Apply(&table.Command{Op: table.Lock, UID: "u", Keys: holdfast.Keys("x"), Exp: time.Second, Note: "new owner"})
 						}
-						s.respond(p, answer{err: errNoLeader()})
+						s.respond(p, outcome{err: errNoLeader()})
 					case err := <-over:
 						refusal, ok := errors.AsType[*holdfast.Error](err)
 						if !ok || !c.depends != strings.Contains(refusal.Message, "may still be held") || !c.depends && !refusal.OutcomeUnknown {
@@ -139,8 +139,8 @@ func TestReleaseContinuesAfterItsClientDisconnects(t *testing.T) {
 					} else if ends || !same {
 						t.Errorf("the release continues with %+v; the request was %+v", p.cmd, *first)
 					}
-					s.respond(p, answer{})
-				case <-time.After(2 * releaseLonger):
+					s.respond(p, outcome{})
+				case <-time.After(2 * backgroundReleaseTimeout):
 					if !ends {
 						t.Error("the release does not continue")
 					}

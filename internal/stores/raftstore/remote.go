@@ -24,11 +24,11 @@ type leader interface {
 }
 
 var (
-	_ leader = Leading{}
+	_ leader = LocalLeader{}
 	_ leader = remoteLeader{}
 
 	_ storeapi.Store = (*Store)(nil)
-	_ storeapi.Store = Leading{}
+	_ storeapi.Store = LocalLeader{}
 )
 
 // remoteLeader is another node that leads. It does not get the reasons for the audit log: the node that received the request logs
@@ -72,7 +72,7 @@ func (r remoteLeader) Lock(ctx context.Context, req holdfast.LockRequest) (holdf
 
 // GetMulti asks the leader for the states of several keys at one moment.
 func (r remoteLeader) GetMulti(ctx context.Context, keys []string) (locks []holdfast.Lock, _ error) {
-	err := r.ask(ctx, getMultiPath, keys, &locks)
+	err := r.postJSON(ctx, getMultiPath, keys, &locks)
 	return locks, err
 }
 
@@ -94,17 +94,17 @@ func (r remoteLeader) StepDown(ctx context.Context) error { return r.Client.Step
 
 // Leading is the service of a node for the other nodes. It never forwards a request: while the
 // node does not lead, it refuses with CodeUnavailable.
-type Leading struct {
+type LocalLeader struct {
 	*engine.Service
 	s *Store
 }
 
 // StartLock leaves the request to the Call, since the log may take a while.
-func (l Leading) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
+func (l LocalLeader) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
 	return storeapi.Later(l.Lock, req), nil
 }
 
 // StartUnlock leaves the request to the Call, too.
-func (l Leading) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
+func (l LocalLeader) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
 	return storeapi.Later(l.Unlock, req), nil
 }

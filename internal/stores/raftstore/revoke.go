@@ -23,11 +23,11 @@ func (s *Store) Revoke(ctx context.Context, uid string, tokens []holdfast.Token)
 	if s.RevokeFormer(uid, tokens) {
 		return storeapi.LeftUnknown, nil
 	}
-	return askLeader(ctx, s, request{}, func(l leader) (storeapi.Left, error) { return l.Revoke(ctx, uid, tokens) })
+	return callLeader(ctx, s, request{}, func(l leader) (storeapi.Left, error) { return l.Revoke(ctx, uid, tokens) })
 }
 
 // Revoke revokes a grant, if this node leads.
-func (l Leading) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error) {
+func (l LocalLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error) {
 	if !l.s.leading.Load() {
 		return storeapi.LeftUnknown, errNoLeader()
 	}
@@ -35,26 +35,26 @@ func (l Leading) Revoke(ctx context.Context, uid string, tokens []holdfast.Token
 }
 
 // revocation is the body of a request to revoke a grant.
-type revocation struct {
+type revokeRequest struct {
 	UID    string           `json:"uid"`
 	Tokens []holdfast.Token `json:"tokens"`
 }
 
-type revoked struct {
+type revokeResponse struct {
 	Left string `json:"left"` // one of leftNames
 }
 
 // leftNames has the JSON names of storeapi.Left. Any other name counts as unknown.
-var leftNames = map[storeapi.Left]string{
+var revokeResultNames = map[storeapi.Left]string{
 	storeapi.LeftUnknown:  "unknown",
 	storeapi.LeftToOthers: "others",
 	storeapi.LeftNothing:  "nothing",
 }
 
 func (r remoteLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error) {
-	var done revoked
-	err := r.ask(ctx, revokePath, revocation{uid, tokens}, &done)
-	for left, name := range leftNames {
+	var done revokeResponse
+	err := r.postJSON(ctx, revokePath, revokeRequest{uid, tokens}, &done)
+	for left, name := range revokeResultNames {
 		if name == done.Left {
 			return left, err
 		}
@@ -66,22 +66,22 @@ func (r remoteLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.
 // longer write the revocation. The new leader would assume that the owner knows of the hold.
 
 const (
-	stepDownTime    = 2 * time.Second // how long this node may continue to lead after a failed revocation
-	inheritanceTime = 5 * time.Second // how long this node tries to reach the next leader
+	stepDownTimeout   = 2 * time.Second // how long this node may continue to lead after a failed revocation
+	nextLeaderTimeout = 5 * time.Second // how long this node tries to reach the next leader
 )
 
 // Term returns the last term in which this node led.
-func (l log) Term() uint64 { return l.s.term.Load() }
+func (l replicatedLog) Term() uint64 { return l.s.term.Load() }
 
 // RevokeAtNextLeader revokes the holds of an undelivered grant at the next leader, if this node has stopped leading since term,
 // or is about to. Otherwise its engine repeats the revocation.
-func (l log) RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token) {
+func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token) {
 	s := l.s
 	if s.peers == nil || s.ctx.Err() != nil {
 		return
 	}
 	s.running.Go(func() {
-		ctx, cancel := context.WithTimeout(s.ctx, stepDownTime)
+		ctx, cancel := context.WithTimeout(s.ctx, stepDownTimeout)
 		defer cancel()
 		for s.leading.Load() && s.term.Load() == term {
 			if !timing.Sleep(ctx, stateInterval) {
@@ -109,7 +109,7 @@ func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
 	s.running.Go(func() {
 		grants, settled := s.engine.Undelivered(grants)
 		for began := time.Now(); !settled; grants, settled = s.engine.Undelivered(grants) {
-			if time.Since(began) > stepDownTime || !timing.Sleep(s.ctx, stateInterval) {
+			if time.Since(began) > stepDownTimeout || !timing.Sleep(s.ctx, stateInterval) {
 				return // this node leads again
 			}
 		}
@@ -132,38 +132,38 @@ func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
 
 // revokeAtNextLeader asks the leader after term to revoke an undelivered grant.
 func (s *Store) revokeAtNextLeader(term uint64, uid string, tokens []holdfast.Token) {
-	ctx, cancel := context.WithTimeout(s.ctx, inheritanceTime)
+	ctx, cancel := context.WithTimeout(s.ctx, nextLeaderTimeout)
 	defer cancel()
-	question := func(some []holdfast.Token) peers.Question {
-		return peers.Question{Op: peers.AskRevoke, Term: term, UID: uid, Tokens: some}
+	newRequest := func(some []holdfast.Token) peers.Request {
+		return peers.Request{Op: peers.OpRevoke, Term: term, UID: uid, Tokens: some}
 	}
-	for !s.askAboutHolds(ctx, tokens, question) && timing.Sleep(ctx, stateInterval) {
+	for !s.sendHoldsToLeader(ctx, tokens, newRequest) && timing.Sleep(ctx, stateInterval) {
 	}
 }
 
 // revokeInherited revokes a grant for an earlier leader.
-func (s *Store) revokeInherited(q peers.Question) peers.Reply {
-	again := peers.Reply{Refusal: "this node does not lead", Again: true}
+func (s *Store) revokeInherited(q peers.Request) peers.Response {
+	again := peers.Response{Error: "this node does not lead", Retry: true}
 	if !s.leading.Load() {
 		return again
 	}
-	if !s.succeeds(q.Term) {
-		return peers.Reply{} // a leader in between may have confirmed the holds to their owner
+	if !s.directlyFollowsTerm(q.Term) {
+		return peers.Response{} // a leader in between may have confirmed the holds to their owner
 	}
 	ending := table.Command{Op: table.Unlock, UID: q.UID, Tokens: q.Tokens}
-	s.endings.add(&ending, 1) // from now on, extensions go through the log
-	defer s.endings.add(&ending, -1)
+	s.pendingReleases.add(&ending, 1) // from now on, extensions go through the log
+	defer s.pendingReleases.add(&ending, -1)
 	if undo := s.engine.InheritedRevocation(q.UID, q.Tokens); undo != nil {
-		if _, err := (log{s}).Propose(s.ctx, *undo); err != nil {
+		if _, err := (replicatedLog{s}).Propose(s.ctx, *undo); err != nil {
 			return again
 		}
 	}
-	return peers.Reply{}
+	return peers.Response{}
 }
 
 // succeeds reports whether no other node has served as the leader since the earlier term. A leader commits an entry before it
 // serves, so this log has an entry of each term with a serving leader. When in doubt, succeeds returns false.
-func (s *Store) succeeds(earlier uint64) bool {
+func (s *Store) directlyFollowsTerm(earlier uint64) bool {
 	term := s.term.Load()
 	if term <= earlier+1 {
 		return term == earlier+1

@@ -47,7 +47,7 @@ func (s *secured) cut() {
 func TestNodesChangeTheirCertificateAuthority(t *testing.T) {
 	t.Parallel()
 	authority := func() certs.Pair {
-		pair, err := certs.NewAuthority("test", time.Now(), time.Hour)
+		pair, err := certs.NewCA("test", time.Now(), time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -30,7 +30,7 @@ func (n *simNode) upgrade(rng *rand.Rand) {
 
 // checkLevel reports a problem if the node has applied a command that its version does not know.
 func (f simFSM) checkLevel() {
-	if m := f.FSM.(stateMachine); m.s.options.isOfLevel0 && m.s.engine.Level() > 0 {
+	if m := f.FSM.(stateMachine); m.s.options.reportLevel0 && m.s.engine.Level() > 0 {
 		f.node.world.problem("node %s is of level 0, and its table of level %d", f.node.id, m.s.engine.Level())
 	}
 }
@@ -46,7 +46,7 @@ func (w *world) needLevel(ctx context.Context) {
 		}
 		exp := time.Duration(1+rng.IntN(1000)) * time.Millisecond
 		w.stopping.Go(func() {
-			if _, err := (log{l.Store}).Propose(ctx, table.Command{Op: table.RaiseLevel, Level: table.KnownLevel}); err == nil {
+			if _, err := (replicatedLog{l.Store}).Propose(ctx, table.Command{Op: table.RaiseLevel, Level: table.KnownLevel}); err == nil {
 				w.count("level raised")
 			}
 			key := fmt.Sprint("shortened-", i)

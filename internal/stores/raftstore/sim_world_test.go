@@ -187,7 +187,7 @@ func (n *simNode) start() {
 	around := &simRaft{node: n, process: l, disk: n.disk, rng: rand.New(rand.NewPCG(n.world.seed, uint64(time.Since(n.world.began))))}
 	options := Options{
 		Dir: n.dir, Logger: n.world.logger, Timeout: simPatience, GracePeriod: simKeep, SnapshotEvery: n.world.snapshotEvery,
-		openStorage: storage(n.disk), wrapRaft: around.wrap, isOfLevel0: n.isOfLevel0, besideLevel0: true,
+		openStorage: storage(n.disk), wrapRaft: around.wrap, reportLevel0: n.isOfLevel0, allowLevel0Peers: true,
 		HistoryBytes: -1, // its file is not on the simulated disk, so a crashed process would still write it
 	}
 	if n.world.spare != nil {

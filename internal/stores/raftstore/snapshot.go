@@ -19,7 +19,7 @@ func (s *Store) takeDueSnapshots() {
 	for {
 		select {
 		case <-s.disk.Log.Due:
-		case <-s.goneNoticed:
+		case <-s.dataDirLostCh:
 			return
 		case <-s.ctx.Done():
 			return
@@ -43,7 +43,7 @@ func (s *Store) snapshotNow() error {
 	if newest != nil {
 		last -= min(last, newest.Index)
 	}
-	usual := s.options.trailing()
+	usual := s.options.trailingEntries()
 	share := min(1, float64(s.options.SnapshotBytes)/4/float64(max(1, s.disk.Log.Grown.Load())))
 	if err := s.reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = min(usual, max(1, uint64(share*float64(last)))) }); err != nil {
 		return err
@@ -64,8 +64,8 @@ func (s *Store) reconfigure(change func(*raft.ReloadableConfig)) error {
 
 // Snapshot returns at once, and Persist writes the snapshot; see table.Snapshot.
 func (m stateMachine) Snapshot() (raft.FSMSnapshot, error) {
-	if m.s.disk.IsGone() { // raft would write to another directory, and then remove entries there
-		return nil, errNoDir()
+	if m.s.disk.IsLost() { // raft would write to another directory, and then remove entries there
+		return nil, errDataDirLost()
 	}
 	return snapshot{m.s.engine.Snapshot(), m.s.disk.Log.SnapshotTaken(), m.s.writeHistory}, nil
 }
@@ -80,7 +80,7 @@ type snapshot struct {
 
 // Persist writes the snapshot while the table changes.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
-	size, err := s.WriteTo(&halfSpeedWriter{Writer: sink, began: time.Now(), disk: true})
+	size, err := s.WriteTo(&halfSpeedWriter{Writer: sink, began: time.Now(), throttleDisk: true})
 	if err != nil {
 		sink.Cancel()
 		return err
@@ -100,14 +100,14 @@ func (s snapshot) Release() {}
 // urgent, leaves at least half of a processor to locks.
 type halfSpeedWriter struct {
 	io.Writer
-	began time.Time // when the caller began to encode the data
-	disk  bool      // also spare the disk: the pause includes the time of the write
+	began        time.Time // when the caller began to encode the data
+	throttleDisk bool      // also spare the disk: the pause includes the time of the write
 }
 
 func (u *halfSpeedWriter) Write(piece []byte) (int, error) {
 	took := time.Since(u.began)
 	n, err := u.Writer.Write(piece)
-	if u.disk {
+	if u.throttleDisk {
 		took = time.Since(u.began)
 	}
 	time.Sleep(took)

@@ -40,7 +40,7 @@ func (s *Store) start(ctx context.Context) error {
 			return fmt.Errorf("the data directory %s belongs to node %s of a cluster; start it with that ID and its address for the other nodes "+
 				"(--node-id %[2]s --peer-addr HOST:PORT)", s.options.Dir, found.ID)
 		}
-		if s.service, err = s.disk.NameService(s.options.service); err != nil { // the disk may be full; locks need no name
+		if s.serviceName, err = s.disk.NameService(s.options.serviceName); err != nil { // the disk may be full; locks need no name
 			s.options.Logger.Warn("the service gets its name at the next start, since it could not be written", "error", err)
 		}
 		return s.startSingleNode()
@@ -87,7 +87,7 @@ func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 		return errors.Join(err, s.peers.Close())
 	}
 	s.members.identity = identity
-	if s.service, err = s.disk.Service(identity); err != nil {
+	if s.serviceName, err = s.disk.Service(identity); err != nil {
 		return errors.Join(err, s.peers.Close())
 	}
 	s.peers.Identify(identity.Cluster, identity.ID)
@@ -95,27 +95,27 @@ func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 	timeout := node.electionTimeout()
 	config.LeaderLeaseTimeout = timeout
 	s.members.admitted.Store(identity.Founder || identity.Admitted || len(s.disk.Members) > 0)
-	present := s.members.admitted.Load() && s.disk.Last >= identity.Since // as in mayStand
-	if !present {
-		timeout = endlessTimeout
+	mayCampaign := s.members.admitted.Load() && s.disk.Last >= identity.Since // as in mayStand
+	if !mayCampaign {
+		timeout = disabledElectionTimeout
 	}
 	config.HeartbeatTimeout = timeout
 	config.ElectionTimeout = timeout
 	config.ShutdownOnRemove = false // see watchMembership
-	over := node.transport
-	if over == nil {
-		over = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	network := node.transport
+	if network == nil {
+		network = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: s.peers.Streams(), MaxPool: 4, Timeout: raftfix.MessageTimeout, Logger: config.Logger,
 		})
 	}
-	transport := raftfix.NewTransport(over, raftfix.Options{
+	transport := raftfix.NewTransport(network, raftfix.Options{
 		Log: s.disk.Log, Terms: s.disk.Terms, Snapshots: s.disk.Snapshots,
-		Admission: s.members.admission, Conflict: s.conflict, EntriesStall: s.entriesStall.Load, Gone: s.gone.Load,
+		Admission: s.members.admission, Conflict: s.failOnLogConflict, CommitStalled: s.commitStalled.Load, DataDirLost: s.dataDirLost.Load,
 	})
 	s.transport = transport
 	self := raft.Server{ID: config.LocalID, Address: s.peers.Self()}
-	mine := s.disk.Members
-	if present && len(mine) == 1 && (mine[0].ID == singleNodeID && identity.Founder || mine[0].ID == self.ID && mine[0].Address != self.Address) {
+	members := s.disk.Members
+	if mayCampaign && len(members) == 1 && (members[0].ID == singleNodeID && identity.Founder || members[0].ID == self.ID && members[0].Address != self.Address) {
 		err = s.renameMember(config, transport, self)
 	}
 	if err == nil && identity.Founder {
@@ -157,7 +157,7 @@ func (s *Store) config(id raft.ServerID) *raft.Config {
 	config := raft.DefaultConfig()
 	config.LocalID = id
 	config.SnapshotThreshold = s.options.SnapshotEvery
-	config.TrailingLogs = s.options.trailing()
+	config.TrailingLogs = s.options.trailingEntries()
 	config.Logger = raftfix.Logger(s.options.Logger)
 	config.NoLegacyTelemetry = true
 	return config
@@ -199,7 +199,7 @@ func (s *Store) run(config *raft.Config, transport raft.Transport, founders ...r
 	if !known && len(founders) > 0 {
 		err := raft.BootstrapCluster(config, cache, s.disk.Terms, s.disk.Snapshots, transport, raft.Configuration{Servers: founders})
 		if err != nil {
-			return disk.NotBegun(err)
+			return disk.BootstrapError(err)
 		}
 	}
 	s.readHistory()

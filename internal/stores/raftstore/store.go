@@ -67,11 +67,11 @@ type Options struct {
 	// Node makes the store a node of a cluster. Nil means a single node.
 	Node *Node
 
-	isOfLevel0   bool // for tests: this node reports level 0, like versions without levels
-	besideLevel0 bool // for tests: others may do so; see leastLevel
+	reportLevel0     bool // for tests: this node reports level 0, like versions without levels
+	allowLevel0Peers bool // for tests: others may do so; see leastLevel
 
-	restoring bool   // the directory is being restored from a backup
-	service   string // the name of the service in that backup; "" if it has none
+	restoring   bool   // the directory is being restored from a backup
+	serviceName string // the name of the service in that backup; "" if it has none
 
 	neverPause  bool                                     // for benchmarks: disables entryPause
 	openStorage func(disk.Options) (disk.Storage, error) // for tests; nil for disk.OpenStorage
@@ -91,7 +91,7 @@ func (o *Options) disk() disk.Options {
 }
 
 // trailing returns the number of entries that a snapshot leaves in the log, for followers that are slightly behind.
-func (o *Options) trailing() uint64 { return o.SnapshotEvery / 4 }
+func (o *Options) trailingEntries() uint64 { return o.SnapshotEvery / 4 }
 
 type Node struct {
 	ID         string // unique in the cluster: letters, digits and ".", "_", "-", at most 64
@@ -110,10 +110,10 @@ type Node struct {
 	First bool
 
 	// Waits is called with true when no server of the cluster to join answers, and with false when one does. It may be nil.
-	Waits func(waits bool)
+	OnWaiting func(waits bool)
 
 	// MayBegin reports whether no other server in JoinEach has First. It is called once all of them wait. Nil means that none has.
-	MayBegin func(ctx context.Context) bool
+	MayBootstrap func(ctx context.Context) bool
 
 	// ElectionTimeout is how long the leader may be silent before the nodes elect another one. Zero means 500 ms. With less, a
 	// busy machine replaces leaders that are only slow.
@@ -126,11 +126,11 @@ type Node struct {
 	// Serve serves the API of a service at a listener, for requests that other nodes forward, until the listener is closed and
 	// stop has returned. When a connection breaks, its requests must end with the cause [storeapi.ErrMayReconnect]. If the other
 	// node closes it properly, the client has disconnected.
-	Serve func(service Leading, listener net.Listener) (stop func())
+	Serve func(service LocalLeader, listener net.Listener) (stop func())
 
-	network   peers.Network   // for tests; nil for TCP
-	transport raftfix.Network // for tests; nil for one over the network
-	listenFor time.Duration   // for tests; zero for the usual time, see bootstrapWait
+	network               peers.Network   // for tests; nil for TCP
+	transport             raftfix.Network // for tests; nil for one over the network
+	bootstrapWaitOverride time.Duration   // for tests; zero for the usual time, see bootstrapWait
 }
 
 // Store implements [holdfast.Service] over a replicated log. Each node accepts all requests: a follower forwards them to the
@@ -140,11 +140,11 @@ type Store struct {
 	// would refuse the request instead of forwarding it.
 	*engine.Service
 
-	options Options
-	service string // see ServiceName
-	engine  *engine.Engine
-	raft    *raft.Raft
-	disk    *disk.Disk
+	options     Options
+	serviceName string // see ServiceName
+	engine      *engine.Engine
+	raft        *raft.Raft
+	disk        *disk.Disk
 
 	clockSet engine.ClockSet
 
@@ -154,26 +154,26 @@ type Store struct {
 	route         leaderRoute
 	announcer     announcer
 	confirmations confirmations
-	refused       refusedConnections
+	dialFailure   dialFailure
 
 	queue     chan *proposal
 	reads     chan chan<- error // calls of Verify that wait for a confirmation of the leadership
 	entries   sync.Map          // the entries of this process that are not applied yet: number → *pendingEntry
 	proposals sync.Pool         // of *proposal, to reuse them
 
-	versions versions
-	failed   chan error    // see Failed
-	inFlight atomic.Int64  // commands in flight, except locks without a wait
-	endings  endings       // commands in flight that end holds
-	turns    turns.Turns   // requests that are not in the log yet, by owner and key
-	leading  atomic.Bool   // this node serves as the leader: its table is up to date, and the lease clock runs
-	term     atomic.Uint64 // the last term in which leading was true
-	caughtUp atomic.Bool   // see catchUp
+	versions        versions
+	failed          chan error      // see Failed
+	inFlight        atomic.Int64    // commands in flight, except locks without a wait
+	pendingReleases pendingReleases // commands in flight that end holds
+	latches         turns.Turns     // requests that are not in the log yet, by owner and key
+	leading         atomic.Bool     // this node serves as the leader: its table is up to date, and the lease clock runs
+	term            atomic.Uint64   // the last term in which leading was true
+	caughtUp        atomic.Bool     // see catchUp
 
-	gone        atomic.Bool   // the data directory is; see watchDir
-	goneNoticed chan struct{} // closed after that
+	dataDirLost   atomic.Bool   // the data directory is; see watchDir
+	dataDirLostCh chan struct{} // closed after that
 
-	entriesStall atomic.Bool // an entry of this leader has reached no majority for too long; see raftfix.Options
+	commitStalled atomic.Bool // an entry of this leader has reached no majority for too long; see raftfix.Options
 
 	configLock sync.Mutex // held while raft's settings change
 
@@ -181,11 +181,11 @@ type Store struct {
 	entrySizes    *stats.Histogram // Stats.Commands
 
 	ctx        context.Context // ends with Close
-	close      context.CancelFunc
+	cancel     context.CancelFunc
 	running    sync.WaitGroup
 	writerDone chan struct{} // closed when writeEntries has returned
 
-	stopping, once sync.Once
+	stopOnce, closeOnce sync.Once
 }
 
 var _ holdfast.Service = (*Store)(nil)
@@ -214,19 +214,19 @@ func Open(ctx context.Context, options Options) (*Store, error) {
 		reads:      make(chan chan<- error, queueLength),
 		entrySizes: stats.NewHistogram(stats.Sizes),
 		failed:     make(chan error, 1),
-		writerDone: make(chan struct{}), goneNoticed: make(chan struct{}),
+		writerDone: make(chan struct{}), dataDirLostCh: make(chan struct{}),
 		route:     leaderRoute{changed: make(chan struct{})},
-		announcer: announcer{inFlight: make(chan struct{}, maxAnnouncing)},
+		announcer: announcer{inFlight: make(chan struct{}, maxAnnouncementsInFlight)},
 	}
 	s.members = membership{store: s, changing: make(chan struct{}, 1)}
 	s.clockSet.Begin()
-	s.engine.Ending = s.endings.any
+	s.engine.Ending = s.pendingReleases.contains
 	s.engine.SetHistoryLimit(options.HistoryBytes)
-	s.Service = engine.NewService(s.engine, log{s}, options.GracePeriod)
+	s.Service = engine.NewService(s.engine, replicatedLog{s}, options.GracePeriod)
 	s.SetLimits(options.Limits)
-	s.ctx, s.close = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := s.start(ctx); err != nil {
-		s.close()
+		s.cancel()
 		d.Close()
 		return nil, err
 	}
@@ -234,7 +234,7 @@ func Open(ctx context.Context, options Options) (*Store, error) {
 	s.running.Go(s.writeEntries)
 	s.running.Go(s.watchWrites)
 	s.running.Go(s.takeDueSnapshots)
-	s.running.Go(s.watchDir)
+	s.running.Go(s.watchDataDir)
 	s.running.Go(s.watchDiskTime)
 	if s.peers != nil {
 		s.serveNodes()
@@ -249,16 +249,16 @@ func Open(ctx context.Context, options Options) (*Store, error) {
 
 // serveNodes starts the goroutines with which this node takes part in its cluster.
 func (s *Store) serveNodes() {
-	s.peers.Serve(s.ctx, s.answerTo, s.members.handleOtherCluster)
-	stop := s.options.Node.Serve(Leading{s.Service, s}, s.peers.API())
+	s.peers.Serve(s.ctx, s.handlePeerRequest, s.members.handleOtherCluster)
+	stop := s.options.Node.Serve(LocalLeader{s.Service, s}, s.peers.API())
 	s.running.Go(func() {
 		<-s.ctx.Done()
 		s.peers.API().Close()
 		stop()
 	})
-	s.running.Go(s.answerReads)
-	s.running.Go(s.watchConnections)
-	s.running.Go(s.members.watchPresence)
+	s.running.Go(s.confirmReads)
+	s.running.Go(s.probeLeaderDials)
+	s.running.Go(s.members.watchPeerHealth)
 	s.running.Go(s.catchUp)
 	s.running.Go(func() {
 		s.peers.FindMoved(s.ctx, s.options.Node.JoinEach, func() bool { leader, _ := s.raft.LeaderWithID(); return leader != "" })
@@ -273,9 +273,9 @@ func (s *Store) serveNodes() {
 // call does nothing.
 func (s *Store) Close() error {
 	var err error
-	s.once.Do(func() {
+	s.closeOnce.Do(func() {
 		s.Stop()
-		s.close()
+		s.cancel()
 		// Raft never answers entries that it has not handled before its shutdown. So wait for them, but not forever, since the
 		// disk may hang.
 		select {
@@ -298,7 +298,7 @@ func (s *Store) Close() error {
 // Stop hands over the leadership, so that the other nodes need not wait for an election, and then ends all waiting requests and
 // watches. The queue positions of the requests stay reserved for the grace period.
 func (s *Store) Stop() {
-	s.stopping.Do(func() {
+	s.stopOnce.Do(func() {
 		if s.peers != nil && s.leading.Load() && len(s.members.servers()) > 1 {
 			if err := s.transferLeadership(s.ctx); err != nil {
 				s.options.Logger.Warn("no other node has taken over before this one stops", "error", err)
@@ -309,7 +309,7 @@ func (s *Store) Stop() {
 	})
 }
 
-func (s *Store) ServiceName() string { return s.service }
+func (s *Store) ServiceName() string { return s.serviceName }
 
 // Failed returns a channel that receives an error when the store cannot continue, and its process should end: the disk of a
 // leader hangs, which would keep the other nodes from electing another one, or the cluster has removed this node.

@@ -311,12 +311,12 @@ func TestCommandsAreAnsweredWhileStoreCloses(t *testing.T) {
 func TestClosedStoreRefusesReads(t *testing.T) {
 	s := open(t, t.TempDir())
 	lock(t, s, holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x"), Exp: time.Hour})
-	if err := (log{s}).Verify(t.Context()); err != nil {
+	if err := (replicatedLog{s}).Verify(t.Context()); err != nil {
 		t.Fatalf("before: %v", err)
 	}
 	s.Close()
 	_, err := s.Get(t.Context(), "x")
-	for what, err := range map[string]error{"verify": (log{s}).Verify(t.Context()), "get": err, "backup": s.Backup(t.Context(), io.Discard)} {
+	for what, err := range map[string]error{"verify": (replicatedLog{s}).Verify(t.Context()), "get": err, "backup": s.Backup(t.Context(), io.Discard)} {
 		if holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 			t.Errorf("%s: %v", what, err)
 		}

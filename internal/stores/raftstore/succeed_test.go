@@ -13,7 +13,7 @@ func TestLeaderWhoseProcessHasEndedIsSucceededEarly(t *testing.T) {
 		inVirtualTime(t, func(t *testing.T) {
 			w := newWorld(t, seed, 3, false)
 			old := w.leader()
-			time.Sleep(2 * presenceInterval) // until the nodes are connected
+			time.Sleep(2 * pingInterval) // until the nodes are connected
 			old.keepDown(1)
 			old.crash(0)
 			time.Sleep(simElection * 9 / 10)
@@ -35,7 +35,7 @@ func TestRunningLeaderIsNotSucceeded(t *testing.T) {
 		term := leader.running().raft.CurrentTerm()
 		for _, n := range w.nodes {
 			if n != leader && n.running() != nil {
-				n.running().succeed(t.Context(), leader.id) // as if only its connection had ended
+				n.running().campaignIfLeaderExited(t.Context(), leader.id) // as if only its connection had ended
 			}
 		}
 		time.Sleep(simElection)

@@ -15,35 +15,35 @@ import (
 // Transact implements [storeapi.Store]. A follower forwards the transaction to the leader. An attempt without an answer is repeated
 // if that is [repeatable]. Releases that are [independentReleases] take effect in any case, like those of an unlock.
 func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
-	r := request{arrived: time.Now(), harmless: repeatable(t.Changes), holds: turns.OfUpdates(t.Changes)}
+	r := request{arrived: time.Now(), idempotent: isRetryable(t.Changes), holds: turns.OfUpdates(t.Changes)}
 	if releases := independentReleases(&t); len(releases) > 0 {
 		r.releases = func() []lateRelease { return lateReleases(releases) }
 	}
-	repeated := false // an earlier attempt may have had an effect
-	ask := func(l leader) (storeapi.Transacted, error) {
+	mayHaveApplied := false // an earlier attempt may have had an effect
+	call := func(l leader) (storeapi.Transacted, error) {
 		done, err := l.Transact(ctx, t)
-		if err == nil && !done.Done && repeated {
-			return earlierAttempt(ctx, l, &t)
+		if err == nil && !done.Done && mayHaveApplied {
+			return resolveEarlierAttempt(ctx, l, &t)
 		}
-		repeated = repeated || isUnknown(err)
+		mayHaveApplied = mayHaveApplied || isUnknown(err)
 		return done, err
 	}
-	if s.isAlone(r.holds) {
-		done, err := ask(Leading{s.Service, s})
-		if holdfast.ErrorCode(err) != holdfast.CodeUnavailable || r.releases == nil || repeated && !r.harmless {
+	if s.canSkipRouting(r.holds) {
+		done, err := call(LocalLeader{s.Service, s})
+		if holdfast.ErrorCode(err) != holdfast.CodeUnavailable || r.releases == nil || mayHaveApplied && !r.idempotent {
 			return done, err
 		}
 	}
 	// Without a timeout, the store would ask forever if the leader answers other nodes, but accepts no new connection.
 	ctx, cancel := context.WithTimeout(ctx, 4*s.options.Timeout)
 	defer cancel()
-	return askLeader(ctx, s, r, ask)
+	return callLeader(ctx, s, r, call)
 }
 
 // repeatable reports whether the state shows if an earlier attempt has succeeded. A transaction cannot take effect twice, since the
 // first time changes what it compares. But a note may be the new one because another client has made the same change, as when two count
 // from 1 to 2. Only a new hold, whose owner has no other, shows whose change it was.
-func repeatable(changes []storeapi.Update) bool {
+func isRetryable(changes []storeapi.Update) bool {
 	replaces := func(u storeapi.Update) bool { return u.UID != "" && u.NewNote != "" }
 	return slices.ContainsFunc(changes, storeapi.Update.Takes) || !slices.ContainsFunc(changes, replaces)
 }
@@ -70,7 +70,7 @@ func independentReleases(t *storeapi.Transaction) []storeapi.Update {
 
 // earlierAttempt returns the outcome of a transaction whose first attempt got no answer, and whose second one was refused. Either
 // the first one has taken effect, or another client was faster. Only the state can show that, for as long as nothing changes it.
-func earlierAttempt(ctx context.Context, l leader, t *storeapi.Transaction) (storeapi.Transacted, error) {
+func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transaction) (storeapi.Transacted, error) {
 	keys := lists.Map(t.Changes, func(u storeapi.Update) string { return u.Token.Key })
 	var states []holdfast.Lock
 	for batch := range slices.Chunk(keys, holdfast.MaxKeys) {
@@ -116,7 +116,7 @@ func errEarlierAttempt() error {
 // Transact forwards a transaction to the leader.
 func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
 	var result storeapi.Transacted
-	err := r.ask(ctx, transactPath, t, &result)
+	err := r.postJSON(ctx, transactPath, t, &result)
 	if err == errNoTransactions {
 		return r.transactAsUpdate(ctx, t)
 	}
@@ -133,6 +133,6 @@ func (r remoteLeader) transactAsUpdate(ctx context.Context, t storeapi.Transacti
 			"the leader runs an earlier version, which accepts this command only when every node is reachable")
 	}
 	var result storeapi.Transacted
-	err := r.ask(ctx, updatePath, t.Changes, &result.Done)
+	err := r.postJSON(ctx, updatePath, t.Changes, &result.Done)
 	return result, err
 }

@@ -20,14 +20,14 @@ func TestOutcomeOfTransactionWithoutAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	l := Leading{s.Service, s}
+	l := LocalLeader{s.Service, s}
 	held := lock(t, s, holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x", "y"), Exp: time.Hour, Note: "n"}).Tokens
 	moved := storeapi.Transaction{Owner: "new", Changes: []storeapi.Update{
 		{Token: holdfast.Token{Key: "z"}, NewNote: "z", Exp: time.Hour},
 		{UID: "a", Token: held[0], Note: "n", Release: true},
 		{UID: "a", Token: held[1], Note: "n", NewNote: "m"},
 	}}
-	if done, err := earlierAttempt(t.Context(), l, &moved); !isUnknown(err) {
+	if done, err := resolveEarlierAttempt(t.Context(), l, &moved); !isUnknown(err) {
 		t.Fatalf("before the transaction: %+v, %v", done, err)
 	}
 	first, err := s.Transact(t.Context(), moved)
@@ -37,14 +37,14 @@ func TestOutcomeOfTransactionWithoutAnswer(t *testing.T) {
 	if again, err := s.Transact(t.Context(), moved); err != nil || again.Done {
 		t.Fatalf("the transaction took effect twice: %+v, %v", again, err)
 	}
-	done, err := earlierAttempt(t.Context(), l, &moved)
+	done, err := resolveEarlierAttempt(t.Context(), l, &moved)
 	if err != nil || !done.Done || len(done.Tokens) != 1 || done.Tokens[0] != first.Tokens[0] {
 		t.Errorf("after the transaction: %+v, %v, want %+v", done, err, first)
 	}
 	if _, err := s.Unlock(t.Context(), holdfast.UnlockRequest{UID: "new", Tokens: first.Tokens}); err != nil {
 		t.Fatal(err)
 	}
-	if done, err := earlierAttempt(t.Context(), l, &moved); !isUnknown(err) {
+	if done, err := resolveEarlierAttempt(t.Context(), l, &moved); !isUnknown(err) {
 		t.Errorf("after the new lock has ended: %+v, %v", done, err)
 	}
 }
@@ -99,7 +99,7 @@ func TestReplacedNoteIsNotRepeatedWithoutANewHold(t *testing.T) {
 		{[]storeapi.Update{release, count}, false},
 		{[]storeapi.Update{count, take}, true},
 	} {
-		if got := repeatable(test.changes); got != test.want {
+		if got := isRetryable(test.changes); got != test.want {
 			t.Errorf("%+v: %v, want %v", test.changes, got, test.want)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 // withoutTransactions makes a leader respond to its followers as one of 6b439c89 does while a node
 // is down and the table has not reached level 2.
 func withoutTransactions(o *Options) {
-	o.Node.Serve = func(service Leading, listener net.Listener) (stop func()) {
-		internal := service.Internal()
+	o.Node.Serve = func(service LocalLeader, listener net.Listener) (stop func()) {
+		internal := service.InternalHandlers()
 		internal[transactPath] = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotImplemented) }
 		return serve(api.New(service, api.Options{
 			Logger: slog.New(slog.DiscardHandler), Cluster: service, Internal: internal, PassedOn: true,

@@ -31,9 +31,9 @@ var firstRelease = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 
 // versions decides when to raise the versions.
 type versions struct {
-	raised atomic.Pointer[raise] // the last raise of this process
-	latest atomic.Int64          // the time of the last entry with a credible time, in ms since 1970; zero if it is not known
-	wrong  bool                  // the clock is wrong, which was logged; only used by writeEntries
+	raised           atomic.Pointer[raise] // the last raise of this process
+	latest           atomic.Int64          // the time of the last entry with a credible time, in ms since 1970; zero if it is not known
+	clockImplausible bool                  // the clock is wrong, which was logged; only used by writeEntries
 }
 
 // raise is a RaiseVersion command that was applied.
@@ -47,14 +47,14 @@ func (v *versions) applied(entry *raft.Log, floor uint64) {
 	if floor != 0 {
 		v.raised.Store(&raise{entry.Term, floor})
 	}
-	if now := timeOf(entry); now > v.latest.Load() && v.credible(now) {
+	if now := appendTime(entry); now > v.latest.Load() && v.plausible(now) {
 		v.latest.Store(now)
 	}
 }
 
 // credible reports whether a time in ms since 1970 is at most maxClockLead after the last entry, or after the build of this
 // program.
-func (v *versions) credible(now int64) bool {
+func (v *versions) plausible(now int64) bool {
 	latest := v.latest.Load()
 	return latest < firstRelease || now <= max(latest, engine.Built().UnixMilli())+maxClockLead.Milliseconds()
 }
@@ -66,12 +66,12 @@ func (s *Store) floorAt(now time.Time) uint64 {
 	if last != nil && last.term == s.raft.CurrentTerm() && clock < int64(last.floor)+raiseInterval.Microseconds() {
 		return 0
 	}
-	if clock < engine.MaxClock && v.credible(now.UnixMilli()) {
-		v.wrong = false
+	if clock < engine.MaxClock && v.plausible(now.UnixMilli()) {
+		v.clockImplausible = false
 		return uint64(max(clock, 0))
 	}
-	if !v.wrong {
-		v.wrong = true
+	if !v.clockImplausible {
+		v.clockImplausible = true
 		details := []any{"clock", now.UTC()}
 		if latest := v.latest.Load(); latest != 0 {
 			details = append(details, "last", time.UnixMilli(latest).UTC())

@@ -13,7 +13,7 @@ import (
 
 // A cluster or a sentinel names nodes by address. Their certificates may be for the host of the URL.
 func TestCertificatesOfNodesAtAddresses(t *testing.T) {
-	authority, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	authority, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func (s *Store) rememberLock(req *holdfast.LockRequest, grant holdfast.Grant, er
 }
 
 // CountPrefixes counts the waits for keys with these prefixes separately; see [stats.Counts].
-func (s *Store) CountPrefixes(prefixes []string) { s.counts.ByPrefix.Name(prefixes) }
+func (s *Store) CountPrefixes(prefixes []string) { s.counts.ByPrefix.Set(prefixes) }
 
 func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope) (holdfast.History, error) {
 	if !s.past.Enabled() {

@@ -17,7 +17,7 @@ import (
 // of the authority.
 func tlsFor(t *testing.T) (args []string, authority string) {
 	t.Helper()
-	issuer, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	issuer, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

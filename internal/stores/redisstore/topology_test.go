@@ -108,7 +108,7 @@ func TestTLSWithClientCertificates(t *testing.T) {
 		}
 		return write(name, pair)
 	}
-	authority, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	authority, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestTLSWithClientCertificates(t *testing.T) {
 // certificate writes a certificate of a private authority, and its key.
 func certificate(t *testing.T) (cert, key string) {
 	t.Helper()
-	authority, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	authority, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ func (p Pasted) LeaksIn(output string) bool {
 // lead to address.
 func Values(t testing.TB, address string) []Pasted {
 	t.Helper()
-	pair, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	pair, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -112,7 +112,7 @@ func (c *certCACommand) Run() error {
 	if err != nil {
 		return err
 	}
-	pair, err := certs.NewAuthority("holdfast authority", time.Now(), life)
+	pair, err := certs.NewCA("holdfast authority", time.Now(), life)
 	if err != nil {
 		return err
 	}

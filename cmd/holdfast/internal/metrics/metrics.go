@@ -159,8 +159,8 @@ func (s *Set) Raft(read func() raftstore.Stats) {
 		to.value(raftApplied, float64(now.Applied))
 		to.truth(raftRefused, now.Refused)
 		to.value(raftVoters, float64(now.Voters))
-		to.value(raftAway, float64(len(now.Away)))
-		for _, away := range now.Away {
+		to.value(raftAway, float64(len(now.Unreachable)))
+		for _, away := range now.Unreachable {
 			to.value(raftLeft, float64(away.Since.Unix()), away.Node)
 		}
 		to.count(raftChanges, now.LeaderChanges)

@@ -49,7 +49,7 @@ func everything(raft raftstore.Stats, locks stats.Locks, err error) *Set {
 
 func locks() stats.Locks {
 	counts := stats.NewCounts()
-	counts.ByPrefix.Name([]string{"deploy/", "", "order/", "deploy/"})
+	counts.ByPrefix.Set([]string{"deploy/", "", "order/", "deploy/"})
 	return stats.Locks{Counts: counts}
 }
 
@@ -154,7 +154,7 @@ func TestNamesFollowTheConventions(t *testing.T) {
 // exposed returns the type and the labels of each metric of Holdfast, as docs/metrics.md writes them.
 func exposed(t *testing.T) map[string]string {
 	t.Helper()
-	families, err := everything(raftstore.Stats{Away: []raftstore.Away{{Node: "b"}}}, locks(), nil).registry.Gather()
+	families, err := everything(raftstore.Stats{Unreachable: []raftstore.UnreachableNode{{Node: "b"}}}, locks(), nil).registry.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,7 +45,7 @@ func (c *Command) keyring(ctx context.Context, log *slog.Logger) (*auth.Keyring,
 		if err != nil {
 			return err
 		}
-		ring.Use(file)
+		ring.Replace(file)
 		log.Info("the auth file was reloaded", "tokens", len(file.Entries))
 		warnIfClosed(log, file)
 		return nil
@@ -134,7 +134,7 @@ func serveOn(server *httpserver.Server, listener net.Listener, secure *tls.Confi
 // exposed reports whether other machines can connect to the address without authentication.
 func (c *Command) exposed(at net.Addr) bool {
 	certified := c.TLSClientCA != "" && c.TLSClientAuth == certRequired
-	return c.AuthFile == "" && !certified && !certs.OnLoopback(at)
+	return c.AuthFile == "" && !certified && !certs.IsLoopbackAddr(at)
 }
 
 // checkExposure returns an error if other machines can connect to an address without
@@ -151,7 +151,7 @@ func (c *Command) warn(log *slog.Logger, at net.Addr) {
 	switch {
 	case c.exposed(at):
 		log.Warn("insecure: every client that reaches this address may do everything", "address", at.String())
-	case c.TLSCert == "" && !certs.OnLoopback(at):
+	case c.TLSCert == "" && !certs.IsLoopbackAddr(at):
 		log.Warn("access tokens are sent unencrypted: set --tls-cert and --tls-key, unless a proxy adds TLS", "address", at.String())
 	}
 }

@@ -20,7 +20,7 @@ func TestExpiringCertificatesAreLogged(t *testing.T) {
 	const day = 24 * time.Hour
 	dir := t.TempDir()
 	bubble.Test(t, func(t *testing.T) {
-		authority, err := certs.NewAuthority("test", time.Now(), 300*day)
+		authority, err := certs.NewCA("test", time.Now(), 300*day)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -62,7 +62,7 @@ type auditLast struct{ *logs.Queue }
 
 func (q auditLast) Write(line []byte) (int, error) {
 	if priority(line) == "<5>" {
-		return q.Last().Write(line)
+		return q.Important().Write(line)
 	}
 	return q.Queue.Write(line)
 }
@@ -73,7 +73,7 @@ const flushTime = time.Second
 // end writes the reason why the service ends, after all other lines. The returned error has the
 // exit status of err, but no message: main would block forever if the reader of stderr has stopped.
 func end(lines *logs.Queue, err error) error {
-	lines.End()
+	lines.BeginShutdown()
 	defer lines.Flush(flushTime)
 	if err == nil {
 		return nil

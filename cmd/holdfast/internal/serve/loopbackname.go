@@ -38,7 +38,7 @@ func lookupSoon(host string) ([]net.IP, error) {
 // warnOfLoopbackNames warns of names, other than localhost, that mean only this machine here.
 func warnOfLoopbackNames(log *slog.Logger, names map[string]string, lookup func(host string) ([]net.IP, error)) {
 	for setting, host := range names {
-		if host == "" || certs.Loopback(host) || net.ParseIP(host) != nil {
+		if host == "" || certs.IsLoopbackHost(host) || net.ParseIP(host) != nil {
 			continue
 		}
 		addresses, err := lookup(host)

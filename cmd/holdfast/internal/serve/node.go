@@ -54,7 +54,7 @@ func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Co
 			return nil, nil // Node.Valid reports the error
 		}
 		authenticates := c.AuthFile != "" || c.TLSClientCA != "" // clients; the port for nodes would be open
-		switch here := certs.Loopback(host); {
+		switch here := certs.IsLoopbackHost(host); {
 		case here && !authenticates:
 		case here, c.PeerInsecure:
 			log.Warn("insecure: everyone who reaches the port for nodes can change everything", "address", host)
@@ -156,7 +156,7 @@ func (c *Command) Node(ctx context.Context, url string, log *slog.Logger) (*raft
 	node := &raftstore.Node{
 		ID: string(c.NodeID), PeerAddr: string(c.PeerAddr), PeerListen: string(c.PeerListen), API: url, ElectionTimeout: c.ElectionTimeout,
 		First: c.FirstNode == c.NodeID,
-		Serve: func(service raftstore.Leading, listener net.Listener) func() {
+		Serve: func(service raftstore.LocalLeader, listener net.Listener) func() {
 			return serveLeading(service, listener, log)
 		},
 	}
@@ -193,9 +193,9 @@ func (c *Command) checkReplaced() error {
 }
 
 // serveLeading serves the requests that other nodes forward to this leader.
-func serveLeading(service raftstore.Leading, listener net.Listener, log *slog.Logger) (stop func()) {
+func serveLeading(service raftstore.LocalLeader, listener net.Listener, log *slog.Logger) (stop func()) {
 	server := api.NewServer(api.New(service, api.Options{
-		Backup: service.Backup, Cluster: service, PassedOn: true, Internal: service.Internal(), Lost: storeapi.ErrMayReconnect,
+		Backup: service.Backup, Cluster: service, PassedOn: true, Internal: service.InternalHandlers(), Lost: storeapi.ErrMayReconnect,
 		RevokeLater: service.RevokeLater, Logger: log,
 	}))
 	var serving sync.WaitGroup

@@ -37,7 +37,7 @@ func TestPeerPortWithoutTLSNeedsLoopbackOrAFlag(t *testing.T) {
 }
 
 func TestCertificateForAnotherPeerAddressIsLogged(t *testing.T) {
-	authority, err := certs.NewAuthority("test", time.Now(), time.Hour)
+	authority, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

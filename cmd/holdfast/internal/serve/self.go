@@ -143,5 +143,5 @@ func sameHost(server, address string) bool {
 	}
 	host, _, _ := net.SplitHostPort(address)
 	one, other := strings.ToLower(at.Hostname())+".", strings.ToLower(host)+"."
-	return strings.HasPrefix(one, other) || strings.HasPrefix(other, one) || certs.Loopback(at.Hostname()) && certs.Loopback(host)
+	return strings.HasPrefix(one, other) || strings.HasPrefix(other, one) || certs.IsLoopbackHost(at.Hostname()) && certs.IsLoopbackHost(host)
 }

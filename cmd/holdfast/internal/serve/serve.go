@@ -197,7 +197,7 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 	}
 
 	stop() // the next signal ends the process
-	lines.End()
+	lines.BeginShutdown()
 	watching.Wait()
 	stopRedis()
 	shutDown(log, server, store, context.Cause(ctx))

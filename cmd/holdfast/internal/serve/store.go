@@ -115,13 +115,13 @@ func openDurable(ctx context.Context, c *Command, log *slog.Logger, self *self) 
 	}
 	node, err := c.Node(ctx, self.url, log)
 	if node != nil {
-		node.Waits = self.waits.Store
+		node.OnWaiting = self.waits.Store
 	}
 	if err == nil && node != nil && !raftstore.IsNode(string(c.DataDir)) {
 		err = c.checkJoin(ctx, node, self, log)
 	}
 	if err == nil && node != nil && node.Join != nil {
-		node.MayBegin, err = c.mayBegin(self, log)
+		node.MayBootstrap, err = c.mayBegin(self, log)
 	}
 	if err != nil {
 		return nil, err

@@ -48,12 +48,12 @@ type Options struct {
 
 // Storage has the stores of raft. A write returns when it is on disk.
 type Storage struct {
-	Logs         raft.LogStore
-	Stable       raft.StableStore
-	Snapshots    raft.SnapshotStore
-	WaitsForRoom func() bool // reports whether a write is being repeated because the disk is full; nil for never
-	Gone         func() bool // see Disk.IsGone; nil for never
-	Close        func() error
+	Logs            raft.LogStore
+	Stable          raft.StableStore
+	Snapshots       raft.SnapshotStore
+	WaitingForSpace func() bool // reports whether a write is being repeated because the disk is full; nil for never
+	Lost            func() bool // see Disk.IsGone; nil for never
+	Close           func() error
 }
 
 // Open opens a data directory and checks its content.
@@ -67,7 +67,7 @@ func Open(options Options) (*Disk, error) {
 		return nil, err
 	}
 	d := &Disk{Storage: storage, Log: NewLog(storage.Logs, options.SnapshotBytes), Process: rand.Uint64()}
-	d.Log.Share = 0.7 + 0.3*rand.Float64()
+	d.Log.Jitter = 0.7 + 0.3*rand.Float64()
 	err = d.check(options)
 	if err == nil {
 		d.Terms, err = raftfix.NewTerms(storage.Stable)
@@ -118,7 +118,7 @@ func OpenStorage(options Options) (_ Storage, err error) {
 		log.Close()
 		return Storage{}, fmt.Errorf("the snapshots in %s cannot be used: %w", options.Dir, err)
 	}
-	return Storage{log, log, snapshots, log.WaitsForRoom, goneFrom(options.Dir), func() error {
+	return Storage{log, log, snapshots, log.WaitingForSpace, newLostCheck(options.Dir), func() error {
 		return errors.Join(log.Close(), lock.Close())
 	}}, nil
 }

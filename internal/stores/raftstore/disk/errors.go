@@ -30,7 +30,7 @@ func Damaged(where string, err error) error {
 	case errors.Is(err, syscall.EROFS):
 		remedy = "make its disk writable again, and check it: many systems do this to a disk that has failed. " +
 			"What is there can be saved with holdfast backup --data-dir"
-	case noSync(err):
+	case isSyncUnsupported(err):
 		remedy = onLocalDisk
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		remedy = "raise the limit on open files, and start again: nothing is lost"
@@ -47,7 +47,7 @@ func unusable(dir, done string, err error) error {
 	if errors.Is(err, syscall.EROFS) {
 		return fmt.Errorf("%w; under systemd, the unit needs the line ReadWritePaths=%s", err, dir)
 	}
-	if noSync(err) {
+	if isSyncUnsupported(err) {
 		return fmt.Errorf("%w; %s", err, onLocalDisk)
 	}
 	return err
@@ -58,13 +58,13 @@ const onLocalDisk = "it must be on a disk of this machine, with a file system su
 	"and not on a network share or a shared folder"
 
 // noSync reports whether a file system cannot sync a file or a directory.
-func noSync(err error) bool {
+func isSyncUnsupported(err error) bool {
 	failed, ok := errors.AsType[*fs.PathError](err)
 	return ok && (failed.Op == "sync" || failed.Op == "fsync") && (errors.Is(failed, syscall.EINVAL) || errors.Is(failed, syscall.EBADF))
 }
 
 // NotBegun returns the error for a data directory in which the first entry of the log cannot be written.
-func NotBegun(err error) error {
+func BootstrapError(err error) error {
 	// raft keeps only the text of the cause.
 	full := isFull(err) || strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), errQuota.Error())
 	err = fmt.Errorf("the data directory cannot be written: %w", err)

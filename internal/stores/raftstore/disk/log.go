@@ -25,7 +25,7 @@ type Log struct {
 
 	// A snapshot is due after Share times the usual growth. Share differs between processes, so that the nodes of a cluster,
 	// which have the same log, do not write their snapshots at the same time.
-	Share float64
+	Jitter float64
 
 	limit    int64        // bytes; see Limit
 	snapshot atomic.Int64 // bytes of the last snapshot
@@ -36,12 +36,12 @@ const minSnapshotGrowth = 16 << 20
 
 // NewLog wraps a log. At most limit bytes of entries should follow a snapshot.
 func NewLog(logs raft.LogStore, limit int64) *Log {
-	return &Log{LogStore: logs, WriteTime: stats.NewHistogram(stats.Latencies), Share: 1, limit: limit, Due: make(chan struct{}, 1)}
+	return &Log{LogStore: logs, WriteTime: stats.NewHistogram(stats.Latencies), Jitter: 1, limit: limit, Due: make(chan struct{}, 1)}
 }
 
 // Limit returns the value of Grown at which a snapshot is due.
 func (l *Log) Limit() int64 {
-	return int64(l.Share * float64(min(l.limit, max(minSnapshotGrowth, l.snapshot.Load()))))
+	return int64(l.Jitter * float64(min(l.limit, max(minSnapshotGrowth, l.snapshot.Load()))))
 }
 
 // IsMonotonic reports whether the log refuses gaps. Raft asks, and an embedded interface would hide the answer.

@@ -53,7 +53,7 @@ func TestSnapshotIsDueOnceLogHasGrownByItsSize(t *testing.T) {
 		if due := w.Limit(); due != test.due {
 			t.Errorf("after a snapshot of %d bytes: due after %d, not %d", test.snapshot, due, test.due)
 		}
-		w.Share = 0.75
+		w.Jitter = 0.75
 		if due := w.Limit(); due != test.due/4*3 {
 			t.Errorf("after a snapshot of %d bytes: due after %d, not three quarters of %d", test.snapshot, due, test.due)
 		}

@@ -3,4 +3,4 @@
 package disk
 
 // giveToOwner does nothing on systems where a file inherits its access rights from its directory.
-func giveToOwner(string) error { return nil }
+func chownToDirOwner(string) error { return nil }

@@ -9,7 +9,7 @@ import (
 )
 
 // giveToOwner sets the owner of everything in a directory to that of the directory. Only root can do that.
-func giveToOwner(dir string) error {
+func chownToDirOwner(dir string) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}

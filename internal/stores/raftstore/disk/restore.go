@@ -37,7 +37,7 @@ func BeginRestore(dir string) error {
 // If root has restored the backup, EndRestore changes the owner of the files to that of the directory, since the server runs as
 // that user.
 func EndRestore(dir string) error {
-	if err := giveToOwner(dir); err != nil {
+	if err := chownToDirOwner(dir); err != nil {
 		return err
 	}
 	return errors.Join(os.Remove(filepath.Join(dir, restoringFile)), durable.SyncDir(dir))

@@ -10,9 +10,9 @@ import (
 
 // AwaitCall returns the first greeting of another node, or nil if none arrives within the timeout. Until it returns, it refuses
 // all connections.
-func (p *Port) AwaitCall(ctx context.Context, timeout time.Duration) (*Greeting, error) {
+func (p *Port) AwaitHandshake(ctx context.Context, timeout time.Duration) (*Handshake, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	calls := make(chan *Greeting, 1)
+	handshakes := make(chan *Handshake, 1)
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer cancel()
@@ -21,20 +21,20 @@ func (p *Port) AwaitCall(ctx context.Context, timeout time.Duration) (*Greeting,
 		select {
 		case conn := <-p.accepted:
 			reading.Go(func() {
-				if call := refuseCall(ctx, conn); call != nil {
+				if handshake := rejectHandshake(ctx, conn); handshake != nil {
 					select {
-					case calls <- call:
+					case handshakes <- handshake:
 					default: // AwaitCall needs only the first greeting
 					}
 				}
 			})
-		case call := <-calls:
-			return call, nil
+		case handshake := <-handshakes:
+			return handshake, nil
 		case <-timedOut:
 			reading.Wait() // connections that arrived in time count
 			select {
-			case call := <-calls:
-				return call, nil
+			case handshake := <-handshakes:
+				return handshake, nil
 			default:
 				return nil, nil
 			}
@@ -46,18 +46,18 @@ func (p *Port) AwaitCall(ctx context.Context, timeout time.Duration) (*Greeting,
 
 // refuseCall reads the first line of a connection, and refuses the connection. It returns nil if the line is not a greeting of a
 // node.
-func refuseCall(ctx context.Context, conn net.Conn) *Greeting {
+func rejectHandshake(ctx context.Context, conn net.Conn) *Handshake {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	conn.SetDeadline(time.Now().Add(GreetTimeout))
+	conn.SetDeadline(time.Now().Add(Timeout))
 	line, err := readLine(conn)
 	if err != nil {
 		return nil
 	}
-	call, ok := parseGreeting(line)
+	handshake, ok := parseHandshake(line)
 	if !ok {
 		return nil
 	}
-	fmt.Fprintf(conn, "%sthis node has an empty disk, and is in no cluster yet\n", refusalPrefix)
-	return &call
+	fmt.Fprintf(conn, "%sthis node has an empty disk, and is in no cluster yet\n", rejectionPrefix)
+	return &handshake
 }

@@ -17,7 +17,7 @@ import (
 // Either side may refuse a certificate. The error on the other side then has another type.
 func TestExplainNamesCause(t *testing.T) {
 	authority := func() certs.Pair {
-		made, err := certs.NewAuthority("test", time.Now().Add(-time.Hour), 2*time.Hour)
+		made, err := certs.NewCA("test", time.Now().Add(-time.Hour), 2*time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +58,7 @@ func TestExplainNamesCause(t *testing.T) {
 			}
 		}()
 		p := New(Options{Network: TCP{TLS: func() *tls.Config { return test.client }}})
-		_, err = p.Dial(t.Context(), ForQuestion, Address("n1", l.Addr().String()))
+		_, err = p.Dial(t.Context(), ForRPC, Address("n1", l.Addr().String()))
 		if l.Close(); err == nil {
 			t.Errorf("%s: connected", test.name)
 		} else if got := Explain("n1", err); !strings.Contains(got, test.want) {
@@ -70,7 +70,7 @@ func TestExplainNamesCause(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
-	_, err = New(Options{Network: TCP{}}).Dial(t.Context(), ForQuestion, Address("n1", l.Addr().String()))
+	_, err = New(Options{Network: TCP{}}).Dial(t.Context(), ForRPC, Address("n1", l.Addr().String()))
 	if got := Explain("n1", err); !strings.Contains(got, "refuses connections") {
 		t.Errorf("closed port: %s", got)
 	}

@@ -25,15 +25,15 @@ type Port struct {
 	options     Options
 	cluster, id string // of this node; see Identify
 
-	raft     *listener // connections of each purpose
-	api      *listener
-	answer   func(Question) Reply
-	asking   context.Context // questions are answered until it ends
-	onOther  func(*Greeting) // called when a node of another cluster connects; may be nil
-	socket   net.Listener
-	accepted chan net.Conn // connections whose first line has not been read
-	moved    sync.Map      // the current host:port of nodes, by ID; the log may have earlier ones
-	refusals logs.Throttle // limits log lines about refused connections
+	raft           *listener // connections of each purpose
+	api            *listener
+	handler        func(Request) Response
+	rpcCtx         context.Context  // questions are answered until it ends
+	onOtherCluster func(*Handshake) // called when a node of another cluster connects; may be nil
+	socket         net.Listener
+	accepted       chan net.Conn // connections whose first line has not been read
+	moved          sync.Map      // the current host:port of nodes, by ID; the log may have earlier ones
+	rejectionLog   logs.Throttle // limits log lines about refused connections
 
 	running sync.WaitGroup
 	closing context.Context
@@ -97,8 +97,8 @@ func (p *Port) accept() {
 
 // Serve handles connections until Close, and answers questions until ctx ends. When a node of another cluster connects, Serve
 // refuses the connection, and calls onOther.
-func (p *Port) Serve(ctx context.Context, answer func(Question) Reply, onOther func(*Greeting)) {
-	p.asking, p.answer, p.onOther = ctx, answer, onOther
+func (p *Port) Serve(ctx context.Context, handler func(Request) Response, onOtherCluster func(*Handshake)) {
+	p.rpcCtx, p.handler, p.onOtherCluster = ctx, handler, onOtherCluster
 	p.running.Go(func() {
 		for {
 			select {
@@ -123,26 +123,26 @@ func (p *Port) Close() error {
 // handle answers the first line of a connection, and passes the connection on by its purpose.
 func (p *Port) handle(conn net.Conn) {
 	unhook := context.AfterFunc(p.closing, func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(GreetTimeout))
+	conn.SetDeadline(time.Now().Add(Timeout))
 	line, err := readLine(conn)
 	if err != nil {
 		if secured, ok := conn.(*tls.Conn); ok && !secured.ConnectionState().HandshakeComplete && !certs.LeftBeforeHandshake(err) {
-			p.logRefusal(conn, err.Error())
+			p.logRejection(conn, err.Error())
 		}
 		conn.Close()
 		return
 	}
-	greeting, isNode := parseGreeting(line)
-	if refusal := p.check(greeting, isNode); refusal != "" {
-		p.logRefusal(conn, refusal)
+	handshake, isNode := parseHandshake(line)
+	if reason := p.rejectionReason(handshake, isNode); reason != "" {
+		p.logRejection(conn, reason)
 		if strings.Contains(line, " HTTP/1.") {
-			refuseHTTP(conn)
+			rejectHTTP(conn)
 		} else {
-			conn.Write([]byte(refusalPrefix + refusal + "\n"))
+			conn.Write([]byte(rejectionPrefix + reason + "\n"))
 		}
 		conn.Close()
-		if isNode && greeting.Cluster != p.cluster && p.onOther != nil {
-			p.onOther(&greeting)
+		if isNode && handshake.Cluster != p.cluster && p.onOtherCluster != nil {
+			p.onOtherCluster(&handshake)
 		}
 		return
 	}
@@ -151,20 +151,20 @@ func (p *Port) handle(conn net.Conn) {
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	switch greeting.Purpose {
+	switch handshake.Purpose {
 	case ForRaft:
 		p.running.Add(1)
 		p.raft.put(&raftConn{Conn: conn, closed: sync.OnceFunc(p.running.Done),
 			unhook: context.AfterFunc(p.closing, func() { conn.Close() })})
 	case ForAPI:
 		p.api.put(conn)
-	case ForQuestion:
-		p.answerQuestions(conn)
+	case ForRPC:
+		p.serveRPC(conn)
 	}
 }
 
 // refuseHTTP answers an HTTP request whose first line was read: users may give a client, or --join, this port in place of that of the API.
-func refuseHTTP(conn net.Conn) {
+func rejectHTTP(conn net.Conn) {
 	for more := true; more; { // closing with unread data would reset the connection, and the answer be lost
 		header, _ := readLine(conn)
 		more = strings.TrimSpace(header) != ""
@@ -174,8 +174,8 @@ func refuseHTTP(conn net.Conn) {
 }
 
 // logRefusal logs at most one refusal a second: any program that reaches the port can cause them.
-func (p *Port) logRefusal(conn net.Conn, reason string) {
-	if p.refusals.Allow() {
+func (p *Port) logRejection(conn net.Conn, reason string) {
+	if p.rejectionLog.Allow() {
 		p.options.Logger.Warn("refused a connection at the port for nodes", "from", conn.RemoteAddr().String(), "reason", reason)
 	}
 }

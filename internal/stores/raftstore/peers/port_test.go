@@ -19,7 +19,7 @@ import (
 // A node accepts only connections to itself, in its own cluster.
 func TestGreetingIsChecked(t *testing.T) {
 	p := &Port{cluster: "C", id: "n1"}
-	for line, refusal := range map[string]string{
+	for line, reason := range map[string]string{
 		"holdfast/1 raft C n2 n1": "",
 		"holdfast/1 api C n2 n1":  "",
 		"holdfast/1 ask C n2 n1":  "",
@@ -33,8 +33,8 @@ func TestGreetingIsChecked(t *testing.T) {
 		"GET / HTTP/1.1":          "this port is for nodes of a cluster that speak holdfast/1",
 		"":                        "this port is for nodes of a cluster that speak holdfast/1",
 	} {
-		if got := p.check(parseGreeting(line)); got != refusal {
-			t.Errorf("%q: %q, not %q", line, got, refusal)
+		if got := p.rejectionReason(parseHandshake(line)); got != reason {
+			t.Errorf("%q: %q, not %q", line, got, reason)
 		}
 	}
 }

@@ -10,12 +10,12 @@ import (
 var ErrNotAdmitted = errors.New("this node has an empty disk, and the cluster has not admitted it yet")
 
 // refuse reports whether raft must not get a message. In that case, refuse answers it.
-func (t *Transport) refuse(rpc raft.RPC) bool {
+func (t *Transport) reject(rpc raft.RPC) bool {
 	since, admitted := t.options.Admission()
 	var reason error
 	switch {
-	case t.options.isGone():
-		reason = errGone
+	case t.options.dataDirLost():
+		reason = errDataDirLost
 	case !admitted, isVoteRequest(rpc) && t.lastIndex() < since:
 		reason = ErrNotAdmitted
 	case HasLaterTerm(rpc.Command):

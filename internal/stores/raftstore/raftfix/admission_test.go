@@ -14,12 +14,12 @@ func TestNodeThatIsNotAdmittedRefusesMessages(t *testing.T) {
 	for _, admitted := range []bool{false, true} {
 		m := &Transport{options: Options{Admission: func() (uint64, bool) { return 0, admitted }}}
 		answers, data := make(chan raft.RPCResponse, 1), strings.NewReader("a snapshot")
-		if refused := m.refuse(raft.RPC{Reader: data, RespChan: answers}); refused == admitted {
+		if refused := m.reject(raft.RPC{Reader: data, RespChan: answers}); refused == admitted {
 			t.Errorf("admitted: %v, refused: %v", admitted, refused)
 		}
 		if !admitted {
-			if answer := <-answers; answer.Error != ErrNotAdmitted {
-				t.Errorf("the answer is %+v", answer)
+			if resp := <-answers; resp.Error != ErrNotAdmitted {
+				t.Errorf("the answer is %+v", resp)
 			}
 		}
 		if (data.Len() == 0) == admitted || len(answers) > 0 {
@@ -27,7 +27,7 @@ func TestNodeThatIsNotAdmittedRefusesMessages(t *testing.T) {
 		}
 	}
 	m := &Transport{options: Options{Admission: func() (uint64, bool) { return 0, false }}}
-	if !m.refuse(raft.RPC{RespChan: make(chan raft.RPCResponse, 1)}) {
+	if !m.reject(raft.RPC{RespChan: make(chan raft.RPCResponse, 1)}) {
 		t.Error("a message without data was not refused")
 	}
 }

@@ -79,16 +79,16 @@ func (r recordingFSM) Restore(snapshot io.ReadCloser) error {
 // receive delivers entries of a term that follow the entry prev.
 func (f *follower) receive(t *testing.T, term, prev, prevTerm, commit uint64, entries ...uint64) {
 	t.Helper()
-	sent := &raft.AppendEntriesRequest{
+	req := &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1"), Addr: []byte("n1@")},
 		Term:      term, PrevLogEntry: prev, PrevLogTerm: prevTerm, LeaderCommitIndex: commit,
 	}
 	for _, index := range entries {
-		sent.Entries = append(sent.Entries, &raft.Log{Index: index, Term: term, Type: raft.LogCommand, Data: []byte("x")})
+		req.Entries = append(req.Entries, &raft.Log{Index: index, Term: term, Type: raft.LogCommand, Data: []byte("x")})
 	}
-	answer, delivered := f.network.Deliver(sent, nil)
-	if r, ok := answer.Response.(*raft.AppendEntriesResponse); !delivered || !ok || !r.Success {
-		t.Fatalf("the follower refuses the message: %+v", answer)
+	resp, delivered := f.network.Deliver(req, nil)
+	if r, ok := resp.Response.(*raft.AppendEntriesResponse); !delivered || !ok || !r.Success {
+		t.Fatalf("the follower refuses the message: %+v", resp)
 	}
 	synctest.Wait()
 }

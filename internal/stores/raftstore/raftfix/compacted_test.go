@@ -54,11 +54,11 @@ func TestEntriesInSnapshotAreLeftOut(t *testing.T) {
 				}
 				m := newTransport(t, raftsim.NewTransport(raftsim.NewNetwork(1, 1), 0, "n0@"), memory, nil)
 				defer m.Close()
-				sent := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: c.sent.before, PrevLogTerm: 2, LeaderCommitIndex: c.sent.commit}
+				req := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: c.sent.before, PrevLogTerm: 2, LeaderCommitIndex: c.sent.commit}
 				for index := c.sent.first; index > 0 && index <= c.sent.last; index++ {
-					sent.Entries = append(sent.Entries, &raft.Log{Index: index, Term: 2})
+					req.Entries = append(req.Entries, &raft.Log{Index: index, Term: 2})
 				}
-				go func() { m.Network.(*raftsim.Transport).Receive(raft.RPC{Command: sent}) }()
+				go func() { m.Network.(*raftsim.Transport).Receive(raft.RPC{Command: req}) }()
 				got := (<-m.Consumer()).Command.(*raft.AppendEntriesRequest)
 				given := request{before: got.PrevLogEntry, commit: got.LeaderCommitIndex}
 				if n := len(got.Entries); n > 0 {

@@ -12,16 +12,16 @@ import "github.com/hashicorp/raft"
 // compare.
 //
 // Raft may drop entries from the log concurrently. Then it may refuse the message, and the leader sends it again.
-func (t *Transport) withoutCompacted(sent *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+func (t *Transport) withoutCompacted(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	first, err := t.options.Log.FirstIndex()
-	if err != nil || first > 0 && sent.PrevLogEntry >= first {
-		return capCommitIndex(sent) // raft can compare the entry before them
+	if err != nil || first > 0 && req.PrevLogEntry >= first {
+		return capCommitIndex(req) // raft can compare the entry before them
 	}
 	newest, err := t.newestApplied()
-	if err != nil || newest == nil || sent.PrevLogEntry > newest.Index {
-		return capCommitIndex(sent)
+	if err != nil || newest == nil || req.PrevLogEntry > newest.Index {
+		return capCommitIndex(req)
 	}
-	rest, known := *sent, newest.Index
+	rest, known := *req, newest.Index
 	for len(rest.Entries) > 0 && rest.Entries[0].Index <= known {
 		rest.Entries = rest.Entries[1:]
 	}
@@ -29,7 +29,7 @@ func (t *Transport) withoutCompacted(sent *raft.AppendEntriesRequest) *raft.Appe
 		known = rest.Entries[n-1].Index
 	}
 	// As in capCommitIndex: the snapshot is committed, and raft compares the entries.
-	rest.LeaderCommitIndex = min(sent.LeaderCommitIndex, known)
+	rest.LeaderCommitIndex = min(req.LeaderCommitIndex, known)
 	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0 // nothing to compare
 	return &rest
 }
@@ -40,12 +40,12 @@ func (t *Transport) withoutCompacted(sent *raft.AppendEntriesRequest) *raft.Appe
 // none, the one before ("index of last new entry" in the Raft paper, figure 2). hashicorp/raft v1.7.3 commits up to the last
 // entry of the follower's log instead. That entry may come from a former leader, and be missing on the other nodes: the follower
 // would apply it, and skip the committed entry that later replaces it. Then two owners hold one key with the same version.
-func capCommitIndex(sent *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	covered := sent.PrevLogEntry + uint64(len(sent.Entries))
-	if sent.LeaderCommitIndex <= covered {
-		return sent
+func capCommitIndex(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	covered := req.PrevLogEntry + uint64(len(req.Entries))
+	if req.LeaderCommitIndex <= covered {
+		return req
 	}
-	capped := *sent
+	capped := *req
 	capped.LeaderCommitIndex = covered
 	return &capped
 }

@@ -13,37 +13,37 @@ import (
 // awaitRaft returns when raft has handled all earlier messages. Otherwise raft might write the entries of the snapshot, and newer
 // ones, just after hasSnapshot has read the log. The empty message gets an error, which is ignored.
 func (t *Transport) awaitRaft() {
-	answer := make(chan raft.RPCResponse, 1)
+	resp := make(chan raft.RPCResponse, 1)
 	select {
-	case t.received <- raft.RPC{RespChan: answer}:
+	case t.received <- raft.RPC{RespChan: resp}:
 	case <-t.closed:
 		return
 	}
 	select {
-	case <-answer:
+	case <-resp:
 	case <-t.closed:
 	}
 }
 
 // hasSnapshot reports whether this node already has the entries of a snapshot: it has applied an equal or later snapshot, or its
 // log has the last entry of this one, and so all entries before it. An error also means that raft must not install the snapshot.
-func (t *Transport) hasSnapshot(sent *raft.InstallSnapshotRequest) (bool, error) {
+func (t *Transport) hasSnapshot(req *raft.InstallSnapshotRequest) (bool, error) {
 	term, err := t.options.Terms.GetUint64(KeyCurrentTerm)
-	if err != nil || sent.Term < term {
+	if err != nil || req.Term < term {
 		return false, nil // raft refuses it
 	}
 	var entry raft.Log
-	missing := t.options.Log.GetLog(sent.LastLogIndex, &entry)
-	if missing == nil && entry.Term == sent.LastLogTerm {
+	missing := t.options.Log.GetLog(req.LastLogIndex, &entry)
+	if missing == nil && entry.Term == req.LastLogTerm {
 		return true, nil
 	}
 	// Raft may drop entries from the log at any time, after it has written a snapshot of them.
 	// So the snapshots are read after the log.
-	if newest, err := t.newestApplied(); err == nil && newest != nil && newest.Index >= sent.LastLogIndex {
+	if newest, err := t.newestApplied(); err == nil && newest != nil && newest.Index >= req.LastLogIndex {
 		return true, nil
 	}
 	last, err := t.options.Log.LastIndex()
-	if err != nil || last <= sent.LastLogIndex {
+	if err != nil || last <= req.LastLogIndex {
 		return false, nil
 	}
 	if missing != nil && !errors.Is(missing, raft.ErrLogNotFound) {
@@ -51,9 +51,9 @@ func (t *Transport) hasSnapshot(sent *raft.InstallSnapshotRequest) (bool, error)
 	}
 	if missing == nil {
 		// The leader's entry is committed, so this entry and all after it are not.
-		err = t.options.Log.DeleteRange(sent.LastLogIndex, last)
+		err = t.options.Log.DeleteRange(req.LastLogIndex, last)
 	}
-	t.options.Conflict(last, sent.LastLogIndex)
+	t.options.Conflict(last, req.LastLogIndex)
 	return false, errors.Join(errConflict, err)
 }
 
@@ -77,11 +77,11 @@ func (t *Transport) newestApplied() (*raft.SnapshotMeta, error) {
 
 // acceptSnapshot answers as raft does after installing a snapshot. If the term is new to this node, the leader has to try again
 // after the next heartbeat, which announces the term.
-func (t *Transport) acceptSnapshot(rpc raft.RPC, sent *raft.InstallSnapshotRequest) {
+func (t *Transport) acceptSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	respond(rpc, func() (any, error) {
 		term, err := t.options.Terms.GetUint64(KeyCurrentTerm)
 		return &raft.InstallSnapshotResponse{
-			RPCHeader: sent.RPCHeader, Term: term, Success: err == nil && term == sent.Term,
+			RPCHeader: req.RPCHeader, Term: term, Success: err == nil && term == req.Term,
 		}, nil
 	})
 }

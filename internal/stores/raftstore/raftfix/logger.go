@@ -39,7 +39,7 @@ func (f *repeatFilter) isRepeated(_ hclog.Level, message string, args ...any) bo
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	if at, ok := f.logged[message]; ok && now.Sub(at) < repeatInterval {
+	if addr, ok := f.logged[message]; ok && now.Sub(addr) < repeatInterval {
 		return true
 	}
 	f.logged[message] = now

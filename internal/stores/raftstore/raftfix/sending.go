@@ -23,22 +23,22 @@ var errLaterTerm = errors.New("the message has entries of a later term than its 
 // So a message is sent only while its term is the term on disk. Raft writes a later term
 // before it changes the log for the next leader, so the entries of such a message were read earlier.
 
-func (t *Transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, sent *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
-	if err := t.maySend(sent.Term); err != nil {
+func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if err := t.maySend(req.Term); err != nil {
 		return err
 	}
-	shorten(sent)
-	return t.Network.AppendEntries(id, at, sent, answer)
+	shorten(req)
+	return t.Network.AppendEntries(id, addr, req, resp)
 }
 
-func (t *Transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, sent *raft.InstallSnapshotRequest, answer *raft.InstallSnapshotResponse, data io.Reader) error {
-	if err := t.maySend(sent.Term); err != nil {
+func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if err := t.maySend(req.Term); err != nil {
 		return err
 	}
-	return t.Network.InstallSnapshot(id, at, sent, answer, data)
+	return t.Network.InstallSnapshot(id, addr, req, resp, data)
 }
 
-var errEntriesStall = errors.New("entries of this leader have reached no majority for too long; it lets another node lead")
+var errCommitStalled = errors.New("entries of this leader have reached no majority for too long; it lets another node lead")
 
 // maySend returns an error if this node must not send anything as the leader of a term.
 //
@@ -54,16 +54,16 @@ func (t *Transport) maySend(term uint64) error {
 	switch {
 	case t.options.Terms.Current() != term, r != nil && r.State() != raft.Leader:
 		return errDeposed
-	case t.options.isGone():
-		return errGone
-	case t.options.EntriesStall != nil && t.options.EntriesStall():
-		return errEntriesStall
+	case t.options.dataDirLost():
+		return errDataDirLost
+	case t.options.CommitStalled != nil && t.options.CommitStalled():
+		return errCommitStalled
 	}
 	return nil
 }
 
-func (t *Transport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.Network.AppendEntriesPipeline(id, at)
+func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress) (raft.AppendPipeline, error) {
+	p, err := t.Network.AppendEntriesPipeline(id, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -76,12 +76,12 @@ type leaderPipeline struct {
 	transport *Transport
 }
 
-func (p leaderPipeline) AppendEntries(sent *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if err := p.transport.maySend(sent.Term); err != nil {
+func (p leaderPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if err := p.transport.maySend(req.Term); err != nil {
 		return nil, err
 	}
-	shorten(sent)
-	return p.AppendPipeline.AppendEntries(sent, answer)
+	shorten(req)
+	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
 // Pipeline is a pipeline that closes itself if it is full for longer than a message may take. In hashicorp/raft v1.7.3, the
@@ -89,10 +89,10 @@ func (p leaderPipeline) AppendEntries(sent *raft.AppendEntriesRequest, answer *r
 // term. Shutdown would wait for that goroutine.
 type Pipeline struct{ raft.AppendPipeline }
 
-func (p Pipeline) AppendEntries(sent *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	timer := time.AfterFunc(MessageTimeout, func() { p.AppendPipeline.Close() })
 	defer timer.Stop()
-	return p.AppendPipeline.AppendEntries(sent, answer)
+	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
 // messageBytes limits the bytes of entries in a message, unless a single entry has more.
@@ -102,11 +102,11 @@ const messageBytes = 1 << 20
 // shorten removes entries from the end of a message, for the next message. hashicorp/raft v1.7.3 puts up to 64 entries of any
 // size into a message, and each message has the same timeout, so a follower behind a slow link could never catch up. Raft
 // continues after the last entry that is in the message when the call returns.
-func shorten(sent *raft.AppendEntriesRequest) {
+func shorten(req *raft.AppendEntriesRequest) {
 	bytes := 0
-	for i, entry := range sent.Entries {
+	for i, entry := range req.Entries {
 		if bytes += len(entry.Data); bytes > messageBytes && i > 0 {
-			sent.Entries = sent.Entries[:i]
+			req.Entries = req.Entries[:i]
 			return
 		}
 	}
@@ -115,11 +115,11 @@ func shorten(sent *raft.AppendEntriesRequest) {
 // HasLaterTerm reports whether a message has an entry of a later term than its leader's. No leader has such entries in its log,
 // so the message comes from a deposed leader of a version without the check above.
 func HasLaterTerm(command any) bool {
-	switch sent := command.(type) {
+	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:
-		return sent.PrevLogTerm > sent.Term || slices.ContainsFunc(sent.Entries, func(entry *raft.Log) bool { return entry.Term > sent.Term })
+		return req.PrevLogTerm > req.Term || slices.ContainsFunc(req.Entries, func(entry *raft.Log) bool { return entry.Term > req.Term })
 	case *raft.InstallSnapshotRequest:
-		return sent.LastLogTerm > sent.Term
+		return req.LastLogTerm > req.Term
 	}
 	return false
 }

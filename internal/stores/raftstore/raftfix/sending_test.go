@@ -119,15 +119,15 @@ func TestEntriesOfLaterTermThanLeaderAreRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			answers := make(chan raft.RPCResponse, 1)
 			m := &Transport{options: Options{Admission: isAdmitted}}
-			refused := m.refuse(raft.RPC{Command: c.command, RespChan: answers})
+			refused := m.reject(raft.RPC{Command: c.command, RespChan: answers})
 			if refused != c.refused {
 				t.Fatalf("refused: %v", refused)
 			}
 			if refused {
 				select {
-				case answer := <-answers:
-					if !errors.Is(answer.Error, errLaterTerm) {
-						t.Errorf("the answer is %+v", answer)
+				case resp := <-answers:
+					if !errors.Is(resp.Error, errLaterTerm) {
+						t.Errorf("the answer is %+v", resp)
 					}
 				case <-time.After(time.Minute):
 					t.Error("no answer")
@@ -156,11 +156,11 @@ func TestMessageOfLargeEntriesIsShortened(t *testing.T) {
 		"none":                  {0, 0, 0},
 	} {
 		request := func() *raft.AppendEntriesRequest {
-			sent := &raft.AppendEntriesRequest{}
+			req := &raft.AppendEntriesRequest{}
 			for range c.count {
-				sent.Entries = append(sent.Entries, &raft.Log{Data: make([]byte, c.size)})
+				req.Entries = append(req.Entries, &raft.Log{Data: make([]byte, c.size)})
 			}
-			return sent
+			return req
 		}
 		alone, piped := request(), request()
 		if err := m.AppendEntries("n1", "n1@", alone, nil); err != nil {

@@ -42,10 +42,10 @@ func (t *Transport) limitStalls(rpc raft.RPC) raft.RPC {
 	go func(to chan<- raft.RPCResponse) {
 		defer sender.CloseWithError(raft.ErrTransportShutdown) // no effect after the end
 		select {
-		case answer := <-answers:
+		case resp := <-answers:
 			select {
 			case <-read:
-				to <- answer
+				to <- resp
 			case <-t.closed:
 			}
 		case <-t.closed:

@@ -80,8 +80,8 @@ func TestSnapshotReaderReturnsAllData(t *testing.T) {
 			t.Errorf("%d of %d bytes, %v", len(got), len(data), err)
 		}
 		rpc.Respond("taken", nil)
-		if answer := <-answers; answer.Response != "taken" {
-			t.Errorf("the answer is %+v", answer)
+		if resp := <-answers; resp.Response != "taken" {
+			t.Errorf("the answer is %+v", resp)
 		}
 	})
 }

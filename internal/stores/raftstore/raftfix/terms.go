@@ -59,7 +59,7 @@ func (t *Terms) SetUint64(key []byte, value uint64) error {
 
 // during calls f while the term on disk is this one, and keeps the term from changing until f returns. If the term is another
 // one, it returns false.
-func (t *Terms) during(term uint64, f func()) bool {
+func (t *Terms) withTerm(term uint64, f func()) bool {
 	t.lock <- struct{}{}
 	defer func() { <-t.lock }()
 	if t.term.Load() != term {
@@ -73,8 +73,8 @@ func (t *Terms) during(term uint64, f func()) bool {
 // Heartbeats of another term than the current one go to the main goroutine.
 func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.Network.SetHeartbeatHandler(func(rpc raft.RPC) {
-		sent, ok := rpc.Command.(*raft.AppendEntriesRequest)
-		if t.refuse(rpc) || ok && t.options.Terms.during(sent.Term, func() { handle(rpc) }) {
+		req, ok := rpc.Command.(*raft.AppendEntriesRequest)
+		if t.reject(rpc) || ok && t.options.Terms.withTerm(req.Term, func() { handle(rpc) }) {
 			return
 		}
 		select {

@@ -46,15 +46,15 @@ type Options struct {
 
 	// EntriesStall reports whether entries of this leader have reached no majority for too
 	// long. Nil means never.
-	EntriesStall func() bool
+	CommitStalled func() bool
 
 	// Gone reports whether the disk of this node is gone, so that it must not take part in raft any more. Nil means never.
-	Gone func() bool
+	DataDirLost func() bool
 }
 
-var errGone = errors.New("the data directory of this node is gone, so it takes no part in the cluster")
+var errDataDirLost = errors.New("the data directory of this node is gone, so it takes no part in the cluster")
 
-func (o *Options) isGone() bool { return o.Gone != nil && o.Gone() }
+func (o *Options) dataDirLost() bool { return o.DataDirLost != nil && o.DataDirLost() }
 
 func NewTransport(network Network, options Options) *Transport {
 	t := &Transport{Network: network, options: options, received: make(chan raft.RPC)}
@@ -83,31 +83,31 @@ func (t *Transport) receive() {
 	for {
 		select {
 		case rpc := <-t.Network.Consumer():
-			if t.refuse(rpc) {
+			if t.reject(rpc) {
 				continue
 			}
-			switch sent := rpc.Command.(type) {
+			switch req := rpc.Command.(type) {
 			case *raft.InstallSnapshotRequest:
 				t.awaitRaft()
-				known, err := t.hasSnapshot(sent)
+				known, err := t.hasSnapshot(req)
 				if err != nil {
 					respond(rpc, func() (any, error) { return nil, err })
 					continue
 				}
 				if known {
-					t.acceptSnapshot(rpc, sent)
+					t.acceptSnapshot(rpc, req)
 					continue
 				}
 				rpc = t.limitStalls(rpc)
 			case *raft.AppendEntriesRequest:
-				rpc.Command = t.withoutCompacted(sent)
+				rpc.Command = t.withoutCompacted(req)
 			case *raft.RequestVoteRequest:
-				sent.ID = t.knownVoter(sent.ID)
-				sent.LeadershipTransfer = sent.LeadershipTransfer || t.silentLeader() != ""
+				req.ID = t.knownVoter(req.ID)
+				req.LeadershipTransfer = req.LeadershipTransfer || t.silentLeader() != ""
 			case *raft.RequestPreVoteRequest:
-				sent.ID = t.knownVoter(sent.ID)
+				req.ID = t.knownVoter(req.ID)
 				if leader := t.silentLeader(); leader != "" {
-					sent.Addr = t.EncodePeer("", leader)
+					req.Addr = t.EncodePeer("", leader)
 				}
 			}
 			select {
@@ -123,22 +123,22 @@ func (t *Transport) receive() {
 
 // RequestVote and RequestPreVote ask another node for its vote.
 
-func (t *Transport) RequestVote(id raft.ServerID, at raft.ServerAddress, sent *raft.RequestVoteRequest, answer *raft.RequestVoteResponse) error {
-	if t.options.isGone() {
-		return errGone
+func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if t.options.dataDirLost() {
+		return errDataDirLost
 	}
-	return t.Network.RequestVote(id, at, sent, answer)
+	return t.Network.RequestVote(id, addr, req, resp)
 }
 
-func (t *Transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, sent *raft.RequestPreVoteRequest, answer *raft.RequestPreVoteResponse) error {
-	if t.options.isGone() {
-		return errGone
+func (t *Transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if t.options.dataDirLost() {
+		return errDataDirLost
 	}
-	return t.Network.RequestPreVote(id, at, sent, answer)
+	return t.Network.RequestPreVote(id, addr, req, resp)
 }
 
 // StandNow makes a follower stand for election, as if the leader handed over to it.
-func (t *Transport) StandNow() {
+func (t *Transport) Campaign() {
 	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	select {
 	case t.received <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
@@ -148,13 +148,13 @@ func (t *Transport) StandNow() {
 
 // respond answers a message that raft does not get. It first reads the data after the message, in its own goroutine, since the
 // sender may stop in the middle.
-func respond(rpc raft.RPC, answer func() (any, error)) {
+func respond(rpc raft.RPC, resp func() (any, error)) {
 	if rpc.Reader == nil {
-		rpc.Respond(answer())
+		rpc.Respond(resp())
 		return
 	}
 	go func() {
 		io.Copy(io.Discard, rpc.Reader)
-		rpc.Respond(answer())
+		rpc.Respond(resp())
 	}()
 }

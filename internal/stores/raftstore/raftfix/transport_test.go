@@ -57,10 +57,10 @@ func TestSnapshotOfKnownEntriesIsNotInstalled(t *testing.T) {
 					if !c.raft {
 						t.Error("raft gets the snapshot")
 					}
-				case answer := <-answers:
-					r, ok := answer.Response.(*raft.InstallSnapshotResponse)
-					if c.raft || ok && r.Success != c.success || (answer.Error != nil) != c.conflict || data.Len() > 0 {
-						t.Errorf("the answer is %+v, %v, and %d bytes are unread", answer.Response, answer.Error, data.Len())
+				case resp := <-answers:
+					r, ok := resp.Response.(*raft.InstallSnapshotResponse)
+					if c.raft || ok && r.Success != c.success || (resp.Error != nil) != c.conflict || data.Len() > 0 {
+						t.Errorf("the answer is %+v, %v, and %d bytes are unread", resp.Response, resp.Error, data.Len())
 					}
 				}
 				if conflict != c.conflict {
@@ -86,19 +86,19 @@ func TestSnapshotOfEntriesBeingWrittenIsNotInstalled(t *testing.T) {
 		}
 		written := make(chan raft.RPCResponse, 1)
 		go func() {
-			answer, _ := f.network.Deliver(entries, nil)
-			written <- answer
+			resp, _ := f.network.Deliver(entries, nil)
+			written <- resp
 		}()
 		synctest.Wait() // until raft waits for the disk
 		data := []byte("state")
-		answer, _ := f.network.Deliver(&raft.InstallSnapshotRequest{
+		resp, _ := f.network.Deliver(&raft.InstallSnapshotRequest{
 			RPCHeader: from, SnapshotVersion: 1, Term: 2, LastLogIndex: 8, LastLogTerm: 2,
 			Configuration: raft.EncodeConfiguration(members), ConfigurationIndex: 1, Size: int64(len(data)),
 		}, data)
 		if r, ok := (<-written).Response.(*raft.AppendEntriesResponse); !ok || !r.Success {
 			t.Errorf("the answer to the entries is %+v", r)
 		}
-		if r, ok := answer.Response.(*raft.InstallSnapshotResponse); !ok || !r.Success {
+		if r, ok := resp.Response.(*raft.InstallSnapshotResponse); !ok || !r.Success {
 			t.Errorf("the answer to the snapshot is %+v", r)
 		}
 		if last, _ := f.disk.LastIndex(); last != 10 {
@@ -145,12 +145,12 @@ func TestSnapshotThatWasNotRestoredIsInstalledAgain(t *testing.T) {
 		f.restoreErrors = []error{errors.New("too many open files")}
 		members := raft.Configuration{Servers: []raft.Server{{ID: "n0", Address: "n0@"}, {ID: "n1", Address: "n1@"}, {ID: "n2", Address: "n2@"}}}
 		for _, taken := range []bool{false, true} {
-			answer, _ := f.network.Deliver(&raft.InstallSnapshotRequest{
+			resp, _ := f.network.Deliver(&raft.InstallSnapshotRequest{
 				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1"), Addr: []byte("n1@")}, SnapshotVersion: 1,
 				Term: 2, LastLogIndex: 9, LastLogTerm: 2, ConfigurationIndex: 1, Size: 5, Configuration: raft.EncodeConfiguration(members),
 			}, []byte("state"))
-			if r, ok := answer.Response.(*raft.InstallSnapshotResponse); !ok || r.Success != taken {
-				t.Errorf("the answer is %+v, %v; taken: %v", answer.Response, answer.Error, taken)
+			if r, ok := resp.Response.(*raft.InstallSnapshotResponse); !ok || r.Success != taken {
+				t.Errorf("the answer is %+v, %v; taken: %v", resp.Response, resp.Error, taken)
 			}
 			if applied := f.raft.AppliedIndex(); (applied == 9) != taken {
 				t.Errorf("applied up to %d; taken: %v", applied, taken)

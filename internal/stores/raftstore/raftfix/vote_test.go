@@ -48,13 +48,13 @@ func TestCrashDuringVoteLeavesWholeVoteOrNone(t *testing.T) {
 				defer func() { node.Shutdown().Error() }()
 				_, from := raft.NewInmemTransport(candidate)
 				from.Connect(self, transport)
-				var answer raft.RequestVoteResponse
+				var resp raft.RequestVoteResponse
 				err = from.RequestVote(self, self, &raft.RequestVoteRequest{
 					RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(candidate), Addr: []byte(candidate)},
 					Term:      5, LastLogIndex: 1, LastLogTerm: 1,
-				}, &answer)
-				if err != nil || answer.Granted {
-					t.Errorf("a candidate with a shorter log gets %+v, %v", answer, err)
+				}, &resp)
+				if err != nil || resp.Granted {
+					t.Errorf("a candidate with a shorter log gets %+v, %v", resp, err)
 				}
 			})
 		})

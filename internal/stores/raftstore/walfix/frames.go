@@ -34,21 +34,21 @@ type writes struct {
 }
 
 // scan returns the complete writes at the beginning of a file, and the data after them.
-func scan(name string) (whole writes, rest []byte, err error) {
+func scan(name string) (complete writes, rest []byte, err error) {
 	file, err := os.Open(name)
 	if err != nil {
-		return whole, nil, err
+		return complete, nil, err
 	}
 	defer file.Close()
-	if whole, err = wholeWrites(file); err != nil {
-		return whole, nil, err
+	if complete, err = readCompleteWrites(file); err != nil {
+		return complete, nil, err
 	}
-	rest, err = readData(io.NewSectionReader(file, int64(whole.end), math.MaxInt64-int64(whole.end)))
-	return whole, rest, err
+	rest, err = readData(io.NewSectionReader(file, int64(complete.end), math.MaxInt64-int64(complete.end)))
+	return complete, rest, err
 }
 
 // wholeWrites reads up to the first incomplete write. It keeps little of the file in memory.
-func wholeWrites(file io.Reader) (whole writes, err error) {
+func readCompleteWrites(file io.Reader) (complete writes, err error) {
 	r, sum, at := bufio.NewReaderSize(file, 64<<10), crc32.New(castagnoli), fileHeader
 	_, err = io.CopyN(sum, r, fileHeader)
 	for err == nil {
@@ -60,13 +60,13 @@ func wholeWrites(file io.Reader) (whole writes, err error) {
 			next.index += at
 		}
 		at += next.end
-		whole = writes{end: at, entries: whole.entries + next.entries, index: next.index}
+		complete = writes{end: at, entries: complete.entries + next.entries, index: next.index}
 		sum.Reset()
 	}
 	if err == io.EOF {
 		err = nil
 	}
-	return whole, err
+	return complete, err
 }
 
 // readWrite reads the next write. Offsets are relative to its beginning. It returns no end if the write is not complete, and
@@ -125,7 +125,7 @@ func readData(file io.Reader) (data []byte, err error) {
 
 // hasWholeWrite reports whether a complete write follows the first incomplete one in the data. Each write begins when the
 // previous one is on disk. So the incomplete write was damaged later, and not torn by a crash.
-func hasWholeWrite(rest []byte) bool {
+func hasCompleteWrite(rest []byte) bool {
 	r := bufio.NewReader(nil)
 	for at := frameHeader; at+frameHeader <= len(rest); at += frameHeader {
 		if kind := rest[at]; kind != frameEntry && kind != frameIndex {

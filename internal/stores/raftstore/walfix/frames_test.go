@@ -9,19 +9,19 @@ import (
 
 // A complete write is found at every offset at which a frame may begin.
 func TestWholeWriteIsFoundBehindDamage(t *testing.T) {
-	whole := make([]byte, 32)
-	binary.LittleEndian.PutUint32(whole, frameEntry)
-	binary.LittleEndian.PutUint32(whole[4:], 13) // of 16, with its padding
-	copy(whole[frameHeader:], "thirteen byte")
-	binary.LittleEndian.PutUint32(whole[24:], frameCommit)
-	binary.LittleEndian.PutUint32(whole[28:], crc32.Checksum(whole[:24], castagnoli))
+	complete := make([]byte, 32)
+	binary.LittleEndian.PutUint32(complete, frameEntry)
+	binary.LittleEndian.PutUint32(complete[4:], 13) // of 16, with its padding
+	copy(complete[frameHeader:], "thirteen byte")
+	binary.LittleEndian.PutUint32(complete[24:], frameCommit)
+	binary.LittleEndian.PutUint32(complete[28:], crc32.Checksum(complete[:24], castagnoli))
 	for at := frameHeader; at <= 5*frameHeader; at += frameHeader {
-		rest := append(bytes.Repeat([]byte{0xff}, at), whole...)
-		if !hasWholeWrite(rest) {
+		rest := append(bytes.Repeat([]byte{0xff}, at), complete...)
+		if !hasCompleteWrite(rest) {
 			t.Errorf("at %d: not found", at)
 		}
 		for i := at; i < len(rest); i++ {
-			if rest[i] ^= 1; hasWholeWrite(rest) {
+			if rest[i] ^= 1; hasCompleteWrite(rest) {
 				t.Errorf("at %d: with byte %d changed it is found", at, i-at)
 			}
 			rest[i] ^= 1

@@ -34,7 +34,7 @@ func Open(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Log, error
 }
 
 // WaitsForRoom reports whether a failed write is being repeated until the disk has space.
-func (l *Log) WaitsForRoom() bool { return l.meta.retrying.Load() }
+func (l *Log) WaitingForSpace() bool { return l.meta.retrying.Load() }
 
 // Close closes the log, even while a failed write is being repeated.
 func (l *Log) Close() error {

@@ -80,26 +80,26 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 		return state, nil
 	}
 	name := filepath.Join(dir, segment.FileName(*newest))
-	whole, rest, err := scan(name)
+	complete, rest, err := scan(name)
 	if errors.Is(err, os.ErrNotExist) {
 		return state, nil // a crash prevented its creation
 	}
 	if err != nil {
 		return state, err
 	}
-	if hasWholeWrite(rest) {
-		return state, errDamaged(name, whole.end)
+	if hasCompleteWrite(rest) {
+		return state, errDamaged(name, complete.end)
 	}
 	if m.torn = len(bytes.TrimRight(rest, "\x00")); m.torn > 0 {
-		if err := zeroRange(name, whole.end, m.torn); err != nil {
+		if err := zeroRange(name, complete.end, m.torn); err != nil {
 			return state, err
 		}
 	}
-	if whole.index == 0 {
+	if complete.index == 0 {
 		return state, nil
 	}
 	// The file is full, but a crash prevented the record of that. Raft-wal would neither write to it nor begin another file.
-	newest.SealTime, newest.IndexStart, newest.MaxIndex = time.Now(), uint64(whole.index), newest.BaseIndex+uint64(whole.entries)-1
+	newest.SealTime, newest.IndexStart, newest.MaxIndex = time.Now(), uint64(complete.index), newest.BaseIndex+uint64(complete.entries)-1
 	state.Segments = append(state.Segments, types.SegmentInfo{
 		ID: state.NextSegmentID, BaseIndex: newest.MaxIndex + 1, MinIndex: newest.MaxIndex + 1,
 		SizeLimit: newest.SizeLimit, Codec: newest.Codec, CreateTime: time.Now(),

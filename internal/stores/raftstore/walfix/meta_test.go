@@ -88,7 +88,7 @@ func changeFirstFile(t *testing.T, dir string, change func(b []byte, end int)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := wholeWrites(bytes.NewReader(b))
+	all, err := readCompleteWrites(bytes.NewReader(b))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,18 +182,18 @@ func TestDamageAnywhereBeforeLastWriteIsFound(t *testing.T) {
 	}
 	log.Close()
 	names, _ := filepath.Glob(filepath.Join(dir, "*.wal"))
-	whole, err := os.ReadFile(names[0])
+	complete, err := os.ReadFile(names[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	whole = whole[:64<<10]
-	last := bytes.Index(whole, []byte("entry 4")) - 64 // before the last write, or early in it
+	complete = complete[:64<<10]
+	last := bytes.Index(complete, []byte("entry 4")) - 64 // before the last write, or early in it
 	for at := range last {
-		whole[at] ^= 1
-		if all, err := wholeWrites(bytes.NewReader(whole)); err != nil || !hasWholeWrite(whole[all.end:]) {
+		complete[at] ^= 1
+		if all, err := readCompleteWrites(bytes.NewReader(complete)); err != nil || !hasCompleteWrite(complete[all.end:]) {
 			t.Fatalf("byte %d of %d: %v, and nothing behind %d", at, last, err, all.end)
 		}
-		whole[at] ^= 1
+		complete[at] ^= 1
 	}
 }
 
@@ -211,12 +211,12 @@ func TestLargeHoleIsDamage(t *testing.T) {
 	}
 	log.Close()
 	names, _ := filepath.Glob(filepath.Join(dir, "*.wal"))
-	whole, err := os.ReadFile(names[0])
+	complete, err := os.ReadFile(names[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	clear(whole[4<<10 : 5<<19])
-	writeAt(t, names[0], whole)
+	clear(complete[4<<10 : 5<<19])
+	writeAt(t, names[0], complete)
 	if _, err := Open(dir, slog.New(slog.DiscardHandler), hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "is damaged after byte") {
 		t.Errorf("opened: %v", err)
 	}

@@ -37,12 +37,12 @@ func (s segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, 
 // points to, even if it is damaged.
 func (s segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	name := filepath.Join(s.dir, segment.FileName(info))
-	whole, _, err := scan(name)
+	complete, _, err := scan(name)
 	if err != nil {
 		return nil, err
 	}
-	if whole.index == 0 {
-		return nil, errDamaged(name, whole.end)
+	if complete.index == 0 {
+		return nil, errDamaged(name, complete.end)
 	}
 	return s.SegmentFiler.Open(info)
 }
@@ -163,13 +163,13 @@ func (t *tailSegment) Close() error {
 // removeSeal overwrites everything after the last entries of a file with zeros: their index,
 // which may or may not be on disk.
 func removeSeal(name string) error {
-	whole, rest, err := scan(name)
+	complete, rest, err := scan(name)
 	if err != nil {
 		return err
 	}
-	end := whole.end
-	if whole.index > 0 {
-		end = whole.index - frameHeader
+	end := complete.end
+	if complete.index > 0 {
+		end = complete.index - frameHeader
 	}
-	return zeroRange(name, end, whole.end-end+len(bytes.TrimRight(rest, "\x00")))
+	return zeroRange(name, end, complete.end-end+len(bytes.TrimRight(rest, "\x00")))
 }

@@ -20,7 +20,7 @@ func TestAnnouncementIsRepeatedUntilNodeAnswers(t *testing.T) {
 		back := takeDown(late)
 		heard := make(chan bool, 1)
 		go func() { heard <- leader.running().Announce(context.Background(), []byte(`"text"`)) }()
-		time.Sleep(announcePause + announcePause/4)
+		time.Sleep(announceRetryInterval + announceRetryInterval/4)
 		back()
 		late.running().OnAnnouncement(func(context.Context, []byte) bool { return true })
 		if !<-heard {
@@ -38,7 +38,7 @@ func TestFollowerContinuesRelease(t *testing.T) {
 		leader := w.leader()
 		l, follower := leader.running(), w.nodes[(leader.index+1)%3].running()
 		ctx := context.Background()
-		keys := make([]string, 2*maxHoldsAsked+1)
+		keys := make([]string, 2*maxHoldsPerRequest+1)
 		for i := range keys {
 			keys[i] = fmt.Sprint("k", i)
 		}

@@ -25,54 +25,54 @@ const (
 )
 
 // maxInternal is the maximum size of the body of such a request in bytes.
-const maxInternal = 16 << 20
+const maxInternalBody = 16 << 20
 
 // Internal returns the handlers of these requests, by path.
-func (l Leading) Internal() map[string]http.HandlerFunc {
+func (l LocalLeader) InternalHandlers() map[string]http.HandlerFunc {
 	return map[string]http.HandlerFunc{
 		updatePath:   leaderHandler(l, "updates", l.update),
 		transactPath: leaderHandler(l, "transaction", l.Transact),
 		getMultiPath: leaderHandler(l, "keys", l.GetMulti),
-		revokePath: leaderHandler(l, "revocation", func(ctx context.Context, r revocation) (revoked, error) {
+		revokePath: leaderHandler(l, "revocation", func(ctx context.Context, r revokeRequest) (revokeResponse, error) {
 			left, err := l.Revoke(ctx, r.UID, r.Tokens)
-			return revoked{leftNames[left]}, err
+			return revokeResponse{revokeResultNames[left]}, err
 		}),
 		announcePath: l.serveAnnouncement,
 	}
 }
 
 // update makes changes for a node of 6b439c89, which sends those that need no owner to updatePath.
-func (l Leading) update(ctx context.Context, updates []storeapi.Update) (bool, error) {
+func (l LocalLeader) update(ctx context.Context, updates []storeapi.Update) (bool, error) {
 	t, err := l.Transact(ctx, storeapi.Transaction{Changes: updates, Keep: true})
 	return t.Done, err
 }
 
 // leaderHandler returns the handler of a request to the leader. Its body and its answer are the JSON of Q and A.
-func leaderHandler[Q, A any](l Leading, name string, call func(context.Context, Q) (A, error)) http.HandlerFunc {
+func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Context, Q) (A, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var request Q
-		var answer A
-		err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxInternal)).Decode(&request)
+		var response A
+		err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxInternalBody)).Decode(&request)
 		switch {
 		case err != nil:
 			err = holdfast.Invalid("%s: %v", name, err)
 		case !l.s.leading.Load():
 			err = errNoLeader()
 		default:
-			answer, err = call(r.Context(), request)
+			response, err = call(r.Context(), request)
 		}
 		if err != nil {
-			refuse(w, err)
+			writeError(w, err)
 			return
 		}
-		text, _ := json.Marshal(answer) // without a line break, which other nodes do not expect after a bool
+		text, _ := json.Marshal(response) // without a line break, which other nodes do not expect after a bool
 		w.Write(text)
 	}
 }
 
 // post sends an internal request with a JSON body, and returns the answer and its status. The error is a refusal with
 // CodeUnavailable.
-func (l *nodeClient) post(ctx context.Context, path string, body any) (answer []byte, status int, err error) {
+func (l *nodeClient) post(ctx context.Context, path string, body any) (data []byte, status int, err error) {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return nil, 0, err
@@ -81,18 +81,18 @@ func (l *nodeClient) post(ctx context.Context, path string, body any) (answer []
 	if err != nil {
 		return nil, 0, err
 	}
-	response, err := l.plain.RoundTrip(request)
+	response, err := l.transport.RoundTrip(request)
 	if err == nil {
 		defer response.Body.Close()
-		answer, err = io.ReadAll(response.Body)
+		data, err = io.ReadAll(response.Body)
 	}
 	if err != nil {
-		refusal := holdfast.Unavailable(err, "the other node does not answer: %v", err)
+		apiErr := holdfast.Unavailable(err, "the other node does not answer: %v", err)
 		op, ok := errors.AsType[*net.OpError](err)
-		refusal.OutcomeUnknown = !ok || op.Op != "dial"
-		return nil, 0, refusal
+		apiErr.OutcomeUnknown = !ok || op.Op != "dial"
+		return nil, 0, apiErr
 	}
-	return answer, response.StatusCode, nil
+	return data, response.StatusCode, nil
 }
 
 // errNoTransactions is the response of a leader of 6b439c89 to a transaction while it cannot raise
@@ -100,7 +100,7 @@ func (l *nodeClient) post(ctx context.Context, path string, body any) (answer []
 var errNoTransactions = errors.New("the leader does not accept transactions yet")
 
 // ask is post for a request whose answer is JSON too.
-func (l *nodeClient) ask(ctx context.Context, path string, body, answer any) error {
+func (l *nodeClient) postJSON(ctx context.Context, path string, body, result any) error {
 	text, status, err := l.post(ctx, path, body)
 	switch {
 	case err != nil:
@@ -108,22 +108,22 @@ func (l *nodeClient) ask(ctx context.Context, path string, body, answer any) err
 	case status == http.StatusNotImplemented && path == transactPath:
 		return errNoTransactions
 	case status != http.StatusOK:
-		refusal := wire.ReadError(text)
-		refusal.RetryAfter = time.Second
-		return refusal
+		apiErr := wire.ReadError(text)
+		apiErr.RetryAfter = time.Second
+		return apiErr
 	}
-	if err := json.Unmarshal(text, answer); err != nil {
+	if err := json.Unmarshal(text, result); err != nil {
 		return holdfast.Unknown(holdfast.Unavailable(err, "the leader has sent an answer that this node does not understand"))
 	}
 	return nil
 }
 
 // refuse answers an internal request with an error.
-func refuse(w http.ResponseWriter, err error) {
-	refusal, ok := errors.AsType[*holdfast.Error](err)
+func writeError(w http.ResponseWriter, err error) {
+	apiErr, ok := errors.AsType[*holdfast.Error](err)
 	if !ok {
-		refusal = &holdfast.Error{Code: holdfast.CodeUnavailable, Message: err.Error(), OutcomeUnknown: true}
+		apiErr = &holdfast.Error{Code: holdfast.CodeUnavailable, Message: err.Error(), OutcomeUnknown: true}
 	}
-	w.WriteHeader(wire.Status(refusal.Code))
-	w.Write(wire.AppendError(nil, refusal))
+	w.WriteHeader(wire.Status(apiErr.Code))
+	w.Write(wire.AppendError(nil, apiErr))
 }

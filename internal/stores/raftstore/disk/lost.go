@@ -14,12 +14,12 @@ import (
 // them. Besides, it creates and removes other files by their path, which may lead to the files of another server by then.
 
 // IsGone reports whether the path of the data directory no longer leads to the files that are open.
-func (d *Disk) IsGone() bool { return d.Gone != nil && d.Gone() }
+func (d *Disk) IsLost() bool { return d.Lost != nil && d.Lost() }
 
 // goneFrom returns the function for Storage.Gone. It watches a file that stays as long as the directory is in use, and which bbolt locks.
 // An error that does not say that the file is missing counts as no change. Nothing is watched if the absolute path cannot be followed, or
 // if the file seems to be another one each time, as on some network file systems.
-func goneFrom(dir string) func() bool {
+func newLostCheck(dir string) func() bool {
 	path := filepath.Join(dir, "log", metadb.FileName)
 	if absolute, err := filepath.Abs(path); err == nil { // the working directory may be moved, too
 		path = absolute

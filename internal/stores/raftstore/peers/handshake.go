@@ -18,30 +18,30 @@ import (
 //
 // The answer is the line "ok", or "no" and a reason. So a node never handles a message for another cluster, or for the former
 // node at its address. FROM is only logged.
-type Greeting struct{ Purpose, Cluster, From, To string }
+type Handshake struct{ Purpose, Cluster, From, To string }
 
 const (
-	ForRaft     = "raft" // the messages of hashicorp/raft
-	ForAPI      = "api"  // the API of the leader, for requests that a follower forwards
-	ForQuestion = "ask"  // see Question
+	ForRaft = "raft" // the messages of hashicorp/raft
+	ForAPI  = "api"  // the API of the leader, for requests that a follower forwards
+	ForRPC  = "ask"  // see Question
 )
 
 const (
-	protocol      = "holdfast/1"
-	maxLine       = 512 // bytes
-	refusalPrefix = "no "
+	protocol        = "holdfast/1"
+	maxLine         = 512 // bytes
+	rejectionPrefix = "no "
 
 	// GreetTimeout limits how long connecting, a first line or the answer to a question may take.
-	GreetTimeout = 5 * time.Second
+	Timeout = 5 * time.Second
 )
 
 // parseGreeting returns false if the line is not a greeting of a node.
-func parseGreeting(line string) (Greeting, bool) {
+func parseHandshake(line string) (Handshake, bool) {
 	words := strings.Split(line, " ")
 	if len(words) != 5 || words[0] != protocol || !isPrintable(line) {
-		return Greeting{}, false
+		return Handshake{}, false
 	}
-	return Greeting{words[1], words[2], words[3], words[4]}, true
+	return Handshake{words[1], words[2], words[3], words[4]}, true
 }
 
 // isPrintable reports whether a line may be logged unchanged.
@@ -50,22 +50,22 @@ func isPrintable(line string) bool {
 }
 
 // check returns the reason to refuse a connection; "" if there is none.
-func (p *Port) check(greeting Greeting, isNode bool) (refusal string) {
+func (p *Port) rejectionReason(handshake Handshake, isNode bool) (reason string) {
 	switch {
 	case !isNode:
 		return "this port is for nodes of a cluster that speak " + protocol
-	case greeting.Cluster != p.cluster:
-		return fmt.Sprintf("node %s is of cluster %s, not of %s", p.id, p.cluster, greeting.Cluster)
-	case greeting.To != p.id:
-		return fmt.Sprintf("this is node %s, not %s", p.id, greeting.To)
-	case greeting.Purpose != ForRaft && greeting.Purpose != ForAPI && greeting.Purpose != ForQuestion:
-		return fmt.Sprintf("this node knows no connections for %q", greeting.Purpose)
+	case handshake.Cluster != p.cluster:
+		return fmt.Sprintf("node %s is of cluster %s, not of %s", p.id, p.cluster, handshake.Cluster)
+	case handshake.To != p.id:
+		return fmt.Sprintf("this is node %s, not %s", p.id, handshake.To)
+	case handshake.Purpose != ForRaft && handshake.Purpose != ForAPI && handshake.Purpose != ForRPC:
+		return fmt.Sprintf("this node knows no connections for %q", handshake.Purpose)
 	}
 	return ""
 }
 
 func (p *Port) Dial(ctx context.Context, purpose string, node raft.ServerAddress) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, GreetTimeout)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	id, address := SplitAddress(node)
 	conn, err := p.options.Network.Dial(ctx, address)
@@ -78,7 +78,7 @@ func (p *Port) Dial(ctx context.Context, purpose string, node raft.ServerAddress
 	if err == nil {
 		line, err = readLine(conn)
 	}
-	reason, refused := strings.CutPrefix(line, refusalPrefix)
+	reason, refused := strings.CutPrefix(line, rejectionPrefix)
 	switch {
 	case !unhook():
 		err = context.Cause(ctx)

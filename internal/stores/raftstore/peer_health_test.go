@@ -56,11 +56,11 @@ func TestLostMajorityIsNamed(t *testing.T) {
 		if c, err := left.running().Cluster(context.Background()); err != nil || !strings.Contains(c.Problem, sentence) {
 			t.Errorf("the state of the cluster has the problem %q, %v", c.Problem, err)
 		}
-		if away := len(left.running().RaftStats().Away); away != 2 {
+		if away := len(left.running().RaftStats().Unreachable); away != 2 {
 			t.Errorf("%d voters are absent", away)
 		}
 		back()
-		w.eventually("both are back", func() bool { return len(left.running().RaftStats().Away) == 0 })
+		w.eventually("both are back", func() bool { return len(left.running().RaftStats().Unreachable) == 0 })
 		w.eventually("the cluster has no problem", func() bool {
 			c, err := left.running().Cluster(context.Background())
 			return err == nil && c.Problem == ""
@@ -85,13 +85,13 @@ func TestLastMajorityIsLogged(t *testing.T) {
 		w.leader()
 		const warning = `msg="if one more node stops, no lock is granted`
 		first := takeDown(w.nodes[3])
-		time.Sleep(2 * absenceNotice)
+		time.Sleep(2 * quorumWarningDelay)
 		if strings.Contains(log.String(), warning) {
 			t.Error("the leader warns with four of five nodes")
 		}
 		log.Take()
 		second := takeDown(w.nodes[4])
-		time.Sleep(2 * absenceNotice)
+		time.Sleep(2 * quorumWarningDelay)
 		text := log.String()
 		if strings.Count(text, warning) != 1 || !strings.Contains(text, `remove="holdfast cluster remove n3; holdfast cluster remove n4"`) {
 			t.Errorf("with three of five nodes: %s", text)

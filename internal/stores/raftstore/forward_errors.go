@@ -12,13 +12,13 @@ import (
 // something at the leader, that ends there: the leader notices the end of the connection, or the hold expires.
 
 // forwarding is the transport of a nodeClient.
-type forwarding struct{ *http.Transport }
+type forwardingTransport struct{ *http.Transport }
 
 // unknownKey is the key under which the ctx of a lock request has a pointer to a bool: whether its outcome is unknown.
 type unknownKey struct{}
 
 // OutcomeUnknown is called by the client.
-func (forwarding) OutcomeUnknown(ctx context.Context) {
+func (forwardingTransport) OutcomeUnknown(ctx context.Context) {
 	if unknown, ok := ctx.Value(unknownKey{}).(*bool); ok {
 		*unknown = true
 	}
@@ -29,24 +29,24 @@ func (forwarding) OutcomeUnknown(ctx context.Context) {
 func (l *nodeClient) lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	unknown := false
 	grant, err := l.Client.Lock(context.WithValue(ctx, unknownKey{}, &unknown), req)
-	return grant, gaveUp(ctx, err, unknown)
+	return grant, cancellationError(ctx, err, unknown)
 }
 
 // Unlock is that of the client. The store repeats it, in turn with later requests for the same hold.
 func (l *nodeClient) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	keys, err := l.Client.Unlock(ctx, req)
-	return keys, gaveUp(ctx, err, true)
+	return keys, cancellationError(ctx, err, true)
 }
 
 // Extend is that of the client.
 func (l *nodeClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	extension, err := l.Client.Extend(ctx, req)
-	return extension, gaveUp(ctx, err, true)
+	return extension, cancellationError(ctx, err, true)
 }
 
 // gaveUp returns the error of a request. If its ctx has ended with an error of ours, that is returned, with OutcomeUnknown in a copy
 // if the request may have had an effect.
-func gaveUp(ctx context.Context, err error, unknown bool) error {
+func cancellationError(ctx context.Context, err error, unknown bool) error {
 	refusal, ours := context.Cause(ctx).(*holdfast.Error)
 	switch {
 	case err == nil || !ours:

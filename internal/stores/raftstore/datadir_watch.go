@@ -15,13 +15,13 @@ import (
 // neither leads nor votes, and accepts no entries.
 
 // goneInterval is the time between two checks of the data directory.
-const goneInterval = time.Second
+const dataDirCheckInterval = time.Second
 
 // watchDir returns when the data directory is gone, or the store is closed.
-func (s *Store) watchDir() {
-	for timing.Sleep(s.ctx, goneInterval) {
+func (s *Store) watchDataDir() {
+	for timing.Sleep(s.ctx, dataDirCheckInterval) {
 		// Twice, since a file system may be away for a moment.
-		if !s.disk.IsGone() || !timing.Sleep(s.ctx, goneInterval) || !s.disk.IsGone() {
+		if !s.disk.IsLost() || !timing.Sleep(s.ctx, dataDirCheckInterval) || !s.disk.IsLost() {
 			continue
 		}
 		remedy := "save the locks before you stop this server: holdfast backup > locks.backup, then holdfast restore locks.backup --data-dir DIR"
@@ -32,25 +32,25 @@ func (s *Store) watchDir() {
 		dir, _ := filepath.Abs(s.options.Dir)
 		s.options.Logger.Error("the data directory was removed, moved, or covered by a mount: no new locks are granted, and the next start would not find the present ones",
 			"dir", dir, "remedy", remedy)
-		s.gone.Store(true)
-		close(s.goneNoticed)
+		s.dataDirLost.Store(true)
+		close(s.dataDirLostCh)
 		return
 	}
 }
 
-func errNoDir() *holdfast.Error {
+func errDataDirLost() *holdfast.Error {
 	return holdfast.Unavailable(nil, "the data directory of this server was removed, moved, or covered by a mount; its log says what to do")
 }
 
 // refusesNew reports whether a command must be refused, since it would grant new holds after the data directory is gone.
-func (s *Store) refusesNew(cmd *table.Command) bool {
-	return s.gone.Load() && (cmd.Op == table.Lock && !s.engine.HoldsAll(cmd) || cmd.Op == table.Transact && cmd.Takes())
+func (s *Store) blockedByLostDataDir(cmd *table.Command) bool {
+	return s.dataDirLost.Load() && (cmd.Op == table.Lock && !s.engine.HoldsAll(cmd) || cmd.Op == table.Transact && cmd.Takes())
 }
 
 // writeIdentity writes the identity of this node, but not into a directory that has taken the place of its own.
 func (m *membership) writeIdentity(i *disk.Identity) error {
-	if m.store.disk.IsGone() {
-		return errNoDir()
+	if m.store.disk.IsLost() {
+		return errDataDirLost()
 	}
 	return i.Write(m.store.options.Dir)
 }

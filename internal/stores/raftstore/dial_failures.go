@@ -12,37 +12,37 @@ import (
 // stay open, and only new connections fail. The leader can still serve, but a follower cannot forward requests for long.
 
 const (
-	watchConnectionsEvery = 5 * time.Second // the time between two attempts of a follower to open a new connection to the leader
-	retryConnectionsEvery = time.Second     // the same after a failure
+	dialProbeInterval = 5 * time.Second // the time between two attempts of a follower to open a new connection to the leader
+	dialRetryInterval = time.Second     // the same after a failure
 
 	// refusalsUntilNotReady is the number of failed attempts after which the node is not ready. Before that, the leader may just
 	// have ended.
-	refusalsUntilNotReady = 3
+	dialFailuresUntilNotReady = 3
 )
 
 // refusedConnections has the reason why new connections to other nodes fail, although those of raft still work; nil if they
 // succeed.
-type refusedConnections struct{ reason atomic.Pointer[string] }
+type dialFailure struct{ reason atomic.Pointer[string] }
 
 // setRefused records why new connections fail, or "" if they succeed, and logs a change.
-func (s *Store) setRefused(reason, effect string) {
-	before := s.refused.reason.Load()
+func (s *Store) setDialFailure(reason, effect string) {
+	before := s.dialFailure.reason.Load()
 	switch {
 	case reason == "" && before != nil:
-		s.refused.reason.Store(nil)
+		s.dialFailure.reason.Store(nil)
 		s.options.Logger.Info("new connections to other nodes succeed again")
 	case reason != "" && before == nil:
-		s.refused.reason.Store(&reason)
+		s.dialFailure.reason.Store(&reason)
 		s.options.Logger.Error("new connections to other nodes fail, and only those from before go on: "+effect, "reason", reason)
 	}
 }
 
 // watchConnections checks whether a follower can connect to the leader.
-func (s *Store) watchConnections() {
+func (s *Store) probeLeaderDials() {
 	for failures := 0; ; {
-		every := watchConnectionsEvery
+		every := dialProbeInterval
 		if failures > 0 {
-			every = retryConnectionsEvery
+			every = dialRetryInterval
 		}
 		if !timing.Sleep(s.ctx, every) {
 			return
@@ -54,27 +54,27 @@ func (s *Store) watchConnections() {
 		}
 		var err error
 		if leader != "" {
-			_, err = s.peers.Ask(s.ctx, leader, peers.Question{Op: peers.AskState})
+			_, err = s.peers.Call(s.ctx, leader, peers.Request{Op: peers.OpState})
 		}
 		switch follows := time.Since(s.raft.LastContact()) < s.options.Node.electionTimeout(); {
 		case err == nil || !follows:
 			failures = 0
-			s.setRefused("", "")
+			s.setDialFailure("", "")
 		default:
-			if failures++; failures >= refusalsUntilNotReady {
-				s.setRefused(peers.Explain(string(id), err), "this node cannot forward requests to the leader")
+			if failures++; failures >= dialFailuresUntilNotReady {
+				s.setDialFailure(peers.Explain(string(id), err), "this node cannot forward requests to the leader")
 			}
 		}
 	}
 }
 
 // noteRefusals records whether the nodes that did not confirm the term of this leader have refused a connection.
-func (s *Store) noteRefusals(unanswered bool, others []*confirmer) {
+func (s *Store) recordDialFailures(unconfirmed bool, others []*confirmer) {
 	reason := ""
-	if unanswered {
+	if unconfirmed {
 		s.confirmations.mu.Lock()
 		for _, other := range others {
-			if other.err != nil && other.failed > other.answered {
+			if other.err != nil && other.failedRound > other.confirmedRound {
 				reason = peers.Explain(other.id, other.err)
 			}
 		}
@@ -83,5 +83,5 @@ func (s *Store) noteRefusals(unanswered bool, others []*confirmer) {
 			return // the answers are only late
 		}
 	}
-	s.setRefused(reason, "this leader writes an entry to the log for each read and each extension, and the other nodes cannot forward requests to it")
+	s.setDialFailure(reason, "this leader writes an entry to the log for each read and each extension, and the other nodes cannot forward requests to it")
 }

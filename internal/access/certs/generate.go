@@ -28,7 +28,7 @@ const (
 // machines whose clocks are behind.
 const backdated = time.Hour
 
-func NewAuthority(name string, now time.Time, life time.Duration) (Pair, error) {
+func NewCA(name string, now time.Time, life time.Duration) (Pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return Pair{}, err

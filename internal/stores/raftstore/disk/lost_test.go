@@ -9,8 +9,8 @@ import (
 
 // Such as one below a directory that this user may not read.
 func TestDirectoryThatCannotBeWatchedIsNotGone(t *testing.T) {
-	d := Disk{Storage: Storage{Gone: goneFrom(filepath.Join(t.TempDir(), "missing"))}}
-	if d.IsGone() {
+	d := Disk{Storage: Storage{Lost: newLostCheck(filepath.Join(t.TempDir(), "missing"))}}
+	if d.IsLost() {
 		t.Error("a directory whose files could not be found at the start is gone")
 	}
 }
@@ -43,7 +43,7 @@ func TestDirectoryIsGone(t *testing.T) {
 			if err := test.change(dir); err != nil {
 				t.Skip(err) // Windows keeps open files in their place
 			}
-			if got := d.IsGone(); got != test.gone {
+			if got := d.IsLost(); got != test.gone {
 				t.Errorf("got %t, want %t", got, test.gone)
 			}
 		})
