@@ -50,7 +50,8 @@ func openStallable(t *testing.T, service storeapi.Store, overTLS bool) *stallabl
 type caller struct {
 	conn net.Conn
 
-	// send returns when the call has been written. The function that it returns waits for the status.
+	// send returns when the header and the data of the request have been written; the end of the body
+	// may follow slightly later. The function that it returns waits for the status.
 	send func(op, fields string) (status func() int)
 }
 
@@ -364,7 +365,12 @@ func TestUnlockAfterARelockIsAppliedThoughItsSenderHasDisconnected(t *testing.T)
 	s.Lock("me", "k")
 	version := s.Lock("me", "k")
 	resume := s.network.Stall(c.conn)
-	c.send("unlock", fmt.Sprintf(`"uid":"me","tokens":[{"key":"k","version":%d}]`, version))
+	// The request is written directly, because c.send may return before net/http has flushed the final
+	// chunk. Closing the connection then would truncate the request, and the server would reject it.
+	body := fmt.Sprintf(`{"uid":"me","tokens":[{"key":"k","version":%d}]}`, version)
+	if _, err := fmt.Fprintf(c.conn, "POST /unlock HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", s.Address, len(body), body); err != nil {
+		t.Fatal(err)
+	}
 	c.conn.Close()
 	resume()
 	s.Post("/lock", `{"uid":"you","keys":"k","wait":20000}`).WantStatus(200)
