@@ -126,7 +126,7 @@ fuzz: ## run each fuzz target for FUZZTIME, and the property tests with random s
 	@sh script/fuzz.sh $(FUZZTIME)
 	go test -count=1 -timeout 0 ./internal/locks/table -run 'TestProperty$$' -property.commands=1000000
 	go test -count=1 -timeout 0 ./internal/stores/redisstore -run MatchTable -rapid.checks=500
-	go test -count=1 ./internal/access/auth ./internal/locks/storeapi ./internal/locks/turns ./internal/wire
+	go test -count=1 ./internal/access/auth ./internal/locks/storeapi ./internal/locks/latch ./internal/wire
 
 abuse: ## overload a server: 10,000 connections, 50,000 waiters, a million keys; some minutes
 	ulimit -n "$$(ulimit -H -n)" && go test ./internal/http/api -count 1 -v -timeout 1h -abuse \

@@ -29,7 +29,7 @@ func (p grantsToLeaving) Lock(ctx context.Context, req holdfast.LockRequest) (ho
 }
 
 func (p grantsToLeaving) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(p.Lock, req), nil
+	return storeapi.Lazy(p.Lock, req), nil
 }
 
 // connections are the kinds of connection.

@@ -203,7 +203,7 @@ func (s unrecording) Lock(ctx context.Context, req holdfast.LockRequest) (holdfa
 }
 
 func (s unrecording) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(s.Lock, req), nil
+	return storeapi.Lazy(s.Lock, req), nil
 }
 
 // Successful work is never reported as a failure: a queue would repeat it.

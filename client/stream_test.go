@@ -494,7 +494,7 @@ func (s unanswered) Lock(ctx context.Context, _ holdfast.LockRequest) (holdfast.
 }
 
 func (s unanswered) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(s.Lock, req), nil
+	return storeapi.Lazy(s.Lock, req), nil
 }
 
 // Only a waiting lock request uses the stream when the network fails. It must still be granted.

@@ -18,7 +18,7 @@ import (
 )
 
 // maxWatchSilence is after how long without a byte, heartbeats included, a server counts as unreachable.
-const maxWatchSilence = 3 * wire.HeartbeatEvery
+const maxWatchSilence = 3 * wire.HeartbeatInterval
 
 // Watch returns events as they happen. When the connection is lost, it continues at the next server, after the last event that it
 // has returned; an EventGap says that events may be missing. The sequence ends with an error when no server can be reached within

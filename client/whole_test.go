@@ -80,7 +80,7 @@ func (r *recorder) Lock(_ context.Context, req holdfast.LockRequest) (holdfast.G
 }
 
 func (r *recorder) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(r.Lock, req), nil
+	return storeapi.Lazy(r.Lock, req), nil
 }
 
 func (r *recorder) Extend(_ context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
@@ -93,5 +93,5 @@ func (r *recorder) Unlock(_ context.Context, req holdfast.UnlockRequest) ([]stri
 }
 
 func (r *recorder) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
-	return storeapi.Later(r.Unlock, req), nil
+	return storeapi.Lazy(r.Unlock, req), nil
 }

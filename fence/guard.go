@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast"
-	"holdfast/internal/locks/turns"
+	"holdfast/internal/locks/latch"
 )
 
 // Guard is a [Gate] in memory. The zero value is ready to use. It is safe for concurrent
@@ -20,7 +20,7 @@ import (
 type Guard struct {
 	mu     sync.Mutex
 	newest map[string]uint64 // the newest version that passed, by key
-	turns  turns.Turns       // of the calls for each key, in the order of their arrival
+	turns  latch.Manager     // of the calls for each key, in the order of their arrival
 }
 
 var _ Gate = (*Guard)(nil)
@@ -55,9 +55,9 @@ func (g *Guard) Do(ctx context.Context, tokens []holdfast.Token, fn func() error
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		turn := g.turns.Take(time.Now(), turns.Of(token.Key))
-		defer turn.End()
-		if err := turn.Begin(ctx, math.MaxInt64); err != nil {
+		turn := g.turns.Enqueue(time.Now(), latch.NameOf(token.Key))
+		defer turn.Release()
+		if err := turn.Acquire(ctx, math.MaxInt64); err != nil {
 			return err
 		}
 	}

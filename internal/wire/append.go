@@ -97,20 +97,24 @@ func AppendCount(dst []byte, count holdfast.Count) []byte {
 // say that.
 type MayForce func(key string) bool
 
-func AppendPage(dst []byte, page holdfast.Page) []byte { return AppendPageWithRights(dst, page, nil) }
+func AppendPage(dst []byte, page holdfast.Page) []byte {
+	return AppendPageWithPermissions(dst, page, nil)
+}
 
 // AppendPageWithRights appends a page of a list that says which keys the client may force.
-func AppendPageWithRights(dst []byte, page holdfast.Page, may MayForce) []byte {
+func AppendPageWithPermissions(dst []byte, page holdfast.Page, may MayForce) []byte {
 	dst = appendArray(append(dst, `{"locks":`...), page.Locks, func(dst []byte, lock holdfast.Lock) []byte {
-		return AppendStateWithRights(dst, lock, may)
+		return AppendStateWithPermissions(dst, lock, may)
 	})
 	return append(appendGiven(dst, `,"next":`, page.Next, appendText), '}')
 }
 
-func AppendState(dst []byte, lock holdfast.Lock) []byte { return AppendStateWithRights(dst, lock, nil) }
+func AppendState(dst []byte, lock holdfast.Lock) []byte {
+	return AppendStateWithPermissions(dst, lock, nil)
+}
 
 // AppendStateWithRights appends the state of one key, and whether the client may force it.
-func AppendStateWithRights(dst []byte, lock holdfast.Lock, may MayForce) []byte {
+func AppendStateWithPermissions(dst []byte, lock holdfast.Lock, may MayForce) []byte {
 	dst = appendText(append(dst, `{"key":`...), lock.Key)
 	dst = appendArray(append(dst, `,"holders":`...), lock.Holders, appendHolder)
 	dst = appendArray(append(dst, `,"waiters":`...), lock.Waiters, appendWaiter)

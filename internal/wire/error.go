@@ -47,7 +47,7 @@ func OverLimit(format string, args ...any) *holdfast.Error {
 
 // WholeRefusal returns the whole HTTP answer with a refusal, for a connection without an HTTP server. The connection must be closed
 // after it.
-func WholeRefusal(status int, refusal *holdfast.Error) []byte {
+func RawHTTPError(status int, refusal *holdfast.Error) []byte {
 	body := append(AppendError(nil, refusal), '\n')
 	after := ""
 	if seconds := RetryAfter(refusal); seconds > 0 {

@@ -57,6 +57,6 @@ func ReadEvent(id, event string, data []byte) (holdfast.Event, error) {
 // Heartbeat is a comment that the server sends at this interval while there are no events. If a
 // client has received nothing for several intervals, it may assume that the connection has failed.
 const (
-	Heartbeat      = ": still here\n\n"
-	HeartbeatEvery = 15 * time.Second
+	Heartbeat         = ": still here\n\n"
+	HeartbeatInterval = 15 * time.Second
 )

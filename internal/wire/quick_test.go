@@ -109,7 +109,7 @@ func TestReadAnswers(t *testing.T) {
 	refusal := &holdfast.Error{Code: holdfast.CodeUnavailable, Message: "no leader", RetryAfter: 2 * time.Second}
 	one := head(Head{ID: 1, Status: 200})
 	bound := head(Head{ID: 2, Status: 200, Grace: 5 * time.Second})
-	refused := string(AppendRefusal(nil, 3, refusal))
+	refused := string(AppendErrorResponse(nil, 3, refusal))
 	odd := ` { "status" : 200 , "id" : 4, "locked":true, "new":[{}] } `
 	for message, want := range map[string][]Head{
 		one:                              {{ID: 1, Status: 200}},
@@ -119,7 +119,7 @@ func TestReadAnswers(t *testing.T) {
 		odd:                              {{ID: 4, Status: 200}},
 		"[" + odd + "," + bound + " ]  ": {{ID: 4, Status: 200}, {ID: 2, Status: 200, Grace: 5 * time.Second}},
 	} {
-		answers, err := ReadAnswers([]byte(message), nil)
+		answers, err := ReadResponses([]byte(message), nil)
 		if err != nil || len(answers) != len(want) {
 			t.Errorf("%s: %v, %v", message, answers, err)
 			continue
@@ -136,7 +136,7 @@ func TestReadAnswers(t *testing.T) {
 		}
 	}
 	for _, message := range []string{``, `[`, `{`, `x`, one + "x", "[" + one, "[" + one + ",]", "[" + one + one + "]", strings.Replace(one, "}", "]", 1)} {
-		if answers, err := ReadAnswers([]byte(message), nil); err == nil && message != strings.Replace(one, "}", "]", 1) {
+		if answers, err := ReadResponses([]byte(message), nil); err == nil && message != strings.Replace(one, "}", "]", 1) {
 			t.Errorf("%s: %v", message, answers)
 		}
 	}
@@ -168,7 +168,7 @@ func FuzzStream(f *testing.F) {
 				t.Fatalf("got %+v", call)
 			}
 		}
-		if answers, err := ReadAnswers(message, nil); err == nil {
+		if answers, err := ReadResponses(message, nil); err == nil {
 			for _, answer := range answers {
 				ReadGrant(answer.Body)
 				ReadUnlocked(answer.Body)

@@ -349,7 +349,7 @@ func TestInvalidAnswerHasAnUnknownOutcome(t *testing.T) {
 		"released":  func(body []byte) error { _, err := ReadReleased(body); return err },
 		"cluster":   func(body []byte) error { _, err := Read[holdfast.Cluster](body); return err },
 		"event":     func(body []byte) error { _, err := ReadEvent("1", "granted", body); return err },
-		"answers":   func(body []byte) error { _, err := ReadAnswers(body, nil); return err },
+		"answers":   func(body []byte) error { _, err := ReadResponses(body, nil); return err },
 	} {
 		err := read([]byte("<html>"))
 		if refusal, ok := err.(*holdfast.Error); !ok || refusal.Code != holdfast.CodeUnavailable || !refusal.OutcomeUnknown {

@@ -196,7 +196,7 @@ func AppendHead(dst []byte, h Head) []byte {
 }
 
 // AppendRefusal appends a refusal as an answer on the stream.
-func AppendRefusal(dst []byte, id uint64, e *holdfast.Error) []byte {
+func AppendErrorResponse(dst []byte, id uint64, e *holdfast.Error) []byte {
 	dst = AppendHead(dst, Head{ID: id, Status: Status(e.Code), RetryAfter: RetryAfter(e)})
 	body := len(dst)
 	dst = AppendError(dst, e)

@@ -7,14 +7,14 @@ import (
 )
 
 // Answer is one answer on the stream. Body is for ReadGrant and similar functions.
-type Answer struct {
+type Response struct {
 	Head
 	Body []byte
 }
 
 // ReadAnswers reads a message, which is one answer or an array of them, and appends them to
 // answers. They share no memory with message.
-func ReadAnswers(message []byte, answers []Answer) ([]Answer, error) {
+func ReadResponses(message []byte, answers []Response) ([]Response, error) {
 	message = slices.Clone(message) // once for all bodies
 	if quick, ok := quickAnswers(message, answers); ok {
 		return quick, nil
@@ -26,7 +26,7 @@ func ReadAnswers(message []byte, answers []Answer) ([]Answer, error) {
 		if err != nil {
 			return syntaxError(err)
 		}
-		answer := Answer{Body: slices.Clone(raw)}
+		answer := Response{Body: slices.Clone(raw)}
 		answer.Head, err = readHead(raw)
 		answers = append(answers, answer)
 		return err
@@ -50,7 +50,7 @@ func readHead(raw []byte) (Head, error) {
 
 // quickAnswers is the fast path for answers whose head has only id and status, in the form that
 // AppendHead writes. Each body is a part of message; the comma before it is replaced by a brace.
-func quickAnswers(message []byte, answers []Answer) ([]Answer, bool) {
+func quickAnswers(message []byte, answers []Response) ([]Response, bool) {
 	c := cursor{input: message}
 	several := c.next("[")
 	for {
@@ -64,7 +64,7 @@ func quickAnswers(message []byte, answers []Answer) ([]Answer, bool) {
 		if c.lost || end < body || c.next("retry_after") || c.next("grace") {
 			return nil, false
 		}
-		answers = append(answers, Answer{Head: Head{ID: id, Status: int(status)}, Body: message[body:end:end]})
+		answers = append(answers, Response{Head: Head{ID: id, Status: int(status)}, Body: message[body:end:end]})
 		c.at = end
 		if !several || !c.next(",") {
 			break

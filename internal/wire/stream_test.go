@@ -137,7 +137,7 @@ func TestTheStreamLooksAsDocumented(t *testing.T) {
 		{string(AppendHead(nil, Head{ID: 12, Status: 200})), `{"id":12,"status":200`},
 		{string(AppendHead(nil, Head{ID: 12, Status: 200, Grace: time.Second})), `{"id":12,"status":200,"grace":1000`},
 		{string(AppendHead(nil, Head{ID: 12, Status: 503, RetryAfter: 10})), `{"id":12,"status":503,"retry_after":10`},
-		{string(AppendRefusal(nil, 12, refusal)), `{"id":12,"status":503,"retry_after":2,"error":"unavailable","message":"m"}`},
+		{string(AppendErrorResponse(nil, 12, refusal)), `{"id":12,"status":503,"retry_after":2,"error":"unavailable","message":"m"}`},
 	} {
 		if test.got != test.want {
 			t.Errorf("got  %s\nwant %s", test.got, test.want)

@@ -22,12 +22,12 @@ type RoundedVersion struct {
 }
 
 // Refusal returns the refusal of a version that names no hold.
-func (v RoundedVersion) Refusal() *holdfast.Error {
+func (v RoundedVersion) Err() *holdfast.Error {
 	return holdfast.Invalid("%s: %s names no hold, and seems to be rounded%s", v.at, v.text, allDigitsNeeded)
 }
 
 // Rounded returns the refusal of a version that is written as text, and may be rounded.
-func Rounded(field, text string) *holdfast.Error {
+func RoundedError(field, text string) *holdfast.Error {
 	return holdfast.Invalid("%s: %.64q seems to be rounded%s", field, text, allDigitsNeeded)
 }
 
@@ -65,7 +65,7 @@ func (r *Request) readVersion(d *reader) (n uint64, given bool, err error) {
 	rounded := MayBeRounded(text)
 	switch {
 	case !valid && rounded:
-		return 0, false, Rounded(d.at(), text)
+		return 0, false, RoundedError(d.at(), text)
 	case !valid || !whole || n >= holdfast.VersionEnd:
 		return 0, false, d.mismatch(fmt.Sprintf("a whole number from 0 to %d", uint64(holdfast.VersionEnd-1)), raw)
 	case rounded:

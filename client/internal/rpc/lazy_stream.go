@@ -170,7 +170,7 @@ func (l *lazyStream) dial(ctx context.Context, o *opening) {
 	}
 	if err == nil {
 		l.retryIn = 0
-		heartbeat := min(wire.HeartbeatEvery, l.endpoint.resendInterval())
+		heartbeat := min(wire.HeartbeatInterval, l.endpoint.resendInterval())
 		l.current.Store(newStream(l.endpoint, socket, header, heartbeat, l.closeIdle))
 		return
 	}

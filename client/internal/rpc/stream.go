@@ -56,10 +56,10 @@ type stream struct {
 // pendingCall is a call that waits for its answer.
 type pendingCall struct {
 	id       uint64
-	response chan wire.Answer // without a Status: the stream has ended; see also statusTimeout
-	deadline time.Time        // for the answer
-	received uint64           // stream.received when the call was sent
-	reads    bool             // its caller reads the answer
+	response chan wire.Response // without a Status: the stream has ended; see also statusTimeout
+	deadline time.Time          // for the answer
+	received uint64             // stream.received when the call was sent
+	reads    bool               // its caller reads the answer
 }
 
 // statusTimeout is the Status of an answer that did not arrive in time.
@@ -137,7 +137,7 @@ func (s *stream) close(err error) {
 	}
 	s.socket.Close()
 	for _, call := range pending {
-		call.response <- wire.Answer{}
+		call.response <- wire.Response{}
 	}
 	if err != errClosed {
 		s.endpoint.caller.streamBroke()

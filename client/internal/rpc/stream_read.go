@@ -19,7 +19,7 @@ const inlineReadTimeout = 5 * time.Millisecond
 // readAnswer reads the answer to a lone call in the goroutine of its caller: a wake-up by another goroutine takes longer than the
 // answer of the server. It leaves later answers and other messages to read.
 func (s *stream) readInline() {
-	if responses, err := wire.ReadAnswers(s.conn.tryReadMessage(inlineReadTimeout), nil); err == nil {
+	if responses, err := wire.ReadResponses(s.conn.tryReadMessage(inlineReadTimeout), nil); err == nil {
 		s.conn.unread = nil
 		if err := s.deliver(responses); err != nil {
 			s.close(err)
@@ -56,7 +56,7 @@ func (s *stream) readIdle() {
 // read delivers answers until the stream ends or rests.
 func (s *stream) read() {
 	var message bytes.Buffer
-	var responses []wire.Answer
+	var responses []wire.Response
 	for parked := false; !parked; {
 		_, r, err := s.socket.NextReader()
 		if err == nil {
@@ -64,7 +64,7 @@ func (s *stream) read() {
 			_, err = message.ReadFrom(r)
 		}
 		if err == nil {
-			responses, err = wire.ReadAnswers(message.Bytes(), responses[:0])
+			responses, err = wire.ReadResponses(message.Bytes(), responses[:0])
 		}
 		if err == nil {
 			err = s.deliver(responses)
@@ -84,7 +84,7 @@ func (s *stream) read() {
 }
 
 // deliver passes the answers in a message to the callers that wait for them. An error ends the stream.
-func (s *stream) deliver(responses []wire.Answer) error {
+func (s *stream) deliver(responses []wire.Response) error {
 	// First, or this message would count as a sign of life after the next call of a caller.
 	s.received.Add(1)
 	s.mu.Lock()
@@ -137,7 +137,7 @@ func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([
 }
 
 // result reads an answer. If it is a timeout, timeout is the reason.
-func (s *stream) result(call *Call, pending *pendingCall, response wire.Answer, timeout error) ([]byte, *failure) {
+func (s *stream) result(call *Call, pending *pendingCall, response wire.Response, timeout error) ([]byte, *failure) {
 	switch response.Status {
 	case 0:
 		return s.abandon(pending, nil)
@@ -197,6 +197,6 @@ func (s *stream) expireCalls() {
 		}
 		delete(s.pending, id)
 		s.unclaimed++
-		call.response <- wire.Answer{Head: wire.Head{Status: statusTimeout}}
+		call.response <- wire.Response{Head: wire.Head{Status: statusTimeout}}
 	}
 }

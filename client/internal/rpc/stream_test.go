@@ -42,7 +42,7 @@ func TestCallerWritesOnlyWhatCannotBlock(t *testing.T) {
 		"and its answer arrived": {before: func(s *stream) {
 			s.pending[s.lastID] = &pendingCall{}
 			s.abandon(&pendingCall{id: s.lastID}, errSilent)
-			s.deliver([]wire.Answer{{Head: wire.Head{ID: s.lastID, Status: 200}}})
+			s.deliver([]wire.Response{{Head: wire.Head{ID: s.lastID, Status: 200}}})
 		}, direct: true},
 		"another goroutine writes": {before: func(s *stream) { s.writing = true }},
 		"the outbox is not empty": {before: func(s *stream) {
@@ -104,9 +104,9 @@ func TestEachCallTimesOutAtItsOwnDeadline(t *testing.T) {
 // Otherwise a stream that goes silent after an answer would not count as silent for the next call.
 func TestMessageIsCountedBeforeItsAnswersAreDelivered(t *testing.T) {
 	s := disconnected()
-	waiting := &pendingCall{response: make(chan wire.Answer)}
+	waiting := &pendingCall{response: make(chan wire.Response)}
 	s.pending[1] = waiting
-	go s.deliver([]wire.Answer{{Head: wire.Head{ID: 1, Status: 200}}})
+	go s.deliver([]wire.Response{{Head: wire.Head{ID: 1, Status: 200}}})
 	<-waiting.response
 	if received := s.received.Load(); received != 1 {
 		t.Errorf("%d messages were counted; want 1", received)
@@ -116,9 +116,9 @@ func TestMessageIsCountedBeforeItsAnswersAreDelivered(t *testing.T) {
 // An answer without an id is about the message as a whole.
 func TestAnswerWithoutIDEndsTheStream(t *testing.T) {
 	s := disconnected()
-	one, two := &pendingCall{response: make(chan wire.Answer, 1)}, &pendingCall{response: make(chan wire.Answer, 1)}
+	one, two := &pendingCall{response: make(chan wire.Response, 1)}, &pendingCall{response: make(chan wire.Response, 1)}
 	s.pending = map[uint64]*pendingCall{1: one, 2: two}
-	err := s.deliver([]wire.Answer{{Head: wire.Head{ID: 1, Status: 200}}, {Body: []byte(`{"error":"invalid","message":"m"}`)}, {Head: wire.Head{ID: 2}}})
+	err := s.deliver([]wire.Response{{Head: wire.Head{ID: 1, Status: 200}}, {Body: []byte(`{"error":"invalid","message":"m"}`)}, {Head: wire.Head{ID: 2}}})
 	if holdfast.ErrorCode(err) != holdfast.CodeInvalid {
 		t.Errorf("error: %v", err)
 	}
@@ -138,7 +138,7 @@ func TestAnswerWithoutStatusEndsTheStream(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.deliver([]wire.Answer{{Head: wire.Head{ID: pending.id, Status: status}}}); err == nil {
+		if err := s.deliver([]wire.Response{{Head: wire.Head{ID: pending.id, Status: status}}}); err == nil {
 			_, failed := s.await(t.Context(), call, pending)
 			t.Errorf("status %d is taken for an answer: %v", status, failed)
 		}

@@ -43,7 +43,7 @@ func (s *stream) send(call *Call) (*pendingCall, error) {
 	s.lastID++
 	pending, ok := s.calls.Get().(*pendingCall)
 	if !ok {
-		pending = &pendingCall{response: make(chan wire.Answer, 1)}
+		pending = &pendingCall{response: make(chan wire.Response, 1)}
 	}
 	pending.id, pending.deadline, pending.received = s.lastID, now.Add(responseTimeout+wait), s.received.Load()
 	pending.reads, s.reading = !s.reading, true

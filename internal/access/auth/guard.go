@@ -224,11 +224,11 @@ func (g *guard) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfas
 
 // The server makes the following calls for itself, and never for a caller.
 
-func (g *guard) Arrange(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func()) {
-	return g.store.Arrange(uid, keys, tokens)
+func (g *guard) Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func()) {
+	return g.store.Sequence(uid, keys, tokens)
 }
 
-func (g *guard) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error) {
+func (g *guard) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	return g.store.Revoke(ctx, uid, tokens)
 }
 

@@ -35,7 +35,7 @@ func (a asCaller) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 func (a asCaller) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	return a.Store.Extend(WithCaller(ctx, a.caller), req)
 }
-func (a asCaller) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
+func (a asCaller) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	return a.Store.Transact(WithCaller(ctx, a.caller), t)
 }
 func (a asCaller) Check(ctx context.Context, keys []string) (bool, error) {

@@ -10,7 +10,7 @@ import (
 
 // Transact needs the verb lock on the keys that change, and lock or list on those that are only
 // compared.
-func (g *guard) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
+func (g *guard) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	e, err := currentEntry(ctx)
 	for i := range t.Changes {
 		if err != nil {
@@ -23,7 +23,7 @@ func (g *guard) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.
 		}
 	}
 	if err != nil {
-		return storeapi.Transacted{}, err
+		return storeapi.TransactionResult{}, err
 	}
 	return g.store.Transact(ctx, t)
 }

@@ -61,7 +61,7 @@ func (h *Handler) change(x *exchange, action, node string, do func(context.Conte
 		return err
 	}
 	err = do(x.request.Context())
-	if !storeapi.HasFailed(err) {
+	if !storeapi.HadNoEffect(err) {
 		h.audit(x, action, slog.String("node", node), slog.String("reason", reason), slog.Bool("certain", err == nil))
 	}
 	if err != nil {

@@ -49,11 +49,11 @@ type grantAll struct{ *engine.Service }
 
 func (grantAll) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
 	tokens := []holdfast.Token{{Key: req.Keys[0].Key, Version: 1_700_000_000_000_000}}
-	return storeapi.Call[holdfast.Grant]{Answer: holdfast.Grant{Tokens: tokens, Exp: req.Exp}}, nil
+	return storeapi.Call[holdfast.Grant]{Result: holdfast.Grant{Tokens: tokens, Exp: req.Exp}}, nil
 }
 
 func (grantAll) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
-	return storeapi.Call[[]string]{Answer: []string{req.Tokens[0].Key}}, nil
+	return storeapi.Call[[]string]{Result: []string{req.Tokens[0].Key}}, nil
 }
 
 func benchPairs(b *testing.B, service storeapi.Store) {

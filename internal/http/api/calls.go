@@ -108,7 +108,7 @@ func (h *Handler) list(x *exchange) error {
 	if err != nil {
 		return err
 	}
-	x.out = wire.AppendPageWithRights(x.out, page, x.mayForce())
+	x.out = wire.AppendPageWithPermissions(x.out, page, x.mayForce())
 	return nil
 }
 
@@ -122,7 +122,7 @@ func (h *Handler) get(x *exchange) error {
 	if err != nil {
 		return err
 	}
-	x.out = wire.AppendStateWithRights(x.out, state, x.mayForce())
+	x.out = wire.AppendStateWithPermissions(x.out, state, x.mayForce())
 	return nil
 }
 
@@ -174,7 +174,7 @@ func (h *Handler) force(x *exchange) error {
 	newest, err := x.number("max_version", holdfast.VersionEnd-1)
 	if err != nil {
 		if text := x.query["max_version"]; wire.MayBeRounded(text) {
-			err = wire.Rounded("max_version", text)
+			err = wire.RoundedError("max_version", text)
 		}
 		return err
 	}

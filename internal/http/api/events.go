@@ -79,7 +79,7 @@ const maxPendingEvents = 128
 // sendEvents sends events, those that are pending at the same time in one write, and heartbeats while there are none. It returns when
 // the events end or the client disconnects.
 func (x *exchange) sendEvents(pending <-chan holdfast.Event) {
-	heartbeat := time.NewTicker(wire.HeartbeatEvery)
+	heartbeat := time.NewTicker(wire.HeartbeatInterval)
 	defer heartbeat.Stop()
 	var text []byte
 	for {

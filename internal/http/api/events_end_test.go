@@ -41,7 +41,7 @@ func TestEventsHaveHeartbeats(t *testing.T) {
 			if _, err := io.ReadFull(events, beat); err != nil || string(beat) != wire.Heartbeat {
 				t.Fatalf("got %q, %v, want a heartbeat", beat, err)
 			}
-			if at, want := time.Since(began), time.Duration(n+1)*wire.HeartbeatEvery; at != want {
+			if at, want := time.Since(began), time.Duration(n+1)*wire.HeartbeatInterval; at != want {
 				t.Errorf("heartbeat %d after %v, want %v", n, at, want)
 			}
 		}

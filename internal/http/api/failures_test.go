@@ -43,7 +43,7 @@ func (f *fakeService) Lock(ctx context.Context, req holdfast.LockRequest) (holdf
 }
 
 func (f *fakeService) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(f.Lock, req), nil
+	return storeapi.Lazy(f.Lock, req), nil
 }
 
 func (f *fakeService) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
@@ -51,7 +51,7 @@ func (f *fakeService) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([
 }
 
 func (f *fakeService) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
-	return storeapi.Later(f.Unlock, req), nil
+	return storeapi.Lazy(f.Unlock, req), nil
 }
 
 func (f *fakeService) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {

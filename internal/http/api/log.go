@@ -67,7 +67,7 @@ func callerAttr(x *exchange) slog.Attr {
 
 // auditForce logs a forced release, unless it has certainly failed.
 func (h *Handler) auditForce(x *exchange, req holdfast.ForceRequest, released []holdfast.Released, err error) {
-	if storeapi.HasFailed(err) {
+	if storeapi.HadNoEffect(err) {
 		return
 	}
 	const shown = 32 // holds in the line: a key may have very many

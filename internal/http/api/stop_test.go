@@ -103,7 +103,7 @@ func (h alwaysWaits) Lock(ctx context.Context, req holdfast.LockRequest) (holdfa
 }
 
 func (h alwaysWaits) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(h.Lock, req), nil
+	return storeapi.Lazy(h.Lock, req), nil
 }
 
 func testStoppingServer(t *testing.T, s *testServer) {

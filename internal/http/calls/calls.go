@@ -36,7 +36,7 @@ type Options struct {
 	Arrivals func(ctx context.Context) *arrival.Conn
 
 	// Revoke revokes a grant that is not sent to the client. It is required only with Arrivals.
-	Revoke func(uid string, tokens []holdfast.Token) storeapi.Left
+	Revoke func(uid string, tokens []holdfast.Token) storeapi.RevokeResult
 
 	// Stopping ends when the server stops. Locks that wait then fail with its cause, and streams end after their last answer.
 	Stopping context.Context
@@ -123,7 +123,7 @@ func (r *Runner) Begin(ctx context.Context, from *Connection, body *wire.Request
 		pending.Finish = func(ctx context.Context, out []byte) ([]byte, Pending, error) { return r.start(ctx, from, &call, out) }
 	}
 	if body.Op != wire.OpCheck {
-		if in, end := r.Trusted.Arrange(body.UID, body.Keys, body.Tokens); in != nil {
+		if in, end := r.Trusted.Sequence(body.UID, body.Keys, body.Tokens); in != nil {
 			pending.Finish = inTurn(pending.Finish, in, end)
 		}
 	}
@@ -223,10 +223,10 @@ func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lo
 		req, from, wait := call.LockRequest, call.from, lock.Wait
 		return out, Pending{Finish: r.lockStep(*call, func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
 			grant, err := r.wait(ctx, from, req, wait)
-			return storeapi.Call[holdfast.Grant]{Answer: grant}, err
+			return storeapi.Call[holdfast.Grant]{Result: grant}, err
 		})}, nil
 	}
-	grant := lock.Answer
+	grant := lock.Result
 	r.versions.add(grant.Tokens)
 	r.bound.renewed(call.from, call.bind, call.UID, grant.Tokens, max(call.Exp, grant.Exp))
 	if r.Arrivals != nil && call.mayBeRelock(grant.Tokens) {
@@ -318,7 +318,7 @@ func (r *Runner) unlock(ctx context.Context, from *Connection, body *wire.Reques
 	}
 	unlock, err := r.service.StartUnlock(ctx, req)
 	if err != nil || unlock.Receive == nil && unlock.Wait == nil {
-		out, err = r.unlocked(req, out, unlock.Answer, err)
+		out, err = r.unlocked(req, out, unlock.Result, err)
 		return out, Pending{}, err
 	}
 	return out, Pending{InOrder: unlock.Receive != nil, Finish: func(ctx context.Context, out []byte) ([]byte, Pending, error) {

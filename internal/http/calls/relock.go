@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/latch"
 	"holdfast/internal/locks/storeapi"
-	"holdfast/internal/locks/turns"
 	"holdfast/internal/platform/arrival"
 	"holdfast/internal/platform/monotonic"
 	"holdfast/internal/platform/timing"
@@ -78,19 +78,19 @@ type unlockSlot struct {
 
 	// The unlock that began last.
 	began  uint64
-	name   turns.Name
+	name   latch.Name
 	stream uint64 // the ID of its Connection; zero if it has none
 }
 
 func (l *unlockLog) now() uint64 { return l.clock.Load() }
 
-func (l *unlockLog) slot(name turns.Name) *unlockSlot { return &l.slots[name%turns.Name(len(l.slots))] }
+func (l *unlockLog) slot(name latch.Name) *unlockSlot { return &l.slots[name%latch.Name(len(l.slots))] }
 
 // begin must be called before an unlock is passed to the store, and end after it has returned.
 func (l *unlockLog) begin(from *Connection, uid string, tokens []holdfast.Token) {
 	now := l.clock.Add(1)
 	for _, token := range tokens {
-		name := turns.Of(uid, token.Key)
+		name := latch.NameOf(uid, token.Key)
 		s := l.slot(name)
 		s.mu.Lock()
 		s.inFlight++
@@ -102,7 +102,7 @@ func (l *unlockLog) begin(from *Connection, uid string, tokens []holdfast.Token)
 func (l *unlockLog) end(uid string, tokens []holdfast.Token) {
 	now := l.clock.Add(1)
 	for _, token := range tokens {
-		s := l.slot(turns.Of(uid, token.Key))
+		s := l.slot(latch.NameOf(uid, token.Key))
 		s.mu.Lock()
 		s.inFlight--
 		s.ended = max(s.ended, now)
@@ -115,7 +115,7 @@ func (l *unlockLog) end(uid string, tokens []holdfast.Token) {
 // has unlocked later on the same stream: that order is intended.
 func (l *unlockLog) overlaps(call *lockCall) (overlaps, inFlight bool) {
 	for _, ask := range call.Keys {
-		name := turns.Of(call.UID, ask.Key)
+		name := latch.NameOf(call.UID, ask.Key)
 		s := l.slot(name)
 		s.mu.Lock()
 		intended := call.from != nil && s.stream == call.from.identity() && s.name == name && s.began > call.unlocks
@@ -138,7 +138,7 @@ func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, from *arrival.
 	call.returned = 0 // the result of confirm needs no confirmation
 	return r.lockStep(call, func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
 		confirmed, err := r.confirm(ctx, &call, grant, from)
-		return storeapi.Call[holdfast.Grant]{Answer: confirmed}, err
+		return storeapi.Call[holdfast.Grant]{Result: confirmed}, err
 	})
 }
 
@@ -147,7 +147,7 @@ func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, from *arrival.
 // returns the new result.
 func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Grant, from *arrival.Conn) (holdfast.Grant, error) {
 	granted := monotonic.Now()
-	turns.From(ctx).End() // the store would make the unlocks wait for this call
+	latch.FromContext(ctx).Release() // the store would make the unlocks wait for this call
 	r.learnVersions(ctx, grant.Tokens[0])
 	from.WaitAll()
 	overlaps, inFlight := r.unlocks.overlaps(call)

@@ -32,7 +32,7 @@ func (r *Runner) checkRounded(
 		if past, err := known(ctx, body.UID, token); err != nil {
 			return err
 		} else if at >= 0 || !past {
-			return v.Refusal()
+			return v.Err()
 		}
 	}
 	return nil

@@ -59,5 +59,5 @@ func jsonRefusal(status int, p []byte, header int) []byte {
 			refusal.Message += ": " + string(detail)
 		}
 	}
-	return wire.WholeRefusal(status, refusal)
+	return wire.RawHTTPError(status, refusal)
 }

@@ -111,7 +111,7 @@ func (s *secureListener) overTLS(secured *tls.Conn) net.Conn {
 func (s *secureListener) handshakeFailed(raw net.Conn, err error) {
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
 		raw.SetWriteDeadline(time.Now().Add(time.Second))
-		raw.Write(wire.WholeRefusal(http.StatusBadRequest, holdfast.Invalid("this port speaks TLS: ask https://")))
+		raw.Write(wire.RawHTTPError(http.StatusBadRequest, holdfast.Invalid("this port speaks TLS: ask https://")))
 	}
 	if s.ctx.Err() == nil && !certs.LeftBeforeHandshake(err) && s.logged.Allow() {
 		s.server.log.Warn("a TLS handshake failed", "address", raw.RemoteAddr().String(), "error", err)

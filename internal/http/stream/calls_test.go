@@ -167,7 +167,7 @@ func (faultyService) Unlock(context.Context, holdfast.UnlockRequest) ([]string, 
 }
 
 func (s faultyService) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
-	return storeapi.Later(s.Unlock, req), nil
+	return storeapi.Lazy(s.Unlock, req), nil
 }
 
 func TestPanicIsAnswered(t *testing.T) {

@@ -50,7 +50,7 @@ func (s controlledLock) Lock(ctx context.Context, _ holdfast.LockRequest) (holdf
 }
 
 func (s controlledLock) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(s.Lock, req), nil
+	return storeapi.Lazy(s.Lock, req), nil
 }
 
 func TestShutdownClosesStreamsThatDoNotEnd(t *testing.T) {

@@ -40,7 +40,7 @@ func (a *answers) undo() {
 
 func (a *answers) refuse(id uint64, refusal *holdfast.Error) {
 	a.next()
-	a.text = wire.AppendRefusal(a.text, id, refusal)
+	a.text = wire.AppendErrorResponse(a.text, id, refusal)
 }
 
 // take moves all answers in others to a.

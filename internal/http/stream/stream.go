@@ -138,7 +138,7 @@ func (s *Stream) run() {
 	s.socket.SetReadLimit(int64(s.server.options.MaxMessage))
 	s.socket.SetPongHandler(func(string) error { s.received.Add(1); return nil })
 	s.mu.Lock()
-	s.heartbeat = time.AfterFunc(wire.HeartbeatEvery, s.checkAlive)
+	s.heartbeat = time.AfterFunc(wire.HeartbeatInterval, s.checkAlive)
 	s.mu.Unlock()
 	defer s.heartbeat.Stop()
 	defer context.AfterFunc(s.server.options.Calls.Stopping, s.shutDown)()
@@ -200,7 +200,7 @@ func (s *Stream) checkAlive() {
 	case silent:
 		s.socket.WriteControl(websocket.PingMessage, nil, time.Now().Add(closeTimeout))
 	}
-	s.heartbeat.Reset(wire.HeartbeatEvery)
+	s.heartbeat.Reset(wire.HeartbeatInterval)
 }
 
 // shutDown closes the connection gracefully: after the last answer, and with a close
@@ -343,7 +343,7 @@ func (s *Stream) answer(ctx context.Context, began time.Time, call *wire.Request
 	default:
 		var refusal *holdfast.Error
 		refusal, outcome = s.refusal(ctx, call, err)
-		a.text = wire.AppendRefusal(a.text[:begin], call.ID, refusal)
+		a.text = wire.AppendErrorResponse(a.text[:begin], call.ID, refusal)
 	}
 	s.server.options.Counters.Count(calls.Operation(call), outcome, time.Since(began))
 	return pending

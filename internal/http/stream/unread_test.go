@@ -64,7 +64,7 @@ func (s grantedLate) Lock(ctx context.Context, req holdfast.LockRequest) (holdfa
 }
 
 func (s grantedLate) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(s.Lock, req), nil
+	return storeapi.Lazy(s.Lock, req), nil
 }
 
 // The client of the other node may ask again, so the service revokes the grant later.

@@ -85,7 +85,7 @@ func (r *Registry) EndBrief(b *Brief, tokens []holdfast.Token, err error) error 
 	if len(r.records) > 0 {
 		rec = r.records[b.ID]
 	}
-	if rec == nil && (err == nil || storeapi.HasFailed(err) && holdfast.ErrorCode(err) != holdfast.CodeCancelled) { // a withdrawal may ask for that
+	if rec == nil && (err == nil || storeapi.HadNoEffect(err) && holdfast.ErrorCode(err) != holdfast.CodeCancelled) { // a withdrawal may ask for that
 		if err == nil {
 			r.brief.add(b.hash, tokens)
 		}

@@ -37,13 +37,13 @@ func (l *link) Announce(ctx context.Context, message []byte) bool {
 func TestRequestThatWasSentToTwoServersIsWithdrawn(t *testing.T) {
 	for name, test := range map[string]struct {
 		first     error // of the first attempt; nil if it was granted
-		left      []storeapi.Left
+		left      []storeapi.RevokeResult
 		withdrawn bool
 	}{
-		"granted twice":      {nil, []storeapi.Left{storeapi.LeftToOthers, storeapi.LeftNothing}, true},
-		"refused at first":   {errLocked, []storeapi.Left{storeapi.LeftNothing}, true},
-		"unknown at first":   {errUnknown, []storeapi.Left{storeapi.LeftToOthers}, false},
-		"a change of leader": {nil, []storeapi.Left{storeapi.LeftUnknown, storeapi.LeftToOthers}, false},
+		"granted twice":      {nil, []storeapi.RevokeResult{storeapi.StillHeld, storeapi.Revoked}, true},
+		"refused at first":   {errLocked, []storeapi.RevokeResult{storeapi.Revoked}, true},
+		"unknown at first":   {errUnknown, []storeapi.RevokeResult{storeapi.StillHeld}, false},
+		"a change of leader": {nil, []storeapi.RevokeResult{storeapi.RevokeUnknown, storeapi.StillHeld}, false},
 	} {
 		for asked := range 3 { // a proxy may send the withdrawal to any server
 			t.Run(name, func(t *testing.T) {

@@ -49,7 +49,7 @@ type ID struct {
 }
 
 // Revoke revokes a grant after it was answered; see [storeapi.Store.Revoke].
-type Revoke = func(uid string, tokens []holdfast.Token) storeapi.Left
+type Revoke = func(uid string, tokens []holdfast.Token) storeapi.RevokeResult
 
 // Registry has the requests in flight that have an id. For a minute, it also remembers the grants to earlier requests, and the
 // ids that were withdrawn. It is safe for concurrent use.
@@ -129,10 +129,10 @@ func (q *Request) End(tokens []holdfast.Token, err error) error {
 	defer r.mu.Unlock()
 	granted := len(tokens) > 0 && err == nil
 	if rec.withdrawn && rec.scope.AllowsAll(q.keys) {
-		certain := storeapi.HasFailed(err)
+		certain := storeapi.HadNoEffect(err)
 		if granted {
 			r.mu.Unlock()
-			certain = r.revoke(rec.id.UID, tokens) != storeapi.LeftUnknown
+			certain = r.revoke(rec.id.UID, tokens) != storeapi.RevokeUnknown
 			r.mu.Lock()
 		}
 		if err = ErrWithdrawn; !certain {
@@ -144,8 +144,8 @@ func (q *Request) End(tokens []holdfast.Token, err error) error {
 	if granted {
 		rec.grants = append(rec.grants, tokens)
 	}
-	rec.uncertain = rec.uncertain || !granted && !storeapi.HasFailed(err)
-	rec.undone = rec.undone || holdfast.ErrorCode(err) == holdfast.CodeCancelled && storeapi.HasFailed(err) // there was no answer
+	rec.uncertain = rec.uncertain || !granted && !storeapi.HadNoEffect(err)
+	rec.undone = rec.undone || holdfast.ErrorCode(err) == holdfast.CodeCancelled && storeapi.HadNoEffect(err) // there was no answer
 	q.remove()
 	return err
 }
@@ -226,7 +226,7 @@ func (r *Registry) beginRevocation(rec *record, tokens []holdfast.Token) (revoke
 		left := r.revoke(rec.id.UID, tokens)
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		q.end(left != storeapi.LeftUnknown)
+		q.end(left != storeapi.RevokeUnknown)
 	}
 }
 

@@ -23,15 +23,15 @@ import (
 type revocations struct {
 	mu     sync.Mutex
 	tokens []holdfast.Token
-	left   []storeapi.Left
+	left   []storeapi.RevokeResult
 }
 
-func (r *revocations) revoke(_ string, tokens []holdfast.Token) storeapi.Left {
+func (r *revocations) revoke(_ string, tokens []holdfast.Token) storeapi.RevokeResult {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tokens = append(r.tokens, tokens...)
 	if len(r.left) == 0 {
-		return storeapi.LeftNothing
+		return storeapi.Revoked
 	}
 	left := r.left[0]
 	r.left = r.left[1:]
@@ -185,16 +185,16 @@ func TestAnsweredGrantIsRevokedOnce(t *testing.T) {
 func TestWithdrawalSaysWhetherAnythingIsLeft(t *testing.T) {
 	for name, test := range map[string]struct {
 		before    error // of an earlier attempt
-		left      []storeapi.Left
+		left      []storeapi.RevokeResult
 		withdrawn bool
 	}{
-		"released":                       {errLocked, []storeapi.Left{storeapi.LeftNothing}, true},
-		"kept by another call":           {errLocked, []storeapi.Left{storeapi.LeftToOthers}, true},
-		"another leader":                 {errLocked, []storeapi.Left{storeapi.LeftUnknown}, false},
-		"granted twice":                  {errLocked, []storeapi.Left{storeapi.LeftToOthers, storeapi.LeftNothing}, true},
-		"granted by two leaders":         {errLocked, []storeapi.Left{storeapi.LeftUnknown, storeapi.LeftToOthers}, false},
-		"an earlier answer was lost":     {errUnknown, []storeapi.Left{storeapi.LeftToOthers}, false},
-		"an earlier client disconnected": {ErrDisconnected, []storeapi.Left{storeapi.LeftToOthers}, true},
+		"released":                       {errLocked, []storeapi.RevokeResult{storeapi.Revoked}, true},
+		"kept by another call":           {errLocked, []storeapi.RevokeResult{storeapi.StillHeld}, true},
+		"another leader":                 {errLocked, []storeapi.RevokeResult{storeapi.RevokeUnknown}, false},
+		"granted twice":                  {errLocked, []storeapi.RevokeResult{storeapi.StillHeld, storeapi.Revoked}, true},
+		"granted by two leaders":         {errLocked, []storeapi.RevokeResult{storeapi.RevokeUnknown, storeapi.StillHeld}, false},
+		"an earlier answer was lost":     {errUnknown, []storeapi.RevokeResult{storeapi.StillHeld}, false},
+		"an earlier client disconnected": {ErrDisconnected, []storeapi.RevokeResult{storeapi.StillHeld}, true},
 		"the client disconnected":        {ErrDisconnected, nil, true},
 		"perhaps with a grant":           {holdfast.Unknown(ErrDisconnected), nil, false},
 	} {

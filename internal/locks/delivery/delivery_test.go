@@ -45,12 +45,12 @@ type refusing struct {
 	calls  int
 }
 
-func (s *refusing) Revoke(context.Context, string, []holdfast.Token) (storeapi.Left, error) {
+func (s *refusing) Revoke(context.Context, string, []holdfast.Token) (storeapi.RevokeResult, error) {
 	err := s.errors[min(s.calls, len(s.errors)-1)]
 	if s.calls++; err != nil {
-		return storeapi.LeftUnknown, err
+		return storeapi.RevokeUnknown, err
 	}
-	return storeapi.LeftNothing, nil
+	return storeapi.Revoked, nil
 }
 
 func TestRevocationIsRepeatedWhileItHasDoneNothing(t *testing.T) {
@@ -60,17 +60,17 @@ func TestRevocationIsRepeatedWhileItHasDoneNothing(t *testing.T) {
 		name   string
 		errors []error
 		stop   time.Duration // after the first attempt
-		left   storeapi.Left
+		left   storeapi.RevokeResult
 		calls  int
 		logged bool
 	}{
-		{"revoked", []error{nil}, time.Hour, storeapi.LeftNothing, 1, false},
-		{"no leader at first", []error{noLeader, noLeader, nil}, time.Hour, storeapi.LeftUnknown, 3, false},
-		{"no leader", []error{noLeader}, time.Hour, storeapi.LeftUnknown, many, true},
-		{"no leader when the server stops", []error{noLeader}, revokePause * 3 / 2, storeapi.LeftUnknown, 2, true},
-		{"unknown outcome", []error{holdfast.Unknown(noLeader)}, time.Hour, storeapi.LeftUnknown, 1, true},
-		{"unknown outcome after a refusal", []error{noLeader, holdfast.Unknown(noLeader)}, time.Hour, storeapi.LeftUnknown, 2, true},
-		{"unexpected error", []error{errors.New("?")}, time.Hour, storeapi.LeftUnknown, 1, true},
+		{"revoked", []error{nil}, time.Hour, storeapi.Revoked, 1, false},
+		{"no leader at first", []error{noLeader, noLeader, nil}, time.Hour, storeapi.RevokeUnknown, 3, false},
+		{"no leader", []error{noLeader}, time.Hour, storeapi.RevokeUnknown, many, true},
+		{"no leader when the server stops", []error{noLeader}, revokePause * 3 / 2, storeapi.RevokeUnknown, 2, true},
+		{"unknown outcome", []error{holdfast.Unknown(noLeader)}, time.Hour, storeapi.RevokeUnknown, 1, true},
+		{"unknown outcome after a refusal", []error{noLeader, holdfast.Unknown(noLeader)}, time.Hour, storeapi.RevokeUnknown, 2, true},
+		{"unexpected error", []error{errors.New("?")}, time.Hour, storeapi.RevokeUnknown, 1, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

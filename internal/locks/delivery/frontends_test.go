@@ -37,13 +37,13 @@ func (s *slow) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Gra
 }
 
 func (s *slow) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(s.Lock, req), nil
+	return storeapi.Lazy(s.Lock, req), nil
 }
 
-func (s *slow) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error) {
+func (s *slow) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	s.revocations.Add(1)
 	if s.unknown {
-		return storeapi.LeftUnknown, holdfast.Unknown(holdfast.Unavailable(nil, "the answer was lost"))
+		return storeapi.RevokeUnknown, holdfast.Unknown(holdfast.Unavailable(nil, "the answer was lost"))
 	}
 	return s.Store.Revoke(ctx, uid, tokens)
 }

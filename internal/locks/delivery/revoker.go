@@ -29,7 +29,7 @@ type Revoker struct {
 
 // Revoke revokes a grant, as [storeapi.Store] says. While the store can do nothing, it repeats that in the background, but
 // never after an unknown outcome: a second revocation could end a hold that another answer delivers.
-func (r *Revoker) Revoke(uid string, tokens []holdfast.Token) storeapi.Left {
+func (r *Revoker) Revoke(uid string, tokens []holdfast.Token) storeapi.RevokeResult {
 	ctx, cancel := context.WithTimeout(context.Background(), revokeTime)
 	left, err := r.Service.Revoke(ctx, uid, tokens)
 	if !hasDoneNothing(err) {
@@ -44,12 +44,12 @@ func (r *Revoker) Revoke(uid string, tokens []holdfast.Token) storeapi.Left {
 		}
 		r.log(err)
 	})
-	return storeapi.LeftUnknown
+	return storeapi.RevokeUnknown
 }
 
 // hasDoneNothing reports whether the store was unavailable, and certainly has not revoked the grant.
 func hasDoneNothing(err error) bool {
-	return holdfast.ErrorCode(err) == holdfast.CodeUnavailable && storeapi.HasFailed(err)
+	return holdfast.ErrorCode(err) == holdfast.CodeUnavailable && storeapi.HadNoEffect(err)
 }
 
 func (r *Revoker) log(err error) {

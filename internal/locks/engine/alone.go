@@ -8,7 +8,7 @@ import (
 
 // The engine of one process has no other servers, and its log keeps the order of calls.
 
-func (s *Service) Arrange(string, []holdfast.Ask, []holdfast.Token) (in func(context.Context) context.Context, end func()) {
+func (s *Service) Sequence(string, []holdfast.Ask, []holdfast.Token) (in func(context.Context) context.Context, end func()) {
 	return nil, nil
 }
 

@@ -44,7 +44,7 @@ type Engine struct {
 	reservedGrants []table.Grant
 
 	wallClock wallClock
-	clockSet  ClockSet // for commands without a log
+	clockSet  ClockSteps // for commands without a log
 
 	level         atomic.Uint32 // of the table, to be read without the mutex
 	outOfVersions atomic.Bool   // see OutOfVersions
@@ -58,7 +58,7 @@ type Engine struct {
 
 	// Ending reports whether a command that ends a hold, or makes it expire earlier, may be in flight. It is nil if the log
 	// applies each command at once, and must be set before the first request.
-	Ending func(uid, key string) bool
+	ReleaseInFlight func(uid, key string) bool
 
 	feed    *feed.Feed
 	history *history.Memory
@@ -133,7 +133,7 @@ func New(floor uint64) *Engine {
 		history:  history.New(0),
 		counts:   stats.NewCounts(),
 	}
-	e.clockSet.Begin()
+	e.clockSet.Start()
 	return e
 }
 
@@ -161,7 +161,7 @@ func (e *Engine) Apply(cmd *table.Command) Result {
 // apply also returns where the request of a Lock command waits, if it was proposed here and is queued.
 func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (out *table.Outcome, q *queuePosition) {
 	if cmd.Time == 0 {
-		cmd.Time, cmd.ClockSet = now.UnixMilli(), e.clockSet.By(now)
+		cmd.Time, cmd.ClockSteps = now.UnixMilli(), e.clockSet.Total(now)
 	}
 	before := e.table.Version()
 	if cmd.Op == table.Shorten && e.clock != nil {
@@ -383,11 +383,11 @@ func (e *Engine) currentClock() *lease.Clock {
 // undelivered returns the command that revokes the holds of an undelivered grant (rule 9), except those that another answer delivers. If
 // there are no others, undo is nil. It also returns the clock that has counted the grant as undelivered, and what the grant leaves
 // behind if the command succeeds.
-func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.Command, by *lease.Clock, left storeapi.Left) {
+func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.Command, by *lease.Clock, left storeapi.RevokeResult) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.clock == nil {
-		return nil, nil, storeapi.LeftUnknown
+		return nil, nil, storeapi.RevokeUnknown
 	}
 	revoked, left := e.clock.Undelivered(uid, tokens)
 	if len(revoked) > 0 {

@@ -88,7 +88,7 @@ func (e *Engine) onlyExtended(cmd *table.Command) []holdfast.Hold {
 		}
 	}
 	if slices.ContainsFunc(holds, func(h holdfast.Hold) bool {
-		return e.clock.EndPending(h.Key, h.UID) || e.Ending != nil && e.Ending(h.UID, h.Key)
+		return e.clock.EndPending(h.Key, h.UID) || e.ReleaseInFlight != nil && e.ReleaseInFlight(h.UID, h.Key)
 	}) {
 		return nil
 	}

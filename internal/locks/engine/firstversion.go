@@ -21,7 +21,7 @@ var builtAt string
 var earliestBuild = time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)
 
 // Built returns a time that was over when this program was built, and usually not by much.
-var Built = sync.OnceValue(func() time.Time {
+var BuildTime = sync.OnceValue(func() time.Time {
 	built := earliestBuild
 	if seconds, err := strconv.ParseInt(builtAt, 10, 64); err == nil {
 		built = timing.Later(built, time.Unix(seconds, 0))
@@ -41,7 +41,9 @@ var Built = sync.OnceValue(func() time.Time {
 // restart (rule 5). A clock that is earlier than the build of this program is wrong, as on a machine without a battery before it has
 // reached a time server. The floor is then the time of the build plus the time for which the machine runs, and certain is
 // false: after a restart of the machine, versions fall.
-func FirstVersion() (floor uint64, certain bool) { return firstVersion(time.Now(), Built(), uptime()) }
+func FirstVersion() (floor uint64, certain bool) {
+	return firstVersion(time.Now(), BuildTime(), uptime())
+}
 
 func firstVersion(now, built time.Time, uptime time.Duration) (floor uint64, certain bool) {
 	if now.Before(built) || now.UnixMicro() >= MaxClock {

@@ -37,7 +37,7 @@ func TestUptimeGrows(t *testing.T) {
 }
 
 func TestBuildDateIsKnownAndPast(t *testing.T) {
-	if built := Built(); built.Before(earliestBuild) || built.After(time.Now().Add(24*time.Hour)) {
+	if built := BuildTime(); built.Before(earliestBuild) || built.After(time.Now().Add(24*time.Hour)) {
 		t.Errorf("built at %v", built)
 	}
 }

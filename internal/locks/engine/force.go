@@ -49,7 +49,7 @@ func (e *Engine) forceCommand(req *holdfast.ForceRequest, after string) (cmd tab
 	cmd = table.Command{Op: table.Expire, Forced: true, Reason: req.Reason, By: req.By, AsOf: math.MaxUint64}
 	if req.UID == "" {
 		cmd.Ended, next = e.table.HoldsUpTo(req.Key, req.MaxVersion, after, batch)
-	} else if h := e.table.HoldSince(req.UID, req.Key, req.MaxVersion); h != nil {
+	} else if h := e.table.HoldAtVersion(req.UID, req.Key, req.MaxVersion); h != nil {
 		cmd.Ended = []table.OwnedToken{{UID: h.UID, Token: holdfast.Token{Key: h.Key, Version: h.Version}}}
 	}
 	if req.AsOf == 0 {

@@ -31,7 +31,7 @@ func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visi
 	if err != nil {
 		return holdfast.History{}, err
 	}
-	if page.WantsPresent() {
+	if page.WantsCurrent() {
 		s.engine.addPresent(page, req, visible)
 	}
 	h := s.engine.history.Read(page)
@@ -42,7 +42,7 @@ func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visi
 func (e *Engine) eachPresent(key string, yield func(*table.Past)) {
 	e.inTurn(func() {
 		e.table.EachHeldOn(key, func(h *table.Past) {
-			h.Since = e.history.Known(h.Since)
+			h.Since = e.history.TimeOrStart(h.Since)
 			yield(h)
 		})
 	})
@@ -52,14 +52,14 @@ func (e *Engine) eachPresent(key string, yield func(*table.Past)) {
 func (e *Engine) addPresent(page *history.Page, req holdfast.HistoryRequest, visible storeapi.Scope) {
 	present := e.presentState(req, visible)
 	present.eachHeld(func(h *table.Past) {
-		h.Since = e.history.Known(h.Since)
-		page.AddPresent(h)
+		h.Since = e.history.TimeOrStart(h.Since)
+		page.AddCurrent(h)
 	})
 	present.eachWaiting(func(w *table.Waiting) bool {
 		for i := range w.Asks {
 			ask := &w.Asks[i]
 			wait := holdfast.PastWait{Key: ask.Key, UID: w.UID, Mode: ask.Mode, Limit: ask.Limit, Note: w.Note}
-			if !page.AddWaiting(&wait, e.history.Known(w.Since)) {
+			if !page.AddWaiting(&wait, e.history.TimeOrStart(w.Since)) {
 				return false
 			}
 		}
@@ -78,10 +78,10 @@ func (s *Service) Contention(ctx context.Context, from time.Time, limit int, vis
 	waits := history.NewContention(from, visible.Covers)
 	present := s.engine.presentState(holdfast.HistoryRequest{}, visible)
 	present.eachWaiting(func(w *table.Waiting) bool {
-		since := max(s.engine.history.Known(w.Since), present.snapshot.LeaderSince())
+		since := max(s.engine.history.TimeOrStart(w.Since), present.snapshot.LeaderSince())
 		waited := max(0, now.Sub(time.UnixMilli(since)))
 		for i := range w.Asks {
-			waits.AddPresent(w.Asks[i].Key, waited)
+			waits.AddCurrent(w.Asks[i].Key, waited)
 		}
 		return true
 	})

@@ -27,7 +27,7 @@ func (e *Engine) startClock() (inherit func()) {
 	version := e.table.Version()
 	e.inherited.version, e.inherited.position = version, e.table.LastPosition()
 	clock := lease.NewLeader(func(key, uid string) *holdfast.Hold {
-		return e.table.HoldSince(uid, key, version)
+		return e.table.HoldAtVersion(uid, key, version)
 	})
 	clock.OnEnd = func(held time.Duration) { e.counts.Held.Add(int64(held)) }
 	e.clock, e.ended, e.wakeAt = clock, nil, time.Time{}

@@ -68,7 +68,7 @@ func (e *Engine) undeliveredAt(clock *lease.Clock, uid string, tokens []holdfast
 
 // RevokeFormer revokes a grant that this process has answered as the leader, after it has stopped leading. The next leader
 // does that. RevokeFormer returns false if this process does not know the grant, and has done nothing.
-func (s *Service) RevokeFormer(uid string, tokens []holdfast.Token) bool {
+func (s *Service) RevokeAsFormerLeader(uid string, tokens []holdfast.Token) bool {
 	log, ok := s.log.(successors)
 	if !ok {
 		return false

@@ -296,7 +296,7 @@ func TestRevokedAnswerMayLeaveAReservedGrant(t *testing.T) {
 		f.engine.ReservePositions()
 		f.engine.Apply(unlockX())
 		a := <-f.lockInBackground(t.Context(), 0)
-		if left, err := f.Revoke(t.Context(), "b", a.Tokens); left != storeapi.LeftUnknown || err != nil || a.err != nil {
+		if left, err := f.Revoke(t.Context(), "b", a.Tokens); left != storeapi.RevokeUnknown || err != nil || a.err != nil {
 			t.Errorf("got %v, %v, %v, want that it is unknown what is left", left, err, a.err)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 // change. This is the usual case for clients that poll. It returns false if the command has
 // to be applied, and while the mutex is locked, since the log then takes less time than
 // waiting for the mutex.
-func (e *Engine) Refuse(cmd *table.Command) (Result, bool) {
+func (e *Engine) RejectLocally(cmd *table.Command) (Result, bool) {
 	if cmd.Op != table.Lock || cmd.Wait || !e.mu.TryLock() {
 		return Result{}, false
 	}
@@ -19,11 +19,11 @@ func (e *Engine) Refuse(cmd *table.Command) (Result, bool) {
 	if e.clock == nil {
 		return Result{}, false
 	}
-	blockers := e.table.OnlyRefused(cmd)
+	blockers := e.table.WouldReject(cmd)
 	if len(blockers) == 0 || e.endPending(blockers) {
 		return Result{}, false
 	}
-	return Result{Status: table.Refused, Blockers: e.blockers(blockers)}, true
+	return Result{Status: table.Rejected, Blockers: e.blockers(blockers)}, true
 }
 
 // endPending reports whether a command that ends one of the blocking holds may be on its

@@ -29,6 +29,6 @@ func (s *Service) RevokeLater(uid string, tokens []holdfast.Token) {
 }
 
 // Revoke implements [storeapi.Store]. If the log refuses the command, it is sent again later.
-func (s *Service) Revoke(_ context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error) {
+func (s *Service) Revoke(_ context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	return s.revoke(uid, tokens), nil
 }

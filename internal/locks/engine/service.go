@@ -104,7 +104,7 @@ func waitDeadline(req holdfast.LockRequest) time.Time {
 func (s *Service) lockStarted(ctx context.Context, req holdfast.LockRequest, end time.Time, r Result, err error) (storeapi.Call[holdfast.Grant], error) {
 	grant, q, err := s.interpret(ctx, req, r, err)
 	if q == nil {
-		return storeapi.Call[holdfast.Grant]{Answer: grant}, err
+		return storeapi.Call[holdfast.Grant]{Result: grant}, err
 	}
 	return storeapi.Call[holdfast.Grant]{Wait: func(ctx context.Context) (holdfast.Grant, error) { return s.waitInQueue(ctx, req, q, end) }}, nil
 }
@@ -130,7 +130,7 @@ func (s *Service) interpret(ctx context.Context, req holdfast.LockRequest, r Res
 		return holdfast.Grant{}, nil, &holdfast.Error{Code: holdfast.CodeLimit, Message: r.OverLimit, RetryAfter: time.Second}
 	case r.Status == table.Deadlock:
 		return holdfast.Grant{}, nil, holdfast.Deadlock(r.Cycle)
-	case r.Status == table.Refused && r.queued == nil:
+	case r.Status == table.Rejected && r.queued == nil:
 		return holdfast.Grant{}, nil, holdfast.Locked(r.Blockers)
 	}
 	return holdfast.Grant{}, r.queued, nil
@@ -195,7 +195,7 @@ func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, end time.T
 			err = errAskAgain
 		}
 		return holdfast.Grant{Tokens: slices.Clone(granted.Tokens), Exp: exp}, err
-	case ended && storeapi.HasFailed(err):
+	case ended && storeapi.HadNoEffect(err):
 		err = context.Cause(ctx)
 	case ended:
 		err = holdfast.Unknown(context.Cause(ctx))
@@ -258,7 +258,7 @@ func (s *Service) revokeUndelivered(ctx context.Context, uid string, tokens []ho
 	cause := context.Cause(ctx)
 	if cause == storeapi.ErrMayReconnect {
 		s.RevokeLater(uid, tokens)
-	} else if s.revoke(uid, tokens) == storeapi.LeftUnknown {
+	} else if s.revoke(uid, tokens) == storeapi.RevokeUnknown {
 		return holdfast.Unknown(cause)
 	}
 	return cause
@@ -266,7 +266,7 @@ func (s *Service) revokeUndelivered(ctx context.Context, uid string, tokens []ho
 
 // revoke revokes the holds of a grant that no other answer delivers, and returns what the grant has left behind. A failed
 // command is retried later.
-func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.Left {
+func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeResult {
 	log, several := s.log.(successors)
 	var term uint64
 	if several {
@@ -274,18 +274,18 @@ func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.Left {
 	}
 	undo, clock, left := s.engine.undelivered(uid, tokens)
 	if undo == nil {
-		if left == storeapi.LeftUnknown {
-			s.RevokeFormer(uid, tokens)
+		if left == storeapi.RevokeUnknown {
+			s.RevokeAsFormerLeader(uid, tokens)
 		}
 		return left
 	}
 	r, err := s.log.Propose(context.Background(), *undo)
 	if err != nil {
 		s.repeatRevocation(undo, clock, term)
-		return storeapi.LeftUnknown
+		return storeapi.RevokeUnknown
 	}
 	if len(r.Tokens) < len(undo.Tokens) {
-		left = min(left, storeapi.LeftToOthers) // the owner has asked for a hold again before the command was applied
+		left = min(left, storeapi.StillHeld) // the owner has asked for a hold again before the command was applied
 	}
 	return left
 }
@@ -344,7 +344,7 @@ func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 // StartUnlock leaves nothing to the Call, as StartLock.
 func (s *Service) StartUnlock(ctx context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
 	keys, err := s.Unlock(ctx, req)
-	return storeapi.Call[[]string]{Answer: keys}, err
+	return storeapi.Call[[]string]{Result: keys}, err
 }
 
 func unlockCommand(req holdfast.UnlockRequest) table.Command {

@@ -10,29 +10,29 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-func (s *Service) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
+func (s *Service) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	cmd, err := s.transactCommand(&t)
 	if err != nil {
-		return storeapi.Transacted{}, err
+		return storeapi.TransactionResult{}, err
 	}
 	if err := s.needLevel(ctx, table.Level2); err != nil {
-		return storeapi.Transacted{}, err
+		return storeapi.TransactionResult{}, err
 	}
 	if t.Floor > 0 { // a command of its own: nodes of ab2d4f92 know no Floor of Transact
 		if _, err := s.propose(ctx, table.Command{Op: table.RaiseVersion, Floor: t.Floor}); err != nil {
-			return storeapi.Transacted{}, err
+			return storeapi.TransactionResult{}, err
 		}
 	}
 	r, err := s.propose(ctx, cmd)
 	switch {
 	case err != nil:
-		return storeapi.Transacted{}, err
+		return storeapi.TransactionResult{}, err
 	case r.Status == table.Granted && ctx.Err() != nil:
-		return storeapi.Transacted{}, s.revokeUndelivered(ctx, t.Owner, r.Tokens)
+		return storeapi.TransactionResult{}, s.revokeUndelivered(ctx, t.Owner, r.Tokens)
 	case r.Status == table.Limited:
-		return storeapi.Transacted{}, &holdfast.Error{Code: holdfast.CodeLimit, Message: r.OverLimit, RetryAfter: time.Second}
+		return storeapi.TransactionResult{}, &holdfast.Error{Code: holdfast.CodeLimit, Message: r.OverLimit, RetryAfter: time.Second}
 	}
-	done := storeapi.Transacted{Done: r.Status != table.Refused, Tokens: r.Tokens}
+	done := storeapi.TransactionResult{Done: r.Status != table.Rejected, Tokens: r.Tokens}
 	for i := range r.Blockers {
 		done.Queued = append(done.Queued, r.Blockers[i].Key)
 	}

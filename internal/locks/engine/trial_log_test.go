@@ -96,7 +96,7 @@ func (tr *trial) carryOut(cmd *table.Command, term int) (r Result, err error) {
 		tr.engine.ApplyReplicated(cmd)
 		err = unknown("this process no longer leads")
 	default:
-		r, _ = tr.engine.ApplyUnanswered(cmd)
+		r, _ = tr.engine.ApplyAfterStepDown(cmd)
 	}
 	tr.mu.Lock()
 	for _, freed := range r.Freed {

@@ -11,7 +11,7 @@ import (
 // leader may have started the time to live of the holds before, so the result of a Lock or Extend is not returned: its client
 // has to ask again. grants has the holds that the command has created. No answer of this process delivers them, but one of a
 // later leader may.
-func (e *Engine) ApplyUnanswered(cmd *table.Command) (r Result, grants []table.Grant) {
+func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []table.Grant) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now, before := e.wallClock.now(), e.table.Version()

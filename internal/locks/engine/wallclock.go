@@ -20,7 +20,7 @@ func (c *wallClock) now() time.Time {
 }
 
 // ClockSet finds out by how much the wall clock of this machine was set. It is safe for concurrent use.
-type ClockSet struct {
+type ClockSteps struct {
 	begun time.Time
 	wall  int64        // begun in ms since 1970
 	by    atomic.Int64 // ms
@@ -31,13 +31,13 @@ type ClockSet struct {
 const setMargin = 50
 
 // Begin begins to compare the clocks. It must be called before By, which otherwise returns 0.
-func (c *ClockSet) Begin() {
+func (c *ClockSteps) Start() {
 	c.begun = time.Now()
 	c.wall = c.begun.UnixMilli()
 }
 
 // By returns by how much the clock was set since the beginning, in ms. now is a time with a monotonic reading.
-func (c *ClockSet) By(now time.Time) int64 {
+func (c *ClockSteps) Total(now time.Time) int64 {
 	if c.begun.IsZero() {
 		return 0
 	}

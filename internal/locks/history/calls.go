@@ -13,9 +13,9 @@ import (
 
 // Calls remembers the locks that clients have taken and released through this process. It is for a store without a lock table:
 // other processes may change the same locks without the knowledge of this one.
-type Calls struct {
+type Recorder struct {
 	*Memory
-	clock func() Moment
+	clock func() Timestamp
 	began int64 // Moment.Steady
 
 	mu      sync.Mutex
@@ -30,10 +30,10 @@ type Calls struct {
 }
 
 // Moment is a time of the clock of a store, in ms. Steady is monotonic. Offset changes when the clock is set.
-type Moment struct{ Steady, Offset int64 }
+type Timestamp struct{ Monotonic, Offset int64 }
 
 // Time returns the time in ms since 1970.
-func (m Moment) Time() int64 { return m.Steady + m.Offset }
+func (m Timestamp) Time() int64 { return m.Monotonic + m.Offset }
 
 // heldLock is a hold that was granted through this process, and whose end is not known.
 type heldLock struct {
@@ -64,9 +64,9 @@ const minSweep = 1024
 const sweepMargin = 5000
 
 // NewCalls returns an empty memory with a limit in bytes, as for [New]. It reads the time from clock.
-func NewCalls(limit int, clock func() Moment) *Calls {
-	return &Calls{
-		Memory: New(limit), clock: clock, began: clock().Steady,
+func NewRecorder(limit int, clock func() Timestamp) *Recorder {
+	return &Recorder{
+		Memory: New(limit), clock: clock, began: clock().Monotonic,
 		held: make(map[holdfast.Released]*heldLock), sweepAt: minSweep,
 		early: make(map[holdfast.Released]earlyEnd), pruneAt: minSweep,
 	}
@@ -76,7 +76,7 @@ func NewCalls(limit int, clock func() Moment) *Calls {
 const setMargin = 100
 
 // now returns the time. The caller must hold mu.
-func (c *Calls) now() Moment {
+func (c *Recorder) now() Timestamp {
 	now := c.clock()
 	if c.applied == 0 { // only now is the clock of the store known
 		c.applied = 1
@@ -84,7 +84,7 @@ func (c *Calls) now() Moment {
 		c.ContinueAfter(1, c.began+now.Offset)
 	}
 	if set := now.Offset - c.offset; max(set, -set) > setMargin {
-		c.setAt = now.Steady + max(c.offset, now.Offset)
+		c.setAt = now.Monotonic + max(c.offset, now.Offset)
 		c.offset = now.Offset
 		if set < 0 {
 			c.setBack(now.Time())
@@ -94,14 +94,14 @@ func (c *Calls) now() Moment {
 }
 
 // add records the holds and requests that a call has ended. The caller must hold mu.
-func (c *Calls) add(now int64, out table.Outcome) {
+func (c *Recorder) add(now int64, out table.Outcome) {
 	c.applied++
 	c.Add(c.applied, now, &out)
 }
 
 // Locked records the grant of a request that was sent at the time asked. It was queued at the time queued, or granted at once if that
 // is zero.
-func (c *Calls) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, asked, queued time.Time) {
+func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, asked, queued time.Time) {
 	if !c.Enabled() {
 		return
 	}
@@ -123,11 +123,11 @@ func (c *Calls) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, asked
 			continue
 		}
 		// A version is the time of the grant in µs, or more if versions are ahead of the clock.
-		began := min(now.Steady, int64(token.Version/1000)-now.Offset)
-		if now.Steady-began > time.Since(asked).Milliseconds()+grantMargin {
+		began := min(now.Monotonic, int64(token.Version/1000)-now.Offset)
+		if now.Monotonic-began > time.Since(asked).Milliseconds()+grantMargin {
 			continue // granted through another process; this request has only extended it
 		}
-		c.held[id] = &heldLock{expires: now.Steady + req.Exp.Milliseconds(), seen: c.asked, Past: table.Past{Since: began, Waited: waited, Hold: holdfast.Hold{
+		c.held[id] = &heldLock{expires: now.Monotonic + req.Exp.Milliseconds(), seen: c.asked, Past: table.Past{Since: began, Waited: waited, Hold: holdfast.Hold{
 			Key: token.Key, UID: req.UID, Mode: req.Keys[i].Mode, Limit: req.Keys[i].Limit, Version: token.Version, Exp: req.Exp, Note: req.Note,
 		}}}
 		if e, over := c.early[id]; over {
@@ -147,21 +147,21 @@ func idOfToken(uid string, token holdfast.Token) holdfast.Released {
 	return holdfast.Released{Key: token.Key, UID: uid, Version: token.Version}
 }
 
-func (h *heldLock) extend(now Moment, exp time.Duration) {
-	h.Exp, h.expires = max(h.Exp, exp), max(h.expires, now.Steady+exp.Milliseconds())
+func (h *heldLock) extend(now Timestamp, exp time.Duration) {
+	h.Exp, h.expires = max(h.Exp, exp), max(h.expires, now.Monotonic+exp.Milliseconds())
 }
 
 // past returns the hold with the time of its beginning.
-func (h *heldLock) past(now Moment) table.Past {
+func (h *heldLock) past(now Timestamp) table.Past {
 	p := h.Past
 	p.Since += now.Offset
 	return p
 }
 
 // sweep records the end of the holds that have expired, unless another process has extended or released them.
-func (c *Calls) sweep(now Moment) {
+func (c *Recorder) sweep(now Timestamp) {
 	for _, h := range c.held {
-		if h.expires+sweepMargin < now.Steady {
+		if h.expires+sweepMargin < now.Monotonic {
 			delete(c.held, idOf(&h.Past))
 			p := h.past(now)
 			p.End = holdfast.EndUnknown
@@ -176,14 +176,14 @@ func (c *Calls) sweep(now Moment) {
 }
 
 // Sweep must be called before ReadByKey.
-func (c *Calls) Sweep() {
+func (c *Recorder) Sweep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.sweep(c.now())
 }
 
 // Ask must be called before the store is asked for its holds. It returns a number for [Calls.Read].
-func (c *Calls) Ask() uint64 {
+func (c *Recorder) BeginScan() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.asked++
@@ -192,13 +192,13 @@ func (c *Calls) Ask() uint64 {
 
 // Read adds the matching records to a page, and returns it. asked is zero, or the result of Ask if [Calls.Present] was called since for all
 // holds that the page asks for. The store may have lost others with its data, so their end is unknown.
-func (c *Calls) Read(p *Page, asked uint64) holdfast.History {
+func (c *Recorder) Read(p *Page, asked uint64) holdfast.History {
 	c.mu.Lock()
 	now := c.now()
 	c.sweep(now)
 	for _, h := range c.held {
 		if h.seen < asked && h.gone == 0 && p.matches(h.Key, h.UID) {
-			h.gone = now.Steady
+			h.gone = now.Monotonic
 		}
 		if h.gone > 0 {
 			past := h.past(now)
@@ -211,7 +211,7 @@ func (c *Calls) Read(p *Page, asked uint64) holdfast.History {
 }
 
 // Knows reports whether all of these holds were granted through this process.
-func (c *Calls) Knows(uid string, tokens []holdfast.Token) bool {
+func (c *Recorder) Knows(uid string, tokens []holdfast.Token) bool {
 	if !c.Enabled() {
 		return true
 	}
@@ -220,7 +220,7 @@ func (c *Calls) Knows(uid string, tokens []holdfast.Token) bool {
 	return !slices.ContainsFunc(tokens, func(t holdfast.Token) bool { return c.held[idOfToken(uid, t)] == nil })
 }
 
-func (c *Calls) Extended(uid string, tokens []holdfast.Token, exp time.Duration) {
+func (c *Recorder) Extended(uid string, tokens []holdfast.Token, exp time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.now()
@@ -232,7 +232,7 @@ func (c *Calls) Extended(uid string, tokens []holdfast.Token, exp time.Duration)
 }
 
 // Changed records a new time to live, which may be shorter, and a new note. Zero values change nothing.
-func (c *Calls) Changed(uid string, token holdfast.Token, exp time.Duration, note string) {
+func (c *Recorder) Changed(uid string, token holdfast.Token, exp time.Duration, note string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.held[idOfToken(uid, token)]
@@ -240,12 +240,12 @@ func (c *Calls) Changed(uid string, token holdfast.Token, exp time.Duration, not
 		return
 	}
 	if exp > 0 {
-		h.Exp, h.expires = exp, c.now().Steady+exp.Milliseconds()
+		h.Exp, h.expires = exp, c.now().Monotonic+exp.Milliseconds()
 	}
 	h.Note = cmp.Or(note, h.Note)
 }
 
-func (c *Calls) Ended(ended []Ended, end holdfast.End, reason, by string) {
+func (c *Recorder) Ended(ended []Ended, end holdfast.End, reason, by string) {
 	if len(ended) == 0 || !c.Enabled() {
 		return
 	}
@@ -255,7 +255,7 @@ func (c *Calls) Ended(ended []Ended, end holdfast.End, reason, by string) {
 }
 
 // EndedElsewhere records the end of a hold that another process has released, if this process has granted it.
-func (c *Calls) EndedElsewhere(ended Ended, end holdfast.End, reason string) {
+func (c *Recorder) EndedElsewhere(ended Ended, end holdfast.End, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.now()
@@ -264,14 +264,14 @@ func (c *Calls) EndedElsewhere(ended Ended, end holdfast.End, reason string) {
 		return
 	}
 	if len(c.early) >= c.pruneAt {
-		maps.DeleteFunc(c.early, func(_ holdfast.Released, e earlyEnd) bool { return e.at+sweepMargin < now.Steady })
+		maps.DeleteFunc(c.early, func(_ holdfast.Released, e earlyEnd) bool { return e.at+sweepMargin < now.Monotonic })
 		c.pruneAt = max(minSweep, 2*len(c.early))
 	}
-	c.early[ended.Released] = earlyEnd{ended, end, reason, now.Steady}
+	c.early[ended.Released] = earlyEnd{ended, end, reason, now.Monotonic}
 }
 
 // ended is Ended. The caller must hold mu.
-func (c *Calls) ended(now Moment, ended []Ended, end holdfast.End, reason, by string) {
+func (c *Recorder) ended(now Timestamp, ended []Ended, end holdfast.End, reason, by string) {
 	out := table.Outcome{Past: make([]table.Past, 0, len(ended))}
 	for i := range ended {
 		e := &ended[i]
@@ -291,7 +291,7 @@ func (c *Calls) ended(now Moment, ended []Ended, end holdfast.End, reason, by st
 }
 
 // GaveUp records a request that has left the queue without a grant.
-func (c *Calls) GaveUp(req *holdfast.LockRequest, queued time.Time) {
+func (c *Recorder) Abandoned(req *holdfast.LockRequest, queued time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.now().Time()
@@ -306,7 +306,7 @@ func (c *Calls) GaveUp(req *holdfast.LockRequest, queued time.Time) {
 	c.add(now, out)
 }
 
-func (c *Calls) Deadlock(cycle []holdfast.Link) {
+func (c *Recorder) Deadlock(cycle []holdfast.Link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.add(c.now().Time(), table.Outcome{Status: table.Deadlock, Cycle: cycle})
@@ -314,7 +314,7 @@ func (c *Calls) Deadlock(cycle []holdfast.Link) {
 
 // Present sets when a current hold was granted, and how long its owner waited for it. If the hold was granted through another process,
 // Present uses held, the time since the grant by the store. The hold has exp left, perhaps since another process has extended it.
-func (c *Calls) Present(p *table.Past, held, exp time.Duration) {
+func (c *Recorder) Observe(p *table.Past, held, exp time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.now()

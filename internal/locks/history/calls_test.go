@@ -10,11 +10,11 @@ import (
 
 // Another process extends the hold, so that this one takes it for expired. It is shown once, as it is.
 func TestHoldThatAnotherProcessExtendsHasNotEnded(t *testing.T) {
-	now := Moment{Steady: 1_900_000_000_000}
-	c := NewCalls(1<<20, func() Moment { return now })
-	token := holdfast.Token{Key: "k", Version: uint64(now.Steady) * 1000}
+	now := Timestamp{Monotonic: 1_900_000_000_000}
+	c := NewRecorder(1<<20, func() Timestamp { return now })
+	token := holdfast.Token{Key: "k", Version: uint64(now.Monotonic) * 1000}
 	c.Locked(&holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("k"), Exp: time.Second}, []holdfast.Token{token}, time.Now(), time.Time{})
-	now.Steady += 10_000
+	now.Monotonic += 10_000
 	c.Sweep()
 	read := func(present bool) []holdfast.PastHold {
 		page, err := NewPage(holdfast.HistoryRequest{Key: "k"}, nil)
@@ -22,7 +22,7 @@ func TestHoldThatAnotherProcessExtendsHasNotEnded(t *testing.T) {
 			t.Fatal(err)
 		}
 		if present {
-			page.AddPresent(&table.Past{Since: now.Steady - 10_000, Hold: holdfast.Hold{Key: "k", UID: "a", Version: token.Version}})
+			page.AddCurrent(&table.Past{Since: now.Monotonic - 10_000, Hold: holdfast.Hold{Key: "k", UID: "a", Version: token.Version}})
 		}
 		return c.Read(page, 0).Holds
 	}
@@ -40,9 +40,9 @@ func TestHoldThatAnotherProcessExtendsHasNotEnded(t *testing.T) {
 
 // Another process releases the hold so soon that this one learns of the end before the grant.
 func TestEndThatIsToldBeforeTheGrant(t *testing.T) {
-	now := Moment{Steady: 1_900_000_000_000}
-	c := NewCalls(1<<20, func() Moment { return now })
-	token := holdfast.Token{Key: "k", Version: uint64(now.Steady) * 1000}
+	now := Timestamp{Monotonic: 1_900_000_000_000}
+	c := NewRecorder(1<<20, func() Timestamp { return now })
+	token := holdfast.Token{Key: "k", Version: uint64(now.Monotonic) * 1000}
 	id := holdfast.Released{Key: "k", UID: "a", Version: token.Version}
 	c.EndedElsewhere(Ended{Released: id, Counter: token.Version}, holdfast.EndUnlocked, "")
 	c.Locked(&holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("k"), Exp: time.Hour}, []holdfast.Token{token}, time.Now(), time.Time{})
@@ -50,16 +50,16 @@ func TestEndThatIsToldBeforeTheGrant(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := c.Read(page, c.Ask()).Holds; len(got) != 1 || got[0].End != holdfast.EndUnlocked || got[0].Exp != time.Hour {
+	if got := c.Read(page, c.BeginScan()).Holds; len(got) != 1 || got[0].End != holdfast.EndUnlocked || got[0].Exp != time.Hour {
 		t.Errorf("got %+v, want one hold that was unlocked", got)
 	}
 }
 
 func TestHistoryIsCompleteAfterTheClockOfTheStoreIsSetBack(t *testing.T) {
-	now := Moment{Steady: 1_900_000_000_000}
-	c := NewCalls(1<<20, func() Moment { return now })
+	now := Timestamp{Monotonic: 1_900_000_000_000}
+	c := NewRecorder(1<<20, func() Timestamp { return now })
 	c.Sweep()
-	now.Steady += 10_000
+	now.Monotonic += 10_000
 	now.Offset -= time.Hour.Milliseconds()
 	c.Sweep()
 	page, err := NewPage(holdfast.HistoryRequest{Key: "k"}, nil)
@@ -74,25 +74,25 @@ func TestHistoryIsCompleteAfterTheClockOfTheStoreIsSetBack(t *testing.T) {
 // Another process has granted the holds. Its times are by the clock at the grant, and the end is by that of now.
 func TestTimesAreInexactIfTheClockOfTheStoreIsSetDuringAHold(t *testing.T) {
 	for _, by := range []time.Duration{time.Hour, -time.Hour} {
-		now := Moment{Steady: 1_900_000_000_000}
-		c := NewCalls(1<<20, func() Moment { return now })
+		now := Timestamp{Monotonic: 1_900_000_000_000}
+		c := NewRecorder(1<<20, func() Timestamp { return now })
 		c.Sweep()
 		end := func(uid string, granted int64) {
 			hold := holdfast.Hold{Key: "k", UID: uid, Version: 7}
 			c.Ended([]Ended{{Released: holdfast.Released{Key: "k", UID: uid, Version: 7}, Hold: &table.Past{Hold: hold, Since: granted}}}, holdfast.EndExpired, "", "")
 		}
 		before := now.Time()
-		now.Steady += 1000
+		now.Monotonic += 1000
 		end("before", before)
 		granted := now.Time()
 		now.Offset += by.Milliseconds()
-		now.Steady += 1000
+		now.Monotonic += 1000
 		current := table.Past{Hold: holdfast.Hold{Key: "k", UID: "current", Version: uint64(granted) * 1000}}
-		if c.Present(&current, time.Second, 0); !current.TwoClocks {
+		if c.Observe(&current, time.Second, 0); !current.TwoClocks {
 			t.Errorf("set by %v: got %+v", by, current)
 		}
 		end("during", granted)
-		now.Steady += 2 * time.Hour.Milliseconds()
+		now.Monotonic += 2 * time.Hour.Milliseconds()
 		end("after", now.Time())
 		page, err := NewPage(holdfast.HistoryRequest{Key: "k"}, nil)
 		if err != nil {

@@ -117,7 +117,7 @@ func (m *Memory) ContinueAfter(applied uint64, now int64) {
 }
 
 // Known returns since, or the beginning of the memory if since is zero.
-func (m *Memory) Known(since int64) int64 {
+func (m *Memory) TimeOrStart(since int64) int64 {
 	if since != 0 {
 		return since
 	}
@@ -140,7 +140,7 @@ func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 		return // it is in the file
 	}
 	m.applied = max(m.applied, applied)
-	if out.ClockSet < 0 {
+	if out.ClockStep < 0 {
 		m.setBack(now)
 	}
 	if m.begun && len(out.Past) == 0 && len(out.Grants) == 0 && out.Status != table.Deadlock {

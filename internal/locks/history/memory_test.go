@@ -274,7 +274,7 @@ func TestWaitsCountByPrefix(t *testing.T) {
 	wait(250, "deploy/b")
 	r.command(table.Outcome{Past: []table.Past{{Hold: holdfast.Hold{Key: "app:1", UID: "gave up"}, Since: r.now - 1000}}})
 	present := NewContention(time.Time{}, func(prefix string) bool { return prefix != "printer" })
-	present.AddPresent("deploy/c", 50*time.Millisecond)
+	present.AddCurrent("deploy/c", 50*time.Millisecond)
 	got := r.ReadContention(present, timeOf(r.now).Add(time.Minute), 0)
 	want := []holdfast.PrefixWaits{
 		{Prefix: "app:", Waits: 1, Waited: 2 * time.Second, Longest: 2 * time.Second},
@@ -413,7 +413,7 @@ func TestHistoryIsCompleteAfterTheWallClockIsSetBack(t *testing.T) {
 		locks, m := table.New(0), New(1<<20)
 		for i, c := range [][3]int64{{1, begin, 0}, {test.process, test.time, test.set}} {
 			cmd := lock(string(rune('a' + i)))
-			cmd.Process, cmd.Time, cmd.ClockSet = uint64(c[0]), c[1], c[2]
+			cmd.Process, cmd.Time, cmd.ClockSteps = uint64(c[0]), c[1], c[2]
 			m.Add(uint64(i+1), cmd.Time, locks.Apply(&cmd))
 		}
 		page, err := NewPage(holdfast.HistoryRequest{Key: "k"}, nil)

@@ -49,7 +49,7 @@ func compare(a, b place) int {
 }
 
 // OrderOf returns the time by which the pages order a hold, in ms.
-func OrderOf(h *holdfast.PastHold) int64 {
+func SortTime(h *holdfast.PastHold) int64 {
 	if h.End == "" {
 		return lasting + h.From.UnixMilli()
 	}
@@ -58,7 +58,7 @@ func OrderOf(h *holdfast.PastHold) int64 {
 
 // After returns the After of a request for the entries that come after all those of a time, as OrderOf returns it. Unlike Next, it is
 // the same for all servers over one Redis.
-func After(time int64) string { return place{time: time}.String() }
+func CursorAfter(time int64) string { return place{time: time}.String() }
 
 // NewPage returns an empty page of the keys for which visible returns true; nil means all.
 func NewPage(req holdfast.HistoryRequest, visible func(key string) bool) (*Page, error) {
@@ -92,9 +92,9 @@ func readPlace(text string) (p place, err error) {
 }
 
 // WantsPresent reports whether the page may have current holds.
-func (p *Page) WantsPresent() bool { return p.after.time >= lasting }
+func (p *Page) WantsCurrent() bool { return p.after.time >= lasting }
 
-func (p *Page) AddPresent(h *table.Past) {
+func (p *Page) AddCurrent(h *table.Past) {
 	if lasting+h.Since < p.oldest || h.Since-h.Waited > p.until || !p.matches(h.Key, h.UID) || !p.contained(h.Key, h.UID, h.Note) {
 		return
 	}

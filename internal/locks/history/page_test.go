@@ -18,7 +18,7 @@ func TestAfterATimeComeTheEarlierHolds(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, uid := range []string{"c", "d"} {
-			p.AddPresent(&table.Past{Since: r.now + int64(i), Hold: holdfast.Hold{Key: uid, UID: uid, Version: 200}})
+			p.AddCurrent(&table.Past{Since: r.now + int64(i), Hold: holdfast.Hold{Key: uid, UID: uid, Version: 200}})
 		}
 		return r.Read(p).Holds
 	}
@@ -27,7 +27,7 @@ func TestAfterATimeComeTheEarlierHolds(t *testing.T) {
 		t.Fatalf("got %+v, want 4 holds", all)
 	}
 	for i := range all {
-		if got := read(After(OrderOf(&all[i]))); !reflect.DeepEqual(got, all[i+1:]) {
+		if got := read(CursorAfter(SortTime(&all[i]))); !reflect.DeepEqual(got, all[i+1:]) {
 			t.Errorf("after that of %s: got %+v, want %+v", all[i].UID, got, all[i+1:])
 		}
 	}
@@ -46,7 +46,7 @@ func TestHoldIsCurrentAfterARevokedUpgrade(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		page.AddPresent(&table.Past{Hold: hold, Since: again})
+		page.AddCurrent(&table.Past{Hold: hold, Since: again})
 		if got := m.Read(page).Holds; len(got) != want || got[0].End != "" {
 			t.Errorf("held again from %d: got %+v, want %d holds, and that the first one is current", again, got, want)
 		}

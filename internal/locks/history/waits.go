@@ -87,7 +87,7 @@ func NewContention(from time.Time, visible func(prefix string) bool) *Contention
 	return &Contention{from: from.UnixMilli(), visible: visible, totals: make(map[string]*total)}
 }
 
-func (c *Contention) AddPresent(key string, waited time.Duration) {
+func (c *Contention) AddCurrent(key string, waited time.Duration) {
 	c.add(waitPrefix(key), total{1, waited.Milliseconds(), waited.Milliseconds()})
 }
 

@@ -208,15 +208,15 @@ func (c *Clock) Reserve(uid string, tokens []holdfast.Token) (until time.Time) {
 // Undelivered undoes a call of Deliver whose answer could not be sent. The caller must revoke the tokens that it returns: no
 // other answer delivers their holds. The other holds stay. left is LeftUnknown if the owner of one of them may know nothing of it:
 // perhaps only an earlier leader has delivered it, or no answer yet.
-func (c *Clock) Undelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, left storeapi.Left) {
-	left = storeapi.LeftNothing
+func (c *Clock) Undelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, left storeapi.RevokeResult) {
+	left = storeapi.Revoked
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
 		s.deliveries--
 		switch {
 		case s.delivered() && (s.deliveries <= 0 || s.reserved):
-			left = storeapi.LeftUnknown
+			left = storeapi.RevokeUnknown
 		case s.delivered():
-			left = min(left, storeapi.LeftToOthers)
+			left = min(left, storeapi.StillHeld)
 		case s == &l.status:
 			s.endPending = true
 			undelivered = append(undelivered, holdfast.Token{Key: l.key, Version: l.version})

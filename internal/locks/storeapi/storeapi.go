@@ -28,7 +28,7 @@ type Store interface {
 	GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error)
 
 	// Transact makes all changes of t, or none if a key or a hold is not as t says.
-	Transact(ctx context.Context, t Transaction) (Transacted, error)
+	Transact(ctx context.Context, t Transaction) (TransactionResult, error)
 
 	// History returns a page of the past locks on the keys in visible. A nil visible means all keys.
 	// It fails with [ErrNoHistory] if the store remembers nothing.
@@ -41,13 +41,13 @@ type Store interface {
 	// Arrange records the arrival of a call by uid about keys or tokens, so that calls about the same hold keep their order, even if
 	// different goroutines make them. The call must be made later with a ctx that in returns, and end must be called when it has been
 	// answered. Both are nil if the order does not matter.
-	Arrange(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func())
+	Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func())
 
 	// Revoke revokes a grant after Lock has returned it, because the answer to the client was lost, or because the client has
 	// withdrawn its request (rule 9). It ends the holds that the grant has created, except for those that their owner has locked again
 	// or extended since. After an upgrade, the owner has its shared hold again. tokens are all tokens of the grant. Revoke may be
 	// repeated only after an error that says that nothing was done: otherwise it could end holds that another answer delivers.
-	Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (Left, error)
+	Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (RevokeResult, error)
 
 	// Announce sends a message to all other servers of the service. It returns when all have answered or ctx ends, and reports whether
 	// one of them has answered true. A server that is unreachable gets the message if it is reachable again within a minute.
@@ -59,18 +59,18 @@ type Store interface {
 }
 
 // Left says what a grant has left behind after it was revoked.
-type Left uint8
+type RevokeResult uint8
 
 const (
 	// LeftUnknown: the store cannot say, for example because the leader has changed since the grant. After an error it is
 	// always the result.
-	LeftUnknown Left = iota
+	RevokeUnknown RevokeResult = iota
 
 	// LeftToOthers: the holds that still exist were delivered by other answers, too.
-	LeftToOthers
+	StillHeld
 
 	// LeftNothing: none of the holds exists any more.
-	LeftNothing
+	Revoked
 )
 
 // DefaultGracePeriod is how long a queue position is reserved for a client that may reconnect, unless --keep-places says otherwise.
@@ -83,7 +83,7 @@ const DefaultGracePeriod = 5 * time.Second
 var ErrMayReconnect = errors.New("the request has ended, and its client may reconnect")
 
 // HasFailed reports whether a request with this error has left nothing. Otherwise it was carried out, or may have been.
-func HasFailed(err error) bool {
+func HadNoEffect(err error) bool {
 	refusal, refused := errors.AsType[*holdfast.Error](err)
 	return refused && !refusal.OutcomeUnknown
 }
@@ -94,7 +94,7 @@ func ErrNoHistory() error {
 
 // AnswerBoth returns a function that passes each message to first, unless that is nil, and to second. It answers true if
 // either does.
-func AnswerBoth(first, second func(ctx context.Context, message []byte) bool) func(ctx context.Context, message []byte) bool {
+func CombineHandlers(first, second func(ctx context.Context, message []byte) bool) func(ctx context.Context, message []byte) bool {
 	if first == nil {
 		return second
 	}

@@ -19,7 +19,7 @@ type Update struct {
 }
 
 // Takes reports whether u creates a hold on a free key.
-func (u Update) Takes() bool { return u.UID == "" && u.Exp > 0 }
+func (u Update) CreatesHold() bool { return u.UID == "" && u.Exp > 0 }
 
 // MaxChanges is the maximum number of keys that one transaction compares or changes. With the
 // longest keys and notes, a transaction of this size still fits into one entry of the Raft log.
@@ -50,7 +50,7 @@ func (t *Transaction) CheckSize() error {
 	}
 	taken := 0
 	for _, u := range t.Changes {
-		if u.Takes() {
+		if u.CreatesHold() {
 			taken++
 		}
 	}
@@ -60,7 +60,7 @@ func (t *Transaction) CheckSize() error {
 	return nil
 }
 
-type Transacted struct {
+type TransactionResult struct {
 	Done   bool             `json:"done"`
 	Tokens []holdfast.Token `json:"tokens,omitempty"` // of the new holds, in the order of the changes
 

@@ -16,10 +16,10 @@ type clock struct {
 // follow reads the time of a command. It returns by how much the clock was set since the last command of the same leader.
 func (c *clock) follow(cmd *Command) (set int64) {
 	if cmd.Process == c.process {
-		set = cmd.ClockSet - c.set
+		set = cmd.ClockSteps - c.set
 		c.moved += set
 	}
-	c.set = cmd.ClockSet
+	c.set = cmd.ClockSteps
 	last := c.now
 	if c.now = cmd.Time; cmd.Time != 0 {
 		c.now -= c.moved

@@ -51,7 +51,7 @@ func TestDurationsWhenClockIsSet(t *testing.T) {
 			var out *Outcome
 			for _, c := range test.commands {
 				cmd := c.cmd
-				cmd.Process, cmd.Time, cmd.ClockSet = uint64(c.process), c.time, c.set
+				cmd.Process, cmd.Time, cmd.ClockSteps = uint64(c.process), c.time, c.set
 				out = table.Apply(&cmd)
 				if snapshots {
 					table = reread(t, table)

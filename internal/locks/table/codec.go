@@ -85,7 +85,7 @@ func (cmd *Command) fields(m *message) {
 	number(m, 20, &cmd.Level)
 	m.texts(21, &cmd.Within)
 	m.text(22, &cmd.By)
-	m.signed(23, &cmd.ClockSet)
+	m.signed(23, &cmd.ClockSteps)
 	for c := range embeddedList(m, 24, &cmd.Changes) {
 		m.text(1, &c.UID)
 		m.embedded(2, func() { m.token(&c.Token) })

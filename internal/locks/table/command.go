@@ -62,8 +62,8 @@ type Command struct {
 
 	// Process identifies the process whose clock Time is from, and ClockSet is the sum of the steps of that clock since the
 	// process began, in ms. Like Time, both only matter for Past. Process is not part of the command's message.
-	Process  uint64
-	ClockSet int64
+	Process    uint64
+	ClockSteps int64
 }
 
 // OwnedToken is a token with its owner, which identifies a hold.
@@ -81,7 +81,7 @@ const (
 	Done     Status = iota
 	Granted         // Tokens are held
 	Queued          // Position is the queue position
-	Refused         // the command does not wait, and Blockers conflict with it
+	Rejected        // the command does not wait, and Blockers conflict with it
 	Deadlock        // waiting would close Cycle
 	Limited         // the request would exceed a limit, which OverLimit names
 )
@@ -120,7 +120,7 @@ type Outcome struct {
 	WantedLevel Level
 
 	LeaderSince int64 // see [Snapshot.LeaderSince]
-	ClockSet    int64 // by how much the leader's wall clock was set since its last command, in ms
+	ClockStep   int64 // by how much the leader's wall clock was set since its last command, in ms
 }
 
 // Grant is a waiter that was granted all its keys.

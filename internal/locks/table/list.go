@@ -15,7 +15,7 @@ func (t *Table) Applied() uint64 { return t.applied }
 
 // HoldSince returns the hold of uid on key if its version is at most version. If the hold is a later upgrade, HoldSince returns
 // the shared hold from before it under the same condition. Otherwise it returns nil.
-func (t *Table) HoldSince(uid, key string, version uint64) *holdfast.Hold {
+func (t *Table) HoldAtVersion(uid, key string, version uint64) *holdfast.Hold {
 	switch h := t.holdOf(uid, key); {
 	case h == nil:
 		return nil

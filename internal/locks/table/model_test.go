@@ -107,7 +107,7 @@ func (m *model) lock(cmd *Command, out *Outcome) {
 		return
 	}
 	if !cmd.Wait {
-		out.Status = Refused
+		out.Status = Rejected
 		out.Blockers = m.blockers(r)
 		for _, w := range m.queue {
 			if w.uid == r.uid && slices.Equal(w.asks, r.asks) {
@@ -209,7 +209,7 @@ func (m *model) shorten(cmd *Command, out *Outcome) {
 }
 
 func (m *model) transact(cmd *Command, out *Outcome) {
-	out.Status = Refused
+	out.Status = Rejected
 	r := modelRequest{position: notQueued, uid: cmd.UID}
 	for _, c := range cmd.Changes {
 		if c.UID == "" {

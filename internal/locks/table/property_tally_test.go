@@ -54,7 +54,7 @@ func (c *tally) command(cmd *Command, out Outcome, passing int) {
 	switch {
 	case cmd.Op == Shorten && len(out.Tokens) > 0:
 		c.count("shortened")
-	case cmd.Op == Transact && len(cmd.Changes) > 1 && out.Status != Refused:
+	case cmd.Op == Transact && len(cmd.Changes) > 1 && out.Status != Rejected:
 		c.count("transacted")
 	case out.Status == Queued && !c.told(out, holdfast.EventWaiting):
 		c.count("found in the queue")

@@ -378,7 +378,7 @@ func (m *model) releaseOne() bool {
 //
 // They are rash until they wait for nothing, or have no holds and only one request.
 func (h *history) noteRash(cmd *Command, want Outcome, before *model) {
-	if cmd.Op == Lock && want.Status != Refused && want.Status != Deadlock {
+	if cmd.Op == Lock && want.Status != Rejected && want.Status != Deadlock {
 		if len(before.requestsStalling(cmd.UID)) > 0 {
 			h.rash[cmd.UID] = true
 		}

@@ -4,7 +4,7 @@ import "holdfast"
 
 // OnlyRefused returns the blockers of a Lock command that does not wait, if the table would refuse it. Otherwise it returns nil.
 // The slice is valid until the next Apply.
-func (t *Table) OnlyRefused(cmd *Command) []holdfast.Blocker {
+func (t *Table) WouldReject(cmd *Command) []holdfast.Blocker {
 	r := t.read(cmd)
 	if t.grantable(r) || t.findSameRequest(r) != nil {
 		return nil

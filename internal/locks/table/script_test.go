@@ -186,9 +186,9 @@ func (s *script) apply(cmd *Command) string {
 		fmt.Fprintf(&b, "granted%s\n", list(out.Tokens))
 	case out.Status == Queued:
 		fmt.Fprintf(&b, "queued at position %d\n", out.Position)
-	case out.Status == Refused && out.Position != 0:
+	case out.Status == Rejected && out.Position != 0:
 		fmt.Fprintf(&b, "locked, and queued at position %d\n", out.Position)
-	case out.Status == Refused:
+	case out.Status == Rejected:
 		b.WriteString("locked\n")
 	case out.Status == Deadlock:
 		b.WriteString("deadlock\n")

@@ -77,7 +77,7 @@ func (t *Table) Apply(cmd *Command) *Outcome {
 	t.out.reset()
 	t.holds.beginCommand()
 	t.applied++
-	t.out.ClockSet = t.clock.follow(cmd)
+	t.out.ClockStep = t.clock.follow(cmd)
 	t.out.LeaderSince = t.clock.leaderSince()
 	switch cmd.Op {
 	case Lock:
@@ -110,7 +110,7 @@ func (t *Table) Apply(cmd *Command) *Outcome {
 // reset prepares the outcome for the next command. It sets the fields one by one: assigning a whole outcome takes a tenth of the
 // time of a command.
 func (o *Outcome) reset() {
-	o.Status, o.Position, o.Cycle, o.OverLimit, o.LeaderSince, o.ClockSet = 0, 0, nil, "", 0, 0
+	o.Status, o.Position, o.Cycle, o.OverLimit, o.LeaderSince, o.ClockStep = 0, 0, nil, "", 0, 0
 	o.WantedLevel = 0
 	empty(&o.Tokens)
 	empty(&o.Lost)
@@ -140,7 +140,7 @@ func (t *Table) lock(cmd *Command) {
 		return
 	}
 	if !cmd.Wait {
-		t.out.Status = Refused
+		t.out.Status = Rejected
 		t.nameBlockers(r)
 		if w := t.findSameRequest(r); w != nil {
 			t.out.Position = w.position

@@ -23,13 +23,13 @@ type Change struct {
 func (c *Change) takes() bool { return c.UID == "" && c.Exp > 0 }
 
 // Takes reports whether a Transact command creates holds.
-func (cmd *Command) Takes() bool { return len(takenKeys(cmd)) > 0 }
+func (cmd *Command) CreatesHolds() bool { return len(takenKeys(cmd)) > 0 }
 
 // transact makes all changes, or none if one of the keys or holds is not as the command says. The caller must make sure that an
 // owner agrees to a change of its note; the table does not check that. Like a Lock command that does not wait, transact grants no
 // key that a queued request is to get first.
 func (t *Table) transact(cmd *Command) {
-	t.out.Status = Refused
+	t.out.Status = Rejected
 	for i := range cmd.Changes {
 		if !t.isAsRead(&cmd.Changes[i]) {
 			return

@@ -20,7 +20,7 @@ func TestHistoryOfManyReadersTakesLinearWork(t *testing.T) {
 			})
 		}
 		var before, after runtime.MemStats
-		var past Past
+		var past HistoryChecker
 		runtime.ReadMemStats(&before)
 		past.Add(holdfast.History{Holds: holds})
 		runtime.ReadMemStats(&after)
@@ -36,7 +36,7 @@ func TestHistoryOfManyReadersTakesLinearWork(t *testing.T) {
 
 func TestEventsOfManyReadersTakeLinearWork(t *testing.T) {
 	holdsVisited := func(readers int) int {
-		var stream Stream
+		var stream StreamChecker
 		id := uint64(0)
 		for _, what := range []holdfast.EventType{holdfast.EventGranted, holdfast.EventExtended, holdfast.EventReleased} {
 			for i := range readers {

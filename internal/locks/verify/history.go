@@ -17,7 +17,7 @@ const clockSkew = time.Second
 // Only versions say for certain what came first. Each hold has the version counter at its end, PastHold.Newest: an owner that the
 // hold excludes may only have a higher version, or one below that of the hold. Clocks are only asked who was first in a queue, and
 // not at all if they contradict the versions somewhere.
-type Past struct {
+type HistoryChecker struct {
 	report  Report
 	queues  queues
 	partial bool
@@ -30,7 +30,7 @@ type Past struct {
 
 // Add adds a page of the history that has everything of its keys. The holds on a key come one after the other, in the order in which
 // they ended, the last one first, as HistoryRequest.ByKey returns them.
-func (p *Past) Add(h holdfast.History) {
+func (p *HistoryChecker) Add(h holdfast.History) {
 	p.partial = p.partial || h.Partial
 	p.report.Events += len(h.Holds)
 	waits := map[string][]holdfast.PastWait{} // by key
@@ -49,7 +49,7 @@ func (p *Past) Add(h holdfast.History) {
 }
 
 // addKey checks the holds on a key, and the requests for it that gave up.
-func (p *Past) addKey(holds []holdfast.PastHold, waits []holdfast.PastWait) {
+func (p *HistoryChecker) addKey(holds []holdfast.PastHold, waits []holdfast.PastWait) {
 	if !p.partial { // over Redis, a server may record two ends in another order
 		p.checkCounter(holds)
 	}
@@ -61,7 +61,7 @@ func (p *Past) addKey(holds []holdfast.PastHold, waits []holdfast.PastWait) {
 }
 
 // checkCounter checks that the version counter grows (rule 5).
-func (p *Past) checkCounter(holds []holdfast.PastHold) {
+func (p *HistoryChecker) checkCounter(holds []holdfast.PastHold) {
 	var last *holdfast.PastHold
 	for i := len(holds) - 1; i >= 0; i-- {
 		h := &holds[i]
@@ -76,7 +76,7 @@ func (p *Past) checkCounter(holds []holdfast.PastHold) {
 }
 
 // checkOwners looks for second owners (rule 2). The holds are in the order of their versions.
-func (p *Past) checkOwners(holds []holdfast.PastHold) {
+func (p *HistoryChecker) checkOwners(holds []holdfast.PastHold) {
 	current := newOverlap(holds)
 	for i := range holds {
 		h := &holds[i]
@@ -101,7 +101,7 @@ func (p *Past) checkOwners(holds []holdfast.PastHold) {
 }
 
 // checkClocks looks for times that contradict the order of the versions, and sets the span of the report.
-func (p *Past) checkClocks(holds []holdfast.PastHold) {
+func (p *HistoryChecker) checkClocks(holds []holdfast.PastHold) {
 	var last time.Time // what came before the present hold
 	for i := range holds {
 		h := &holds[i]
@@ -125,12 +125,12 @@ func (p *Past) checkClocks(holds []holdfast.PastHold) {
 	}
 }
 
-func (p *Past) find(rule Rule, h *holdfast.PastHold, format string, args ...any) {
+func (p *HistoryChecker) find(rule Rule, h *holdfast.PastHold, format string, args ...any) {
 	p.report.find(rule, &holdfast.Event{Key: h.Key, Time: h.From}, format, args...)
 }
 
 // Report returns the result. Nothing can be added afterwards.
-func (p *Past) Report() Report {
+func (p *HistoryChecker) Report() Report {
 	r := &p.report
 	if p.clocks == 0 {
 		p.queues.check(r)
@@ -145,7 +145,7 @@ func (p *Past) Report() Report {
 	}
 	r.unseen(Clocks, p.clocks, "a clock was set, or those of the servers differ: %d times contradict the versions, the first one at %s", p.clocks, clock(p.clockAt))
 	r.unseen(NoOrder, p.unordered, "it is not known what came before and what after the end of %d holds: a server of an earlier version recorded them, or missed their end", p.unordered)
-	r.unseen(Seeming, p.seeming, "by the clocks, %d of these holds lasted until after the next grant; versions would tell whether that is so", p.seeming)
+	r.unseen(ApparentOverlap, p.seeming, "by the clocks, %d of these holds lasted until after the next grant; versions would tell whether that is so", p.seeming)
 	if p.clocks > 0 || p.queues.uncertain {
 		r.unseen(Passed, p.queues.suspects(), "the order of the queues of %d keys was not checked, since it depends on clocks", p.queues.suspects())
 	}

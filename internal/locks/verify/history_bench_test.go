@@ -31,7 +31,7 @@ func BenchmarkMillionHolds(b *testing.B) {
 		apply(&table.Command{Op: table.Unlock, UID: uid, Tokens: out.Tokens})
 	}
 	for b.Loop() {
-		var past Past
+		var past HistoryChecker
 		req := holdfast.HistoryRequest{ByKey: true, Limit: holdfast.MaxPage}
 		for more := true; more; more = req.After != "" {
 			page, err := memory.ReadByKey(req, nil, func(string, func(*table.Past)) {})

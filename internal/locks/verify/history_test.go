@@ -53,7 +53,7 @@ func TestHistory(t *testing.T) {
 			hold("c", 7, 2.5, 3), hold("b", 6, 1.5, 2), hold("a", 5, 0, 1),
 		}, "[overtaken]"},
 	} {
-		var p Past
+		var p HistoryChecker
 		p.Add(holdfast.History{Holds: test.holds})
 		r := p.Report()
 		if got := fmt.Sprint(summary(r)); got != test.want || r.Events != len(test.holds) {

@@ -115,7 +115,7 @@ func (past *pastOfKey) overtaken(isKnown func(uid string) bool) (found []Finding
 	slices.SortStableFunc(events, func(a, b holdfast.Event) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Version, b.Version), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.UID, b.UID))
 	})
-	s := Stream{similar: clockSkew, isAlone: func(e *holdfast.Event) bool { return isKnown(e.UID) }}
+	s := StreamChecker{similar: clockSkew, isAlone: func(e *holdfast.Event) bool { return isKnown(e.UID) }}
 	for i := range events {
 		events[i].ID = uint64(i + 1)
 		s.Add(events[i])

@@ -100,7 +100,7 @@ func (q *queue) grantedBy(e *holdfast.Event) *request {
 // checkOrder checks that a grant overtakes no waiting request (rule 3). There is an exception, for a request that waits
 // for another hold of the new owner, or for one inside which that owner works. Events do not show the latter. So a
 // finding needs a request that had nothing else to wait for; all others are only counted.
-func (s *Stream) checkOrder(k *key) {
+func (s *StreamChecker) checkOrder(k *key) {
 	e := &s.now
 	own := k.queue.grantedBy(e)
 	free := k.whole && k.holds.others(e.UID) == 0
@@ -120,7 +120,7 @@ func (s *Stream) checkOrder(k *key) {
 }
 
 // checkPassed checks the requests that were ahead of the granted one: own, or a request that did not wait.
-func (s *Stream) checkPassed(k *key, own *request, free bool) {
+func (s *StreamChecker) checkPassed(k *key, own *request, free bool) {
 	e := &s.now
 	asked := e.Time
 	if own != nil {

@@ -36,7 +36,7 @@ func newService(random *rand.Rand) *service {
 }
 
 func (s *service) apply(cmd table.Command) {
-	cmd.Time, cmd.Process, cmd.ClockSet = s.now+s.ahead, s.process, s.set
+	cmd.Time, cmd.Process, cmd.ClockSteps = s.now+s.ahead, s.process, s.set
 	out := s.table.Apply(&cmd)
 	s.memory.Add(s.table.Applied(), cmd.Time, out)
 	for _, e := range out.Events {
@@ -114,7 +114,7 @@ func (s *service) pages(t *testing.T) (pages []holdfast.History) {
 }
 
 func reportOf(pages []holdfast.History) Report {
-	var p Past
+	var p HistoryChecker
 	for _, page := range pages {
 		p.Add(page)
 	}

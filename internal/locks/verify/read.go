@@ -24,7 +24,7 @@ var ErrEmpty = errors.New("is empty: if curl wrote it, the server did not answer
 
 // Read adds the events of a file: what GET /events sends, or the lines that holdfast watch --json prints. It returns an error if
 // the file does not begin with an event. Later lines that are not events are counted, and may stand for any events.
-func (s *Stream) Read(file io.Reader) error {
+func (s *StreamChecker) Read(file io.Reader) error {
 	text, err := plainText(file)
 	if err != nil {
 		return err
@@ -56,13 +56,13 @@ func (s *Stream) Read(file io.Reader) error {
 
 // FirstID returns the ID of the first event of a file; zero if there is none.
 func FirstID(file io.Reader) uint64 {
-	s := Stream{onlyFirst: true}
+	s := StreamChecker{onlyFirst: true}
 	_ = s.Read(file)
 	return s.lastID
 }
 
 type reader struct {
-	to    *Stream
+	to    *StreamChecker
 	line  int
 	begun bool  // the file has a line of a record
 	err   error // the file is something else

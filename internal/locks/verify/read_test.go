@@ -58,7 +58,7 @@ func TestRead(t *testing.T) {
 		"objects on several lines":          indented.String(),
 		"a list of objects":                 list,
 	} {
-		var stream Stream
+		var stream StreamChecker
 		if err := stream.Read(strings.NewReader(text)); err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -78,7 +78,7 @@ func TestFileThatBeginsInAnEvent(t *testing.T) {
 		cases = append(cases, before[i:]+sent)
 	}
 	for _, text := range cases {
-		var stream Stream
+		var stream StreamChecker
 		if err := stream.Read(strings.NewReader(text)); err != nil {
 			t.Errorf("%.20q…: %v", text, err)
 			continue
@@ -101,7 +101,7 @@ func TestFirstID(t *testing.T) {
 
 func TestLinesThatAreNoEvents(t *testing.T) {
 	lines := strings.SplitAfter(record(t, wire.AppendEventLine, "\n"), "\n")
-	var stream Stream
+	var stream StreamChecker
 	text := lines[0] + lines[1] + "502 Bad Gateway\n" + lines[2]
 	if err := stream.Read(strings.NewReader(text)); err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func TestOtherFilesAreRefused(t *testing.T) {
 		"{\n\n" + strings.Repeat("xxxxxxx\n", maxLine):     "line",
 		"\x7fELF\x02\x01\x01\x00\x00":                      "not an event",
 	} {
-		var stream Stream
+		var stream StreamChecker
 		if err := stream.Read(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40q: got %v, want an error with %q", text, err, want)
 		}
@@ -139,7 +139,7 @@ func FuzzRead(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		var stream Stream
+		var stream StreamChecker
 		if stream.Read(strings.NewReader(text)) == nil {
 			stream.Report()
 		}

@@ -30,17 +30,17 @@ type Finding struct {
 type Reason string
 
 const (
-	Gap        Reason = "gap"        // the service or the client says that events are missing
-	Missing    Reason = "missing"    // IDs are missing
-	OneOwner   Reason = "one_owner"  // the record may have the events of one owner only
-	Repeated   Reason = "repeated"   // events are there twice, or not in order
-	Cut        Reason = "cut"        // a file begins in the middle of an event
-	Unreadable Reason = "unreadable" // lines are not events
-	Forgotten  Reason = "forgotten"  // there were too many keys in use
-	Passed     Reason = "passed"     // a request was granted before an earlier one, perhaps rightly
-	Clocks     Reason = "clocks"     // times contradict the versions
-	NoOrder    Reason = "no_order"   // the end of a hold is known by a clock only
-	Seeming    Reason = "seeming"    // by a clock only, there was a second owner
+	Gap             Reason = "gap"        // the service or the client says that events are missing
+	Missing         Reason = "missing"    // IDs are missing
+	OneOwner        Reason = "one_owner"  // the record may have the events of one owner only
+	Repeated        Reason = "repeated"   // events are there twice, or not in order
+	Truncated       Reason = "cut"        // a file begins in the middle of an event
+	Unreadable      Reason = "unreadable" // lines are not events
+	Forgotten       Reason = "forgotten"  // there were too many keys in use
+	Passed          Reason = "passed"     // a request was granted before an earlier one, perhaps rightly
+	Clocks          Reason = "clocks"     // times contradict the versions
+	NoOrder         Reason = "no_order"   // the end of a hold is known by a clock only
+	ApparentOverlap Reason = "seeming"    // by a clock only, there was a second owner
 )
 
 // Unseen says how often something could not be checked for a reason.

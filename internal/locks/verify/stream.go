@@ -10,7 +10,7 @@ import (
 )
 
 // Stream checks the events of one service, in the order of their IDs.
-type Stream struct {
+type StreamChecker struct {
 	Prefix string // only keys with this prefix are checked
 
 	// Filtered says that the record has all events of some keys, and none of the others. Then IDs that are missing belong
@@ -64,7 +64,7 @@ type seen struct {
 }
 
 // Add adds the next event. It is checked when the event after it is known.
-func (s *Stream) Add(e holdfast.Event) {
+func (s *StreamChecker) Add(e holdfast.Event) {
 	if e.Type == holdfast.EventGap {
 		s.seen.gaps++
 		s.lose()
@@ -98,14 +98,14 @@ func (s *Stream) Add(e holdfast.Event) {
 }
 
 // lose says that events may be missing before the next one.
-func (s *Stream) lose() {
+func (s *StreamChecker) lose() {
 	s.step()
 	s.keys.epoch++
 	s.resumed = true
 }
 
 // unreadable handles a line that is not an event. It may stand for any events.
-func (s *Stream) unreadable(line int) {
+func (s *StreamChecker) unreadable(line int) {
 	if s.seen.unreadable == 0 {
 		s.seen.firstUnreadable = line
 	}
@@ -114,14 +114,14 @@ func (s *Stream) unreadable(line int) {
 }
 
 // step checks the last event. If the next one is adjacent to it, that is after.
-func (s *Stream) step() {
+func (s *StreamChecker) step() {
 	if s.now.Type != "" && strings.HasPrefix(s.now.Key, s.Prefix) {
 		s.check()
 	}
 	s.before, s.now, s.after = s.now, s.after, holdfast.Event{}
 }
 
-func (s *Stream) count(e holdfast.Event) {
+func (s *StreamChecker) count(e holdfast.Event) {
 	s.report.Events++
 	if !e.Time.IsZero() { // servers up to 3fbb833 send no time
 		if s.report.From.IsZero() {
@@ -137,7 +137,7 @@ func (s *Stream) count(e holdfast.Event) {
 
 // alone reports whether the event that is checked is certain to belong to a request for one key: the events of one
 // request are adjacent.
-func (s *Stream) alone() bool {
+func (s *StreamChecker) alone() bool {
 	if s.isAlone != nil {
 		return s.isAlone(&s.now)
 	}
@@ -156,7 +156,7 @@ func (s *Stream) alone() bool {
 	return other(&s.before) && other(&s.after)
 }
 
-func (s *Stream) check() {
+func (s *StreamChecker) check() {
 	e := &s.now
 	k := s.keys.get(e.Key)
 	switch e.Type {
@@ -183,12 +183,12 @@ func (s *Stream) check() {
 	s.keys.resized(k)
 }
 
-func (s *Stream) find(rule Rule, format string, args ...any) {
+func (s *StreamChecker) find(rule Rule, format string, args ...any) {
 	s.report.find(rule, &s.now, format, args...)
 }
 
 // granted checks the beginning of a hold.
-func (s *Stream) granted(k *key) {
+func (s *StreamChecker) granted(k *key) {
 	e := &s.now
 	h := hold{uid: e.UID, version: e.Version, mode: e.Mode, at: e.Time}
 	own := k.holds.of(e.UID)
@@ -215,7 +215,7 @@ func (s *Stream) granted(k *key) {
 }
 
 // returned reports whether the grant returns a shared hold whose upgrade was revoked. Such a hold has its old version.
-func (s *Stream) returned(k *key, own *hold) bool {
+func (s *StreamChecker) returned(k *key, own *hold) bool {
 	e := &s.now
 	if e.Mode != holdfast.Shared || e.Version >= s.newest.version {
 		return false
@@ -224,7 +224,7 @@ func (s *Stream) returned(k *key, own *hold) bool {
 }
 
 // checkVersion checks that versions grow (rule 5). The keys of one grant have the same.
-func (s *Stream) checkVersion(h hold) {
+func (s *StreamChecker) checkVersion(h hold) {
 	switch newest := s.newest; {
 	case h.version < newest.version:
 		s.find(VersionFell, "version %d was granted to %q after version %d of %s", h.version, h.uid, newest.version, clock(newest.at))
@@ -236,7 +236,7 @@ func (s *Stream) checkVersion(h hold) {
 
 // exists checks an event about a hold that began earlier, and returns the hold. If its beginning was not seen, it existed
 // before the holds that were.
-func (s *Stream) exists(k *key) *hold {
+func (s *StreamChecker) exists(k *key) *hold {
 	e := &s.now
 	if own := k.holds.of(e.UID); own != nil && own.version == e.Version {
 		return own
@@ -254,7 +254,7 @@ func (s *Stream) exists(k *key) *hold {
 }
 
 // Report returns the result. No event can be added afterwards.
-func (s *Stream) Report() Report {
+func (s *StreamChecker) Report() Report {
 	s.step()
 	r := &s.report
 	r.OK = len(r.Findings) == 0
@@ -272,7 +272,7 @@ func (s *Stream) Report() Report {
 	} else {
 		r.unseen(Missing, n.holes, "event IDs are missing in %s. If the events were saved with a prefix, or with a token for some keys, nothing is lost: check them with --filtered", places(n.holes))
 	}
-	r.unseen(Cut, n.cut, "the beginning of %d files is in the middle of an event, which was left out", n.cut)
+	r.unseen(Truncated, n.cut, "the beginning of %d files is in the middle of an event, which was left out", n.cut)
 	r.unseen(Unreadable, n.unreadable, "%d lines are not events, the first one is line %d", n.unreadable, n.firstUnreadable)
 	r.unseen(Repeated, n.repeated, "%d events have an ID that is not higher than the one before, and were left out: they are there twice, not in order, or of another service", n.repeated)
 	r.unseen(Forgotten, s.keys.forgotten, "%d keys in use were forgotten, since there are too many", s.keys.forgotten)

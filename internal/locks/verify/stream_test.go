@@ -194,7 +194,7 @@ func TestStream(t *testing.T) {
 			want: []string{"repeated"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			stream := Stream{Filtered: test.filtered}
+			stream := StreamChecker{Filtered: test.filtered}
 			text := test.events
 			if test.calm {
 				text = "granted k x 1\nreleased k x 1\ngranted k y 2\nreleased k y 2\ngranted k z 3\nreleased k z 3\n" + text
@@ -227,7 +227,7 @@ func TestOnlyWhatWasLeftOutIsIncomplete(t *testing.T) {
 		{"half of them of another service", [][]holdfast.Event{saved, other}, true},
 		{"most of them of another service", [][]holdfast.Event{saved, other, other}, true},
 	} {
-		var stream Stream
+		var stream StreamChecker
 		for _, e := range slices.Concat(test.files...) {
 			stream.Add(e)
 		}
@@ -250,7 +250,7 @@ func summary(r Report) (all []string) {
 
 // A finding names the event that shows it, and both owners.
 func TestFindingNamesTheOwners(t *testing.T) {
-	var stream Stream
+	var stream StreamChecker
 	for _, e := range script(t, "granted deploy a 5\ngranted deploy b 6") {
 		stream.Add(e)
 	}
@@ -267,7 +267,7 @@ func TestFindingNamesTheOwners(t *testing.T) {
 // The memory is limited however many keys are in use. Keys that are free do not count as forgotten.
 func TestMemoryIsLimited(t *testing.T) {
 	for _, released := range []bool{false, true} {
-		stream := Stream{keys: keys{limit: 100_000}}
+		stream := StreamChecker{keys: keys{limit: 100_000}}
 		for i := range uint64(5000) {
 			e := holdfast.Event{ID: 2*i + 1, Type: holdfast.EventGranted, Key: fmt.Sprint("k", i), UID: "a", Version: i + 1}
 			stream.Add(e)

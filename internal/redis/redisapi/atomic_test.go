@@ -28,7 +28,7 @@ func (s slow) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string,
 	return s.Store.Unlock(ctx, req)
 }
 
-func (s slow) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
+func (s slow) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	time.Sleep(time.Duration(rand.IntN(5)) * time.Millisecond) // so that another one may overtake it
 	return s.Store.Transact(ctx, t)
 }
@@ -144,7 +144,7 @@ type interrupted struct {
 	do     func()
 }
 
-func (s interrupted) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
+func (s interrupted) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	s.before.Do(s.do)
 	return s.Store.Transact(ctx, t)
 }
@@ -169,7 +169,7 @@ type recording struct {
 	last storeapi.Transaction
 }
 
-func (s *recording) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
+func (s *recording) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	s.last = t
 	return s.Store.Transact(ctx, t)
 }

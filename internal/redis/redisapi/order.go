@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holdfast"
-	"holdfast/internal/locks/turns"
+	"holdfast/internal/locks/latch"
 	"holdfast/internal/platform/lists"
 	"holdfast/internal/platform/monotonic"
 )
@@ -56,8 +56,8 @@ func (e effect) with(args []string) effect {
 
 // order keeps the order of the commands of all connections.
 type order struct {
-	turns    turns.Turns
-	yielding turns.Turns // the commands that have yielded, in the order of rule 3
+	turns    latch.Manager
+	yielding latch.Manager // the commands that have yielded, in the order of rule 3
 
 	// begun counts the turns of commands that may change a held lock. Keys share counters by hash.
 	begun [1 << 10]atomic.Uint32
@@ -68,11 +68,11 @@ type place struct {
 	of      *order
 	from    *input
 	values  []string     // the arguments of a script; see restsOnLock
-	names   []turns.Name // nil if the command is not ordered
+	names   []latch.Name // nil if the command is not ordered
 	changes bool         // it may change a lock that is held
-	turn    *turns.Turn  // nil if no later command has to wait
+	turn    *latch.Guard // nil if no later command has to wait
 	yielded bool         // yield has been called
-	rank    *turns.Turn  // in order.yielding; nil unless the command has given up its first turn
+	rank    *latch.Guard // in order.yielding; nil unless the command has given up its first turn
 }
 
 // begin waits for earlier commands that name one of the keys of a step of j. The caller must call end.
@@ -83,11 +83,11 @@ func (o *order) begin(ctx context.Context, from *input, j *job, one step) place 
 	}
 	if !p.changes {
 		from.catchUp(func() {})
-		if !o.turns.Any() && !o.yielding.Any() {
+		if !o.turns.AnyInUse() && !o.yielding.AnyInUse() {
 			return p
 		}
 	}
-	p.names = lists.Map(one.keys, func(key string) turns.Name { return turns.Of(key) })
+	p.names = lists.Map(one.keys, func(key string) latch.Name { return latch.NameOf(key) })
 	p.enqueue()
 	from.placed(j)
 	p.await(ctx)
@@ -97,8 +97,8 @@ func (o *order) begin(ctx context.Context, from *input, j *job, one step) place 
 	return p
 }
 
-func (o *order) counter(name turns.Name) *atomic.Uint32 {
-	return &o.begun[name%turns.Name(len(o.begun))]
+func (o *order) counter(name latch.Name) *atomic.Uint32 {
+	return &o.begun[name%latch.Name(len(o.begun))]
 }
 
 // count records that the command has begun a turn.
@@ -118,8 +118,8 @@ func (p *place) activity() (sum uint32) {
 
 // enqueue takes a turn if the command needs one.
 func (p *place) enqueue() {
-	if p.changes || p.of.turns.Taken(p.names...) {
-		p.turn = p.of.turns.Take(monotonic.Now(), p.names...)
+	if p.changes || p.of.turns.InUse(p.names...) {
+		p.turn = p.of.turns.Enqueue(monotonic.Now(), p.names...)
 	}
 }
 
@@ -129,7 +129,7 @@ func (p *place) await(ctx context.Context) {
 	if p.turn == nil {
 		return
 	}
-	_ = p.turn.Begin(ctx, turnTimeout)
+	_ = p.turn.Acquire(ctx, turnTimeout)
 	if !p.changes {
 		p.endTurn()
 	}
@@ -148,12 +148,12 @@ func (p *place) yield(ctx context.Context, ttl time.Duration) bool {
 		if p.from.arrivals.HungUp() {
 			rank = rank.Add(-2 * holdfast.MaxExp)
 		}
-		p.rank = p.of.yielding.Take(rank, p.names...)
+		p.rank = p.of.yielding.Enqueue(rank, p.names...)
 		p.endTurn()
 	}
 	p.from.catchUp(stepBack)
 	if p.rank == nil {
-		if !p.turn.IsFollowed() && !p.of.yielding.Taken(p.names...) {
+		if !p.turn.HasSuccessor() && !p.of.yielding.InUse(p.names...) {
 			return false
 		}
 		stepBack()
@@ -164,8 +164,8 @@ func (p *place) yield(ctx context.Context, ttl time.Duration) bool {
 	p.await(ctx)
 	if !p.rank.IsFirst() {
 		p.endTurn()
-		p.from.arrivals.Suspend()          // a command with a lower rank may be waiting for this connection
-		_ = p.rank.Begin(ctx, turnTimeout) // see await
+		p.from.arrivals.Suspend()            // a command with a lower rank may be waiting for this connection
+		_ = p.rank.Acquire(ctx, turnTimeout) // see await
 		p.from.arrivals.Resume()
 		p.enqueue()
 		p.await(ctx)
@@ -178,13 +178,13 @@ func (p *place) yield(ctx context.Context, ttl time.Duration) bool {
 }
 
 func (p *place) endTurn() {
-	p.turn.End()
+	p.turn.Release()
 	p.turn = nil
 }
 
 func (p *place) end() {
 	p.endTurn()
-	p.rank.End()
+	p.rank.Release()
 }
 
 // restsOnLock reports whether the commands take, renew or confirm a lock, and returns the shortest

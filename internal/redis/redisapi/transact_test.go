@@ -24,7 +24,7 @@ func (s *overtaken) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]s
 	return s.Store.Unlock(ctx, req)
 }
 
-func (s *overtaken) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
+func (s *overtaken) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	s.once.Do(s.by)
 	return s.Store.Transact(ctx, t)
 }

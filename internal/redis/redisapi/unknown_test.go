@@ -17,8 +17,8 @@ type lossy struct{ *memory.Store }
 var errLost = holdfast.Unknown(holdfast.Unavailable(nil, "the leader does not answer: read tcp 10.1.2.3:4567: EOF"))
 
 func (lossy) Unlock(context.Context, holdfast.UnlockRequest) ([]string, error) { return nil, errLost }
-func (lossy) Transact(context.Context, storeapi.Transaction) (storeapi.Transacted, error) {
-	return storeapi.Transacted{}, errLost
+func (lossy) Transact(context.Context, storeapi.Transaction) (storeapi.TransactionResult, error) {
+	return storeapi.TransactionResult{}, errLost
 }
 
 // Clients must not take an unknown outcome for the lock of another, as phpredis does with ERR, nor repeat the command, as

@@ -280,8 +280,8 @@ func TestVersionsOfWrongClockBeginAtTheBuild(t *testing.T) {
 		for range 2 {
 			s := New()
 			grant := lock(t, s, holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x"), Exp: time.Second})
-			if version := grant.Tokens[0].Version; version <= max(last, uint64(engine.Built().UnixMicro())) {
-				t.Errorf("version %d, want more than %d, and than the time of the build, %v", version, last, engine.Built())
+			if version := grant.Tokens[0].Version; version <= max(last, uint64(engine.BuildTime().UnixMicro())) {
+				t.Errorf("version %d, want more than %d, and than the time of the build, %v", version, last, engine.BuildTime())
 			}
 			last = grant.Tokens[0].Version
 			if s.VersionsGrow() {

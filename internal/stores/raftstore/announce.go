@@ -35,7 +35,7 @@ type announcer struct {
 func (s *Store) OnAnnouncement(handler func(ctx context.Context, message []byte) bool) (others bool) {
 	s.announcer.mu.Lock()
 	defer s.announcer.mu.Unlock()
-	s.announcer.handler = storeapi.AnswerBoth(s.announcer.handler, handler)
+	s.announcer.handler = storeapi.CombineHandlers(s.announcer.handler, handler)
 	return s.peers != nil
 }
 

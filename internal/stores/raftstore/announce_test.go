@@ -45,7 +45,7 @@ func TestFollowerRevokesAnsweredGrant(t *testing.T) {
 		}
 		for _, want := range []bool{true, false} { // the extension has confirmed the first grant
 			left, err := n.Revoke(t.Context(), "u", grant.Tokens)
-			if err != nil || (left == storeapi.LeftToOthers) != want || (left == storeapi.LeftNothing) == want {
+			if err != nil || (left == storeapi.StillHeld) != want || (left == storeapi.Revoked) == want {
 				t.Fatalf("node %s: left behind: %v, %v", n.members.identity.ID, left, err)
 			}
 			if held, err := n.Check(t.Context(), []string{"k"}); err != nil || held != want {

@@ -15,11 +15,11 @@ func (s *Store) encode(b *pendingEntry) []byte {
 	entry := disk.NewEntry(s.disk.Process, b.number, len(b.proposals))
 	at, set := b.startedAt.UnixMilli(), b.clockSet // only the first command carries them
 	if b.floor != 0 {
-		entry.Add(&table.Command{Op: table.RaiseVersion, Floor: b.floor, Time: at, ClockSet: set})
+		entry.Add(&table.Command{Op: table.RaiseVersion, Floor: b.floor, Time: at, ClockSteps: set})
 		at, set = 0, 0
 	}
 	for _, p := range b.proposals {
-		p.cmd.Time, p.cmd.ClockSet = at, set
+		p.cmd.Time, p.cmd.ClockSteps = at, set
 		entry.Add(&p.cmd)
 		at, set = 0, 0
 	}
@@ -54,12 +54,12 @@ func (m stateMachine) Apply(entry *raft.Log) any {
 	led := m.appendedAsLeader(entry)
 	var undelivered []table.Grant
 	for _, cmd := range commands {
-		cmd.Time, cmd.Process, cmd.ClockSet = cmp.Or(commands[0].Time, now), process, commands[0].ClockSet
+		cmd.Time, cmd.Process, cmd.ClockSteps = cmp.Or(commands[0].Time, now), process, commands[0].ClockSteps
 		if !led {
 			m.s.engine.ApplyReplicated(cmd)
 			continue
 		}
-		_, grants := m.s.engine.ApplyUnanswered(cmd)
+		_, grants := m.s.engine.ApplyAfterStepDown(cmd)
 		undelivered = append(undelivered, grants...)
 	}
 	m.s.revokeUnclaimed(entry.Term, undelivered)
@@ -87,18 +87,18 @@ func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 	m.s.versions.applied(entry, b.floor)
 	if b.floor != 0 {
 		m.s.engine.ApplyReplicated(&table.Command{
-			Op: table.RaiseVersion, Floor: b.floor, Time: now, Process: m.s.disk.Process, ClockSet: b.clockSet,
+			Op: table.RaiseVersion, Floor: b.floor, Time: now, Process: m.s.disk.Process, ClockSteps: b.clockSet,
 		})
 	}
 	var undelivered []table.Grant
 	for _, p := range b.proposals {
-		p.cmd.Time, p.cmd.Process, p.cmd.ClockSet = now, m.s.disk.Process, b.clockSet
+		p.cmd.Time, p.cmd.Process, p.cmd.ClockSteps = now, m.s.disk.Process, b.clockSet
 		if leads {
 			p.applied.result = m.s.engine.Apply(&p.cmd)
 			continue
 		}
 		var grants []table.Grant
-		p.applied.result, grants = m.s.engine.ApplyUnanswered(&p.cmd)
+		p.applied.result, grants = m.s.engine.ApplyAfterStepDown(&p.cmd)
 		if p.cmd.Op == table.Lock || p.cmd.Op == table.Extend || p.cmd.Op == table.Transact {
 			p.applied.err = errUnknown(nil, "this node no longer leads")
 		}

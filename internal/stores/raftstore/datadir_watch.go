@@ -44,7 +44,7 @@ func errDataDirLost() *holdfast.Error {
 
 // refusesNew reports whether a command must be refused, since it would grant new holds after the data directory is gone.
 func (s *Store) blockedByLostDataDir(cmd *table.Command) bool {
-	return s.dataDirLost.Load() && (cmd.Op == table.Lock && !s.engine.HoldsAll(cmd) || cmd.Op == table.Transact && cmd.Takes())
+	return s.dataDirLost.Load() && (cmd.Op == table.Lock && !s.engine.HoldsAll(cmd) || cmd.Op == table.Transact && cmd.CreatesHolds())
 }
 
 // writeIdentity writes the identity of this node, but not into a directory that has taken the place of its own.

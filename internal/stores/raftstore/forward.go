@@ -10,8 +10,8 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/engine"
+	"holdfast/internal/locks/latch"
 	"holdfast/internal/locks/storeapi"
-	"holdfast/internal/locks/turns"
 )
 
 // Any node accepts any request. A follower forwards it to the leader as a client of the leader would send it. When the leader changes,
@@ -29,7 +29,7 @@ func callLeader[T any](ctx context.Context, s *Store, r request, call func(leade
 // askLeaderAfter is askLeader for a request that was already sent while this node led: sent, which may be nil, returns the answer.
 func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, sent func() (T, error), call func(leader) (T, error)) (result T, err error) {
 	r.arrived = cmp.Or(r.arrived, time.Now())
-	a := retryState{sequencer: sequencer{s: s, r: &r, guard: turns.From(ctx)}, since: r.arrived}
+	a := retryState{sequencer: sequencer{s: s, r: &r, guard: latch.FromContext(ctx)}, since: r.arrived}
 	defer func() { err = a.end(ctx, err) }()
 	for {
 		l, changed := s.currentLeader()
@@ -113,7 +113,7 @@ func callLeaderOnce(ctx context.Context, s *Store, do func(leader) error) error 
 }
 
 func (s *Store) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
-	if s.canSkipRouting(turns.OfKeys(req.UID, req.Keys)) {
+	if s.canSkipRouting(latch.ForKeys(req.UID, req.Keys)) {
 		return s.Service.Lock(ctx, req)
 	}
 	req, err := req.Normal()
@@ -126,7 +126,7 @@ func (s *Store) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Gr
 // lockAfter is the Lock of a node of a cluster, as askLeaderAfter says.
 func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, began time.Time, sent func() (holdfast.Grant, error)) (holdfast.Grant, error) {
 	wait := req.Wait
-	r := request{arrived: began, idempotent: true, wait: wait, holds: turns.OfKeys(req.UID, req.Keys)}
+	r := request{arrived: began, idempotent: true, wait: wait, holds: latch.ForKeys(req.UID, req.Keys)}
 	return resumeLeaderCall(ctx, s, r, sent, func(l leader) (holdfast.Grant, error) {
 		req.Wait = max(0, wait-time.Since(began).Truncate(time.Millisecond))
 		return l.Lock(ctx, req)
@@ -138,12 +138,12 @@ func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, began 
 func (s *Store) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
 	began := time.Now()
 	var receive func(context.Context) (storeapi.Call[holdfast.Grant], error)
-	if !s.mustWait(turns.OfKeys(req.UID, req.Keys)) {
+	if !s.mustWait(latch.ForKeys(req.UID, req.Keys)) {
 		receive = engine.SendLock(s.Service, replicatedLog{s}, req)
 	}
 	switch {
 	case receive == nil:
-		return storeapi.Later(s.Lock, req), nil
+		return storeapi.Lazy(s.Lock, req), nil
 	case s.peers == nil:
 		return storeapi.Call[holdfast.Grant]{Receive: receive}, nil
 	}
@@ -166,46 +166,46 @@ func (s *Store) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi
 // StartUnlock implements [storeapi.Store], as StartLock does.
 func (s *Store) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
 	began := time.Now()
-	holds := turns.OfTokens(req.UID, req.Tokens)
+	holds := latch.ForTokens(req.UID, req.Tokens)
 	var sent func() ([]string, error)
 	if !s.mustWait(holds) {
 		sent = engine.SendUnlock(replicatedLog{s}, req)
 	}
 	if sent == nil {
-		return storeapi.Later(s.Unlock, req), nil
+		return storeapi.Lazy(s.Unlock, req), nil
 	}
-	var turn *turns.Turn
+	var turn *latch.Guard
 	if s.peers != nil {
-		turn = s.latches.Take(began, holds()...) // see needed
+		turn = s.latches.Enqueue(began, holds()...) // see needed
 	}
 	return storeapi.Call[[]string]{Receive: func(ctx context.Context) (unlock storeapi.Call[[]string], err error) {
 		if turn == nil {
-			unlock.Answer, err = s.releaseOnSingleNode(ctx, req, began, sent)
+			unlock.Result, err = s.releaseOnSingleNode(ctx, req, began, sent)
 			return unlock, err
 		}
-		defer turn.End()
-		unlock.Answer, err = s.release(turn.In(ctx), req, began, sent)
+		defer turn.Release()
+		unlock.Result, err = s.release(turn.Attach(ctx), req, began, sent)
 		return unlock, err
 	}}, nil
 }
 
 func (s *Store) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	began := time.Now()
-	if s.canSkipRouting(turns.OfTokens(req.UID, req.Tokens)) {
+	if s.canSkipRouting(latch.ForTokens(req.UID, req.Tokens)) {
 		return s.releaseOnSingleNode(ctx, req, began, func() ([]string, error) { return s.Service.Unlock(ctx, req) })
 	}
 	return s.release(ctx, req, began, nil)
 }
 
 func (s *Store) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
-	if s.canSkipRouting(turns.OfTokens(req.UID, req.Tokens)) {
+	if s.canSkipRouting(latch.ForTokens(req.UID, req.Tokens)) {
 		return s.Service.Extend(ctx, req)
 	}
 	req, err := req.Normal()
 	if err != nil {
 		return holdfast.Extension{}, err
 	}
-	r := request{idempotent: true, holds: turns.OfTokens(req.UID, req.Tokens)}
+	r := request{idempotent: true, holds: latch.ForTokens(req.UID, req.Tokens)}
 	return callLeader(ctx, s, r, func(l leader) (holdfast.Extension, error) { return l.Extend(ctx, req) })
 }
 

@@ -125,7 +125,7 @@ func TestFormerLeaderPassesRevocationOn(t *testing.T) {
 		w.eventually("another node leads", func() bool { return !former.leading.Load() && len(w.leaders()) == 1 })
 		lock(t, former, request("answered by the next leader"))
 		for key, tokens := range grants {
-			if left, err := former.Revoke(context.Background(), "u", tokens); err != nil || left != storeapi.LeftUnknown {
+			if left, err := former.Revoke(context.Background(), "u", tokens); err != nil || left != storeapi.RevokeUnknown {
 				t.Errorf("%s: left behind: %v, %v", key, left, err)
 			}
 		}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/latch"
 	"holdfast/internal/locks/table"
-	"holdfast/internal/locks/turns"
 )
 
 // Requests of one owner for one key take effect in the order of their arrival at this node:
@@ -22,7 +22,7 @@ import (
 type pendingReleases [1 << 14]atomic.Int32
 
 func (e *pendingReleases) counter(uid, key string) *atomic.Int32 {
-	return &e[turns.Of(uid, key)%turns.Name(len(e))]
+	return &e[latch.NameOf(uid, key)%latch.Name(len(e))]
 }
 
 // add counts a command if it may end holds. The lease clock already knows of commands that revoke or expire holds.
@@ -51,7 +51,7 @@ type request struct {
 	wait       time.Duration
 
 	// holds returns the names of the holds that the request may change, if its order matters. Nil means none.
-	holds turns.Holds
+	holds latch.NamesFunc
 
 	// releases returns copies of the unlocks in the request, which continue in the background if the request fails. It is nil
 	// unless the request only releases holds.
@@ -59,28 +59,30 @@ type request struct {
 }
 
 // mustWait reports whether a request has to wait for an earlier one, even if this node could write it to its log.
-func (s *Store) mustWait(holds turns.Holds) bool {
-	return s.latches.Any() && s.latches.Taken(holds()...)
+func (s *Store) mustWait(holds latch.NamesFunc) bool {
+	return s.latches.AnyInUse() && s.latches.InUse(holds()...)
 }
 
 // isAlone reports whether this is a single node without an earlier request for the same holds.
-func (s *Store) canSkipRouting(holds turns.Holds) bool { return s.peers == nil && !s.mustWait(holds) }
+func (s *Store) canSkipRouting(holds latch.NamesFunc) bool {
+	return s.peers == nil && !s.mustWait(holds)
+}
 
-func (s *Store) Arrange(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func()) {
+func (s *Store) Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func()) {
 	if s.peers == nil {
 		return nil, nil // the log keeps the order
 	}
-	names := append(turns.OfKeys(uid, keys)(), turns.OfTokens(uid, tokens)()...)
-	turn := s.latches.Take(time.Now(), names...)
-	return turn.In, turn.End
+	names := append(latch.ForKeys(uid, keys)(), latch.ForTokens(uid, tokens)()...)
+	turn := s.latches.Enqueue(time.Now(), names...)
+	return turn.Attach, turn.Release
 }
 
 // turn is the position of a request among those about the same holds.
 type sequencer struct {
 	s         *Store
 	r         *request
-	guard     *turns.Turn // nil if there is none yet
-	ownsGuard bool        // the turn was taken in this call, not before it
+	guard     *latch.Guard // nil if there is none yet
+	ownsGuard bool         // the turn was taken in this call, not before it
 
 	queued *time.Timer // ends the turn when the request counts as queued; nil before
 }
@@ -92,7 +94,7 @@ func (t *sequencer) needed(l leader) bool {
 	if t.r.holds == nil {
 		return false
 	}
-	return t.guard != nil || !isLocal(l) || t.r.releases != nil && t.s.peers != nil || t.s.latches.Any()
+	return t.guard != nil || !isLocal(l) || t.r.releases != nil && t.s.peers != nil || t.s.latches.AnyInUse()
 }
 
 // begin returns when earlier requests about the same holds have been answered.
@@ -100,15 +102,15 @@ func (t *sequencer) begin(ctx context.Context) error {
 	if t.guard == nil {
 		t.take()
 	}
-	err := t.guard.Begin(ctx, t.s.options.Timeout)
+	err := t.guard.Acquire(ctx, t.s.options.Timeout)
 	if err == nil && t.r.wait > 0 {
-		t.queued = time.AfterFunc(queuedAfter, t.guard.End)
+		t.queued = time.AfterFunc(queuedAfter, t.guard.Release)
 	}
 	return err
 }
 
 func (t *sequencer) take() {
-	t.guard, t.ownsGuard = t.s.latches.Take(t.r.arrived, t.r.holds()...), true
+	t.guard, t.ownsGuard = t.s.latches.Enqueue(t.r.arrived, t.r.holds()...), true
 }
 
 // retreat lets earlier requests pass before this one is repeated.
@@ -121,7 +123,7 @@ func (t *sequencer) yield() {
 	case t.guard == nil:
 		t.take()
 	default:
-		t.guard.Retreat()
+		t.guard.Requeue()
 	}
 }
 
@@ -130,10 +132,10 @@ func (t *sequencer) end(ctx context.Context, err error) error {
 	unavailable := holdfast.ErrorCode(err) == holdfast.CodeUnavailable
 	failed := unavailable || err != nil && ctx.Err() != nil
 	if failed && t.r.releases != nil && !t.s.route.isClosed() && t.s.ctx.Err() == nil {
-		later := t.s.latches.Take(t.r.arrived, t.r.holds()...)
+		later := t.s.latches.Enqueue(t.r.arrived, t.r.holds()...)
 		unlocks := t.r.releases()
 		t.s.running.Go(func() {
-			defer later.End()
+			defer later.Release()
 			for _, unlock := range unlocks {
 				t.s.releaseLater(unlock, t.r.arrived, later)
 			}
@@ -143,7 +145,7 @@ func (t *sequencer) end(ctx context.Context, err error) error {
 		}
 	}
 	if t.ownsGuard {
-		t.guard.End()
+		t.guard.Release()
 	}
 	return err
 }

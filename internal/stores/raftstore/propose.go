@@ -123,7 +123,7 @@ func (s *Store) rejectLocally(cmd *table.Command) (engine.Result, bool) {
 	if s.inFlight.Load() > 0 { // before the table is read
 		return engine.Result{}, false
 	}
-	return s.engine.Refuse(cmd)
+	return s.engine.RejectLocally(cmd)
 }
 
 // Send queues a command for the log, and does not wait for its result. It returns nil if the caller has to use Propose: the
@@ -352,7 +352,7 @@ func (s *Store) writeEntries() {
 			s.entries.Delete(number)
 			<-slots
 		})
-		b.floor, b.clockSet = s.floorAt(b.startedAt), s.clockSet.By(b.startedAt)
+		b.floor, b.clockSet = s.floorAt(b.startedAt), s.clockSet.Total(b.startedAt)
 		s.entrySizes.Add(int64(len(b.proposals)))
 		s.entries.Store(b.number, b)
 		future := s.raft.Apply(s.encode(b), 0)

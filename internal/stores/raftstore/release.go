@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/latch"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
-	"holdfast/internal/locks/turns"
 	"holdfast/internal/stores/raftstore/peers"
 )
 
@@ -43,7 +43,7 @@ func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began t
 	// Without a timeout, the store would ask a suspended leader forever.
 	ctx, cancel := context.WithTimeoutCause(ctx, 4*s.options.Timeout, errMayBeHeld(nil))
 	defer cancel()
-	r := request{arrived: began, idempotent: true, holds: turns.OfTokens(req.UID, req.Tokens)}
+	r := request{arrived: began, idempotent: true, holds: latch.ForTokens(req.UID, req.Tokens)}
 	r.releases = func() []lateRelease { return []lateRelease{{UnlockRequest: detachedCopy(req)}} }
 	return resumeLeaderCall(ctx, s, r, sent, func(l leader) ([]string, error) { return l.Unlock(ctx, req) })
 }
@@ -81,12 +81,12 @@ func lateReleases(updates []storeapi.Update) []lateRelease {
 
 // releaseLater repeats a release in the background for releaseLonger. Later requests at this node about the same holds wait for
 // the end of its turn. It does not release holds that their owner has extended through another node since `arrived`.
-func (s *Store) releaseLater(req lateRelease, arrived time.Time, turn *turns.Turn) {
+func (s *Store) releaseLater(req lateRelease, arrived time.Time, turn *latch.Guard) {
 	ctx, cancel := context.WithTimeout(s.ctx, backgroundReleaseTimeout)
 	defer cancel()
 	for ctx.Err() == nil && !s.route.isClosed() {
 		l, changed := s.currentLeader()
-		if l != nil && turn.Begin(ctx, backgroundReleaseTimeout) == nil && s.releaseAtLeader(ctx, req, arrived) {
+		if l != nil && turn.Acquire(ctx, backgroundReleaseTimeout) == nil && s.releaseAtLeader(ctx, req, arrived) {
 			return
 		}
 		select {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"holdfast"
-	"holdfast/internal/locks/turns"
+	"holdfast/internal/locks/latch"
 	"holdfast/internal/test/bubble"
 )
 
@@ -29,14 +29,14 @@ func TestLaterRequestsWaitForReleaseThatLeaderHasSent(t *testing.T) {
 				s := leaderWithoutLog(t)
 				receive := send(t.Context(), s)
 				p := <-s.queue
-				if !s.mustWait(turns.OfKeys("u", holdfast.Keys("x"))) {
+				if !s.mustWait(latch.ForKeys("u", holdfast.Keys("x"))) {
 					t.Error("a later lock does not wait")
 				}
 				s.respond(p, outcome{})
 				if _, err := receive(); err != nil {
 					t.Error(err)
 				}
-				if s.latches.Any() {
+				if s.latches.AnyInUse() {
 					t.Error("the turn has not ended")
 				}
 			})

@@ -133,7 +133,7 @@ func TestReleaseContinuesAfterItsClientDisconnects(t *testing.T) {
 						same = reflect.DeepEqual(p.cmd.Changes, []table.Change{{UID: "u", Token: grant.Tokens[0], Note: "n", Release: true}})
 					}
 					if c.replaced { // the table compares the note
-						if s.engine.Apply(new(p.cmd)).Status != table.Refused {
+						if s.engine.Apply(new(p.cmd)).Status != table.Rejected {
 							t.Error("a lock is released that has a new owner")
 						}
 					} else if ends || !same {

@@ -16,8 +16,8 @@ type leader interface {
 	holdfast.Service
 	GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error)
 	GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error)
-	Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error)
-	Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error)
+	Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error)
+	Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error)
 	Backup(ctx context.Context, w io.Writer) error
 	RemoveNode(ctx context.Context, id string) error
 	StepDown(ctx context.Context) error
@@ -101,10 +101,10 @@ type LocalLeader struct {
 
 // StartLock leaves the request to the Call, since the log may take a while.
 func (l LocalLeader) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(l.Lock, req), nil
+	return storeapi.Lazy(l.Lock, req), nil
 }
 
 // StartUnlock leaves the request to the Call, too.
 func (l LocalLeader) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
-	return storeapi.Later(l.Unlock, req), nil
+	return storeapi.Lazy(l.Unlock, req), nil
 }

@@ -16,20 +16,20 @@ import (
 
 // Revoke implements [storeapi.Store]. Only the leader that has answered a grant knows whether a later answer has confirmed it.
 // After a change of leader, the holds stay until they expire, unless this node is the former leader that has answered the grant.
-func (s *Store) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error) {
+func (s *Store) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	if s.peers == nil {
 		return s.Service.Revoke(ctx, uid, tokens)
 	}
-	if s.RevokeFormer(uid, tokens) {
-		return storeapi.LeftUnknown, nil
+	if s.RevokeAsFormerLeader(uid, tokens) {
+		return storeapi.RevokeUnknown, nil
 	}
-	return callLeader(ctx, s, request{}, func(l leader) (storeapi.Left, error) { return l.Revoke(ctx, uid, tokens) })
+	return callLeader(ctx, s, request{}, func(l leader) (storeapi.RevokeResult, error) { return l.Revoke(ctx, uid, tokens) })
 }
 
 // Revoke revokes a grant, if this node leads.
-func (l LocalLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error) {
+func (l LocalLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	if !l.s.leading.Load() {
-		return storeapi.LeftUnknown, errNoLeader()
+		return storeapi.RevokeUnknown, errNoLeader()
 	}
 	return l.Service.Revoke(ctx, uid, tokens)
 }
@@ -45,13 +45,13 @@ type revokeResponse struct {
 }
 
 // leftNames has the JSON names of storeapi.Left. Any other name counts as unknown.
-var revokeResultNames = map[storeapi.Left]string{
-	storeapi.LeftUnknown:  "unknown",
-	storeapi.LeftToOthers: "others",
-	storeapi.LeftNothing:  "nothing",
+var revokeResultNames = map[storeapi.RevokeResult]string{
+	storeapi.RevokeUnknown: "unknown",
+	storeapi.StillHeld:     "others",
+	storeapi.Revoked:       "nothing",
 }
 
-func (r remoteLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error) {
+func (r remoteLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	var done revokeResponse
 	err := r.postJSON(ctx, revokePath, revokeRequest{uid, tokens}, &done)
 	for left, name := range revokeResultNames {
@@ -59,7 +59,7 @@ func (r remoteLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.
 			return left, err
 		}
 	}
-	return storeapi.LeftUnknown, err
+	return storeapi.RevokeUnknown, err
 }
 
 // A client may disconnect just when the leader steps down. The old leader knows that the grant was not delivered, but can no

@@ -30,9 +30,9 @@ import (
 	"holdfast"
 	"holdfast/client"
 	"holdfast/internal/locks/engine"
+	"holdfast/internal/locks/latch"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
-	"holdfast/internal/locks/turns"
 	"holdfast/internal/platform/stats"
 	"holdfast/internal/stores/raftstore/disk"
 	"holdfast/internal/stores/raftstore/peers"
@@ -146,7 +146,7 @@ type Store struct {
 	raft        *raft.Raft
 	disk        *disk.Disk
 
-	clockSet engine.ClockSet
+	clockSet engine.ClockSteps
 
 	peers         *peers.Port        // nil for a single node
 	transport     *raftfix.Transport // nil for a single node
@@ -165,7 +165,7 @@ type Store struct {
 	failed          chan error      // see Failed
 	inFlight        atomic.Int64    // commands in flight, except locks without a wait
 	pendingReleases pendingReleases // commands in flight that end holds
-	latches         turns.Turns     // requests that are not in the log yet, by owner and key
+	latches         latch.Manager   // requests that are not in the log yet, by owner and key
 	leading         atomic.Bool     // this node serves as the leader: its table is up to date, and the lease clock runs
 	term            atomic.Uint64   // the last term in which leading was true
 	caughtUp        atomic.Bool     // see catchUp
@@ -219,8 +219,8 @@ func Open(ctx context.Context, options Options) (*Store, error) {
 		announcer: announcer{inFlight: make(chan struct{}, maxAnnouncementsInFlight)},
 	}
 	s.members = membership{store: s, changing: make(chan struct{}, 1)}
-	s.clockSet.Begin()
-	s.engine.Ending = s.pendingReleases.contains
+	s.clockSet.Start()
+	s.engine.ReleaseInFlight = s.pendingReleases.contains
 	s.engine.SetHistoryLimit(options.HistoryBytes)
 	s.Service = engine.NewService(s.engine, replicatedLog{s}, options.GracePeriod)
 	s.SetLimits(options.Limits)

@@ -7,20 +7,20 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/latch"
 	"holdfast/internal/locks/storeapi"
-	"holdfast/internal/locks/turns"
 	"holdfast/internal/platform/lists"
 )
 
 // Transact implements [storeapi.Store]. A follower forwards the transaction to the leader. An attempt without an answer is repeated
 // if that is [repeatable]. Releases that are [independentReleases] take effect in any case, like those of an unlock.
-func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
-	r := request{arrived: time.Now(), idempotent: isRetryable(t.Changes), holds: turns.OfUpdates(t.Changes)}
+func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
+	r := request{arrived: time.Now(), idempotent: isRetryable(t.Changes), holds: latch.ForUpdates(t.Changes)}
 	if releases := independentReleases(&t); len(releases) > 0 {
 		r.releases = func() []lateRelease { return lateReleases(releases) }
 	}
 	mayHaveApplied := false // an earlier attempt may have had an effect
-	call := func(l leader) (storeapi.Transacted, error) {
+	call := func(l leader) (storeapi.TransactionResult, error) {
 		done, err := l.Transact(ctx, t)
 		if err == nil && !done.Done && mayHaveApplied {
 			return resolveEarlierAttempt(ctx, l, &t)
@@ -45,7 +45,7 @@ func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.
 // from 1 to 2. Only a new hold, whose owner has no other, shows whose change it was.
 func isRetryable(changes []storeapi.Update) bool {
 	replaces := func(u storeapi.Update) bool { return u.UID != "" && u.NewNote != "" }
-	return slices.ContainsFunc(changes, storeapi.Update.Takes) || !slices.ContainsFunc(changes, replaces)
+	return slices.ContainsFunc(changes, storeapi.Update.CreatesHold) || !slices.ContainsFunc(changes, replaces)
 }
 
 // independentReleases returns the releases of t that may be retried in the background after its
@@ -61,7 +61,7 @@ func independentReleases(t *storeapi.Transaction) []storeapi.Update {
 		switch {
 		case u.Release:
 			releases = append(releases, u)
-		case !u.Takes():
+		case !u.CreatesHold():
 			return nil
 		}
 	}
@@ -70,27 +70,27 @@ func independentReleases(t *storeapi.Transaction) []storeapi.Update {
 
 // earlierAttempt returns the outcome of a transaction whose first attempt got no answer, and whose second one was refused. Either
 // the first one has taken effect, or another client was faster. Only the state can show that, for as long as nothing changes it.
-func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transaction) (storeapi.Transacted, error) {
+func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transaction) (storeapi.TransactionResult, error) {
 	keys := lists.Map(t.Changes, func(u storeapi.Update) string { return u.Token.Key })
 	var states []holdfast.Lock
 	for batch := range slices.Chunk(keys, holdfast.MaxKeys) {
 		locks, err := l.GetMulti(ctx, batch)
 		if err != nil {
-			return storeapi.Transacted{}, holdfast.Unknown(err)
+			return storeapi.TransactionResult{}, holdfast.Unknown(err)
 		}
 		states = append(states, locks...)
 	}
-	done := storeapi.Transacted{Done: true}
+	done := storeapi.TransactionResult{Done: true}
 	for i := range states {
 		u, holders := &t.Changes[i], states[i].Holders
-		taken := u.Takes()
+		taken := u.CreatesHold()
 		held := slices.IndexFunc(holders, func(h holdfast.Holder) bool {
 			return taken && h.UID == t.Owner || h.UID == u.UID && h.Version == u.Token.Version && (u.Release || h.Note == cmp.Or(u.NewNote, u.Note))
 		})
 		switch {
 		case u.UID == "" && !taken: // the key was free, and another owner may have it by now
 		case (held >= 0) == u.Release:
-			return storeapi.Transacted{}, errEarlierAttempt()
+			return storeapi.TransactionResult{}, errEarlierAttempt()
 		case taken:
 			done.Tokens = append(done.Tokens, holdfast.Token{Key: u.Token.Key, Version: holders[held].Version})
 		}
@@ -104,7 +104,7 @@ func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transactio
 		err = errEarlierAttempt()
 	}
 	if err != nil {
-		return storeapi.Transacted{}, holdfast.Unknown(err)
+		return storeapi.TransactionResult{}, holdfast.Unknown(err)
 	}
 	return done, nil
 }
@@ -114,8 +114,8 @@ func errEarlierAttempt() error {
 }
 
 // Transact forwards a transaction to the leader.
-func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
-	var result storeapi.Transacted
+func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
+	var result storeapi.TransactionResult
 	err := r.postJSON(ctx, transactPath, t, &result)
 	if err == errNoTransactions {
 		return r.transactAsUpdate(ctx, t)
@@ -127,12 +127,12 @@ func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (sto
 // leader still accepts updates of existing holds, so Redis clients can renew and release their locks
 // during a rolling upgrade, when one node is down. It applies several updates in several steps, so
 // only a single change can be sent this way.
-func (r remoteLeader) transactAsUpdate(ctx context.Context, t storeapi.Transaction) (storeapi.Transacted, error) {
+func (r remoteLeader) transactAsUpdate(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	if len(t.Changes) != 1 || t.Changes[0].UID == "" || t.Floor > 0 {
-		return storeapi.Transacted{}, holdfast.Unavailable(nil,
+		return storeapi.TransactionResult{}, holdfast.Unavailable(nil,
 			"the leader runs an earlier version, which accepts this command only when every node is reachable")
 	}
-	var result storeapi.Transacted
+	var result storeapi.TransactionResult
 	err := r.postJSON(ctx, updatePath, t.Changes, &result.Done)
 	return result, err
 }

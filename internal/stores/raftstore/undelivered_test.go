@@ -26,7 +26,7 @@ func TestIsolatedLeaderAnswersNothing(t *testing.T) {
 			sent, _ := l.s.StartLock(context.Background(), req)
 			go func() {
 				if sent.Receive == nil {
-					sent = storeapi.Later(l.Lock, req)
+					sent = storeapi.Lazy(l.Lock, req)
 				}
 				_, err := sent.Finish(context.Background())
 				answers <- err

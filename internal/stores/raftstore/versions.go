@@ -56,7 +56,7 @@ func (v *versions) applied(entry *raft.Log, floor uint64) {
 // program.
 func (v *versions) plausible(now int64) bool {
 	latest := v.latest.Load()
-	return latest < firstRelease || now <= max(latest, engine.Built().UnixMilli())+maxClockLead.Milliseconds()
+	return latest < firstRelease || now <= max(latest, engine.BuildTime().UnixMilli())+maxClockLead.Milliseconds()
 }
 
 // floorAt returns the version to which an entry that is written now must raise; zero for none.

@@ -29,7 +29,7 @@ func (s *Store) announceChannel() string {
 func (s *Store) OnAnnouncement(answer func(ctx context.Context, message []byte) bool) (others bool) {
 	s.announcements.mu.Lock()
 	defer s.announcements.mu.Unlock()
-	s.announcements.answer = storeapi.AnswerBoth(s.announcements.answer, answer)
+	s.announcements.answer = storeapi.CombineHandlers(s.announcements.answer, answer)
 	return true
 }
 

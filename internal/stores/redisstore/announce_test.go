@@ -114,7 +114,7 @@ func TestGrantOfTwoServersEndsWhenBothAreGivenUp(t *testing.T) {
 				if held := holders(t, other, "x"); len(held) != 1 {
 					t.Fatalf("after %d clients gave up their grant, x is held by %+v, want b", i, held)
 				}
-				if left, err := s.Revoke(t.Context(), "b", all[i].Tokens); err != nil || left == storeapi.LeftUnknown {
+				if left, err := s.Revoke(t.Context(), "b", all[i].Tokens); err != nil || left == storeapi.RevokeUnknown {
 					t.Errorf("revoke: got %v, %v", left, err)
 				}
 			}
@@ -185,7 +185,7 @@ func TestRevocationOfRepeatedUpgradeIsUncertain(t *testing.T) {
 		t.Fatalf("asked again: got %v, want %v", again, token)
 	}
 	for range 2 {
-		if left, err := s.Revoke(t.Context(), "b", []holdfast.Token{token}); left != storeapi.LeftUnknown || err != nil {
+		if left, err := s.Revoke(t.Context(), "b", []holdfast.Token{token}); left != storeapi.RevokeUnknown || err != nil {
 			t.Errorf("revoke: got %v, %v, want LeftUnknown", left, err)
 		}
 	}

@@ -113,15 +113,15 @@ func (s *Store) timeAt(at time.Time) (earliest, latest int64) {
 func (s *Store) redisTime() int64 { return s.historyClock().Time() }
 
 // historyClock returns the time of Redis for the history: all servers then have the same times.
-func (s *Store) historyClock() history.Moment {
+func (s *Store) historyClock() history.Timestamp {
 	now := time.Now()
 	s.clock.mu.Lock()
 	defer s.clock.mu.Unlock()
-	m := history.Moment{Steady: now.Sub(s.start).Milliseconds()}
+	m := history.Timestamp{Monotonic: now.Sub(s.start).Milliseconds()}
 	if s.clock.known {
 		m.Offset = (s.clock.low + s.clock.high) / 2000
 	} else {
-		m.Offset = now.UnixMilli() - m.Steady
+		m.Offset = now.UnixMilli() - m.Monotonic
 	}
 	return m
 }

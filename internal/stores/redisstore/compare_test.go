@@ -299,7 +299,7 @@ func (p *pair) lock() {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	want := map[table.Status]string{table.Granted: "granted", table.Queued: "waiting", table.Refused: "locked", table.Deadlock: "deadlock", table.Limited: "limit"}[out.Status]
+	want := map[table.Status]string{table.Granted: "granted", table.Queued: "waiting", table.Rejected: "locked", table.Deadlock: "deadlock", table.Limited: "limit"}[out.Status]
 	if len(answer) == 1 && answer[0].IsInt64() && want == "granted" {
 		answer = append(make([]rueidis.RedisMessage, 2), answer...) // the fast path
 	} else if got := status(answer); got != want {
@@ -320,7 +320,7 @@ func (p *pair) lock() {
 			p.t.Fatalf("position %d was %s and is %s", out.Position, w.position, position)
 		}
 		w.tickets[server] = ticket
-	case table.Refused:
+	case table.Rejected:
 		p.compareBlockers(out.Blockers, answer[1:])
 	case table.Limited:
 		if _, err := p.redis.readGrant(answer, holdfast.LockRequest{}, time.Now(), time.Now()); err.(*holdfast.Error).Message != out.OverLimit {

@@ -44,7 +44,7 @@ func (p *pair) transact() {
 	}
 	out := p.apply(cmd)
 	answer := p.run(p.redis.scripts.transact, transactArgs(&t, encodeLimits(cmd.Limits))...)
-	want := map[table.Status]string{table.Granted: "done", table.Done: "done", table.Limited: "limit", table.Refused: "changed"}[out.Status]
+	want := map[table.Status]string{table.Granted: "done", table.Done: "done", table.Limited: "limit", table.Rejected: "changed"}[out.Status]
 	if len(out.Blockers) > 0 {
 		want = "queued"
 	}

@@ -162,7 +162,7 @@ func (s *Store) revokeUndelivered(ctx context.Context, args []string) error {
 		s.later(func(bool) { _, _ = s.revoke(args) })
 		return storeapi.ErrMayReconnect
 	}
-	if left, err := s.revoke(args); err != nil || left == storeapi.LeftUnknown {
+	if left, err := s.revoke(args); err != nil || left == storeapi.RevokeUnknown {
 		return holdfast.Unknown(context.Cause(ctx))
 	}
 	return whyEnded(ctx)
@@ -182,7 +182,7 @@ func whyEnded(ctx context.Context) error {
 // revoke revokes a grant for an answer that was not delivered. If Redis does not answer, revoke continues in the background, and
 // returns an error with an unknown outcome. The script can be repeated: it ends only the versions that it names, and only if no
 // other answer delivers them.
-func (s *Store) revoke(args []string) (storeapi.Left, error) {
+func (s *Store) revoke(args []string) (storeapi.RevokeResult, error) {
 	args = append(slices.Clone(args), rand.Text()) // identifies the answer
 	sent := time.Now()
 	answer, err := s.run(context.Background(), s.scripts.revoke, args...)
@@ -190,12 +190,12 @@ func (s *Store) revoke(args []string) (storeapi.Left, error) {
 		s.revokeAgain(args)
 	}
 	if err != nil {
-		return storeapi.LeftUnknown, holdfast.Unknown(err)
+		return storeapi.RevokeUnknown, holdfast.Unknown(err)
 	}
 	if status(answer) != "certain" {
-		return storeapi.LeftUnknown, nil
+		return storeapi.RevokeUnknown, nil
 	}
-	return storeapi.LeftToOthers, nil // or nothing was left
+	return storeapi.StillHeld, nil // or nothing was left
 }
 
 // revokeAgain repeats a revocation that Redis may lack.

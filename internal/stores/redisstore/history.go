@@ -33,7 +33,7 @@ func (s *Store) rememberLock(req *holdfast.LockRequest, grant holdfast.Grant, er
 	case queued.IsZero() || err == storeapi.ErrMayReconnect || refused && refusal.Code == holdfast.CodeUnavailable:
 		// It has not waited, or may still be queued.
 	default:
-		s.past.GaveUp(req, queued)
+		s.past.Abandoned(req, queued)
 	}
 }
 
@@ -60,8 +60,8 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 		return holdfast.History{}, err
 	}
 	asked := uint64(0)
-	if page.WantsPresent() {
-		asked = s.past.Ask()
+	if page.WantsCurrent() {
+		asked = s.past.BeginScan()
 		err := s.eachPresent(ctx, req, visible, func(lock *holdfast.Lock) {
 			now := s.redisTime()
 			for i := range lock.Waiters {
@@ -74,8 +74,8 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 			for i := range lock.Holders {
 				h := &lock.Holders[i]
 				p := table.Past{Hold: holdfast.Hold{Key: lock.Key, UID: h.UID, Mode: h.Mode, Limit: h.Limit, Version: h.Version, Note: h.Note}}
-				s.past.Present(&p, h.Held, h.Exp)
-				page.AddPresent(&p)
+				s.past.Observe(&p, h.Held, h.Exp)
+				page.AddCurrent(&p)
 			}
 		})
 		if err != nil {
@@ -117,7 +117,7 @@ func (s *Store) Contention(ctx context.Context, from time.Time, limit int, visib
 	waits := history.NewContention(from, visible.Covers)
 	err := s.eachListed(ctx, holdfast.ListRequest{Waited: true, Limit: holdfast.MaxPage, Waiters: holdfast.MaxPage}, visible, func(lock *holdfast.Lock) {
 		for i := range lock.Waiters {
-			waits.AddPresent(lock.Key, lock.Waiters[i].Waited)
+			waits.AddCurrent(lock.Key, lock.Waiters[i].Waited)
 		}
 	})
 	if err != nil {

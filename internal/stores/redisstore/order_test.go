@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/latch"
 	"holdfast/internal/locks/storeapi"
-	"holdfast/internal/locks/turns"
 	"holdfast/internal/test/redistest"
 	"holdfast/internal/test/servicetest"
 )
@@ -75,13 +75,13 @@ func TestGivenUpReleaseComesBeforeNextLock(t *testing.T) {
 			_, err := servicetest.Update(t.Context(), s, []storeapi.Update{{UID: "u", Token: token, Release: true}})
 			over <- err
 		}()
-		redistest.Eventually(t, "later calls wait for the release", func() bool { return s.turns.Taken(turns.Of("u", token.Key)) })
+		redistest.Eventually(t, "later calls wait for the release", func() bool { return s.turns.InUse(latch.NameOf("u", token.Key)) })
 		server.Resume()
 		<-over
 	})
 	t.Run("read from a stream", func(t *testing.T) {
 		delayed(t, func(token holdfast.Token) func() {
-			in, end := s.Arrange("u", nil, []holdfast.Token{token})
+			in, end := s.Sequence("u", nil, []holdfast.Token{token})
 			return func() {
 				defer end()
 				if _, err := s.Unlock(in(t.Context()), holdfast.UnlockRequest{UID: "u", Tokens: []holdfast.Token{token}}); err != nil {

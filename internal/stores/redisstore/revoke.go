@@ -13,7 +13,7 @@ import (
 )
 
 // Revoke implements [storeapi.Store]. Only the server that has answered the grant can revoke it.
-func (s *Store) Revoke(_ context.Context, uid string, tokens []holdfast.Token) (storeapi.Left, error) {
+func (s *Store) Revoke(_ context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	s.changes.withdraw(uid, tokens)
 	return s.giveUp(uid, tokens)
 }
@@ -37,13 +37,13 @@ func ofNewHolds(args []string, counter uint64) []string {
 }
 
 // giveUp ends the holds that a grant to a client has created, unless other answers deliver them.
-func (s *Store) giveUp(uid string, tokens []holdfast.Token) (storeapi.Left, error) {
+func (s *Store) giveUp(uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	known := s.answered.giveUp(uid, tokens)
 	switch {
 	case known.uncounted:
-		return storeapi.LeftUnknown, nil
+		return storeapi.RevokeUnknown, nil
 	case known.spare > 0:
-		return storeapi.LeftToOthers, nil
+		return storeapi.StillHeld, nil
 	case known.upgrade != nil:
 		return s.revoke(known.upgrade)
 	}

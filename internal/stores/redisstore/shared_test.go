@@ -33,7 +33,7 @@ func TestHoldLastsUntilAllClientsGiveUp(t *testing.T) {
 			if held := holders(t, s, "x"); len(held) != 1 {
 				t.Fatalf("%d clients have the grant, and x is held by %+v, want b", left, held)
 			}
-			if left, err := s.Revoke(t.Context(), "b", []holdfast.Token{token}); err != nil || left == storeapi.LeftUnknown {
+			if left, err := s.Revoke(t.Context(), "b", []holdfast.Token{token}); err != nil || left == storeapi.RevokeUnknown {
 				t.Errorf("revoke: got %v, %v, want a known outcome", left, err)
 			}
 		}
@@ -138,7 +138,7 @@ func TestAnswersCountAfterRevokedUpgrade(t *testing.T) {
 		if held := holders(t, s, "x"); len(held) != 1 {
 			t.Fatalf("x is held by %+v, want b", held)
 		}
-		if left, err := s.Revoke(t.Context(), "b", tokens); err != nil || left == storeapi.LeftUnknown {
+		if left, err := s.Revoke(t.Context(), "b", tokens); err != nil || left == storeapi.RevokeUnknown {
 			t.Errorf("revoke %v: got %v, %v, want a known outcome", tokens, left, err)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/redis/rueidis"
 
 	"holdfast"
+	"holdfast/internal/locks/latch"
 	"holdfast/internal/locks/storeapi"
-	"holdfast/internal/locks/turns"
 )
 
 // waiters has the queue positions of the requests that wait at this server. Redis identifies each by its ticket.
@@ -76,7 +76,7 @@ func (s *Store) receiveWakeups(ctx context.Context) {
 
 // lockWaiting runs the script lock, and waits for the grant if necessary. When the request is queued, it ends the turn, and sets
 // since to the time.
-func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, args []string, turn *turns.Turn, since *time.Time) (holdfast.Grant, error) {
+func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, args []string, turn *latch.Guard, since *time.Time) (holdfast.Grant, error) {
 	if !q.store.beginWaiting() {
 		return holdfast.Grant{}, errClosed()
 	}
@@ -107,7 +107,7 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 			waited, _ := answer[3].AsInt64() // at another server, if the client has lost that
 			queued, *since = true, sent.Add(-time.Duration(waited)*time.Millisecond)
 		}
-		turn.End()
+		turn.Release()
 		if !q.setPosition(w, &req, answer) {
 			continue
 		}
@@ -243,11 +243,11 @@ func (q *waiters) awaitGrant(ctx context.Context, w *waiter, timeout <-chan time
 				return q.stopWaiting(w) // this server has ended the request, not the client
 			}
 			outcome, _, err := q.leave(ctx, w, "gone")
-			remains := storeapi.LeftNothing
+			remains := storeapi.Revoked
 			if outcome == statusGranted {
 				remains, err = q.store.giveUp(w.uid, w.tokens)
 			}
-			if err != nil || remains == storeapi.LeftUnknown {
+			if err != nil || remains == storeapi.RevokeUnknown {
 				return "", nil, holdfast.Unknown(context.Cause(ctx))
 			}
 			if outcome == statusStays {

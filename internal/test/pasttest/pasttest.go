@@ -265,7 +265,7 @@ func checkVerify(t testing.TB, i int, s Service) (planted int) {
 }
 
 func verdict(pages []holdfast.History) verify.Report {
-	var past verify.Past
+	var past verify.HistoryChecker
 	for _, page := range pages {
 		past.Add(page)
 	}

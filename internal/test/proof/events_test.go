@@ -22,10 +22,10 @@ func TestEventsHoldTheRules(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			events := eventsOf(t, seed)
 			rng := rand.New(rand.NewPCG(seed, 0))
-			verifyEvents(t, "all", verify.Stream{}, events)
+			verifyEvents(t, "all", verify.StreamChecker{}, events)
 			for range 40 {
 				from := rng.IntN(len(events))
-				verifyEvents(t, fmt.Sprintf("from event %d on", from), verify.Stream{}, events[from:])
+				verifyEvents(t, fmt.Sprintf("from event %d on", from), verify.StreamChecker{}, events[from:])
 			}
 			var some []holdfast.Event
 			for rest := events; len(rest) > 0; {
@@ -33,7 +33,7 @@ func TestEventsHoldTheRules(t *testing.T) {
 				some = append(some, rest[:n]...)
 				rest = rest[min(len(rest), n+rng.IntN(10)):]
 			}
-			verifyEvents(t, "some are lost", verify.Stream{}, some)
+			verifyEvents(t, "some are lost", verify.StreamChecker{}, some)
 			for group := range 4 {
 				prefix := fmt.Sprintf("seed-%d/%d/", seed, group)
 				if group%2 == 1 {
@@ -45,7 +45,7 @@ func TestEventsHoldTheRules(t *testing.T) {
 						filtered = append(filtered, e)
 					}
 				}
-				verifyEvents(t, "filtered by "+prefix, verify.Stream{Filtered: true}, filtered)
+				verifyEvents(t, "filtered by "+prefix, verify.StreamChecker{Filtered: true}, filtered)
 			}
 		})
 	}
@@ -78,7 +78,7 @@ func eventsOf(t *testing.T, seed uint64) (events []holdfast.Event) {
 	return events
 }
 
-func verifyEvents(t *testing.T, which string, stream verify.Stream, events []holdfast.Event) {
+func verifyEvents(t *testing.T, which string, stream verify.StreamChecker, events []holdfast.Event) {
 	t.Helper()
 	for _, e := range events {
 		stream.Add(e)

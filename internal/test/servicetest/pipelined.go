@@ -39,9 +39,9 @@ func (s Pipelined) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (s
 type Slow struct{ Pipelined }
 
 func (s Slow) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Later(s.Lock, req), nil
+	return storeapi.Lazy(s.Lock, req), nil
 }
 
 func (s Slow) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
-	return storeapi.Later(s.Unlock, req), nil
+	return storeapi.Lazy(s.Unlock, req), nil
 }

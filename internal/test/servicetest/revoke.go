@@ -41,7 +41,7 @@ func (c *fixture) revocable(uid string, asks ...string) (revoke func()) {
 		defer cancel()
 		left, err := store.Revoke(ctx, req.UID, grant.Tokens)
 		c.must(err, "revoke the grant of %v to %s", asks, uid)
-		if left == storeapi.LeftUnknown {
+		if left == storeapi.RevokeUnknown {
 			c.t.Errorf("the service does not know what the grant of %v to %s has left", asks, uid)
 		}
 	}

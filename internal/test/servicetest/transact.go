@@ -34,7 +34,7 @@ func (c *fixture) change(uid, key, note string, u storeapi.Update) storeapi.Upda
 	return u
 }
 
-func (c *fixture) transact(owner string, changes ...storeapi.Update) storeapi.Transacted {
+func (c *fixture) transact(owner string, changes ...storeapi.Update) storeapi.TransactionResult {
 	c.t.Helper()
 	ctx, cancel := c.callContext()
 	defer cancel()

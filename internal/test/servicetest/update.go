@@ -24,7 +24,7 @@ var updating = []testCase{
 
 // Update makes changes that need no owner, and reports whether the holds were as the changes say.
 func Update(ctx context.Context, s interface {
-	Transact(context.Context, storeapi.Transaction) (storeapi.Transacted, error)
+	Transact(context.Context, storeapi.Transaction) (storeapi.TransactionResult, error)
 }, updates []storeapi.Update) (bool, error) {
 	done, err := s.Transact(ctx, storeapi.Transaction{Changes: updates, Keep: true})
 	return done.Done, err

@@ -106,20 +106,20 @@ func merge(answers []holdfast.History, from time.Time, limit int) holdfast.Histo
 		}
 		return endedBefore
 	})
-	slices.SortStableFunc(all.Holds, func(a, b holdfast.PastHold) int { return cmp.Compare(history.OrderOf(&b), history.OrderOf(&a)) })
+	slices.SortStableFunc(all.Holds, func(a, b holdfast.PastHold) int { return cmp.Compare(history.SortTime(&b), history.SortTime(&a)) })
 	slices.SortStableFunc(all.Abandoned, func(a, b holdfast.PastWait) int { return b.Until.Compare(a.Until) })
 	slices.SortStableFunc(all.Deadlocks, func(a, b holdfast.PastDeadlock) int { return b.Time.Compare(a.Time) })
 	ends := slices.Concat(
-		lists.Map(all.Holds, func(p holdfast.PastHold) int64 { return history.OrderOf(&p) }),
+		lists.Map(all.Holds, func(p holdfast.PastHold) int64 { return history.SortTime(&p) }),
 		lists.Map(all.Abandoned, func(w holdfast.PastWait) int64 { return w.Until.UnixMilli() }),
 		lists.Map(all.Deadlocks, func(d holdfast.PastDeadlock) int64 { return d.Time.UnixMilli() }))
 	if len(ends) > limit {
 		slices.Sort(ends)
 		first := ends[len(ends)-limit]
-		all.Holds = slices.DeleteFunc(all.Holds, func(p holdfast.PastHold) bool { return history.OrderOf(&p) < first })
+		all.Holds = slices.DeleteFunc(all.Holds, func(p holdfast.PastHold) bool { return history.SortTime(&p) < first })
 		all.Abandoned = slices.DeleteFunc(all.Abandoned, func(w holdfast.PastWait) bool { return w.Until.UnixMilli() < first })
 		all.Deadlocks = slices.DeleteFunc(all.Deadlocks, func(d holdfast.PastDeadlock) bool { return d.Time.UnixMilli() < first })
-		all.Next = history.After(first)
+		all.Next = history.CursorAfter(first)
 	}
 	return all
 }

@@ -43,7 +43,7 @@ func (c *Verify) Run() error {
 		}
 		return c.Call(c.checkServer)
 	}
-	stream := verify.Stream{Filtered: c.Filtered, Prefix: c.Prefix}
+	stream := verify.StreamChecker{Filtered: c.Filtered, Prefix: c.Prefix}
 	files := inOrder(c.File)
 	for i, name := range files {
 		mayBeEmpty := i < len(files)-1 // as the newest file is after a rotation: inOrder puts it first
@@ -55,7 +55,7 @@ func (c *Verify) Run() error {
 }
 
 func (c *Verify) checkServer(ctx context.Context, locks *client.Client) error {
-	var past verify.Past
+	var past verify.HistoryChecker
 	req := holdfast.HistoryRequest{Prefix: c.Prefix, Limit: holdfast.MaxPage, ByKey: true}
 	for more := true; more; more = req.After != "" {
 		page, err := locks.History(ctx, req)
@@ -90,7 +90,7 @@ func inOrder(names []string) []string {
 	return names
 }
 
-func readEvents(stream *verify.Stream, name string, mayBeEmpty bool) error {
+func readEvents(stream *verify.StreamChecker, name string, mayBeEmpty bool) error {
 	var file io.Reader = os.Stdin
 	if name != "-" {
 		opened, err := os.Open(name)

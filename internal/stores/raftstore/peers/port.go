@@ -169,7 +169,7 @@ func rejectHTTP(conn net.Conn) {
 		header, _ := readLine(conn)
 		more = strings.TrimSpace(header) != ""
 	}
-	conn.Write(wire.WholeRefusal(http.StatusBadRequest,
+	conn.Write(wire.RawHTTPError(http.StatusBadRequest,
 		holdfast.Invalid("this port is for nodes of the cluster; use the port of the API, which is 3000 by default")))
 }
 

@@ -1,4 +1,4 @@
-package turns
+package latch
 
 import (
 	"math/rand/v2"
@@ -14,13 +14,13 @@ import (
 
 func TestTurnsBeginInOrderOfArrival(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		var all Turns
-		a, b, c := Of("one", "a"), Of("one", "b"), Of("two", "a")
+		var all Manager
+		a, b, c := NameOf("one", "a"), NameOf("one", "b"), NameOf("two", "a")
 		var mu sync.Mutex
 		began := ""
-		start := func(name string, turn *Turn) {
+		start := func(name string, turn *Guard) {
 			go func() {
-				if err := turn.Begin(t.Context(), time.Hour); err != nil {
+				if err := turn.Acquire(t.Context(), time.Hour); err != nil {
 					t.Error(err)
 				}
 				mu.Lock()
@@ -30,10 +30,10 @@ func TestTurnsBeginInOrderOfArrival(t *testing.T) {
 			synctest.Wait()
 		}
 		now := time.Now()
-		first := all.Take(now, a, b, a)
-		second := all.Take(now, b)
-		third := all.Take(now, a)
-		other := all.Take(now, c)
+		first := all.Enqueue(now, a, b, a)
+		second := all.Enqueue(now, b)
+		third := all.Enqueue(now, a)
+		other := all.Enqueue(now, c)
 		start("3", third)
 		start("2", second)
 		start("o", other)
@@ -41,15 +41,15 @@ func TestTurnsBeginInOrderOfArrival(t *testing.T) {
 		if began != "o1" {
 			t.Fatalf("began: %s", began)
 		}
-		first.End()
+		first.Release()
 		synctest.Wait()
 		if len(began) != 4 || !strings.Contains(began, "2") || !strings.Contains(began, "3") {
 			t.Fatalf("began: %s", began)
 		}
-		for _, turn := range []*Turn{first, second, third, other} {
-			turn.End()
+		for _, turn := range []*Guard{first, second, third, other} {
+			turn.Release()
 		}
-		if all.Any() || all.Taken(a, b, c) || len(all.queues) > 0 {
+		if all.AnyInUse() || all.InUse(a, b, c) || len(all.queues) > 0 {
 			t.Error("turns are left")
 		}
 	})
@@ -58,27 +58,27 @@ func TestTurnsBeginInOrderOfArrival(t *testing.T) {
 // A request that has to be repeated lets an earlier one pass.
 func TestEarlierRequestPassesRepeatedOne(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		var all Turns
+		var all Manager
 		began := time.Now()
-		later := all.Take(began.Add(time.Second), 1)
-		if err := later.Begin(t.Context(), time.Hour); err != nil {
+		later := all.Enqueue(began.Add(time.Second), 1)
+		if err := later.Acquire(t.Context(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		earlier := all.Take(began, 1)
-		later.Retreat()
-		if err := later.Begin(t.Context(), time.Second); err != ErrTimeout {
+		earlier := all.Enqueue(began, 1)
+		later.Requeue()
+		if err := later.Acquire(t.Context(), time.Second); err != ErrTimeout {
 			t.Errorf("the later request has not waited: %v", err)
 		}
-		if err := earlier.Begin(t.Context(), time.Hour); err != nil {
+		if err := earlier.Acquire(t.Context(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		earlier.End()
-		if err := later.Begin(t.Context(), time.Hour); err != nil {
+		earlier.Release()
+		if err := later.Acquire(t.Context(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		later.End()
-		later.End()
-		if all.Any() {
+		later.Release()
+		later.Release()
+		if all.AnyInUse() {
 			t.Error("turns are left")
 		}
 	})
@@ -88,7 +88,7 @@ func TestEarlierRequestPassesRepeatedOne(t *testing.T) {
 func TestTurnsExcludeEachOther(t *testing.T) {
 	seed := needs.Seed(t)
 	bubble.Test(t, func(t *testing.T) {
-		var all Turns
+		var all Manager
 		var busy [8]int
 		var mu sync.Mutex
 		var running sync.WaitGroup
@@ -101,12 +101,12 @@ func TestTurnsExcludeEachOther(t *testing.T) {
 					for n := range names {
 						names[n] = Name(rng.IntN(len(busy)))
 					}
-					turn := all.Take(start.Add(time.Duration(rng.IntN(3))), names...)
+					turn := all.Enqueue(start.Add(time.Duration(rng.IntN(3))), names...)
 					for again := true; again; again = rng.IntN(4) == 0 {
 						if again {
-							turn.Retreat()
+							turn.Requeue()
 						}
-						if turn.Begin(t.Context(), time.Duration(rng.IntN(20))*time.Millisecond) != nil {
+						if turn.Acquire(t.Context(), time.Duration(rng.IntN(20))*time.Millisecond) != nil {
 							continue
 						}
 						change := func(by int) {
@@ -122,12 +122,12 @@ func TestTurnsExcludeEachOther(t *testing.T) {
 						time.Sleep(time.Duration(rng.IntN(3)) * time.Millisecond)
 						change(-1)
 					}
-					turn.End()
+					turn.Release()
 				}
 			})
 		}
 		running.Wait()
-		if all.Any() || len(all.queues) > 0 {
+		if all.AnyInUse() || len(all.queues) > 0 {
 			t.Error("turns are left")
 		}
 	})

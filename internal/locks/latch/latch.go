@@ -1,6 +1,6 @@
 // Package turns serializes requests about the same thing, such as a hold, in the order of their arrival. Requests that have
 // nothing in common do not wait for each other.
-package turns
+package latch
 
 import (
 	"context"
@@ -20,7 +20,7 @@ type Name uint64
 var seed = maphash.MakeSeed()
 
 // Of returns the Name of the thing that these words identify, such as an owner and a key.
-func Of(words ...string) Name {
+func NameOf(words ...string) Name {
 	var h uint64
 	for _, word := range words {
 		h = h*31 + maphash.String(seed, word)
@@ -32,16 +32,16 @@ func Of(words ...string) Name {
 //
 // The turns of each name form a queue, in the order of their arrival. A turn begins when it is the first in all of its
 // queues. All queues have the same order, so turns cannot deadlock.
-type Turns struct {
+type Manager struct {
 	count atomic.Int64 // of the queued turns
 
 	mu     sync.Mutex
-	queues map[Name][]*Turn
+	queues map[Name][]*Guard
 }
 
 // Turn is the position of one request in the queues of its names.
-type Turn struct {
-	of      *Turns
+type Guard struct {
+	of      *Manager
 	arrived time.Time
 	names   []Name
 	room    [1]Name // for names: most requests have one
@@ -54,8 +54,8 @@ type Turn struct {
 
 // Take returns the turn of a request that arrived at the given time. It comes after the turns of earlier requests, and after
 // turns that have begun. The caller must call End.
-func (t *Turns) Take(arrived time.Time, names ...Name) *Turn {
-	turn := &Turn{of: t, arrived: arrived}
+func (t *Manager) Enqueue(arrived time.Time, names ...Name) *Guard {
+	turn := &Guard{of: t, arrived: arrived}
 	turn.names = append(turn.room[:0], names...)
 	if len(names) > 1 {
 		slices.Sort(turn.names)
@@ -67,7 +67,7 @@ func (t *Turns) Take(arrived time.Time, names ...Name) *Turn {
 	return turn
 }
 
-func (t *Turns) Taken(names ...Name) bool {
+func (t *Manager) InUse(names ...Name) bool {
 	if t.count.Load() == 0 {
 		return false
 	}
@@ -76,7 +76,7 @@ func (t *Turns) Taken(names ...Name) bool {
 	return slices.ContainsFunc(names, func(name Name) bool { return len(t.queues[name]) > 0 })
 }
 
-func (t *Turns) Any() bool { return t.count.Load() > 0 }
+func (t *Manager) AnyInUse() bool { return t.count.Load() > 0 }
 
 // ErrTimeout is returned by Begin when earlier requests have taken too long.
 var ErrTimeout error = &holdfast.Error{
@@ -84,7 +84,7 @@ var ErrTimeout error = &holdfast.Error{
 }
 
 // Begin waits until the turn begins, ctx ends, or the timeout has passed.
-func (turn *Turn) Begin(ctx context.Context, timeout time.Duration) error {
+func (turn *Guard) Acquire(ctx context.Context, timeout time.Duration) error {
 	t := turn.of
 	t.mu.Lock()
 	if !turn.queued {
@@ -115,14 +115,14 @@ func (turn *Turn) Begin(ctx context.Context, timeout time.Duration) error {
 }
 
 // IsFirst reports whether a turn that has not ended could begin without waiting.
-func (turn *Turn) IsFirst() bool {
+func (turn *Guard) IsFirst() bool {
 	turn.of.mu.Lock()
 	defer turn.of.mu.Unlock()
 	return turn.of.isFirst(turn)
 }
 
 // IsFollowed reports whether another turn is queued behind this one. turn may be nil.
-func (turn *Turn) IsFollowed() bool {
+func (turn *Guard) HasSuccessor() bool {
 	if turn == nil {
 		return false
 	}
@@ -136,7 +136,7 @@ func (turn *Turn) IsFollowed() bool {
 }
 
 // Retreat undoes Begin, for a request that has to be repeated: turns of earlier requests may now come before it.
-func (turn *Turn) Retreat() {
+func (turn *Guard) Requeue() {
 	t := turn.of
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,7 +152,7 @@ func (turn *Turn) Retreat() {
 }
 
 // End lets the next turns begin. It may be called more than once, and turn may be nil.
-func (turn *Turn) End() {
+func (turn *Guard) Release() {
 	if turn == nil {
 		return
 	}
@@ -167,9 +167,9 @@ func (turn *Turn) End() {
 	}
 }
 
-func (t *Turns) insert(turn *Turn) {
+func (t *Manager) insert(turn *Guard) {
 	if t.queues == nil {
-		t.queues = map[Name][]*Turn{}
+		t.queues = map[Name][]*Guard{}
 	}
 	for _, name := range turn.names {
 		queue := t.queues[name]
@@ -184,7 +184,7 @@ func (t *Turns) insert(turn *Turn) {
 }
 
 // remove removes a turn from its queues, and returns the turns that have become the first of a queue.
-func (t *Turns) remove(turn *Turn) (next []*Turn) {
+func (t *Manager) remove(turn *Guard) (next []*Guard) {
 	for _, name := range turn.names {
 		queue := t.queues[name]
 		i := slices.Index(queue, turn)
@@ -202,13 +202,13 @@ func (t *Turns) remove(turn *Turn) (next []*Turn) {
 }
 
 // beginIfFirst lets a turn begin if it waits in Begin, and is the first in all of its queues.
-func (t *Turns) beginIfFirst(turn *Turn) {
+func (t *Manager) beginIfFirst(turn *Guard) {
 	if turn.begins != nil && t.isFirst(turn) {
 		close(turn.begins)
 		turn.begins, turn.begun = nil, true
 	}
 }
 
-func (t *Turns) isFirst(turn *Turn) bool {
+func (t *Manager) isFirst(turn *Guard) bool {
 	return !slices.ContainsFunc(turn.names, func(name Name) bool { return t.queues[name][0] != turn })
 }
