@@ -24,7 +24,7 @@ func TestHelpHasTheDefaultsOfTheProgram(t *testing.T) {
 		"max-keys":       strconv.Itoa(holdfast.MaxKeys),
 		"max-key-length": strconv.Itoa(holdfast.MaxKey),
 		"max-history":    strconv.Itoa(history.DefaultLimit),
-		"max-header":     strconv.Itoa(httpserver.DefaultHeader),
+		"max-header":     strconv.Itoa(httpserver.DefaultHeaderBytes),
 		"redis-host":     redisstore.DefaultHost,
 		"redis-port":     strconv.Itoa(redisstore.DefaultPort),
 		"redis-prefix":   redisstore.DefaultPrefix,

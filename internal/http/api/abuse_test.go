@@ -195,9 +195,9 @@ func TestCompressedAndNestedBodies(t *testing.T) {
 	s := open(t)
 	s.withOtherClient(t, 64<<20, func() {
 		for range scaled(200, 1) {
-			s.Do("POST", "/lock", packed.String(), "Content-Encoding", "gzip").WantRefusal(415, "unsupported_media_type", "Content-Encoding")
-			s.Post("/lock", deep("[")).WantRefusal(400, "invalid", "body: broken JSON")
-			s.Post("/lock", deep(`{"a":`)).WantRefusal(400, "invalid", "")
+			s.Do("POST", "/lock", packed.String(), "Content-Encoding", "gzip").WantError(415, "unsupported_media_type", "Content-Encoding")
+			s.Post("/lock", deep("[")).WantError(400, "invalid", "body: broken JSON")
+			s.Post("/lock", deep(`{"a":`)).WantError(400, "invalid", "")
 			s.Post("/lock", `{"uid":"u","keys":[`+strings.Repeat(`"a",`, 200_000)+`"a"]}`).WantStatus(200)
 		}
 	})

@@ -113,7 +113,7 @@ func (l *guarded) addCaller(name, uid string, grants ...auth.Grant) {
 }
 
 // do sends a request to the handler, each time from another address.
-func (l *guarded) do(method, path, body string, change ...func(*http.Request)) apitest.Answer {
+func (l *guarded) do(method, path, body string, change ...func(*http.Request)) apitest.Response {
 	l.asked++
 	r := httptest.NewRequestWithContext(l.t.Context(), method, path, strings.NewReader(body))
 	r.RemoteAddr = fmt.Sprintf("10.0.%d.%d:1", l.asked/250, l.asked%250)
@@ -122,7 +122,7 @@ func (l *guarded) do(method, path, body string, change ...func(*http.Request)) a
 	}
 	w := httptest.NewRecorder()
 	l.handler.ServeHTTP(w, r)
-	return apitest.NewAnswer(l.t, w.Code, w.Header(), w.Body.String())
+	return apitest.NewResponse(l.t, w.Code, w.Header(), w.Body.String())
 }
 
 func authorization(values ...string) func(*http.Request) {
@@ -237,9 +237,9 @@ func TestEachRouteRequiresItsRight(t *testing.T) {
 					right.anyKey && strings.HasSuffix(strings.TrimSuffix(c.name, ", in another case"), " of elsewhere"):
 					answer.WantStatus(cmp.Or(right.refused, 200))
 				case c.known:
-					answer.WantRefusal(403, "forbidden", "")
+					answer.WantError(403, "forbidden", "")
 				default:
-					answer.WantRefusal(401, "unauthenticated", "")
+					answer.WantError(401, "unauthenticated", "")
 					if got := answer.Header.Get("Www-Authenticate"); got != `Bearer realm="holdfast"` {
 						t.Errorf("WWW-Authenticate: got %q, want the realm holdfast", got)
 					}
@@ -255,7 +255,7 @@ func TestClusterIsVisibleWithTheRightToListAllKeys(t *testing.T) {
 	l.addCaller("most", "", auth.Grant{Prefix: "", Verbs: auth.List}, auth.Grant{Prefix: "a/", Verbs: 0})
 	l.do("GET", "/cluster", "", authorization("Bearer "+l.tokens["all"])).WantStatus(200)
 	l.do("GET", "/cluster", "", authorization("Bearer "+l.tokens["most"])).
-		WantRefusal(403, "forbidden", `"most" needs the right list or admin`)
+		WantError(403, "forbidden", `"most" needs the right list or admin`)
 }
 
 func TestListAndGetSayWhichKeysTheCallerMayForce(t *testing.T) {
@@ -275,20 +275,20 @@ func TestForbiddenNamesTheKeyOrTheUID(t *testing.T) {
 	l.addCaller("t", "mine-", auth.Grant{Prefix: "a/", Verbs: auth.Lock})
 	with := authorization("Bearer " + l.tokens["t"])
 	l.do("POST", "/lock", `{"uid":"mine-1","keys":["a/x","b/x"]}`, with).
-		WantRefusal(403, "forbidden", `key "b/x": "t" has no right to lock it`)
+		WantError(403, "forbidden", `key "b/x": "t" has no right to lock it`)
 	l.do("POST", "/lock", `{"uid":"yours-1","keys":"a/x"}`, with).
-		WantRefusal(403, "forbidden", `uid "yours-1": "t" may only use uids that begin with "mine-", and each owner needs its own`)
+		WantError(403, "forbidden", `uid "yours-1": "t" may only use uids that begin with "mine-", and each owner needs its own`)
 	l.do("GET", "/locks?prefix=b/", "", with).
-		WantRefusal(403, "forbidden", `prefix "b/": "t" has no right to list any key that begins so`)
-	l.do("GET", "/locks", "", with).WantRefusal(403, "forbidden", `"t" has no right to list any key`)
-	l.do("GET", "/locks?key=a/x", "", with).WantRefusal(403, "forbidden", `key "a/x": "t" has no right to list it`)
-	l.do("GET", "/backup", "", with).WantRefusal(403, "forbidden", `"t" needs the right admin`)
-	l.do("POST", "/lock", `{"uid":"mine-1"}`, with).WantRefusal(400, "invalid", "keys: is missing")
-	l.do("POST", "/lock", `{"uid":"mine-1"}`).WantRefusal(401, "unauthenticated", "credentials are missing")
+		WantError(403, "forbidden", `prefix "b/": "t" has no right to list any key that begins so`)
+	l.do("GET", "/locks", "", with).WantError(403, "forbidden", `"t" has no right to list any key`)
+	l.do("GET", "/locks?key=a/x", "", with).WantError(403, "forbidden", `key "a/x": "t" has no right to list it`)
+	l.do("GET", "/backup", "", with).WantError(403, "forbidden", `"t" needs the right admin`)
+	l.do("POST", "/lock", `{"uid":"mine-1"}`, with).WantError(400, "invalid", "keys: is missing")
+	l.do("POST", "/lock", `{"uid":"mine-1"}`).WantError(401, "unauthenticated", "credentials are missing")
 	l.do("POST", "/lock", `{"uid":"mine-1"}`, certified("vm-7", true)).
-		WantRefusal(401, "unauthenticated", `the auth file has no entry for the client certificate, whose common name is "vm-7"`)
+		WantError(401, "unauthenticated", `the auth file has no entry for the client certificate, whose common name is "vm-7"`)
 	l.do("POST", "/lock", `{"uid":"mine-1"}`, certified("", true)).
-		WantRefusal(401, "unauthenticated", "the client certificate has no common name")
+		WantError(401, "unauthenticated", "the client certificate has no common name")
 }
 
 // With and without access control.
@@ -384,9 +384,9 @@ func TestReasonForNotReadyRequiresAToken(t *testing.T) {
 		l.addCaller("known", "")
 		l.handler.options.Ready = func(context.Context) error { return err }
 		const withoutReason = "not ready: the log of the server says why"
-		l.do("GET", "/readyz", "").WantRefusal(503, "unavailable", withoutReason)
-		l.do("GET", "/readyz", "", authorization("Bearer hf_wrong")).WantRefusal(503, "unavailable", withoutReason)
-		l.do("GET", "/readyz", "", authorization("Bearer "+l.tokens["known"])).WantRefusal(503, "unavailable", why)
+		l.do("GET", "/readyz", "").WantError(503, "unavailable", withoutReason)
+		l.do("GET", "/readyz", "", authorization("Bearer hf_wrong")).WantError(503, "unavailable", withoutReason)
+		l.do("GET", "/readyz", "", authorization("Bearer "+l.tokens["known"])).WantError(503, "unavailable", why)
 		l.handler.options.Ready = nil
 		l.do("GET", "/readyz", "").WantStatus(200)
 	}

@@ -32,28 +32,28 @@ func (h *Handler) cluster(x *exchange) error {
 		return err
 	}
 	if optional && h.options.Cluster == nil {
-		x.begin(http.StatusNoContent) // browsers log each 404 as an error
+		x.writeHeader(http.StatusNoContent) // browsers log each 404 as an error
 		return nil
 	}
-	if err := h.mustBeCluster(); err != nil {
+	if err := h.requireCluster(); err != nil {
 		return err
 	}
-	return h.answerCluster(x)
+	return h.serveCluster(x)
 }
 
 // removeNode is DELETE /cluster/nodes/{id}.
 func (h *Handler) removeNode(x *exchange) error {
-	return h.change(x, "remove node", x.key, func(ctx context.Context) error { return h.options.Cluster.RemoveNode(ctx, x.key) })
+	return h.changeCluster(x, "remove node", x.key, func(ctx context.Context) error { return h.options.Cluster.RemoveNode(ctx, x.key) })
 }
 
 // stepDown is POST /cluster/step-down. It takes no body.
 func (h *Handler) stepDown(x *exchange) error {
-	return h.change(x, "step down", "", func(ctx context.Context) error { return h.options.Cluster.StepDown(ctx) })
+	return h.changeCluster(x, "step down", "", func(ctx context.Context) error { return h.options.Cluster.StepDown(ctx) })
 }
 
 // change changes the cluster, logs an audit line, and answers with the new state.
-func (h *Handler) change(x *exchange, action, node string, do func(context.Context) error) error {
-	if err := h.mustBeCluster(); err != nil {
+func (h *Handler) changeCluster(x *exchange, action, node string, do func(context.Context) error) error {
+	if err := h.requireCluster(); err != nil {
 		return err
 	}
 	reason, err := x.reason()
@@ -67,17 +67,17 @@ func (h *Handler) change(x *exchange, action, node string, do func(context.Conte
 	if err != nil {
 		return err
 	}
-	return h.answerCluster(x)
+	return h.serveCluster(x)
 }
 
-func (h *Handler) mustBeCluster() error {
+func (h *Handler) requireCluster() error {
 	if h.options.Cluster == nil {
 		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this server is not a node of a cluster: it was started without --node-id and --peer-addr"}
 	}
 	return nil
 }
 
-func (h *Handler) answerCluster(x *exchange) error {
+func (h *Handler) serveCluster(x *exchange) error {
 	cluster, err := h.options.Cluster.Cluster(x.request.Context())
 	if err != nil {
 		return err
@@ -98,15 +98,15 @@ func (h *Handler) backup(x *exchange) error {
 		return err
 	}
 	if x.request.Method == http.MethodHead {
-		x.startEndless(typeBytes)
+		x.startStreaming(typeBytes)
 		return nil
 	}
-	out := bufio.NewWriterSize(lateStart{x}, 1<<16)
+	out := bufio.NewWriterSize(lazyHeaderWriter{x}, 1<<16)
 	err = h.options.Backup(x.request.Context(), out)
 	if err == nil {
 		err = out.Flush()
 	}
-	if x.answered() {
+	if x.headerSent() {
 		h.audit(x, "backup", slog.String("reason", reason), slog.Bool("whole", err == nil))
 	}
 	return err
@@ -114,16 +114,16 @@ func (h *Handler) backup(x *exchange) error {
 
 // lateStart writes an endless answer, whose header it sends with the first byte. Until
 // then an error can be answered with a refusal.
-type lateStart struct{ x *exchange }
+type lazyHeaderWriter struct{ x *exchange }
 
-var errGone = errors.New("the client has gone")
+var errClientDisconnected = errors.New("the client has gone")
 
-func (l lateStart) Write(b []byte) (int, error) {
-	if !l.x.answered() {
-		l.x.startEndless(typeBytes)
+func (l lazyHeaderWriter) Write(b []byte) (int, error) {
+	if !l.x.headerSent() {
+		l.x.startStreaming(typeBytes)
 	}
 	if !l.x.send(b) {
-		return 0, errGone
+		return 0, errClientDisconnected
 	}
 	return len(b), nil
 }

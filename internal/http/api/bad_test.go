@@ -113,7 +113,7 @@ func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			answer := s.Post(test.path, test.body)
 			answer.T = t
-			answer.WantRefusal(400, "invalid", test.message)
+			answer.WantError(400, "invalid", test.message)
 			if len(answer.Body) > 500 {
 				t.Errorf("an answer of %d bytes, want 500 at most", len(answer.Body))
 			}
@@ -134,9 +134,9 @@ func TestRequestFromAnotherOriginIsRefusedAndChangesNothing(t *testing.T) {
 		{"Origin", "https://evil.example"},
 		{"Origin", "null"},
 	} {
-		s.Do("POST", "/lock", `{"uid":"u","keys":"a"}`, header...).WantRefusal(403, "forbidden", "a web page of another origin")
-		s.Do("POST", "/unlock", unlock, header...).WantRefusal(403, "forbidden", "a web page of another origin")
-		s.Do("DELETE", "/locks/held", "", header...).WantRefusal(403, "forbidden", "a web page of another origin")
+		s.Do("POST", "/lock", `{"uid":"u","keys":"a"}`, header...).WantError(403, "forbidden", "a web page of another origin")
+		s.Do("POST", "/unlock", unlock, header...).WantError(403, "forbidden", "a web page of another origin")
+		s.Do("DELETE", "/locks/held", "", header...).WantError(403, "forbidden", "a web page of another origin")
 	}
 	if is := state(); is != was {
 		t.Errorf("state after the refusal: %s\nwant                    %s", is, was)
@@ -159,10 +159,10 @@ func TestCompressedBodyIsRefusedAndChangesNothing(t *testing.T) {
 	}
 	for _, coding := range []string{"gzip", "br", "deflate, gzip", "identity, gzip", "unknown", ""} {
 		s.Do("POST", "/lock", body.String(), "Content-Encoding", coding).
-			WantRefusal(415, "unsupported_media_type", fmt.Sprintf("Content-Encoding: %q", coding))
+			WantError(415, "unsupported_media_type", fmt.Sprintf("Content-Encoding: %q", coding))
 	}
 	// A compressed body that says nothing is no JSON.
-	s.Post("/lock", body.String()).WantRefusal(400, "invalid", "body: broken JSON at byte 0")
+	s.Post("/lock", body.String()).WantError(400, "invalid", "body: broken JSON at byte 0")
 	if is := state(); is != was {
 		t.Errorf("state after the refusal: %s\nwant                    %s", is, was)
 	}
@@ -216,7 +216,7 @@ func TestLimitsAreExactToTheByte(t *testing.T) {
 			answer.WantStatus(200)
 			answer = s.Do(test.method, test.path, test.body(test.limit+1))
 			answer.T = t
-			answer.WantRefusal(400, "invalid", test.message)
+			answer.WantError(400, "invalid", test.message)
 		})
 	}
 	for _, parameter := range []struct {
@@ -229,10 +229,10 @@ func TestLimitsAreExactToTheByte(t *testing.T) {
 		{"/locks?uid=", holdfast.MaxUID, "uid: 257 bytes"},
 	} {
 		s.Do("GET", parameter.path+text(parameter.limit), "").WantStatus(200)
-		s.Do("GET", parameter.path+text(parameter.limit+1), "").WantRefusal(400, "invalid", parameter.message)
+		s.Do("GET", parameter.path+text(parameter.limit+1), "").WantError(400, "invalid", parameter.message)
 	}
 	s.Do("DELETE", "/locks/a?reason="+text(holdfast.MaxNote), "").WantStatus(200)
-	s.Do("DELETE", "/locks/a?reason="+text(holdfast.MaxNote+1), "").WantRefusal(400, "invalid", "reason: 1025 bytes")
+	s.Do("DELETE", "/locks/a?reason="+text(holdfast.MaxNote+1), "").WantError(400, "invalid", "reason: 1025 bytes")
 }
 
 func TestBodyOfMoreThan1MiBIsRefused(t *testing.T) {
@@ -240,8 +240,8 @@ func TestBodyOfMoreThan1MiBIsRefused(t *testing.T) {
 	s := open(t)
 	full := request + strings.Repeat(" ", MaxBody-len(request))
 	s.Post("/lock", full).WantStatus(200)
-	s.Post("/lock", full+" ").WantRefusal(413, "too_large", "body: larger than 1048576 bytes")
-	s.Post("/lock", full+full).WantRefusal(413, "too_large", "body: ")
+	s.Post("/lock", full+" ").WantError(413, "too_large", "body: larger than 1048576 bytes")
+	s.Post("/lock", full+full).WantError(413, "too_large", "body: ")
 
 	// The same without a length that is known beforehand.
 	chunked := func(body string) string {

@@ -31,8 +31,8 @@ func TestBodiesOfDifferentSerializersAreEquivalent(t *testing.T) {
 	s.Post("/extend", `{"uid":"u","tokens":null}`).WantStatus(200).Mask("version", "exp").WantBody(`{"tokens":[{"key":"a","version":#}],"lost":[],"exp":#}`)
 	double := version[:1] + "." + strings.TrimRight(version[1:], "0") + "E15"
 	s.Post("/unlock", `{"uid":"u","tokens":[{"key":"a","version":`+double+`}]}`).WantStatus(200).WantBody(`{"unlocked":["a"]}`)
-	s.Post("/lock", `{"uid":"u","keys":"a","exp":5000.5}`).WantRefusal(400, "invalid", "exp: must be a whole number of milliseconds")
-	s.Post("/lock", "\xff\xfe{\x00}\x00").WantRefusal(400, "invalid", "body: is encoded as UTF-16")
+	s.Post("/lock", `{"uid":"u","keys":"a","exp":5000.5}`).WantError(400, "invalid", "exp: must be a whole number of milliseconds")
+	s.Post("/lock", "\xff\xfe{\x00}\x00").WantError(400, "invalid", "body: is encoded as UTF-16")
 }
 
 // TestEachRouteRequiresItsRight ensures that rights lists every route.

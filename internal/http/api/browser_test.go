@@ -35,11 +35,11 @@ func TestOtherOriginsReachOnlyPublicRoutes(t *testing.T) {
 			r.Header.Set(test.name, test.value)
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, r)
-			answer := apitest.NewAnswer(t, w.Code, w.Header(), w.Body.String())
+			answer := apitest.NewResponse(t, w.Code, w.Header(), w.Body.String())
 			if test.same || right.verb == "" {
 				answer.WantStatus(cmp.Or(right.refused, 200))
 			} else {
-				answer.WantRefusal(403, "forbidden", "a web page of another origin")
+				answer.WantError(403, "forbidden", "a web page of another origin")
 			}
 			readable := w.Header().Get("Access-Control-Allow-Origin") == "*"
 			if len(w.Header()["Set-Cookie"]) > 0 || readable != (path == "/openapi.yaml") {
@@ -90,7 +90,7 @@ func TestServerOnAnotherAddressAcceptsAnyHost(t *testing.T) {
 	h := New(openStore(t), Options{})
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest("GET", "http://any.example/locks", nil))
-	apitest.NewAnswer(t, w.Code, w.Header(), w.Body.String()).WantStatus(200)
+	apitest.NewResponse(t, w.Code, w.Header(), w.Body.String()).WantStatus(200)
 }
 
 // The name of a machine may be one of loopback there. No page can choose the names in the settings of a server.

@@ -16,7 +16,7 @@ func TestExtensionsAreAnsweredAtTheLimitOnConnections(t *testing.T) {
 	late := *s.Server
 	late.Client = &http.Client{Transport: &validatingTransport{t: t, next: &http.Transport{DisableKeepAlives: true}}}
 	for _, c := range []*testServer{{&late, s.handler}, s.overHTTP2()} {
-		answer := c.Post("/lock", `{"uid":"other","keys":"x"}`).WantRefusal(429, "limit", "connections: ")
+		answer := c.Post("/lock", `{"uid":"other","keys":"x"}`).WantError(429, "limit", "connections: ")
 		if !strings.Contains(answer.Body, `"busy":true`) {
 			t.Errorf("got %s, want that only this server is busy", answer.Body)
 		}

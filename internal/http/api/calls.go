@@ -31,15 +31,15 @@ func callRoute(op wire.Op, allowed wire.Fields) func(*Handler, *exchange) error 
 // run carries out the call of a request, and appends its answer.
 func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 	ctx := x.request.Context()
-	if h.options.Lost != nil { // the request comes from another node, which does the rest for its client
-		ctx, release := httpserver.UntilLost(ctx, h.options.Lost)
+	if h.options.FailureCause != nil { // the request comes from another node, which does the rest for its client
+		ctx, release := httpserver.WithFailureCause(ctx, h.options.FailureCause)
 		defer release()
 		return h.call(ctx, x, body)
 	}
 	if body.Op != wire.OpLock {
 		return h.call(ctx, x, body)
 	}
-	if body.Wait > 0 && httpserver.HasEnded(ctx) {
+	if body.Wait > 0 && httpserver.ClientHalfClosed(ctx) {
 		body.Wait = 0 // the client cannot wait any more, but may still read an answer
 	}
 	if ids := x.request.Header[headerRequest]; len(ids) > 0 && ids[0] != "" {
@@ -51,7 +51,7 @@ func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 		err = h.call(ctx, x, body)
 	}
 	if err == nil {
-		h.revokeIfUnread(x, body)
+		h.revokeIfUndelivered(x, body)
 	}
 	return err
 }
@@ -59,14 +59,14 @@ func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 // call is run with a context that ends when the client disconnects.
 func (h *Handler) call(ctx context.Context, x *exchange, body *wire.Request) error {
 	open := ctx
-	if x.request.ProtoMajor == 1 && h.options.Lost == nil {
+	if x.request.ProtoMajor == 1 && h.options.FailureCause == nil {
 		// The client may have closed its sending side alone, and still read. It gets an answer, unless it has to wait
 		// for it. If it has disconnected, revokeIfUnread notices.
-		open = lasting{h.serving, ctx}
+		open = detachedContext{h.serving, ctx}
 	}
 	out, pending, err := h.calls.Do(open, body, x.out)
 	for pending.Finish != nil {
-		x.late = true
+		x.waited = true
 		x.setWriteTimeout(0)
 		out, pending, err = pending.Finish(ctx, out)
 	}
@@ -101,7 +101,7 @@ func (h *Handler) list(x *exchange) error {
 	if key, given := x.query["key"]; given {
 		page, err = h.listKey(ctx, key, req)
 	} else if req.Search != "" || req.Sort != "" {
-		page, err = h.find(ctx, req)
+		page, err = h.searchLocks(ctx, req)
 	} else {
 		page, err = h.listPage(ctx, req)
 	}
@@ -159,7 +159,7 @@ func (h *Handler) operator(x *exchange) string {
 	if x.caller != nil {
 		return x.caller.Name()
 	}
-	if h.options.PassedOn {
+	if h.options.Forwarded {
 		name, _ := url.QueryUnescape(x.request.Header.Get(headerBy))
 		return name
 	}

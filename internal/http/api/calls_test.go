@@ -50,7 +50,7 @@ func TestRefusedLockNamesItsBlockers(t *testing.T) {
 	s := open(t)
 	s.Post("/lock", `{"uid":"svc-2","keys":["a","free"],"exp":60000,"note":"nightly"}`).WantStatus(200)
 	for _, body := range []string{`{"uid":"u","keys":"a"}`, `{"uid":"u","keys":["other","a"]}`, `{"uid":"u","keys":"a","wait":1}`} {
-		s.Post("/lock", body).WantRefusal(409, "locked", `key "a" is held by "svc-2"`).Mask("version", "exp").
+		s.Post("/lock", body).WantError(409, "locked", `key "a" is held by "svc-2"`).Mask("version", "exp").
 			WantBody(`{"error":"locked","message":"key \"a\" is held by \"svc-2\"","blockers":[` +
 				`{"key":"a","uid":"svc-2","version":#,"exp":#,"mode":"exclusive","note":"nightly","waiting":false}]}`)
 	}
@@ -62,11 +62,11 @@ func TestRefusedLockNamesWaitersBeforeIt(t *testing.T) {
 	version := s.Lock("holder", "a")
 	waiting := s.PostAsync(t.Context(), "/lock", `{"uid":"waiter","keys":["a","b"],"wait":60000,"note":"soon"}`)
 	s.AwaitQueue("b", "waiter")
-	s.Post("/lock", `{"uid":"u","keys":"b"}`).WantRefusal(409, "locked", `"waiter" waits for key "b" ahead of you`).
+	s.Post("/lock", `{"uid":"u","keys":"b"}`).WantError(409, "locked", `"waiter" waits for key "b" ahead of you`).
 		WantBody(`{"error":"locked","message":"\"waiter\" waits for key \"b\" ahead of you","blockers":[` +
 			`{"key":"b","uid":"waiter","mode":"exclusive","note":"soon","waiting":true}]}`)
 	s.Unlock("holder", "a", version)
-	apitest.Receive(t, waiting).Answer.WantStatus(200)
+	apitest.Receive(t, waiting).Response.WantStatus(200)
 }
 
 func TestLockWithWaitIsQueuedUntilItIsGranted(t *testing.T) {
@@ -79,13 +79,13 @@ func TestLockWithWaitIsQueuedUntilItIsGranted(t *testing.T) {
 
 	s.Unlock("first", "a", version)
 	var grant struct{ Tokens []holdfast.Token }
-	apitest.Receive(t, second).Answer.WantStatus(200).Decode(&grant)
+	apitest.Receive(t, second).Response.WantStatus(200).Decode(&grant)
 	if grant.Tokens[0].Version <= version {
 		t.Errorf("version %d, want more than %d", grant.Tokens[0].Version, version)
 	}
 	s.AwaitQueue("a", "third")
 	s.Unlock("second", "a", grant.Tokens[0].Version)
-	apitest.Receive(t, third).Answer.WantStatus(200)
+	apitest.Receive(t, third).Response.WantStatus(200)
 }
 
 func TestDeadlockAnswersItsCycle(t *testing.T) {
@@ -93,11 +93,11 @@ func TestDeadlockAnswersItsCycle(t *testing.T) {
 	x, y := s.Lock("b", "x"), s.Lock("a", "y")
 	waiting := s.PostAsync(t.Context(), "/lock", `{"uid":"a","keys":"x","wait":60000}`)
 	s.AwaitQueue("x", "a")
-	s.Post("/lock", `{"uid":"b","keys":"y","wait":60000}`).WantRefusal(409, "deadlock", "waiting would never end: ").
+	s.Post("/lock", `{"uid":"b","keys":"y","wait":60000}`).WantError(409, "deadlock", "waiting would never end: ").
 		WantBody(`{"error":"deadlock","message":"waiting would never end: \"b\" waits for \"y\", held by \"a\", who waits for \"x\", held by \"b\"",` +
 			`"cycle":[{"uid":"b","key":"y"},{"uid":"a","key":"x"}]}`)
 	s.Unlock("b", "x", x)
-	apitest.Receive(t, waiting).Answer.WantStatus(200)
+	apitest.Receive(t, waiting).Response.WantStatus(200)
 	s.Unlock("a", "y", y)
 }
 

@@ -42,14 +42,14 @@ func TestClusterRoutes(t *testing.T) {
 		t.Errorf("got %+v, want one step-down and the removal of n/2", n)
 	}
 	n.err = &holdfast.Error{Code: holdfast.CodeNotFound, Message: "id: no such node"}
-	s.Do("DELETE", "/cluster/nodes/n9", "").WantRefusal(404, "not_found", "id: no such node")
+	s.Do("DELETE", "/cluster/nodes/n9", "").WantError(404, "not_found", "id: no such node")
 	n.err = holdfast.Unavailable(nil, "no leader")
-	s.Do("POST", "/cluster/step-down", "").WantRefusal(503, "unavailable", "no leader")
+	s.Do("POST", "/cluster/step-down", "").WantError(503, "unavailable", "no leader")
 }
 
 func TestClusterRoutesOfASingleServerAreNotFound(t *testing.T) {
 	s := open(t)
 	for method, path := range map[string]string{"GET": "/cluster", "POST": "/cluster/step-down", "DELETE": "/cluster/nodes/a"} {
-		s.Do(method, path, "").WantRefusal(404, "not_found", "path: this server is not a node of a cluster")
+		s.Do(method, path, "").WantError(404, "not_found", "path: this server is not a node of a cluster")
 	}
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // shortTimeouts are short, but long enough for a client on a busy machine.
-var shortTimeouts = Limits{Server: httpserver.Limits{HeaderTime: 500 * time.Millisecond, RequestTime: 500 * time.Millisecond}}
+var shortTimeouts = Limits{Server: httpserver.Limits{HeaderTimeout: 500 * time.Millisecond, RequestTimeout: 500 * time.Millisecond}}
 
 // awaitTimeout opens a connection that sends half a request, and returns after it has timed out.
 func (s *testServer) awaitTimeout() {
@@ -73,8 +73,8 @@ func TestMalformedHTTPIsRefusedInJSON(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			apitest.NewAnswer(t, response.StatusCode, response.Header, string(body)).WantRefusal(test.status, test.code, test.message)
-			if problem := openapi.CheckRefusal(body); problem != "" || !response.Close {
+			apitest.NewResponse(t, response.StatusCode, response.Header, string(body)).WantError(test.status, test.code, test.message)
+			if problem := openapi.CheckError(body); problem != "" || !response.Close {
 				t.Errorf("%s; Connection: close is %v, want true", problem, response.Close)
 			}
 		})
@@ -256,7 +256,7 @@ func TestWaitingRequestDoesNotTimeOut(t *testing.T) {
 	quick.awaitTimeout()
 	quick.AwaitQueue("a", "second")
 	s.Unlock("first", "a", version)
-	apitest.Receive(t, waiting).Answer.WantStatus(200)
+	apitest.Receive(t, waiting).Response.WantStatus(200)
 }
 
 func TestSlowServiceDoesNotTimeOut(t *testing.T) {
@@ -264,7 +264,7 @@ func TestSlowServiceDoesNotTimeOut(t *testing.T) {
 	s.awaitTimeout()
 	close(release)
 	for i, done := range answers {
-		if result := apitest.Receive(t, done); result.Err != nil || result.Answer.Status != 200 {
+		if result := apitest.Receive(t, done); result.Err != nil || result.Response.Status != 200 {
 			t.Errorf("%v: got %+v, want status 200", everyCall[i], result)
 		}
 	}
@@ -302,7 +302,7 @@ func TestClientThatDisconnectsIsDequeued(t *testing.T) {
 			}
 			s.AwaitQueue("a", "third")
 			s.Unlock("first", "a", version)
-			apitest.Receive(t, third).Answer.WantStatus(200)
+			apitest.Receive(t, third).Response.WantStatus(200)
 		})
 	}
 }

@@ -20,18 +20,18 @@ func (h *Handler) events(x *exchange) error {
 	if err != nil {
 		return err
 	}
-	leave, tooMany := h.streaming.Enter(x.request.RemoteAddr)
-	if tooMany != "" {
-		return wire.OverLimit("streams: %s", tooMany)
+	leave, exceeded := h.streaming.Acquire(x.request.RemoteAddr)
+	if exceeded != "" {
+		return wire.OverLimit("streams: %s", exceeded)
 	}
 	defer leave()
-	ctx, release := calls.UntilStop(x.request.Context(), h.stopping)
+	ctx, release := calls.WithStop(x.request.Context(), h.stopping)
 	defer release()
 	watched, err := h.service.Watch(ctx, req)
 	if err != nil {
 		return err
 	}
-	x.startEndless(typeEvents)
+	x.startStreaming(typeEvents)
 	if x.request.Method == http.MethodHead {
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // openEvents opens a stream of events.
-func openEvents(t *testing.T, m *apitest.Memory) (net.Conn, io.Reader) {
+func openEvents(t *testing.T, m *apitest.MemoryServer) (net.Conn, io.Reader) {
 	t.Helper()
 	conn := m.Dial()
 	go io.WriteString(conn, "GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")
@@ -29,7 +29,7 @@ func openEvents(t *testing.T, m *apitest.Memory) (net.Conn, io.Reader) {
 }
 
 func TestEventsHaveHeartbeats(t *testing.T) {
-	inMemory(t, Options{NonBlocking: true}, func(t *testing.T, service storeapi.Store, m *apitest.Memory) {
+	inMemory(t, Options{NonBlocking: true}, func(t *testing.T, service storeapi.Store, m *apitest.MemoryServer) {
 		conn, events := openEvents(t, m)
 		defer conn.Close()
 		began := time.Now()
@@ -50,7 +50,7 @@ func TestEventsHaveHeartbeats(t *testing.T) {
 
 // Its connection does not delay other clients.
 func TestClientThatDoesNotReadEventsIsDisconnected(t *testing.T) {
-	inMemory(t, Options{NonBlocking: true}, func(t *testing.T, service storeapi.Store, m *apitest.Memory) {
+	inMemory(t, Options{NonBlocking: true}, func(t *testing.T, service storeapi.Store, m *apitest.MemoryServer) {
 		silent, _ := openEvents(t, m)
 		defer silent.Close()
 		reader, events := openEvents(t, m)

@@ -89,8 +89,8 @@ func TestEventsAreStreamedAndResumed(t *testing.T) {
 	if _, event, _ := s.event(s.watch("", "1")); event != "gap" {
 		t.Errorf("resumed after an event that is no longer kept: got %s, want gap", event)
 	}
-	s.Do("GET", "/events?perfix=x", "").WantRefusal(400, "invalid", `unknown query parameter "perfix"`)
-	s.Do("GET", "/events?uid="+strings.Repeat("u", 257), "").WantRefusal(400, "invalid", "uid: ")
+	s.Do("GET", "/events?perfix=x", "").WantError(400, "invalid", `unknown query parameter "perfix"`)
+	s.Do("GET", "/events?uid="+strings.Repeat("u", 257), "").WantError(400, "invalid", "uid: ")
 }
 
 func TestEventsEndWithTheServer(t *testing.T) {
@@ -112,9 +112,9 @@ func TestBackupIsWhatTheStoreWrites(t *testing.T) {
 		t.Errorf("got %d bytes with %v, want 250000 as a stream of bytes", len(answer.Body), answer.Header)
 	}
 	none := open(t)
-	none.Do("GET", "/backup", "").WantRefusal(404, "not_found", "path: ")
+	none.Do("GET", "/backup", "").WantError(404, "not_found", "path: ")
 	failing := openOver(t, openStore(t), Options{Backup: func(context.Context, io.Writer) error {
 		return holdfast.Unavailable(errors.New("cause"), "no leader")
 	}})
-	failing.Do("GET", "/backup", "").WantRefusal(503, "unavailable", "no leader")
+	failing.Do("GET", "/backup", "").WantError(503, "unavailable", "no leader")
 }

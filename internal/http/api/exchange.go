@@ -13,7 +13,7 @@ import (
 )
 
 // ownLength is the size of the largest answer for which net/http sets Content-Length by itself: it buffers that much.
-const ownLength = 2048
+const autoLengthLimit = 2048
 
 // Values of Content-Type. Requests share them, so they must not be changed.
 var (
@@ -35,9 +35,9 @@ type exchange struct {
 
 	granted []holdfast.Token // of a lock request
 
-	contentType []string
-	late        bool // the request had to wait
-	onlyChunks  bool // the body is chunked, and its length is not given in another way
+	contentType          []string
+	waited               bool // the request had to wait
+	unambiguouslyChunked bool // the body is chunked, and its length is not given in another way
 
 	began     time.Time
 	route     *route // nil until it is found
@@ -58,11 +58,11 @@ func (x *exchange) write(status int) {
 	}
 	header := x.writer.Header()
 	header["Content-Type"] = x.contentType
-	if len(x.out) > ownLength || x.late { // a late answer is flushed, so that net/http does not know its length
+	if len(x.out) > autoLengthLimit || x.waited { // a late answer is flushed, so that net/http does not know its length
 		header.Set("Content-Length", strconv.Itoa(len(x.out)))
 	}
-	x.begin(status)
-	if x.late {
+	x.writeHeader(status)
+	if x.waited {
 		x.setWriteTimeout(httpserver.WriteTimeout)
 		defer x.setWriteTimeout(0)
 		defer x.flush()
@@ -73,7 +73,7 @@ func (x *exchange) write(status int) {
 func (x *exchange) flush() bool { return http.NewResponseController(x.writer).Flush() == nil }
 
 // begin sends the header. After that the answer cannot become a refusal.
-func (x *exchange) begin(status int) {
+func (x *exchange) writeHeader(status int) {
 	x.status = status
 	x.writer.WriteHeader(status)
 }
@@ -94,14 +94,14 @@ func (x *exchange) setWriteTimeout(maxTime time.Duration) {
 }
 
 // answered reports whether the header of the answer has been sent.
-func (x *exchange) answered() bool { return x.status != 0 }
+func (x *exchange) headerSent() bool { return x.status != 0 }
 
 // startEndless sends the header of an answer of unknown length. The caller writes the body with send;
 // an error after this aborts the answer.
-func (x *exchange) startEndless(contentType []string) {
+func (x *exchange) startStreaming(contentType []string) {
 	x.writer.Header()["Content-Type"] = contentType
 	x.writer.Header()["X-Accel-Buffering"] = unbuffered
-	x.begin(http.StatusOK)
+	x.writeHeader(http.StatusOK)
 	x.send(nil)
 }
 
@@ -120,14 +120,14 @@ func (x *exchange) send(b []byte) bool {
 	return err == nil && x.flush()
 }
 
-func (x *exchange) refuse(refusal *holdfast.Error) {
-	if seconds := wire.RetryAfter(refusal); seconds > 0 {
+func (x *exchange) writeError(e *holdfast.Error) {
+	if seconds := wire.RetryAfter(e); seconds > 0 {
 		x.writer.Header().Set("Retry-After", strconv.FormatInt(seconds, 10))
 	}
-	if refusal.Code == holdfast.CodeUnauthenticated {
+	if e.Code == holdfast.CodeUnauthenticated {
 		x.writer.Header()["Www-Authenticate"] = bearer
 	}
 	x.contentType = typeJSON
-	x.outcome = string(refusal.Code)
-	x.write(x.appendRefusal(refusal))
+	x.outcome = string(e.Code)
+	x.write(x.appendError(e))
 }

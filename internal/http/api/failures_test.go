@@ -145,7 +145,7 @@ func TestRefusalsOfTheServiceKeepCodeAndRetryAfter(t *testing.T) {
 func TestLimitOfTheServiceIs429(t *testing.T) {
 	limit := &holdfast.Error{Code: holdfast.CodeLimit, Message: "too many wait for a", RetryAfter: time.Second}
 	s := openOver(t, &fakeService{fail: func(context.Context) error { return limit }}, Options{})
-	answer := s.Post("/lock", `{"uid":"u","keys":"a","wait":1}`).WantRefusal(429, "limit", "too many wait for a")
+	answer := s.Post("/lock", `{"uid":"u","keys":"a","wait":1}`).WantError(429, "limit", "too many wait for a")
 	if got := answer.Header.Get("Retry-After"); got != "1" {
 		t.Errorf("Retry-After %q, want 1", got)
 	}
@@ -181,9 +181,9 @@ func TestNotReadyNamesTheReason(t *testing.T) {
 	s := openOver(t, &fakeService{}, Options{Ready: func(context.Context) error { return reasons }})
 	s.Do("GET", "/readyz", "").WantStatus(200)
 	reasons = errors.New("no leader")
-	s.Do("GET", "/readyz", "").WantRefusal(503, "unavailable", "not ready: no leader")
+	s.Do("GET", "/readyz", "").WantError(503, "unavailable", "not ready: no leader")
 	reasons = holdfast.Unavailable(nil, "the store is out of reach")
-	s.Do("GET", "/readyz", "").WantRefusal(503, "unavailable", "the store is out of reach")
+	s.Do("GET", "/readyz", "").WantError(503, "unavailable", "the store is out of reach")
 	s.Do("GET", "/healthz", "").WantStatus(200) // the process runs
 }
 
@@ -248,8 +248,8 @@ func TestRequestsOfALostConnectionEndWithTheCauseLost(t *testing.T) {
 		end     func(*net.TCPConn) error
 		want    error
 	}{
-		{Options{Lost: lost}, cutOff, lost},
-		{Options{Lost: lost}, (*net.TCPConn).CloseWrite, context.Canceled},
+		{Options{FailureCause: lost}, cutOff, lost},
+		{Options{FailureCause: lost}, (*net.TCPConn).CloseWrite, context.Canceled},
 		{Options{}, cutOff, context.Canceled},
 	} {
 		asked := make(chan context.Context, 1)

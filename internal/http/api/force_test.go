@@ -36,7 +36,7 @@ func TestRepeatedForceDoesNotReleaseTheNextOwner(t *testing.T) {
 	if err != nil || string(out) != "{\"released\":[]}\n" || requests.Load() != 2 {
 		t.Fatalf("got %s, %v after %d requests, want no release by the second", out, err, requests.Load())
 	}
-	apitest.Receive(t, next).Answer.WantStatus(200)
+	apitest.Receive(t, next).Response.WantStatus(200)
 	state, err := s.Service.Get(t.Context(), "k")
 	if err != nil || len(state.Holders) != 1 || state.Holders[0].UID != "next" {
 		t.Errorf("got %+v, %v, want that next holds the key", state, err)
@@ -47,7 +47,7 @@ func TestMaxVersionMustBeAVersion(t *testing.T) {
 	s := open(t)
 	s.Lock("u", "k")
 	for _, version := range []string{"0", "-1", "x", "", "9007199254740992"} {
-		s.Do("DELETE", "/locks/k?max_version="+version, "").WantRefusal(400, "invalid", "max_version: ")
+		s.Do("DELETE", "/locks/k?max_version="+version, "").WantError(400, "invalid", "max_version: ")
 	}
 	s.Do("DELETE", "/locks?key=k&max_version=1", "").WantStatus(200).WantBody(`{"released":[]}`)
 }
@@ -60,10 +60,10 @@ func TestForceOfOneOwnerThatIsDead(t *testing.T) {
 		AsOf uint64 `json:"as_of"`
 	}
 	s.Do("GET", "/locks/k", "").WantStatus(200).Decode(&state)
-	s.Do("DELETE", "/locks/k?uid=", "").WantRefusal(400, "invalid", "uid: must not be empty")
-	s.Do("DELETE", "/locks/k?as_of=x", "").WantRefusal(400, "invalid", "as_of: ")
+	s.Do("DELETE", "/locks/k?uid=", "").WantError(400, "invalid", "uid: must not be empty")
+	s.Do("DELETE", "/locks/k?as_of=x", "").WantError(400, "invalid", "as_of: ")
 	for _, other := range []uint64{1, state.AsOf + 1000} {
-		s.Do("DELETE", fmt.Sprintf("/locks/k?as_of=%d", other), "").WantRefusal(400, "invalid", "as_of: the server was restarted since then, or another one became the leader")
+		s.Do("DELETE", fmt.Sprintf("/locks/k?as_of=%d", other), "").WantError(400, "invalid", "as_of: the server was restarted since then, or another one became the leader")
 	}
 	seen := fmt.Sprintf("/locks?key=k&uid=u&as_of=%d", state.AsOf)
 	s.Do("POST", "/extend", `{"uid":"u"}`).WantStatus(200)

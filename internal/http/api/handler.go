@@ -57,7 +57,7 @@ type Options struct {
 	Ready func(context.Context) error
 
 	// Waits reports whether a server without a service waits for a node of its cluster. Nil means that it never does.
-	Waits func() bool
+	WaitingForCluster func() bool
 
 	// Backup writes the whole state, for /backup; nil if the store has no backups. An error before the first byte is answered as
 	// a refusal; a later one aborts the answer.
@@ -79,7 +79,7 @@ type Options struct {
 
 	// Lost is the cause with which the contexts of calls end when their connection
 	// fails, that is, when the client has not closed it; nil means that they end as if it had.
-	Lost error
+	FailureCause error
 
 	// Hosts are names in the settings that may mean this server. Requests for them are accepted even if they are names of loopback.
 	Hosts []string
@@ -100,7 +100,7 @@ type Options struct {
 	Logger *slog.Logger
 
 	// PassedOn means that requests come from other nodes, which have logged their audit lines already.
-	PassedOn bool
+	Forwarded bool
 
 	// RevokeLater revokes a grant whose answer could not be sent to the other node, but leaves its client time to ask again. Nil means
 	// that requests come from clients, whose grants are revoked at once.
@@ -125,7 +125,7 @@ type Handler struct {
 	calls   *calls.Runner
 
 	requests    *withdrawal.Registry // lock requests with an id
-	withdrawals *withdrawal.Everywhere
+	withdrawals *withdrawal.Broadcaster
 
 	origins    http.CrossOriginProtection
 	onLoopback atomic.Bool // the server listens on loopback
@@ -137,8 +137,8 @@ type Handler struct {
 	stopping context.Context // ends when the server stops; requests that wait then fail with its cause
 	stop     context.CancelCauseFunc
 
-	revoking    sync.WaitGroup       // see delivery.Revoker
-	undelivered func(delivery.Grant) // revokes a grant whose answer the client has not received
+	revoking          sync.WaitGroup       // see delivery.Revoker
+	revokeUndelivered func(delivery.Grant) // revokes a grant whose answer the client has not received
 
 	serving context.Context // ends when the server has stopped
 	stopped context.CancelFunc
@@ -163,7 +163,7 @@ func New(service storeapi.Store, options Options) *Handler {
 	}
 	h := &Handler{service: service, options: options, counters: calls.NewCounters(operations()...)}
 	h.searching = make(chan struct{}, 1)
-	h.streaming = httpserver.NewLimiter(0, options.Limits.StreamsOfAddress)
+	h.streaming = httpserver.NewLimiter(0, options.Limits.StreamsPerAddress)
 	h.stopping, h.stop = context.WithCancelCause(context.Background())
 	h.serving, h.stopped = context.WithCancel(context.Background())
 	revoker := &delivery.Revoker{Service: trusted, Stopping: h.stopping, Running: &h.revoking, Logger: options.Logger}
@@ -173,15 +173,15 @@ func New(service storeapi.Store, options Options) *Handler {
 		Arrivals: httpserver.Arrivals, Revoke: revoker.Revoke,
 	})
 	h.requests = withdrawal.New(revoker.Revoke)
-	h.withdrawals = withdrawal.Share(h.requests, trusted)
-	h.undelivered = h.requests.Undelivered
+	h.withdrawals = withdrawal.NewBroadcaster(h.requests, trusted)
+	h.revokeUndelivered = h.requests.RevokeUndelivered
 	requests := h.requests
 	if options.RevokeLater != nil {
-		requests, h.undelivered = nil, func(g delivery.Grant) { options.RevokeLater(g.UID, g.Tokens) }
+		requests, h.revokeUndelivered = nil, func(g delivery.Grant) { options.RevokeLater(g.UID, g.Tokens) }
 	}
 	h.streams = stream.New(stream.Options{
-		Undelivered: h.undelivered, Requests: requests,
-		Calls: h.calls, Counters: h.counters, Lost: options.Lost,
+		RevokeUndelivered: h.revokeUndelivered, Requests: requests,
+		Calls: h.calls, Counters: h.counters, DisconnectCause: options.FailureCause,
 		GracePeriod: options.GracePeriod, MaxMessage: options.Limits.Body, RequestsPerSecond: options.Limits.RequestsPerSecond,
 	})
 	return h
@@ -192,8 +192,8 @@ var errStopping = holdfast.Unavailable(nil, "the server is stopping; ask again")
 
 // The answers to requests that need a service while there is none.
 var (
-	errStarting = holdfast.Unavailable(nil, "the server is starting; ask again")
-	errWaits    = noCluster("the server is starting: it waits for a node of its cluster; if there is no cluster yet, the node that --first-node names begins it once all servers in --join run")
+	errStarting          = holdfast.Unavailable(nil, "the server is starting; ask again")
+	errWaitingForCluster = noCluster("the server is starting: it waits for a node of its cluster; if there is no cluster yet, the node that --first-node names begins it once all servers in --join run")
 )
 
 func noCluster(message string) *holdfast.Error {
@@ -202,9 +202,9 @@ func noCluster(message string) *holdfast.Error {
 	return e
 }
 
-func (h *Handler) starting() error {
-	if h.options.Waits != nil && h.options.Waits() {
-		return errWaits
+func (h *Handler) startingError() error {
+	if h.options.WaitingForCluster != nil && h.options.WaitingForCluster() {
+		return errWaitingForCluster
 	}
 	return errStarting
 }
@@ -245,19 +245,19 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost { // caches do not keep the answer to a POST
 		w.Header()["Cache-Control"] = noStore
 	}
-	if id := givenID(r.Header); id != "" {
-		x.called(id)
+	if id := clientRequestID(r.Header); id != "" {
+		x.setRequestID(id)
 	} else if h.options.AccessLog {
 		x.requestID()
 	}
 	err := h.serve(x)
 	switch {
-	case x.answered() && err != nil:
-		x.outcome = calls.OutcomeGone
+	case x.headerSent() && err != nil:
+		x.outcome = calls.OutcomeDisconnected
 		panic(http.ErrAbortHandler) // the answer has begun, and can only be aborted
-	case x.answered():
+	case x.headerSent():
 	case err != nil:
-		h.refuse(x, err)
+		h.reject(x, err)
 	default:
 		x.write(http.StatusOK)
 	}
@@ -267,13 +267,13 @@ func (h *Handler) serve(x *exchange) error {
 	if len(x.request.TransferEncoding) > 0 {
 		// A proxy may disagree with this server on where such a body ends, and then what follows could be part of it and not a
 		// request (request smuggling). readBody keeps the connection if that is certain.
-		x.onlyChunks = httpserver.HasOnlyChunks(x.request.Context(), x.request.Method)
-		x.closeAfter()
+		x.unambiguouslyChunked = httpserver.IsUnambiguouslyChunked(x.request.Context(), x.request.Method)
+		x.closeAfterResponse()
 	}
 	if err := h.checkHost(x); err != nil {
 		return err
 	}
-	route, err := find(x)
+	route, err := findRoute(x)
 	if err != nil {
 		return err
 	}
@@ -284,7 +284,7 @@ func (h *Handler) serve(x *exchange) error {
 		return err
 	}
 	if h.service == nil && route.access != accessPublic {
-		return h.starting()
+		return h.startingError()
 	}
 	if err := x.readQuery(route.query); err != nil {
 		return err
@@ -293,17 +293,17 @@ func (h *Handler) serve(x *exchange) error {
 }
 
 // refuse writes err as a refusal. An unexpected error is logged.
-func (h *Handler) refuse(x *exchange, err error) {
-	refusal, ok := errors.AsType[*holdfast.Error](err)
+func (h *Handler) reject(x *exchange, err error) {
+	e, ok := errors.AsType[*holdfast.Error](err)
 	if !ok {
 		if x.request.Context().Err() != nil {
 			// The client has disconnected. If this returned, net/http would send an empty
 			// 200, and a client that has closed only its sending side would read it.
 			panic(http.ErrAbortHandler)
 		}
-		refusal = calls.Failure(h.options.Logger, x.requestID(), x.request.Method, x.request.URL.Path, err)
+		e = calls.LogFailure(h.options.Logger, x.requestID(), x.request.Method, x.request.URL.Path, err)
 	}
-	x.refuse(refusal)
+	x.writeError(e)
 }
 
 // recoverPanic logs a panic, and answers it with a refusal.
@@ -315,16 +315,16 @@ func (h *Handler) recoverPanic(x *exchange) {
 	if value == http.ErrAbortHandler {
 		panic(value)
 	}
-	refusal := calls.Panicked(h.options.Logger, x.requestID(), x.request.Method, x.request.URL.Path, value)
-	if x.answered() {
-		x.outcome = calls.OutcomeGone
+	e := calls.LogPanic(h.options.Logger, x.requestID(), x.request.Method, x.request.URL.Path, value)
+	if x.headerSent() {
+		x.outcome = calls.OutcomeDisconnected
 		panic(http.ErrAbortHandler) // the answer has begun, and can only be aborted
 	}
-	x.refuse(refusal)
+	x.writeError(e)
 }
 
 // NewServer returns a server of handler. Serve starts it.
 func NewServer(handler *Handler) *httpserver.Server {
 	options := &handler.options
-	return httpserver.New(handler, options.Limits.Server, stream.MaxUnderWay, options.Logger)
+	return httpserver.New(handler, options.Limits.Server, stream.MaxInFlight, options.Logger)
 }

@@ -119,7 +119,7 @@ func TestHAProxySampleServes(t *testing.T) {
 	waiting := proxied.PostAsync(t.Context(), "/lock", `{"uid":"next","keys":"k","exp":60000,"wait":60000}`)
 	s.AwaitQueue("k", "next")
 	s.Unlock("holder", "k", version)
-	apitest.Receive(t, waiting).Answer.WantStatus(200)
+	apitest.Receive(t, waiting).Response.WantStatus(200)
 	socket, _, err := websocket.DefaultDialer.Dial("ws://"+proxied.Address+"/stream", nil)
 	if err != nil {
 		t.Fatal(err)

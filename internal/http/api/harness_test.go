@@ -66,7 +66,7 @@ func openWith(t testing.TB, service storeapi.Store, options Options, run func(*h
 }
 
 // inMemory runs a test with a server over a memory store, in virtual time.
-func inMemory(t *testing.T, options Options, test func(t *testing.T, service storeapi.Store, m *apitest.Memory)) {
+func inMemory(t *testing.T, options Options, test func(t *testing.T, service storeapi.Store, m *apitest.MemoryServer)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
@@ -77,7 +77,7 @@ func inMemory(t *testing.T, options Options, test func(t *testing.T, service sto
 	})
 }
 
-func serveInMemory(t *testing.T, service storeapi.Store, options Options) (*Handler, *apitest.Memory) {
+func serveInMemory(t *testing.T, service storeapi.Store, options Options) (*Handler, *apitest.MemoryServer) {
 	options.Logger = slog.New(slog.DiscardHandler)
 	handler := New(service, options)
 	return handler, apitest.ServeInMemory(t, NewServer(handler))

@@ -28,7 +28,7 @@ func (h *Handler) readyz(x *exchange) error {
 		return context.Cause(h.stopping)
 	}
 	if h.service == nil {
-		return h.starting()
+		return h.startingError()
 	}
 	if h.options.Ready != nil {
 		if err := h.options.Ready(x.request.Context()); err != nil {
@@ -47,8 +47,8 @@ func (h *Handler) notReady(x *exchange, err error) error {
 			return holdfast.Unavailable(err, "not ready: the log of the server says why")
 		}
 	}
-	if refusal, ok := errors.AsType[*holdfast.Error](err); ok && refusal.Code == holdfast.CodeUnavailable {
-		return refusal
+	if e, ok := errors.AsType[*holdfast.Error](err); ok && e.Code == holdfast.CodeUnavailable {
+		return e
 	}
 	return holdfast.Unavailable(err, "not ready: %v", err)
 }
@@ -58,7 +58,7 @@ type Stats struct {
 
 	EventStreams int // open answers of /events
 	Streams      int // open connections of /stream
-	UnderWay     int // calls; 0 if they are not limited
+	InFlight     int // calls; 0 if they are not limited
 	BoundHolds   int // holds that end with a connection of /stream
 }
 
@@ -66,7 +66,7 @@ func (h *Handler) Stats() Stats {
 	return Stats{
 		Requests:     h.counters.Read(),
 		EventStreams: int(h.eventStreams.Load()), Streams: h.streams.Count(),
-		UnderWay: h.calls.UnderWay(), BoundHolds: h.calls.Bound(),
+		InFlight: h.calls.InFlight(), BoundHolds: h.calls.BoundHolds(),
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 var historyParameters = []string{"uid", "search", "from", "until", "limit", "after"}
 
 // keyHistory is GET /locks/{key}/history.
-func (h *Handler) keyHistory(x *exchange) error { return h.answerHistory(x, x.key) }
+func (h *Handler) keyHistory(x *exchange) error { return h.serveHistory(x, x.key) }
 
 // history is GET /history.
 func (h *Handler) history(x *exchange) error {
@@ -25,10 +25,10 @@ func (h *Handler) history(x *exchange) error {
 			return err
 		}
 	}
-	return h.answerHistory(x, key)
+	return h.serveHistory(x, key)
 }
 
-func (h *Handler) answerHistory(x *exchange, key string) error {
+func (h *Handler) serveHistory(x *exchange, key string) error {
 	uid, err1 := x.uid()
 	from, err2 := x.time("from")
 	until, err3 := x.time("until")

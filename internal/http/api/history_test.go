@@ -15,7 +15,7 @@ import (
 )
 
 // historyOf reads an answer with a history.
-func historyOf(t *testing.T, a apitest.Answer) holdfast.History {
+func historyOf(t *testing.T, a apitest.Response) holdfast.History {
 	t.Helper()
 	h, err := wire.Read[holdfast.History]([]byte(a.WantStatus(200).Body))
 	if err != nil {
@@ -81,7 +81,7 @@ func TestMalformedHistoryRequestsAreRefused(t *testing.T) {
 		"after=12":       "after: must be the next",
 		"key=%C3%28":     "key: ",
 	} {
-		s.Do("GET", "/history?"+query, "").WantRefusal(400, "invalid", message)
+		s.Do("GET", "/history?"+query, "").WantError(400, "invalid", message)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestHistoryShowsOnlyWhatTheCallerMayList(t *testing.T) {
 	l := newGuarded(t)
 	l.addCaller("all", "", auth.Grant{Prefix: "", Verbs: auth.Lock | auth.List | auth.Force})
 	l.addCaller("some", "", auth.Grant{Prefix: "a/", Verbs: auth.List}, auth.Grant{Prefix: "b/x", Verbs: auth.List})
-	do := func(name, method, path, body string) apitest.Answer {
+	do := func(name, method, path, body string) apitest.Response {
 		return l.do(method, path, body, authorization("Bearer "+l.tokens[name]))
 	}
 	for _, key := range []string{"a/x", "b/x", "b/y"} {
@@ -126,14 +126,14 @@ func TestHistoryShowsOnlyWhatTheCallerMayList(t *testing.T) {
 	if h := historyOf(t, do("all", "GET", "/history", "")); h.AllKeys == nil || !*h.AllKeys {
 		t.Error("the answer does not say that the caller sees all keys")
 	}
-	do("some", "GET", "/locks/b%2Fy/history", "").WantRefusal(403, "forbidden", `key "b/y"`)
-	do("some", "GET", "/history?prefix=c", "").WantRefusal(403, "forbidden", `prefix "c"`)
+	do("some", "GET", "/locks/b%2Fy/history", "").WantError(403, "forbidden", `key "b/y"`)
+	do("some", "GET", "/history?prefix=c", "").WantError(403, "forbidden", `prefix "c"`)
 }
 
 // Only other nodes may say who a caller is.
 func TestNameOfTheOperatorIsTakenFromNodesAlone(t *testing.T) {
 	for passedOn, want := range map[bool]string{true: "ops & co", false: ""} {
-		s := openOver(t, openStore(t), Options{PassedOn: passedOn})
+		s := openOver(t, openStore(t), Options{Forwarded: passedOn})
 		s.Lock("a", "x")
 		s.Do("DELETE", "/locks/x", "", "Holdfast-By", "ops+%26+co").WantStatus(200)
 		if h := historyOf(t, s.Do("GET", "/locks/x/history", "")); h.Holds[0].By != want {

@@ -42,7 +42,7 @@ func TestHTTP2WithoutTLS(t *testing.T) {
 	}
 	s.AwaitQueue("k", "x")
 	c.Unlock("u", "k", version)
-	if answer := apitest.Receive(t, next); answer.Err != nil || answer.Answer.Status != 200 {
+	if answer := apitest.Receive(t, next); answer.Err != nil || answer.Response.Status != 200 {
 		t.Errorf("the next request got %v", answer)
 	}
 
@@ -63,7 +63,7 @@ func TestProbesOverHTTP2AreAnsweredAtTheLimitOnConnections(t *testing.T) {
 	for _, path := range []string{"/healthz", "/readyz"} {
 		s.overHTTP2().Do("GET", path, "").WantStatus(200)
 	}
-	s.overHTTP2().Post("/lock", `{"uid":"u","keys":"k"}`).WantRefusal(429, "limit", "connections: ")
+	s.overHTTP2().Post("/lock", `{"uid":"u","keys":"k"}`).WantError(429, "limit", "connections: ")
 }
 
 // net/http reads the first bytes of a connection alone. They belong to the header all the same.

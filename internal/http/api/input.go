@@ -25,7 +25,7 @@ type Limits struct {
 	Calls  calls.Limits
 
 	Body              int // bytes in the body of a request, and in a message of a stream; MaxBody by default, and at most
-	StreamsOfAddress  int // connections of /stream and /events of one address
+	StreamsPerAddress int // connections of /stream and /events of one address
 	RequestsPerSecond int // on one connection of /stream
 }
 
@@ -54,18 +54,18 @@ func (h *Handler) readBody(x *exchange) ([]byte, error) {
 		err = holdfast.Invalid("body: ended after %d bytes, before it was complete", len(body))
 	case err != nil:
 		err = holdfast.Invalid("body: cannot be read: %v", err)
-	case x.onlyChunks:
+	case x.unambiguouslyChunked:
 		x.writer.Header().Del("Connection")
 	}
 	if err != nil {
-		x.closeAfter()
+		x.closeAfterResponse()
 	}
 	return body, err
 }
 
 // closeAfter makes net/http close the connection after the answer. What follows on it may
 // be the rest of a body, and not a request.
-func (x *exchange) closeAfter() { x.writer.Header().Set("Connection", "close") }
+func (x *exchange) closeAfterResponse() { x.writer.Header().Set("Connection", "close") }
 
 // readQuery reads the query into x.query. It refuses parameters that are unknown, malformed
 // or given twice: with a misspelt one, a request would silently list everything.

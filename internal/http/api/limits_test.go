@@ -28,7 +28,7 @@ func TestLimitOnBodies(t *testing.T) {
 	s := limited(t, Limits{Body: 100})
 	full := request + strings.Repeat(" ", 100-len(request))
 	s.Post("/lock", full).WantStatus(200)
-	s.Post("/lock", full+" ").WantRefusal(413, "too_large", "body: larger than 100 bytes")
+	s.Post("/lock", full+" ").WantError(413, "too_large", "body: larger than 100 bytes")
 	c := s.OpenStream()
 	message := `{"id":1,"op":"check","keys":"a"}`
 	c.Send(message + strings.Repeat(" ", 100-len(message)))
@@ -63,7 +63,7 @@ func TestLimitsOnKeys(t *testing.T) {
 		if test.message == "" {
 			answer.WantStatus(200)
 		} else {
-			answer.WantRefusal(413, "too_large", test.message)
+			answer.WantError(413, "too_large", test.message)
 		}
 	}
 	if keys, _ := keysOf(s.Do("GET", "/locks", "")); len(keys) != 2 {
@@ -74,7 +74,7 @@ func TestLimitsOnKeys(t *testing.T) {
 func TestConnectionsAreLimited(t *testing.T) {
 	for name, limits := range map[string]Limits{
 		"connections: 3 are open":                 {Server: httpserver.Limits{Connections: 3}},
-		"connections: 3 of your address are open": {Server: httpserver.Limits{ConnectionsOfAddress: 3}},
+		"connections: 3 of your address are open": {Server: httpserver.Limits{ConnectionsPerAddress: 3}},
 	} {
 		var log jsonLog
 		s := openOver(t, openStore(t), Options{Limits: limits, Logger: log.logger()})
@@ -94,7 +94,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		apitest.NewAnswer(t, response.StatusCode, response.Header, string(body)).WantRefusal(429, "limit", name)
+		apitest.NewResponse(t, response.StatusCode, response.Header, string(body)).WantError(429, "limit", name)
 		if response.Header.Get("Retry-After") != "1" {
 			t.Errorf("got %v, want Retry-After: 1", response.Header)
 		}
@@ -158,14 +158,14 @@ func TestConnectionsOverTLSAreLimited(t *testing.T) {
 }
 
 func TestStreamsOfAnAddressAreLimited(t *testing.T) {
-	s := limited(t, Limits{StreamsOfAddress: 2})
+	s := limited(t, Limits{StreamsPerAddress: 2})
 	s.watch("", "")
 	c := s.OpenStream()
 	_, response, err := websocket.DefaultDialer.Dial("ws://"+s.Address+"/stream", nil)
 	if err == nil || response.StatusCode != 429 || response.Header.Get("Retry-After") != "1" {
 		t.Errorf("third stream: got %v, %v, want status 429 with Retry-After: 1", response, err)
 	}
-	s.Do("GET", "/events", "").WantRefusal(429, "limit", "streams: 2 of your address are open")
+	s.Do("GET", "/events", "").WantError(429, "limit", "streams: 2 of your address are open")
 	s.Do("GET", "/locks", "").WantStatus(200)
 	c.Close()
 	apitest.Eventually(t, func() string {
@@ -179,13 +179,13 @@ func TestStreamsOfAnAddressAreLimited(t *testing.T) {
 }
 
 func TestCallsInFlightAreLimited(t *testing.T) {
-	s := limited(t, Limits{Calls: calls.Limits{UnderWay: 4}})
+	s := limited(t, Limits{Calls: calls.Limits{MaxInFlight: 4}})
 	version := s.Lock("u", "a")
 	for i := range 3 {
 		s.PostAsync(t.Context(), "/lock", fmt.Sprintf(`{"uid":"w%d","keys":"a","wait":3600000}`, i))
 		s.AwaitQueue("a", []string{"w0", "w1", "w2"}[:i+1]...)
 	}
-	s.Post("/lock", `{"uid":"v","keys":"a","wait":1000}`).WantRefusal(429, "limit", "requests: too many are in flight")
+	s.Post("/lock", `{"uid":"v","keys":"a","wait":1000}`).WantError(429, "limit", "requests: too many are in flight")
 	s.Post("/lock", `{"uid":"v","keys":"b"}`).WantStatus(200)
 	s.Post("/extend", `{"uid":"u","exp":60000}`).WantStatus(200)
 	s.Unlock("u", "a", version)
@@ -193,7 +193,7 @@ func TestCallsInFlightAreLimited(t *testing.T) {
 
 func TestHeadersAreLimitedInSizeAndTime(t *testing.T) {
 	needs.Integration(t)
-	s := limited(t, Limits{Server: httpserver.Limits{Header: 8 << 10, HeaderTime: 300 * time.Millisecond, RequestTime: 600 * time.Millisecond}})
+	s := limited(t, Limits{Server: httpserver.Limits{HeaderBytes: 8 << 10, HeaderTimeout: 300 * time.Millisecond, RequestTimeout: 600 * time.Millisecond}})
 	header := func(n int) string {
 		const begin, end = "GET /ping HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nX-Long: ", "\r\n\r\n"
 		return begin + strings.Repeat("x", n-len(begin)-len(end)) + end

@@ -12,7 +12,7 @@ import (
 )
 
 // keysOf returns the keys of a list, and its field next.
-func keysOf(a apitest.Answer) (keys []string, next string) {
+func keysOf(a apitest.Response) (keys []string, next string) {
 	var page struct {
 		Locks []struct{ Key string }
 		Next  string
@@ -91,7 +91,7 @@ func TestListOfOneKey(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", filter, body, want)
 		}
 	}
-	s.Do("GET", "/locks?key=", "").WantRefusal(400, "invalid", "keys: a key must not be empty")
+	s.Do("GET", "/locks?key=", "").WantError(400, "invalid", "keys: a key must not be empty")
 }
 
 func TestListOfWaitedKeys(t *testing.T) {
@@ -115,7 +115,7 @@ func TestCount(t *testing.T) {
 	s.PostAsync(t.Context(), "/lock", `{"uid":"w","keys":["a","b"],"wait":3600000}`)
 	s.AwaitQueue("b", "w")
 	s.Do("GET", "/count", "").WantStatus(200).WantBody(`{"holds":2,"waiters":1}`)
-	open(t).Do("GET", "/count", "").WantRefusal(404, "not_found", "path: this store does not count")
+	open(t).Do("GET", "/count", "").WantError(404, "not_found", "path: this store does not count")
 }
 
 // Requests reuse buffers from a pool. Whether two requests get the same one depends on the runtime, hence
@@ -188,7 +188,7 @@ func TestForceReleasesAllHolders(t *testing.T) {
 	s.AwaitQueue("a/b", "w")
 	s.Do("DELETE", "/locks/a%2Fb?reason=stuck%20since%20noon", "").WantStatus(200).
 		WantBody(fmt.Sprintf(`{"released":[{"key":"a/b","uid":"u","version":%d}]}`, version))
-	apitest.Receive(t, waiting).Answer.WantStatus(200)
+	apitest.Receive(t, waiting).Response.WantStatus(200)
 	s.Do("DELETE", "/locks/free", "").WantStatus(200).WantBody(`{"released":[]}`)
 }
 
@@ -246,10 +246,10 @@ func TestForceAcceptsTheKeyInTheQuery(t *testing.T) {
 			WantBody(strings.TrimSuffix(string(wire.AppendReleased(nil, []holdfast.Released{{Key: key, UID: "u", Version: version}})), "\n"))
 	}
 	s.Lock("u", "a")
-	s.Do("DELETE", "/locks", "").WantRefusal(400, "invalid", "keys: a key must not be empty")
-	s.Do("DELETE", "/locks?key=", "").WantRefusal(400, "invalid", "keys: a key must not be empty")
-	s.Do("DELETE", "/locks?key=a&key=b", "").WantRefusal(400, "invalid", `query parameter "key" is given twice`)
-	s.Do("DELETE", "/locks?prefix=a", "").WantRefusal(400, "invalid", `unknown query parameter "prefix"`)
+	s.Do("DELETE", "/locks", "").WantError(400, "invalid", "keys: a key must not be empty")
+	s.Do("DELETE", "/locks?key=", "").WantError(400, "invalid", "keys: a key must not be empty")
+	s.Do("DELETE", "/locks?key=a&key=b", "").WantError(400, "invalid", `query parameter "key" is given twice`)
+	s.Do("DELETE", "/locks?prefix=a", "").WantError(400, "invalid", `unknown query parameter "prefix"`)
 	if keys, _ := keysOf(s.Do("GET", "/locks", "")); len(keys) != 1 {
 		t.Errorf("held after the refusals: got %q, want a", keys)
 	}

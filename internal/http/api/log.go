@@ -14,8 +14,8 @@ import (
 // record counts a request, and writes its line in the access log.
 func (h *Handler) record(x *exchange) {
 	switch {
-	case !x.answered():
-		x.outcome = calls.OutcomeGone
+	case !x.headerSent():
+		x.outcome = calls.OutcomeDisconnected
 	case x.outcome == "":
 		x.outcome = calls.OutcomeOK
 	}
@@ -33,7 +33,7 @@ func (h *Handler) logAccess(x *exchange, took time.Duration) {
 		path = x.route.path
 	}
 	h.options.Logger.LogAttrs(x.request.Context(), slog.LevelInfo, "request",
-		slog.String("method", shortened(x.request.Method)),
+		slog.String("method", truncateMethod(x.request.Method)),
 		slog.String("route", path),
 		slog.Int("status", x.status),
 		slog.String("outcome", x.outcome),
@@ -43,12 +43,12 @@ func (h *Handler) logAccess(x *exchange, took time.Duration) {
 }
 
 // shortened cuts a method at the length of the longest valid one. A client can send any text.
-func shortened(method string) string { return method[:min(len(method), len(http.MethodOptions))] }
+func truncateMethod(method string) string { return method[:min(len(method), len(http.MethodOptions))] }
 
 // audit logs an audit line (see logs.Audit) with the caller. For requests that another
 // node has passed on, that node has logged one.
 func (h *Handler) audit(x *exchange, action string, attrs ...slog.Attr) {
-	if !h.options.PassedOn {
+	if !h.options.Forwarded {
 		logs.Audit(h.options.Logger, action, append([]slog.Attr{callerAttr(x)}, attrs...)...)
 	}
 }

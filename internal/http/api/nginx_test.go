@@ -135,7 +135,7 @@ func TestNginxSampleServesOthersWhileLocksWait(t *testing.T) {
 	waiting := proxied.PostAsync(t.Context(), "/lock", `{"uid":"next","keys":"k","exp":60000,"wait":60000}`)
 	s.AwaitQueue("k", "next")
 	s.Unlock("holder", "k", version)
-	apitest.Receive(t, waiting).Answer.WantStatus(200)
+	apitest.Receive(t, waiting).Response.WantStatus(200)
 	socket, _, err := websocket.DefaultDialer.Dial("ws://"+proxied.Address+"/stream", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -163,8 +163,8 @@ func TestNginxSampleReusesConnections(t *testing.T) {
 func TestLimitOnWaits(t *testing.T) {
 	s := openOver(t, openStore(t), Options{Limits: Limits{Calls: calls.Limits{Wait: 100 * time.Millisecond}}})
 	s.Lock("holder", "k")
-	s.Post("/lock", `{"uid":"w","keys":["free","k"],"wait":60000}`).WantRefusal(409, "locked", `key "k" is held by "holder"`)
-	s.Post("/lock", `{"uid":"w","keys":"k","wait":50}`).WantRefusal(409, "locked", `key "k" is held by "holder"`)
+	s.Post("/lock", `{"uid":"w","keys":["free","k"],"wait":60000}`).WantError(409, "locked", `key "k" is held by "holder"`)
+	s.Post("/lock", `{"uid":"w","keys":"k","wait":50}`).WantError(409, "locked", `key "k" is held by "holder"`)
 }
 
 // A proxy on the same machine forwards the host name that its clients use. With DNS rebinding, a page of an
@@ -175,8 +175,8 @@ func TestAnotherHostIsAcceptedWithAToken(t *testing.T) {
 	s := openOver(t, openStore(t), Options{Keyring: ring}).behindNginx(plainNginx)
 	const body = `{"keys":"k"}`
 	s.Do("POST", "/check", body, "Authorization", "Bearer "+token).WantStatus(200)
-	s.Do("POST", "/check", body, "Authorization", "Bearer wrong").WantRefusal(401, "unauthenticated", "Authorization: ")
-	refusal := s.Do("POST", "/check", body).WantRefusal(403, "forbidden", "Host: ")
+	s.Do("POST", "/check", body, "Authorization", "Bearer wrong").WantError(401, "unauthenticated", "Authorization: ")
+	refusal := s.Do("POST", "/check", body).WantError(403, "forbidden", "Host: ")
 	if !strings.Contains(refusal.Body, "let a proxy send Host: localhost") {
 		t.Errorf("got %s, want what to configure", refusal.Body)
 	}
@@ -189,7 +189,7 @@ func TestPageBehindAProxyIsOfItsOwnOrigin(t *testing.T) {
 	s.Lock("u", "k")
 	const headers = "proxy_set_header Host localhost; proxy_set_header X-Forwarded-Host $http_host; proxy_pass"
 	proxied := s.behindNginx(strings.Replace(plainNginx, "proxy_pass", headers, 1))
-	force := func(site, origin string) apitest.Answer {
+	force := func(site, origin string) apitest.Response {
 		sent := []string{"Origin", origin}
 		if site != "" {
 			sent = append(sent, "Sec-Fetch-Site", site)
@@ -198,13 +198,13 @@ func TestPageBehindAProxyIsOfItsOwnOrigin(t *testing.T) {
 	}
 	own := "http://" + proxied.Address
 	for _, other := range []string{"http://evil.example", "http://localhost", "null"} {
-		force("", other).WantRefusal(403, "forbidden", "a web page of another origin")
+		force("", other).WantError(403, "forbidden", "a web page of another origin")
 	}
-	force("cross-site", own).WantRefusal(403, "forbidden", "a web page of another origin")
+	force("cross-site", own).WantError(403, "forbidden", "a web page of another origin")
 	force("", own).WantStatus(200)
 
 	silent := s.behindNginx(strings.Replace(plainNginx, "proxy_pass", "proxy_set_header Host localhost; proxy_pass", 1))
-	refusal := silent.Do("DELETE", "/locks/k?reason=test", "", "Origin", "http://"+silent.Address).WantRefusal(403, "forbidden", "a web page")
+	refusal := silent.Do("DELETE", "/locks/k?reason=test", "", "Origin", "http://"+silent.Address).WantError(403, "forbidden", "a web page")
 	if !strings.Contains(refusal.Body, "X-Forwarded-Host") {
 		t.Errorf("got %s, want what to configure", refusal.Body)
 	}

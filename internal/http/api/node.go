@@ -39,18 +39,18 @@ func nodeRoute(op wire.Op) func(*Handler, *exchange) error {
 
 // appendRefusal replaces x.out by a refusal, in the format of the route, and returns its
 // status. For clients of the Node service, "locked" is not an error.
-func (x *exchange) appendRefusal(refusal *holdfast.Error) (status int) {
+func (x *exchange) appendError(e *holdfast.Error) (status int) {
 	x.out = x.out[:0]
 	if x.route != nil && strings.HasPrefix(x.route.path, nodePath) {
-		switch refusal.Code {
+		switch e.Code {
 		case holdfast.CodeLocked:
 			x.out = wire.AppendNodeLocked(x.out)
 			return 200
 		case holdfast.CodeInvalid:
-			x.out = wire.AppendNodeError(x.out, refusal)
+			x.out = wire.AppendNodeError(x.out, e)
 			return 400
 		}
 	}
-	x.out = wire.AppendError(x.out, refusal)
-	return wire.Status(refusal.Code)
+	x.out = wire.AppendError(x.out, e)
+	return wire.Status(e.Code)
 }

@@ -45,7 +45,7 @@ func TestNodeClientsShareTheLocksOfTheOtherCalls(t *testing.T) {
 	version := s.Lock("u", "a")
 	s.Post("/api/lock", `{"uid":"v","keys":"a"}`).WantStatus(200).WantBody(`{"lock":{"error":"locked"}}`)
 	s.Post("/api/lock", `{"uid":"v","keys":"b","exp":3600000}`).WantStatus(200)
-	s.Post("/lock", `{"uid":"u","keys":"b"}`).WantRefusal(409, "locked", `key "b" is held by "v"`)
+	s.Post("/lock", `{"uid":"u","keys":"b"}`).WantError(409, "locked", `key "b" is held by "v"`)
 	s.Post("/api/unlock", fmt.Sprintf(`{"uid":"u","keys":[{"key":"a","version":%d}]}`, version)).WantStatus(200).WantBody(`{"unlocked":["a"]}`)
 }
 
@@ -80,26 +80,26 @@ func TestMalformedRequestsOfNodeClientsGetTheirErrorFormat(t *testing.T) {
 
 // Refusals because of a limit or a missing right are those of the other calls.
 func TestLimitsAndRightsApplyToNodeClients(t *testing.T) {
-	s := openOver(t, openStore(t), Options{Limits: Limits{Calls: calls.Limits{Keys: 2, Key: 3, UnderWay: 1}, Body: 100}})
-	s.Post("/api/lock", `{"uid":"u","keys":["a","b","c"]}`).WantRefusal(413, "too_large", "keys: 3 keys")
-	s.Post("/api/check", `{"keys":["abcd"]}`).WantRefusal(413, "too_large", "keys: a key of 4 bytes")
-	s.Post("/api/lock", `{"uid":"u","keys":"a","x":"`+strings.Repeat("x", 100)+`"}`).WantRefusal(413, "too_large", "body: larger than 100 bytes")
-	s.Do("POST", "/api/lock", `{"uid":"u","keys":"a"}`, "Content-Encoding", "gzip").WantRefusal(415, "unsupported_media_type", "")
-	s.Do("POST", "/api/lock", `{"uid":"u","keys":"a"}`, "Origin", "https://evil.example").WantRefusal(403, "forbidden", "")
+	s := openOver(t, openStore(t), Options{Limits: Limits{Calls: calls.Limits{Keys: 2, Key: 3, MaxInFlight: 1}, Body: 100}})
+	s.Post("/api/lock", `{"uid":"u","keys":["a","b","c"]}`).WantError(413, "too_large", "keys: 3 keys")
+	s.Post("/api/check", `{"keys":["abcd"]}`).WantError(413, "too_large", "keys: a key of 4 bytes")
+	s.Post("/api/lock", `{"uid":"u","keys":"a","x":"`+strings.Repeat("x", 100)+`"}`).WantError(413, "too_large", "body: larger than 100 bytes")
+	s.Do("POST", "/api/lock", `{"uid":"u","keys":"a"}`, "Content-Encoding", "gzip").WantError(415, "unsupported_media_type", "")
+	s.Do("POST", "/api/lock", `{"uid":"u","keys":"a"}`, "Origin", "https://evil.example").WantError(403, "forbidden", "")
 	if _, err := s.Service.Lock(t.Context(), lockRequest("v", "b", 0)); err != nil {
 		t.Fatal(err)
 	}
 	s.PostAsync(t.Context(), "/lock", `{"uid":"w","keys":"b","wait":3600000}`)
 	s.AwaitQueue("b", "w")
-	s.Post("/api/lock", `{"uid":"u","keys":"a"}`).WantRefusal(429, "limit", "requests: too many are in flight")
+	s.Post("/api/lock", `{"uid":"u","keys":"a"}`).WantError(429, "limit", "requests: too many are in flight")
 
 	l := newGuarded(t)
 	l.addCaller("t", "mine-", auth.Grant{Prefix: "a/", Verbs: auth.Lock})
 	with := authorization("Bearer " + l.tokens["t"])
 	l.do("POST", "/api/lock", `{"uid":"mine-1","keys":"a/x"}`, with).WantStatus(200)
-	l.do("POST", "/api/lock", `{"uid":"mine-1","keys":"b/x"}`, with).WantRefusal(403, "forbidden", `key "b/x": "t" has no right to lock it`)
-	l.do("POST", "/api/lock", `{"uid":"yours","keys":"a/x"}`, with).WantRefusal(403, "forbidden", `uid "yours"`)
-	l.do("POST", "/api/lock", `{"uid":"mine-1","keys":"a/x"}`).WantRefusal(401, "unauthenticated", "credentials are missing")
+	l.do("POST", "/api/lock", `{"uid":"mine-1","keys":"b/x"}`, with).WantError(403, "forbidden", `key "b/x": "t" has no right to lock it`)
+	l.do("POST", "/api/lock", `{"uid":"yours","keys":"a/x"}`, with).WantError(403, "forbidden", `uid "yours"`)
+	l.do("POST", "/api/lock", `{"uid":"mine-1","keys":"a/x"}`).WantError(401, "unauthenticated", "credentials are missing")
 }
 
 func TestCallsOfNodeClientsAreCounted(t *testing.T) {

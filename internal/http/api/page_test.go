@@ -18,7 +18,7 @@ func TestPageIsServedIfHTMLIsAccepted(t *testing.T) {
 			t.Errorf("Accept: %s: got %v %q, want the introduction as text", accept, text.Header, text.Body)
 		}
 	}
-	s.Do("GET", "/?a=b", "", "Accept", "text/html").WantRefusal(400, "invalid", `unknown query parameter "a"`)
+	s.Do("GET", "/?a=b", "", "Accept", "text/html").WantError(400, "invalid", `unknown query parameter "a"`)
 }
 
 func TestUnchangedFileOfThePageIsNotSentAgain(t *testing.T) {
@@ -29,6 +29,6 @@ func TestUnchangedFileOfThePageIsNotSentAgain(t *testing.T) {
 		t.Errorf("got %q with %v, want no body and the same ETag", again.Body, again.Header)
 	}
 	for _, name := range []string{"none.js", "..", "%2e%2e%2fui.go", "page", "", strings.Repeat("a", 1000)} {
-		s.Do("GET", "/ui/"+name, "").WantRefusal(404, "not_found", "path: the page has no such file")
+		s.Do("GET", "/ui/"+name, "").WantError(404, "not_found", "path: the page has no such file")
 	}
 }

@@ -73,7 +73,7 @@ func TestLateAnswerHasAContentLength(t *testing.T) {
 	late := s.PostAsync(t.Context(), "/lock", `{"uid":"next","keys":"k","exp":60000,"wait":60000}`)
 	s.AwaitQueue("k", "next")
 	s.Unlock("holder", "k", version)
-	got := apitest.Receive(t, late).Answer.WantStatus(200)
+	got := apitest.Receive(t, late).Response.WantStatus(200)
 	if length := got.Header.Get("Content-Length"); length != fmt.Sprint(len(got.Body)) {
 		t.Errorf("Content-Length %q, want %d", length, len(got.Body))
 	}
@@ -129,10 +129,10 @@ func TestLimitedWaitReservesItsQueuePosition(t *testing.T) {
 	s := openOver(t, store, Options{Limits: Limits{Calls: calls.Limits{Wait: 50 * time.Millisecond}}})
 	s.Lock("holder", "k")
 	first := `{"uid":"first","keys":"k","exp":60000,"wait":60000}`
-	s.Post("/lock", first).WantRefusal(409, "locked", `key "k" is held by "holder"`)
+	s.Post("/lock", first).WantError(409, "locked", `key "k" is held by "holder"`)
 	go store.Lock(t.Context(), lockRequest("second", "k", time.Hour))
 	s.AwaitQueue("k", "first", "second")
-	s.Post("/lock", first).WantRefusal(409, "locked", `key "k" is held by "holder"`)
+	s.Post("/lock", first).WantError(409, "locked", `key "k" is held by "holder"`)
 	s.AwaitQueue("k", "first", "second")
 	if _, err := store.Force(t.Context(), holdfast.ForceRequest{Key: "k"}); err != nil {
 		t.Fatal(err)

@@ -34,7 +34,7 @@ func TestReasonsAreAudited(t *testing.T) {
 				"?reason=one&reason=more": `query parameter "reason" is given twice`,
 				"?why=x":                  `unknown query parameter "why"`,
 			} {
-				s.Do(route.method, route.path+query, "").WantRefusal(400, "invalid", message)
+				s.Do(route.method, route.path+query, "").WantError(400, "invalid", message)
 			}
 			if len(n.removed) > 0 || n.stepped > 0 || backups > 0 {
 				t.Errorf("refused requests had an effect: %+v, %d backups", n, backups)

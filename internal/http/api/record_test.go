@@ -376,7 +376,7 @@ func TestChangesOfTheClusterAreAudited(t *testing.T) {
 // The node that forwarded the request has logged it, with its caller.
 func TestForwardedRequestIsAuditedOnce(t *testing.T) {
 	var log jsonLog
-	s := openOver(t, openStore(t), Options{Logger: log.logger(), PassedOn: true, Cluster: &nodes{}})
+	s := openOver(t, openStore(t), Options{Logger: log.logger(), Forwarded: true, Cluster: &nodes{}})
 	s.Lock("u", "a")
 	s.Do("DELETE", "/locks/a", "").WantStatus(200)
 	s.Do("DELETE", "/cluster/nodes/n1", "").WantStatus(200)

@@ -420,7 +420,7 @@ func TestReleaseOfABoundHoldDoesNotEndARelock(t *testing.T) {
 	})
 	close(store.proceed)
 	apitest.Receive(t, store.ended)
-	if result := apitest.Receive(t, locked); result.Err != nil || result.Answer.Status != 200 {
+	if result := apitest.Receive(t, locked); result.Err != nil || result.Response.Status != 200 {
 		t.Errorf("the relock got %+v, want status 200", result)
 	}
 	s.wantHolders("k", "me")

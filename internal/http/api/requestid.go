@@ -22,19 +22,19 @@ const (
 // So a request without an id gets one only when something is logged about it: a new one for each request would cost too much.
 func (x *exchange) requestID() string {
 	if x.id == "" {
-		x.called(rand.Text())
+		x.setRequestID(rand.Text())
 	}
 	return x.id
 }
 
-func (x *exchange) called(id string) {
+func (x *exchange) setRequestID(id string) {
 	x.id = id
 	x.writer.Header()[headerRequestID] = []string{id}
 }
 
 // givenID returns the X-Request-Id, or else the trace-id in the Traceparent; empty if there is neither. It ignores malformed
 // values: a header that a proxy has added must not make a lock fail.
-func givenID(header http.Header) string {
+func clientRequestID(header http.Header) string {
 	if ids := header[headerRequestID]; len(ids) == 1 && validRequestID(ids[0]) {
 		return ids[0]
 	}

@@ -40,7 +40,7 @@ func TestRoundedVersionIsRefusedAndChangesNothing(t *testing.T) {
 			}
 		}
 		s.Do("DELETE", "/locks/a?max_version="+strings.Replace(byCJSON(version), "+", "%2B", 1), "").
-			WantRefusal(400, "invalid", `max_version: "`+byCJSON(version)+`" `+refusal)
+			WantError(400, "invalid", `max_version: "`+byCJSON(version)+`" `+refusal)
 		s.Unlock("u", "a", version)
 		s.Unlock("u", "b", other)
 	})
@@ -63,7 +63,7 @@ func TestVersionThatLooksRoundedWorksIfItIsReal(t *testing.T) {
 			WantBody(fmt.Sprintf(`{"unlocked":[],"returned":[{"key":"a","version":%d}]}`, version))
 		// The next version of the same owner is rounded to the one that was unlocked.
 		next := s.Lock("u", "a")
-		s.Post("/unlock", `{"uid":"u","tokens":`+tokens+`}`).WantRefusal(400, "invalid", "tokens[0].version: ")
+		s.Post("/unlock", `{"uid":"u","tokens":`+tokens+`}`).WantError(400, "invalid", "tokens[0].version: ")
 		s.Unlock("u", "a", next)
 	})
 }

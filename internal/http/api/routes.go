@@ -61,7 +61,7 @@ func operations() []string { return lists.Map(routes, func(r route) string { ret
 
 // find returns the route of a request, and sets x.key to the segment of the path for the {…} of the route, if it has one. The mux
 // of net/http cannot be used: it would redirect /locks/a//b and /locks/.., but these are keys like any other.
-func find(x *exchange) (*route, error) {
+func findRoute(x *exchange) (*route, error) {
 	path, escaped := rawPath(x.request.URL)
 	method := x.request.Method
 	if method == http.MethodHead || method == http.MethodOptions && slices.Contains(probes, path) {

@@ -21,7 +21,7 @@ func TestUnknownPathIs404(t *testing.T) {
 				answer.WantStatus(404)
 				continue
 			}
-			answer.WantRefusal(404, "not_found", "path: ")
+			answer.WantError(404, "not_found", "path: ")
 		}
 	}
 }
@@ -31,7 +31,7 @@ func TestUnescapedSlashInAKeyIs404(t *testing.T) {
 	s.Lock("u", "a")
 	for _, path := range []string{"/locks/a/b", "/locks/a//b", "/locks/a/", "/locks//a", "/locks/a%2Fb/c", "/locks/../locks/a"} {
 		for _, method := range []string{"GET", "DELETE"} {
-			s.Do(method, path, "").WantRefusal(404, "not_found", "path: a slash in a key must be written %2F")
+			s.Do(method, path, "").WantError(404, "not_found", "path: a slash in a key must be written %2F")
 		}
 	}
 	s.Post("/check", `{"keys":"a"}`).WantStatus(200).WantBody(`{"locked":true}`)
@@ -62,7 +62,7 @@ func TestWrongMethodIs405WithAllow(t *testing.T) {
 				}
 			}
 			if method != "HEAD" {
-				answer.WantRefusal(405, "method_not_allowed", "method: this path takes ")
+				answer.WantError(405, "method_not_allowed", "method: this path takes ")
 			}
 		}
 	}
@@ -127,7 +127,7 @@ func TestQueriesAreReadStrictly(t *testing.T) {
 		{"GET", "/locks/%ff", "", "keys: a key is not valid UTF-8"},
 		{"GET", "/locks/" + strings.Repeat("a", 513), "", "keys: a key of 513 bytes; at most 512 are allowed"},
 	} {
-		s.Do(test.method, test.path, test.body).WantRefusal(400, "invalid", test.message)
+		s.Do(test.method, test.path, test.body).WantError(400, "invalid", test.message)
 	}
 	keys, _ := keysOf(s.Do("GET", "/locks", ""))
 	if len(keys) != 1 || keys[0] != "a" {

@@ -16,7 +16,7 @@ type search struct {
 }
 
 // find returns the locks of a search. Only the order by key has a next page.
-func (h *Handler) find(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
+func (h *Handler) searchLocks(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
 	select { // one search reads the whole table; several at once would slow down the locks
 	case h.searching <- struct{}{}:
 		defer func() { <-h.searching }()
@@ -44,11 +44,11 @@ func (h *Handler) find(ctx context.Context, req holdfast.ListRequest) (holdfast.
 				found.Next = found.Locks[s.Limit-1].Key
 				return found, nil
 			}
-			keepWaiters(lock, s.Waiters, s.matchesWaiter)
+			truncateWaiters(lock, s.Waiters, s.matchesWaiter)
 			found.Locks = append(found.Locks, *lock)
 		}
 		if s.Sort != "" {
-			found.Locks = s.first(found.Locks)
+			found.Locks = s.sortAndLimit(found.Locks)
 		}
 		part.After = some.Next
 	}
@@ -75,7 +75,7 @@ func (h *Handler) listPage(ctx context.Context, req holdfast.ListRequest) (holdf
 			return holdfast.Page{}, err
 		}
 		if slices.ContainsFunc(whole.Waiters, isOwner) {
-			keepWaiters(&whole, req.Waiters, isOwner)
+			truncateWaiters(&whole, req.Waiters, isOwner)
 			page.Locks[i] = whole
 		}
 	}
@@ -99,7 +99,7 @@ func (h *Handler) listKey(ctx context.Context, key string, req holdfast.ListRequ
 	}
 	page := holdfast.Page{Locks: []holdfast.Lock{}}
 	if s.includes(&lock) {
-		keepWaiters(&lock, s.Waiters, s.matchesWaiter)
+		truncateWaiters(&lock, s.Waiters, s.matchesWaiter)
 		page.Locks = append(page.Locks, lock)
 	}
 	return page, nil
@@ -114,7 +114,7 @@ func (s *search) includes(l *holdfast.Lock) bool {
 }
 
 // first returns the first locks in the order of the search.
-func (s *search) first(locks []holdfast.Lock) []holdfast.Lock {
+func (s *search) sortAndLimit(locks []holdfast.Lock) []holdfast.Lock {
 	slices.SortFunc(locks, s.Sort.Compare)
 	if len(locks) > s.Limit {
 		clear(locks[s.Limit:])
@@ -125,20 +125,22 @@ func (s *search) first(locks []holdfast.Lock) []holdfast.Lock {
 
 // matches reports whether a key, or an owner or a note on it, contains the text.
 func (s *search) matches(l *holdfast.Lock) bool {
-	return s.in(l.Key) ||
-		slices.ContainsFunc(l.Holders, func(h holdfast.Holder) bool { return s.in(h.UID) || s.in(h.Note) }) ||
+	return s.containsText(l.Key) ||
+		slices.ContainsFunc(l.Holders, func(h holdfast.Holder) bool { return s.containsText(h.UID) || s.containsText(h.Note) }) ||
 		slices.ContainsFunc(l.Waiters, s.matchesWaiter)
 }
 
 func (s *search) matchesWaiter(w holdfast.Waiter) bool {
-	return w.UID == s.UID || s.text != "" && (s.in(w.UID) || s.in(w.Note))
+	return w.UID == s.UID || s.text != "" && (s.containsText(w.UID) || s.containsText(w.Note))
 }
 
-func (s *search) in(text string) bool { return strings.Contains(strings.ToLower(text), s.text) }
+func (s *search) containsText(text string) bool {
+	return strings.Contains(strings.ToLower(text), s.text)
+}
 
 // keepWaiters reduces the waiters of a lock to limit, unless that is zero: to the first ones, but up to half of them,
 // rounded up, are the first of those that match. If waiters are missing between others, each has its position.
-func keepWaiters(lock *holdfast.Lock, limit int, matches func(holdfast.Waiter) bool) {
+func truncateWaiters(lock *holdfast.Lock, limit int, matches func(holdfast.Waiter) bool) {
 	if limit == 0 || len(lock.Waiters) <= limit {
 		return
 	}

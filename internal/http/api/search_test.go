@@ -59,9 +59,9 @@ func TestLocksAreSorted(t *testing.T) {
 			t.Errorf("%s: %q, next %q, want %s", query, keys, next, want)
 		}
 	}
-	s.Do("GET", "/locks?sort=age", "").WantRefusal(400, "invalid", `sort: must be "key", "held", "exp" or "queue", not "age"`)
-	s.Do("GET", "/locks?sort=exp&after=a", "").WantRefusal(400, "invalid", "after: needs the order by key")
-	s.Do("GET", "/locks?search="+strings.Repeat("x", 1025), "").WantRefusal(400, "invalid", "search: must not be longer than 1024 bytes")
+	s.Do("GET", "/locks?sort=age", "").WantError(400, "invalid", `sort: must be "key", "held", "exp" or "queue", not "age"`)
+	s.Do("GET", "/locks?sort=exp&after=a", "").WantError(400, "invalid", "after: needs the order by key")
+	s.Do("GET", "/locks?search="+strings.Repeat("x", 1025), "").WantError(400, "invalid", "search: must not be longer than 1024 bytes")
 }
 
 // A waiter that is searched for is in the answer, however long the queue before it is.
@@ -175,7 +175,7 @@ func (s *testServer) enqueue(key string, n int) {
 
 // queueOf returns the uids of the waiters for the only key of a list. If the answer has their positions, those that do not
 // follow the waiter before have theirs after an equals sign.
-func queueOf(a apitest.Answer) string {
+func queueOf(a apitest.Response) string {
 	var page struct {
 		Locks []struct {
 			Waiters []struct {

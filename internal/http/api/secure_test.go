@@ -123,7 +123,7 @@ func TestBothProtocolsAreServedOverTLS(t *testing.T) {
 
 // Over HTTP/2, net/http refuses too large headers by itself, and not in JSON; see openapi.yaml.
 func TestHeadersAreLimitedOverHTTP2(t *testing.T) {
-	s := openSecured(t, tls.NoClientCert, Options{Limits: Limits{Server: httpserver.Limits{Header: 8 << 10}}})
+	s := openSecured(t, tls.NoClientCert, Options{Limits: Limits{Server: httpserver.Limits{HeaderBytes: 8 << 10}}})
 	status := func(headers int) int { // of some 130 bytes each, as HTTP/2 counts
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+s.Address+"/ping", nil)
 		if err != nil {
@@ -156,7 +156,7 @@ func TestStreamIsRefusedOverHTTP2(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		apitest.NewAnswer(t, response.StatusCode, response.Header, body).WantRefusal(400, "invalid", "Upgrade: ")
+		apitest.NewResponse(t, response.StatusCode, response.Header, body).WantError(400, "invalid", "Upgrade: ")
 		if upgrade := response.Header.Get("Upgrade"); (upgrade == "") != http2 {
 			t.Errorf("HTTP/2 %v: got the header Upgrade %q, want it over HTTP/1 only", http2, upgrade)
 		}
@@ -182,7 +182,7 @@ func TestMalformedHTTPIsRefusedInJSONOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	apitest.NewAnswer(t, response.StatusCode, response.Header, string(body)).WantRefusal(400, "invalid", "malformed HTTP request")
+	apitest.NewResponse(t, response.StatusCode, response.Header, string(body)).WantError(400, "invalid", "malformed HTTP request")
 }
 
 func TestHTTPToAPortForTLSGetsAnExplanation(t *testing.T) {
@@ -198,7 +198,7 @@ func TestHTTPToAPortForTLSGetsAnExplanation(t *testing.T) {
 		if _, err := io.ReadFull(response.Body, body); err != nil {
 			t.Fatal(err)
 		}
-		apitest.NewAnswer(t, response.StatusCode, response.Header, string(body)).WantRefusal(400, "invalid", "this port speaks TLS")
+		apitest.NewResponse(t, response.StatusCode, response.Header, string(body)).WantError(400, "invalid", "this port speaks TLS")
 	}
 }
 
@@ -315,7 +315,7 @@ func TestSlowHandshakesDoNotDelayOtherClients(t *testing.T) {
 
 func TestHandshakeTimesOut(t *testing.T) {
 	const most = 300 * time.Millisecond
-	s := openSecured(t, tls.NoClientCert, Options{Limits: Limits{Server: httpserver.Limits{HeaderTime: most}}})
+	s := openSecured(t, tls.NoClientCert, Options{Limits: Limits{Server: httpserver.Limits{HeaderTimeout: most}}})
 	began := time.Now()
 	conn := s.Dial()
 	conn.Send("\x16\x03\x01")

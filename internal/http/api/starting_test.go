@@ -8,12 +8,12 @@ import (
 
 func TestServerThatWaitsForItsClusterSaysSo(t *testing.T) {
 	waits := true
-	s := openOver(t, nil, Options{Waits: func() bool { return waits }})
+	s := openOver(t, nil, Options{WaitingForCluster: func() bool { return waits }})
 	const wait, start = "the server is starting: it waits for a node of its cluster; if there is no cluster yet, the node that --first-node names begins it once all servers in --join run", "the server is starting; ask again"
-	s.Do("GET", "/readyz", "").WantRefusal(503, "unavailable", wait)
-	s.Post("/lock", `{"uid":"u","keys":"a"}`).WantRefusal(503, "unavailable", wait)
+	s.Do("GET", "/readyz", "").WantError(503, "unavailable", wait)
+	s.Post("/lock", `{"uid":"u","keys":"a"}`).WantError(503, "unavailable", wait)
 	waits = false
-	s.Do("GET", "/readyz", "").WantRefusal(503, "unavailable", start)
+	s.Do("GET", "/readyz", "").WantError(503, "unavailable", start)
 }
 
 func TestStartingServerServesOnlyPublicRoutes(t *testing.T) {

@@ -43,12 +43,12 @@ func (x *exchange) file(name string) error {
 	maps.Copy(header, ui.Header)
 	header.Set("ETag", file.ETag)
 	if strings.Contains(x.request.Header.Get("If-None-Match"), file.ETag) {
-		x.begin(http.StatusNotModified)
+		x.writeHeader(http.StatusNotModified)
 		return nil
 	}
 	header.Set("Content-Type", file.Type)
 	header.Set("Content-Length", strconv.Itoa(len(file.Content)))
-	x.begin(http.StatusOK)
+	x.writeHeader(http.StatusOK)
 	_, _ = x.writer.Write(file.Content) // an error means that the client has gone
 	return nil
 }

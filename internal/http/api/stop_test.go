@@ -33,9 +33,9 @@ func TestStopEndsWaitingRequests(t *testing.T) {
 		if result.Err != nil {
 			t.Fatal(result.Err)
 		}
-		result.Answer.WantRefusal(503, "unavailable", "the server is stopping").
+		result.Response.WantError(503, "unavailable", "the server is stopping").
 			WantBody(`{"error":"unavailable","message":"the server is stopping; ask again"}`)
-		if got := result.Answer.Header.Get("Retry-After"); got != "1" {
+		if got := result.Response.Header.Get("Retry-After"); got != "1" {
 			t.Errorf("Retry-After %q, want 1", got)
 		}
 	}
@@ -66,7 +66,7 @@ func TestStopLetsRunningRequestsFinish(t *testing.T) {
 	if waited.Err != nil {
 		t.Fatal(waited.Err)
 	}
-	waited.Answer.WantRefusal(503, "unavailable", "the server is stopping")
+	waited.Response.WantError(503, "unavailable", "the server is stopping")
 	select {
 	case err := <-stopped:
 		t.Fatalf("Shutdown returned %v before the running requests were answered", err)
@@ -74,7 +74,7 @@ func TestStopLetsRunningRequestsFinish(t *testing.T) {
 	}
 	close(release)
 	for call, done := range running {
-		if result := apitest.Receive(t, done); result.Err != nil || result.Answer.Status != 200 {
+		if result := apitest.Receive(t, done); result.Err != nil || result.Response.Status != 200 {
 			t.Errorf("%s: got %+v, want status 200", call, result)
 		}
 	}
@@ -110,9 +110,9 @@ func testStoppingServer(t *testing.T, s *testServer) {
 	version := s.Lock("first", "a")
 	defer s.Unlock("first", "a", version)
 	s.handler.Stop()
-	s.Do("GET", "/readyz", "").WantRefusal(503, "unavailable", "the server is stopping")
+	s.Do("GET", "/readyz", "").WantError(503, "unavailable", "the server is stopping")
 	s.Do("GET", "/healthz", "").WantStatus(200)
-	s.Post("/lock", `{"uid":"second","keys":"a","wait":3600000}`).WantRefusal(503, "unavailable", "the server is stopping")
+	s.Post("/lock", `{"uid":"second","keys":"a","wait":3600000}`).WantError(503, "unavailable", "the server is stopping")
 	s.Post("/lock", `{"uid":"second","keys":"a"}`).WantStatus(409)
 	s.Post("/lock", `{"uid":"second","keys":"b"}`).WantStatus(200)
 	s.Post("/check", `{"keys":"a"}`).WantStatus(200)
@@ -135,6 +135,6 @@ func TestStoppingIsBoundedByItsContext(t *testing.T) {
 		t.Errorf("Shutdown: got %v, want %v", err, context.Canceled)
 	}
 	if result := apitest.Receive(t, running); result.Err == nil {
-		t.Errorf("got %+v, want a closed connection", result.Answer)
+		t.Errorf("got %+v, want a closed connection", result.Response)
 	}
 }

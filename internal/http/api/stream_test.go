@@ -16,13 +16,13 @@ import (
 
 func TestStreamRequiresAWebSocket(t *testing.T) {
 	s := open(t)
-	s.Do("GET", "/stream", "").WantRefusal(400, "invalid", "Upgrade: ")
+	s.Do("GET", "/stream", "").WantError(400, "invalid", "Upgrade: ")
 	upgrade := []string{"Connection", "Upgrade", "Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "AAAAAAAAAAAAAAAAAAAAAA=="}
-	s.Do("GET", "/stream", "", append(slices.Clone(upgrade[:6]), "Sec-WebSocket-Key", "short")...).WantRefusal(400, "invalid", "Upgrade: ")
-	s.Do("GET", "/stream", "", append(upgrade[:4:4], "Sec-WebSocket-Version", "12")...).WantRefusal(400, "invalid", "Upgrade: ")
+	s.Do("GET", "/stream", "", append(slices.Clone(upgrade[:6]), "Sec-WebSocket-Key", "short")...).WantError(400, "invalid", "Upgrade: ")
+	s.Do("GET", "/stream", "", append(upgrade[:4:4], "Sec-WebSocket-Version", "12")...).WantError(400, "invalid", "Upgrade: ")
 	// A page of another origin may not open a stream. Old browsers send only Origin.
 	for _, header := range [][]string{{"Origin", "https://evil.example"}, {"Sec-Fetch-Site", "cross-site"}} {
-		s.Do("GET", "/stream", "", append(upgrade[:8:8], header...)...).WantRefusal(403, "forbidden", "a web page of another origin")
+		s.Do("GET", "/stream", "", append(upgrade[:8:8], header...)...).WantError(403, "forbidden", "a web page of another origin")
 	}
 	_, response, err := websocket.DefaultDialer.Dial("ws://"+s.Address+"/stream", http.Header{"Origin": {"http://" + s.Address}})
 	if err != nil {
@@ -41,7 +41,7 @@ func TestStoppingServerOpensNoStream(t *testing.T) {
 
 // eachWay runs a test with a service that answers at once, one that accepts calls in order, and one that does neither.
 func eachWay(t *testing.T, test func(t *testing.T, s *testServer), change ...func(*Options)) {
-	for name, wrap := range servicetest.Ways {
+	for name, wrap := range servicetest.CallStyles {
 		options := Options{NonBlocking: name == "non-blocking"}
 		for _, change := range change {
 			change(&options)

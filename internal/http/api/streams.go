@@ -23,9 +23,9 @@ func (h *Handler) openStream(x *exchange) error {
 		}
 		return holdfast.Invalid("Upgrade: this path is for WebSocket connections")
 	}
-	leave, tooMany := h.streaming.Enter(x.request.RemoteAddr)
-	if tooMany != "" {
-		return wire.OverLimit("streams: %s", tooMany)
+	leave, exceeded := h.streaming.Acquire(x.request.RemoteAddr)
+	if exceeded != "" {
+		return wire.OverLimit("streams: %s", exceeded)
 	}
 	leave = sync.OnceFunc(leave)
 	defer leave()
@@ -42,7 +42,7 @@ func (h *Handler) openStream(x *exchange) error {
 	if err != nil {
 		return holdfast.Invalid("Upgrade: %v", err)
 	}
-	s.Closed = leave
+	s.OnClose = leave
 	s.Run()
 	return nil
 }

@@ -35,7 +35,7 @@ func TestNoLockIsTakenForAClientThatHasGone(t *testing.T) {
 			"pipelined": func(t *testing.T) storeapi.Store { return servicetest.Pipelined{Store: openStore(t)} },
 		} {
 			t.Run(test.name+", "+name, func(t *testing.T) {
-				var standstill apitest.Standstill
+				var standstill apitest.Pauser
 				s := openWith(t, service(t), Options{}, func(server *httpserver.Server, l net.Listener) error {
 					return server.Serve(standstill.Listener(l))
 				})
@@ -44,10 +44,10 @@ func TestNoLockIsTakenForAClientThatHasGone(t *testing.T) {
 				}
 				conn := s.Dial()
 				s.Post("/check", `{"keys":"b"}`) // the server has accepted the connection before it
-				standstill.Stop()
+				standstill.Pause()
 				conn.Send(test.sent)
 				err := test.end(conn.Conn.(*net.TCPConn))
-				standstill.GoOn()
+				standstill.Resume()
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -18,7 +18,7 @@ func (h *Handler) callWithID(connected context.Context, x *exchange, body *wire.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(connected))
 	defer cancel(nil)
 	var grace time.Duration
-	if body.Wait > 0 && stream.KeepsPlace(x.request.Header) {
+	if body.Wait > 0 && stream.WantsKeepPlace(x.request.Header) {
 		grace = h.options.GracePeriod // if the request is granted in that time, revokeIfUnread revokes the grant
 	}
 	defer context.AfterFunc(connected, func() {

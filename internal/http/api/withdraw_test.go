@@ -18,14 +18,14 @@ const withdrawal7 = `{"uid":"billing-7","request":"a-random-request-id"}`
 func TestWaitingRequestIsWithdrawn(t *testing.T) {
 	s := open(t)
 	version := s.Lock("holder", "a")
-	waiting := make(chan apitest.Answer)
+	waiting := make(chan apitest.Response)
 	go func() {
 		waiting <- s.Do("POST", "/lock", `{"uid":"billing-7","keys":"a","exp":60000,"wait":60000}`, withID...)
 	}()
 	s.AwaitQueue("a", "billing-7")
 	s.Post("/withdraw", withdrawal7).WantStatus(200).WantBody(`{"withdrawn":true}`)
 	s.AwaitQueue("a")
-	apitest.Receive(t, waiting).WantRefusal(499, "cancelled", "the request was withdrawn")
+	apitest.Receive(t, waiting).WantError(499, "cancelled", "the request was withdrawn")
 	s.Unlock("holder", "a", version)
 	s.Post("/check", `{"keys":"a"}`).WantBody(`{"locked":false}`)
 }
@@ -46,7 +46,7 @@ func TestRequestOfAClientThatHasGoneIsWithdrawn(t *testing.T) {
 func TestRequestIsWithdrawnBeforeItArrives(t *testing.T) {
 	s := open(t)
 	s.Post("/withdraw", withdrawal7).WantStatus(200).WantBody(`{"withdrawn":false}`)
-	s.Do("POST", "/lock", `{"uid":"billing-7","keys":"a"}`, withID...).WantRefusal(499, "cancelled", "the request was withdrawn")
+	s.Do("POST", "/lock", `{"uid":"billing-7","keys":"a"}`, withID...).WantError(499, "cancelled", "the request was withdrawn")
 	s.Do("POST", "/lock", `{"uid":"billing-8","keys":"a"}`, withID...).WantStatus(200)
 }
 
@@ -92,9 +92,9 @@ func TestMalformedWithdrawalsAreRefused(t *testing.T) {
 		`{"uid":"u","request":"0123456789abcde!"}`:        "request: must have ",
 		`{"uid":"u","request":"0123456789abcdef","id":1}`: `unknown field "id"`,
 	} {
-		s.Post("/withdraw", body).WantRefusal(400, "invalid", message)
+		s.Post("/withdraw", body).WantError(400, "invalid", message)
 	}
-	s.Do("POST", "/lock", `{"uid":"u","keys":"a"}`, headerRequest, "short").WantRefusal(400, "invalid", "Holdfast-Request: must have 16 ")
+	s.Do("POST", "/lock", `{"uid":"u","keys":"a"}`, headerRequest, "short").WantError(400, "invalid", "Holdfast-Request: must have 16 ")
 }
 
 // A caller that may not lock the keys of a request, or use its uid, cannot withdraw it.
@@ -108,8 +108,8 @@ func TestWithdrawalNeedsTheRightsOfTheRequest(t *testing.T) {
 	id := func(r *http.Request) { r.Header.Set(withID[0], withID[1]) }
 	l.do("POST", "/lock", `{"uid":"billing-7","keys":"a/x","exp":60000}`, as("owner"), id).WantStatus(200)
 	l.do("POST", "/withdraw", withdrawal7, as("elsewhere")).WantStatus(200).WantBody(`{"withdrawn":false}`)
-	l.do("POST", "/withdraw", withdrawal7, as("another")).WantRefusal(403, "forbidden", `uid "billing-7": `)
-	l.do("POST", "/withdraw", withdrawal7, as("reader")).WantRefusal(403, "forbidden", "")
+	l.do("POST", "/withdraw", withdrawal7, as("another")).WantError(403, "forbidden", `uid "billing-7": `)
+	l.do("POST", "/withdraw", withdrawal7, as("reader")).WantError(403, "forbidden", "")
 	l.do("GET", "/locks/a%2Fx", "", as("owner")).Without("as_of", "heard", "due").Mask("version", "exp", "held").
 		WantBody(`{"key":"a/x","holders":[{"uid":"billing-7","version":#,"mode":"exclusive","exp":#,"held":#}],"waiters":[],"may_force":false}`)
 	l.do("POST", "/withdraw", withdrawal7, as("owner")).WantStatus(200).WantBody(`{"withdrawn":true}`)

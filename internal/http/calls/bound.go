@@ -16,7 +16,7 @@ import (
 
 // extendedAfter is the change of a hold's deadline that shows that its owner has
 // extended it through another server. A smaller change can be inaccuracy.
-const extendedAfter = 50 * time.Millisecond
+const renewalThreshold = 50 * time.Millisecond
 
 type ownedToken struct {
 	uid   string
@@ -33,12 +33,12 @@ type boundHolds struct {
 	logger  *slog.Logger
 	count   atomic.Int64 // len(holds), to be read without the mutex
 
-	ctx context.Context // ends with close
-	end context.CancelFunc
+	ctx    context.Context // ends with close
+	cancel context.CancelFunc
 
-	mu    sync.Mutex
-	holds map[ownedToken]*Connection // each is in Connection.holds, too
-	work  sync.WaitGroup
+	mu         sync.Mutex
+	holds      map[ownedToken]*Connection // each is in Connection.holds, too
+	background sync.WaitGroup
 }
 
 // Connection is a connection to which holds may be bound. The zero value has no holds.
@@ -46,7 +46,7 @@ type Connection struct {
 	// holds maps each bound hold to the earliest time at which it can expire. Like cleanAt, it is
 	// guarded by boundHolds.mu.
 	holds   map[ownedToken]time.Time
-	cleanAt int // len(holds) above which expired holds are removed
+	pruneAt int // len(holds) above which expired holds are removed
 
 	id atomic.Uint64 // see identity
 }
@@ -67,7 +67,7 @@ func (c *Connection) identity() uint64 {
 
 func newBoundHolds(options Options, unlocks *unlockLog) *boundHolds {
 	b := &boundHolds{service: options.Trusted, unlocks: unlocks, grace: options.BindGrace, logger: options.Logger, holds: map[ownedToken]*Connection{}}
-	b.ctx, b.end = context.WithCancel(context.Background())
+	b.ctx, b.cancel = context.WithCancel(context.Background())
 	return b
 }
 
@@ -95,16 +95,16 @@ func (b *boundHolds) renewed(from *Connection, bind bool, uid string, tokens []h
 			b.count.Add(1)
 		}
 	}
-	if from != nil && len(from.holds) > max(1024, from.cleanAt) && b.ctx.Err() == nil {
-		from.cleanAt = 2 * len(from.holds)
-		b.work.Go(func() { b.clean(from) })
+	if from != nil && len(from.holds) > max(1024, from.pruneAt) && b.ctx.Err() == nil {
+		from.pruneAt = 2 * len(from.holds)
+		b.background.Go(func() { b.prune(from) })
 	}
 }
 
 // clean removes expired holds from a connection. It is called each time the number of its holds has
 // doubled. It asks the store only about holds whose recorded deadline has passed: such a hold may
 // still exist, because it had a later deadline before it was bound, or was renewed elsewhere.
-func (b *boundHolds) clean(c *Connection) {
+func (b *boundHolds) prune(c *Connection) {
 	for key, holds := range byKey(b.overdue(c)) {
 		left, err := b.remainingTTLs(key)
 		if err != nil {
@@ -114,7 +114,7 @@ func (b *boundHolds) clean(c *Connection) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	c.cleanAt = 2 * len(c.holds)
+	c.pruneAt = 2 * len(c.holds)
 }
 
 // overdue returns the holds of a connection whose recorded deadline has passed.
@@ -150,7 +150,7 @@ func (b *boundHolds) updateDeadlines(c *Connection, holds []ownedToken, left map
 }
 
 // ended must be called when holds have ended.
-func (b *boundHolds) ended(uid string, tokens []holdfast.Token) {
+func (b *boundHolds) forget(uid string, tokens []holdfast.Token) {
 	if b.count.Load() == 0 {
 		return
 	}
@@ -172,12 +172,12 @@ func (b *boundHolds) remove(c *Connection, hold ownedToken) {
 
 // Ended must be called when a connection and all its calls have ended. The holds that
 // are bound to it are released after the grace period.
-func (r *Runner) Ended(c *Connection) {
+func (r *Runner) ConnectionClosed(c *Connection) {
 	b := r.bound
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(c.holds) > 0 && b.ctx.Err() == nil {
-		b.work.Go(func() { b.release(c) })
+		b.background.Go(func() { b.release(c) })
 	}
 }
 
@@ -193,7 +193,7 @@ func (b *boundHolds) release(c *Connection) {
 			b.logger.Warn("holds of a lost connection cannot be released yet", "error", err)
 			warned = true
 		}
-		if len(b.of(c)) == 0 || !timing.Sleep(b.ctx, b.grace) {
+		if len(b.holdsOf(c)) == 0 || !timing.Sleep(b.ctx, b.grace) {
 			return
 		}
 	}
@@ -205,22 +205,22 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 	var done []ownedToken
 	unextended := map[string][]holdfast.Token{}
 	defer func() { b.unbind(c, done) }()
-	for key, holds := range byKey(b.of(c)) {
-		asked := time.Now()
+	for key, holds := range byKey(b.holdsOf(c)) {
+		sent := time.Now()
 		ttls, err := b.remainingTTLs(key)
 		if err != nil {
 			return err // the owner may have extended it
 		}
-		answered := time.Now()
+		received := time.Now()
 		for _, hold := range holds {
 			left, held := ttls[hold]
-			deadline := answered.Add(left) // or earlier, by up to the time that the answer took
+			deadline := received.Add(left) // or earlier, by up to the time that the answer took
 			before, seen := deadlines[hold]
-			before = before.Add(extendedAfter)
+			before = before.Add(renewalThreshold)
 			switch {
 			case seen && held && deadline.Before(before):
 				unextended[hold.uid] = append(unextended[hold.uid], hold.token)
-			case !held, seen && asked.Add(left).After(before):
+			case !held, seen && sent.Add(left).After(before):
 				done = append(done, hold)
 			default: // seen for the first time, or the answer took too long to tell
 				deadlines[hold] = deadline
@@ -276,7 +276,7 @@ func (b *boundHolds) stillBound(c *Connection, uid string, tokens []holdfast.Tok
 	})
 }
 
-func (b *boundHolds) of(c *Connection) []ownedToken {
+func (b *boundHolds) holdsOf(c *Connection) []ownedToken {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Collect(maps.Keys(c.holds))
@@ -307,7 +307,7 @@ func (b *boundHolds) remainingTTLs(key string) (map[ownedToken]time.Duration, er
 // close stops releasing holds. Those that are still bound expire.
 func (b *boundHolds) close() {
 	b.mu.Lock()
-	b.end()
+	b.cancel()
 	b.mu.Unlock()
-	b.work.Wait()
+	b.background.Wait()
 }

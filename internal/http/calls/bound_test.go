@@ -64,8 +64,8 @@ func withReaders(t *testing.T, count int, test func(t *testing.T, r *Runner, c *
 func TestUnexpiredBoundHoldsAreNotRead(t *testing.T) {
 	for _, count := range []int{150, 1500} {
 		withReaders(t, count, func(t *testing.T, r *Runner, _ *Connection, store *holderCounter) {
-			if read := store.holders.Load(); read != 0 || r.Bound() != count {
-				t.Errorf("%d holders were read and %d holds are bound, want 0 and %d", read, r.Bound(), count)
+			if read := store.holders.Load(); read != 0 || r.BoundHolds() != count {
+				t.Errorf("%d holders were read and %d holds are bound, want 0 and %d", read, r.BoundHolds(), count)
 			}
 		})
 	}
@@ -74,7 +74,7 @@ func TestUnexpiredBoundHoldsAreNotRead(t *testing.T) {
 func TestReleaseOfBoundSharedHoldsTakesLinearWork(t *testing.T) {
 	for _, count := range []int{100, 1000} {
 		withReaders(t, count, func(t *testing.T, r *Runner, c *Connection, store *holderCounter) {
-			r.Ended(c)
+			r.ConnectionClosed(c)
 			time.Sleep(2 * r.BindGrace)
 			held, err := store.Check(t.Context(), []string{"config"})
 			if held || err != nil {

@@ -44,9 +44,9 @@ type Options struct {
 
 // Limits are what clients may use. Zero means no limit beyond those of package holdfast, which cannot be raised.
 type Limits struct {
-	Keys     int // keys in a request; at most holdfast.MaxKeys
-	Key      int // bytes in a key; at most holdfast.MaxKey
-	UnderWay int // calls at the same time, of all clients; see load
+	Keys        int // keys in a request; at most holdfast.MaxKeys
+	Key         int // bytes in a key; at most holdfast.MaxKey
+	MaxInFlight int // calls at the same time, of all clients; see load
 
 	// Wait is the longest wait of a lock that is a request of its own, for proxies with a timeout. A longer wait ends with
 	// CodeLocked, and its queue position is reserved for a moment.
@@ -58,7 +58,7 @@ type Runner struct {
 	Options // of New; they must not be changed
 
 	service  storeapi.Store
-	load     load
+	load     loadShedder
 	bound    *boundHolds
 	unlocks  unlockLog
 	versions returnedVersions
@@ -69,7 +69,7 @@ func New(service storeapi.Store, options Options) *Runner {
 	r := &Runner{Options: options, service: service}
 	r.bound = newBoundHolds(options, &r.unlocks)
 	r.versions.started = time.Now()
-	r.load.limit = int64(options.Limits.UnderWay)
+	r.load.limit = int64(options.Limits.MaxInFlight)
 	return r
 }
 
@@ -77,14 +77,14 @@ func New(service storeapi.Store, options Options) *Runner {
 func (r *Runner) Close() { r.bound.close() }
 
 // UnderWay returns the number of calls in flight, or 0 if they are not limited.
-func (r *Runner) UnderWay() int { return int(r.load.now.Load()) }
+func (r *Runner) InFlight() int { return int(r.load.inFlight.Load()) }
 
 // Bound returns the number of holds that are bound to connections.
-func (r *Runner) Bound() int { return int(r.bound.count.Load()) }
+func (r *Runner) BoundHolds() int { return int(r.bound.count.Load()) }
 
 // UntilStop returns a context that also ends with stopping, for a request that may
 // wait. The caller must call the returned function at the end.
-func UntilStop(ctx, stopping context.Context) (context.Context, func()) {
+func WithStop(ctx, stopping context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	unhook := context.AfterFunc(stopping, func() { cancel(context.Cause(stopping)) })
 	return ctx, func() {
@@ -113,7 +113,7 @@ type Step = func(ctx context.Context, out []byte) ([]byte, Pending, error)
 // that is the whole call, it appends the answer to out. Otherwise it returns a Pending.
 func (r *Runner) Begin(ctx context.Context, from *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
 	var pending Pending
-	if r.NonBlocking || startable(body) {
+	if r.NonBlocking || startsWithoutBlocking(body) {
 		var err error
 		if out, pending, err = r.start(ctx, from, body, out); pending.Finish == nil || pending.InOrder {
 			return out, pending, err
@@ -124,25 +124,25 @@ func (r *Runner) Begin(ctx context.Context, from *Connection, body *wire.Request
 	}
 	if body.Op != wire.OpCheck {
 		if in, end := r.Trusted.Sequence(body.UID, body.Keys, body.Tokens); in != nil {
-			pending.Finish = inTurn(pending.Finish, in, end)
+			pending.Finish = sequenced(pending.Finish, in, end)
 		}
 	}
 	return out, pending, nil
 }
 
 // startable reports whether start leaves everything that takes long to a Pending, whatever the service is.
-func startable(body *wire.Request) bool {
+func startsWithoutBlocking(body *wire.Request) bool {
 	return body.Op == wire.OpLock || body.Op == wire.OpUnlock && len(body.Rounded) == 0
 }
 
 // inTurn calls a finish in the order that [storeapi.Store.Arrange] keeps.
-func inTurn(do Step, in func(context.Context) context.Context, end func()) Step {
+func sequenced(do Step, in func(context.Context) context.Context, end func()) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer func() {
 			if pending.Finish == nil {
 				end()
 			} else {
-				pending.Finish = inTurn(pending.Finish, in, end)
+				pending.Finish = sequenced(pending.Finish, in, end)
 			}
 		}()
 		return do(in(ctx), out)
@@ -161,10 +161,10 @@ func (r *Runner) Do(ctx context.Context, body *wire.Request, out []byte) ([]byte
 
 // start carries out a call. What a lock or an unlock has to wait for is left to a Pending.
 func (r *Runner) start(ctx context.Context, from *Connection, body *wire.Request, out []byte) (_ []byte, pending Pending, err error) {
-	if !r.load.begin(body.Op, body.Wait) {
+	if !r.load.tryAcquire(body.Op, body.Wait) {
 		return out, pending, wire.OverLimit("requests: too many are in flight; ask again")
 	}
-	defer r.endUnlessPending(&pending) // also after a panic
+	defer r.releaseUnlessPending(&pending) // also after a panic
 	switch body.Op {
 	case wire.OpLock:
 		return r.lock(ctx, from, body, out)
@@ -179,9 +179,9 @@ func (r *Runner) start(ctx context.Context, from *Connection, body *wire.Request
 }
 
 // endUnlessPending counts the end of a call, unless it is pending.
-func (r *Runner) endUnlessPending(pending *Pending) {
+func (r *Runner) releaseUnlessPending(pending *Pending) {
 	if pending.Finish == nil {
-		r.load.end()
+		r.load.release()
 	}
 }
 
@@ -240,7 +240,7 @@ func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lo
 // lockStep returns the Step that continues a lock with the result of next.
 func (r *Runner) lockStep(call lockCall, next func(context.Context) (storeapi.Call[holdfast.Grant], error)) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
-		defer r.endUnlessPending(&pending)
+		defer r.releaseUnlessPending(&pending)
 		lock, err := next(ctx)
 		return r.lockStarted(ctx, &call, out, lock, err)
 	}
@@ -251,7 +251,7 @@ func (r *Runner) wait(
 	ctx context.Context, from *Connection, req holdfast.LockRequest, wait func(context.Context) (holdfast.Grant, error),
 ) (holdfast.Grant, error) {
 	if req.Wait > 0 {
-		until, release := UntilStop(ctx, r.Stopping)
+		until, release := WithStop(ctx, r.Stopping)
 		defer release()
 		ctx = until
 	}
@@ -308,7 +308,7 @@ func (r *Runner) unlock(ctx context.Context, from *Connection, body *wire.Reques
 	}
 	var returned []holdfast.Token
 	req.Returned = &returned
-	ctx = lasting(ctx)
+	ctx = detach(ctx)
 	r.unlocks.begin(from, req.UID, req.Tokens)
 	if len(body.Rounded) > 0 {
 		if err := r.checkRounded(ctx, body, r.wasUnlocked); err != nil {
@@ -318,31 +318,31 @@ func (r *Runner) unlock(ctx context.Context, from *Connection, body *wire.Reques
 	}
 	unlock, err := r.service.StartUnlock(ctx, req)
 	if err != nil || unlock.Receive == nil && unlock.Wait == nil {
-		out, err = r.unlocked(req, out, unlock.Result, err)
+		out, err = r.finishUnlock(req, out, unlock.Result, err)
 		return out, Pending{}, err
 	}
 	return out, Pending{InOrder: unlock.Receive != nil, Finish: func(ctx context.Context, out []byte) ([]byte, Pending, error) {
-		defer r.load.end()
-		keys, err := unlock.Finish(lasting(ctx))
-		out, err = r.unlocked(req, out, keys, err)
+		defer r.load.release()
+		keys, err := unlock.Finish(detach(ctx))
+		out, err = r.finishUnlock(req, out, keys, err)
 		return out, Pending{}, err
 	}}, nil
 }
 
 // lasting returns the context of an unlock, which is carried out once it has arrived: many clients close the connection at once.
-func lasting(ctx context.Context) context.Context {
+func detach(ctx context.Context) context.Context {
 	if ctx.Done() == nil {
 		return ctx
 	}
 	return context.WithoutCancel(ctx)
 }
 
-func (r *Runner) unlocked(req holdfast.UnlockRequest, out []byte, keys []string, err error) ([]byte, error) {
+func (r *Runner) finishUnlock(req holdfast.UnlockRequest, out []byte, keys []string, err error) ([]byte, error) {
 	r.unlocks.end(req.UID, req.Tokens)
 	if err != nil {
 		return out, err
 	}
-	r.bound.ended(req.UID, req.Tokens)
+	r.bound.forget(req.UID, req.Tokens)
 	return wire.AppendUnlocked(out, keys, *req.Returned), nil
 }
 
@@ -355,7 +355,7 @@ func (r *Runner) extend(ctx context.Context, from *Connection, body *wire.Reques
 		req.Exp = r.DefaultExp
 	}
 	if len(body.Rounded) > 0 {
-		if err := r.checkRounded(ctx, body, r.neverKnown); err != nil {
+		if err := r.checkRounded(ctx, body, r.authorizeExtend); err != nil {
 			return out, err
 		}
 	}
@@ -365,7 +365,7 @@ func (r *Runner) extend(ctx context.Context, from *Connection, body *wire.Reques
 	}
 	r.versions.add(extension.Tokens)
 	r.bound.renewed(from, body.Bind, req.UID, extension.Tokens, max(req.Exp, extension.Exp))
-	r.bound.ended(req.UID, extension.Lost)
+	r.bound.forget(req.UID, extension.Lost)
 	return wire.AppendExtension(out, extension), nil
 }
 

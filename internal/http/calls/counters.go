@@ -10,13 +10,13 @@ import (
 
 // The outcomes of requests, in addition to the codes of refusals.
 const (
-	OutcomeOK    = "ok"
-	OutcomeGone  = "gone"  // the client closed the connection, or the answer is incomplete
-	outcomeOther = "other" // a code that this version does not know, from a leader of another version
+	OutcomeOK           = "ok"
+	OutcomeDisconnected = "gone"  // the client closed the connection, or the answer is incomplete
+	outcomeOther        = "other" // a code that this version does not know, from a leader of another version
 )
 
 var outcomes = []string{
-	OutcomeOK, OutcomeGone, outcomeOther,
+	OutcomeOK, OutcomeDisconnected, outcomeOther,
 	string(holdfast.CodeInvalid), string(holdfast.CodeUnauthenticated), string(holdfast.CodeForbidden),
 	string(holdfast.CodeNotFound), string(holdfast.CodeMethodNotAllowed), string(holdfast.CodeLocked),
 	string(holdfast.CodeDeadlock), string(holdfast.CodeTooLarge), string(holdfast.CodeUnsupportedMedia),

@@ -10,13 +10,13 @@ import (
 // load counts the calls in flight, including locks that wait. Near the limit it first refuses the calls that would take longest,
 // and last those that free resources: locks with a wait from three quarters of the limit on, other locks and checks from seven
 // eighths, unlocks and extensions only at the limit.
-type load struct {
-	limit int64 // zero for none
-	now   atomic.Int64
+type loadShedder struct {
+	limit    int64 // zero for none
+	inFlight atomic.Int64
 }
 
 // begin counts a call if there is room for it, and reports whether there is. If so, end must be called after it.
-func (l *load) begin(op wire.Op, wait time.Duration) bool {
+func (l *loadShedder) tryAcquire(op wire.Op, wait time.Duration) bool {
 	if l.limit == 0 {
 		return true
 	}
@@ -28,18 +28,18 @@ func (l *load) begin(op wire.Op, wait time.Duration) bool {
 		room -= room / 8
 	}
 	for {
-		now := l.now.Load()
+		now := l.inFlight.Load()
 		if now >= room {
 			return false // refused calls never count, not even for a moment
 		}
-		if l.now.CompareAndSwap(now, now+1) {
+		if l.inFlight.CompareAndSwap(now, now+1) {
 			return true
 		}
 	}
 }
 
-func (l *load) end() {
+func (l *loadShedder) release() {
 	if l.limit != 0 {
-		l.now.Add(-1)
+		l.inFlight.Add(-1)
 	}
 }

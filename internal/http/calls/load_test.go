@@ -11,9 +11,9 @@ import (
 
 // New waiters are refused first, unlocks and extensions last.
 func TestUnlocksAreRefusedLastUnderLoad(t *testing.T) {
-	l := load{limit: 16}
+	l := loadShedder{limit: 16}
 	count := func(op wire.Op, wait time.Duration) (n int) {
-		for l.begin(op, wait) {
+		for l.tryAcquire(op, wait) {
 			n++
 		}
 		return n
@@ -24,31 +24,31 @@ func TestUnlocksAreRefusedLastUnderLoad(t *testing.T) {
 	if n := count(wire.OpLock, 0); n != 2 {
 		t.Errorf("%d lock", n)
 	}
-	if l.begin(wire.OpCheck, 0) {
+	if l.tryAcquire(wire.OpCheck, 0) {
 		t.Error("another check was accepted")
 	}
 	if n := count(wire.OpExtend, 0) + count(wire.OpUnlock, 0); n != 2 {
 		t.Errorf("%d extend or unlock", n)
 	}
 	for range 16 {
-		l.end()
+		l.release()
 	}
-	if l.now.Load() != 0 || !l.begin(wire.OpLock, time.Second) {
-		t.Errorf("%d calls are left", l.now.Load())
+	if l.inFlight.Load() != 0 || !l.tryAcquire(wire.OpLock, time.Second) {
+		t.Errorf("%d calls are left", l.inFlight.Load())
 	}
 }
 
 // However many calls are refused at the same time, unlocks are accepted.
 func TestRefusedCallsDoNotCountAsLoad(t *testing.T) {
-	l := load{limit: 8}
-	for l.begin(wire.OpLock, time.Second) {
+	l := loadShedder{limit: 8}
+	for l.tryAcquire(wire.OpLock, time.Second) {
 	}
 	var done atomic.Bool
 	var clients sync.WaitGroup
 	for range 64 {
 		clients.Go(func() {
 			for !done.Load() {
-				if l.begin(wire.OpLock, time.Second) {
+				if l.tryAcquire(wire.OpLock, time.Second) {
 					t.Error("a lock was accepted")
 					return
 				}
@@ -56,11 +56,11 @@ func TestRefusedCallsDoNotCountAsLoad(t *testing.T) {
 		})
 	}
 	for end := time.Now().Add(200 * time.Millisecond); time.Now().Before(end); {
-		if !l.begin(wire.OpUnlock, 0) {
+		if !l.tryAcquire(wire.OpUnlock, 0) {
 			t.Error("an unlock was refused")
 			break
 		}
-		l.end()
+		l.release()
 	}
 	done.Store(true)
 	clients.Wait()

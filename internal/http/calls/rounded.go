@@ -46,7 +46,7 @@ func (r *Runner) wasUnlocked(ctx context.Context, uid string, token holdfast.Tok
 }
 
 // neverKnown is for an extension, to which past holds do not matter. The call to the service checks the rights of the caller.
-func (r *Runner) neverKnown(ctx context.Context, uid string, token holdfast.Token) (bool, error) {
+func (r *Runner) authorizeExtend(ctx context.Context, uid string, token holdfast.Token) (bool, error) {
 	_, err := r.service.Extend(ctx, holdfast.ExtendRequest{UID: uid, Tokens: []holdfast.Token{token}, Exp: time.Millisecond})
 	return false, err
 }

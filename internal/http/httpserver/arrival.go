@@ -56,7 +56,7 @@ func Dismiss(r *http.Request) (done func()) {
 		return func() {}
 	}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
-		c.unpinAhead() // the watch of the previous request may have read this one
+		c.unpinReadAhead() // the watch of the previous request may have read this one
 	}
 	arrivals := Arrivals(r.Context())
 	arrivals.Suspend()

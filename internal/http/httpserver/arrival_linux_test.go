@@ -82,14 +82,14 @@ func TestHTTP2InputIsPinnedUntilAllHandlersHaveStarted(t *testing.T) {
 func TestInputThatWasReadAheadIsPinned(t *testing.T) {
 	server, send := trackedInput(t)
 	c := &conn{Conn: server, arrivals: arrival.Of(server)}
-	send(string(make([]byte, maxAhead)))
+	send(string(make([]byte, maxReadAhead)))
 	if _, err := c.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := io.ReadFull(c, make([]byte, maxAhead-1)); err != nil {
+	if _, err := io.ReadFull(c, make([]byte, maxReadAhead-1)); err != nil {
 		t.Fatal(err)
 	}
-	pin := c.aheadPin.Load()
+	pin := c.readAheadPin.Load()
 	if !pin.Active() {
 		t.Error("the input is not pinned while net/http parses it")
 	}

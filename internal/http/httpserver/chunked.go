@@ -12,12 +12,12 @@ import (
 
 // HasOnlyChunks reports whether the request of ctx, whose body is chunked, says so plainly and has no Content-Length. It must be called
 // before the body is read. In doubt it returns false.
-func HasOnlyChunks(ctx context.Context, method string) bool {
+func IsUnambiguouslyChunked(ctx context.Context, method string) bool {
 	c, ok := ctx.Value(connKey{}).(*conn)
 	if !ok {
 		return false
 	}
-	header, _, complete := bytes.Cut(c.recent, endOfHeader)
+	header, _, complete := bytes.Cut(c.lastRead, endOfHeader)
 	lines := strings.ToLower(string(header)) + "\r\n"
 	return complete && bytes.HasPrefix(header, []byte(method+" ")) &&
 		strings.Contains(lines, "\r\ntransfer-encoding: chunked\r\n") && // written in any other way, a proxy may not know it

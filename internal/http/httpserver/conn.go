@@ -21,8 +21,8 @@ const WriteTimeout = 40 * time.Second
 
 type listener struct {
 	net.Listener
-	header  int // the maximum size of the header of a request in bytes
-	closing *sync.WaitGroup
+	maxHeaderBytes int // the maximum size of the header of a request in bytes
+	closing        *sync.WaitGroup
 }
 
 func (l listener) Accept() (net.Conn, error) {
@@ -30,7 +30,7 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &conn{Conn: accepted, header: l.header, closing: l.closing, arrivals: arrival.Of(accepted)}, nil
+	return &conn{Conn: accepted, maxHeaderBytes: l.maxHeaderBytes, closing: l.closing, arrivals: arrival.Of(accepted)}, nil
 }
 
 // conn is a connection of an HTTP server. It does five things for net/http:
@@ -48,41 +48,41 @@ type conn struct {
 	net.Conn
 	hangup.Counter
 
-	header     int         // the maximum size of the header of a request in bytes
-	writeTimed bool        // a write deadline is set; it may have passed
-	readTimed  atomic.Bool // a read deadline is set
-	cutOff     atomic.Bool // the connection has failed: the client did not close it
-	ahead      []byte      // data that watch has read, for the reads to come
-	recent     []byte      // what the last Read has returned, in the buffer of net/http; see chunked.go
-	http2      atomic.Bool // the client speaks HTTP/2
+	maxHeaderBytes   int         // the maximum size of the header of a request in bytes
+	hasWriteDeadline bool        // a write deadline is set; it may have passed
+	hasReadDeadline  atomic.Bool // a read deadline is set
+	failed           atomic.Bool // the connection has failed: the client did not close it
+	readAhead        []byte      // data that watch has read, for the reads to come
+	lastRead         []byte      // what the last Read has returned, in the buffer of net/http; see chunked.go
+	http2            atomic.Bool // the client speaks HTTP/2
 
 	tlsState *tls.ConnectionState // of a connection that speaks HTTP/2 over TLS; otherwise nil
 
-	arrivals *arrival.Conn               // nil if the connection is not tracked, and for the conn below TLS
-	aheadPin atomic.Pointer[arrival.Pin] // of the data in ahead
-	streams  newStreams
+	arrivals     *arrival.Conn               // nil if the connection is not tracked, and for the conn below TLS
+	readAheadPin atomic.Pointer[arrival.Pin] // of the data in ahead
+	streams      newStreams
 
-	unread  unread
+	tracker grantTracker
 	closing *sync.WaitGroup // of Close; nil for the conn below TLS, which has no answers
 }
 
 // maxAhead limits the bytes that a connection reads ahead while its request runs.
-const maxAhead = 16 << 10
+const maxReadAhead = 16 << 10
 
 // Read reads what watch has read ahead, and then from the inner Conn.
 func (c *conn) Read(p []byte) (int, error) {
-	if len(p) == 1 && !c.readTimed.Load() && !c.http2.Load() { // the background read: all others have a deadline, or more room
-		return c.watch(p)
+	if len(p) == 1 && !c.hasReadDeadline.Load() && !c.http2.Load() { // the background read: all others have a deadline, or more room
+		return c.backgroundRead(p)
 	}
-	if len(c.ahead) > 0 {
-		return c.take(p), nil
+	if len(c.readAhead) > 0 {
+		return c.takeReadAhead(p), nil
 	}
-	c.unpinAhead()
+	c.unpinReadAhead()
 	n, err := c.read(p)
 	if c.arrivals != nil && c.http2.Load() {
 		c.streams.scan(c.arrivals, p[:n])
 	}
-	c.noteRecent(p[:n])
+	c.recordRead(p[:n])
 	return n, err
 }
 
@@ -92,11 +92,11 @@ const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 // noteRecent sets recent. If net/http needs several reads for a header, as for the first one of a connection, they follow each other
 // in its buffer.
-func (c *conn) noteRecent(read []byte) {
-	if n := len(c.recent); n < cap(c.recent) && len(read) > 0 && &c.recent[:n+1][n] == &read[0] {
-		read = c.recent[:n+len(read)]
+func (c *conn) recordRead(read []byte) {
+	if n := len(c.lastRead); n < cap(c.lastRead) && len(read) > 0 && &c.lastRead[:n+1][n] == &read[0] {
+		read = c.lastRead[:n+len(read)]
 	}
-	c.recent = read
+	c.lastRead = read
 	if string(read) == http2Preface {
 		c.http2.Store(true)
 	}
@@ -105,36 +105,36 @@ func (c *conn) noteRecent(read []byte) {
 // watch is the read with which net/http notices, while a request runs, that the client has closed the connection. net/http reads
 // only one byte: if the client has sent anything after its request, such as the next one, a later close would go unnoticed. So
 // watch goes on reading, and keeps up to maxAhead bytes. net/http ends it with a deadline in the past.
-func (c *conn) watch(p []byte) (int, error) {
-	if len(c.ahead) == 0 {
-		c.unpinAhead()
+func (c *conn) backgroundRead(p []byte) (int, error) {
+	if len(c.readAhead) == 0 {
+		c.unpinReadAhead()
 	}
 	next := p
-	for len(c.ahead) < maxAhead {
+	for len(c.readAhead) < maxReadAhead {
 		n, err := c.read(next)
-		if n > 0 && c.aheadPin.Load() == nil {
-			c.aheadPin.Store(c.arrivals.Pin())
+		if n > 0 && c.readAheadPin.Load() == nil {
+			c.readAheadPin.Store(c.arrivals.Pin())
 		}
-		c.ahead = append(c.ahead, next[:n]...)
+		c.readAhead = append(c.readAhead, next[:n]...)
 		if err != nil {
 			return 0, err
 		}
 		if len(next) == 1 {
 			next = make([]byte, 512)
 		}
-		next = next[:min(len(next), maxAhead-len(c.ahead))]
+		next = next[:min(len(next), maxReadAhead-len(c.readAhead))]
 	}
-	return c.take(p), nil
+	return c.takeReadAhead(p), nil
 }
 
 // unpinAhead must be called when net/http has dealt with the data that watch has read.
-func (c *conn) unpinAhead() { c.aheadPin.Swap(nil).Release() }
+func (c *conn) unpinReadAhead() { c.readAheadPin.Swap(nil).Release() }
 
 // take moves data that was read ahead to p.
-func (c *conn) take(p []byte) int {
-	n := copy(p, c.ahead)
-	if c.ahead = c.ahead[n:]; len(c.ahead) == 0 {
-		c.ahead = nil
+func (c *conn) takeReadAhead(p []byte) int {
+	n := copy(p, c.readAhead)
+	if c.readAhead = c.readAhead[n:]; len(c.readAhead) == 0 {
+		c.readAhead = nil
 	}
 	return n
 }
@@ -143,24 +143,24 @@ func (c *conn) read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.Record(0, err)
 	if err != nil && err != io.EOF && !errors.Is(err, os.ErrDeadlineExceeded) {
-		c.cutOff.Store(true)
+		c.failed.Store(true)
 	}
 	return n, err
 }
 
 // SetReadDeadline sets the deadline of the running read, and of those to come.
 func (c *conn) SetReadDeadline(t time.Time) error {
-	c.readTimed.Store(!t.IsZero())
+	c.hasReadDeadline.Store(!t.IsZero())
 	return c.Conn.SetReadDeadline(t)
 }
 
 // Write writes p. If p is a refusal by net/http itself, it writes that in JSON.
 func (c *conn) Write(p []byte) (int, error) {
-	status := ownRefusal(p)
+	status := builtinErrorStatus(p)
 	if status == 0 {
 		return c.write(p)
 	}
-	if _, err := c.write(jsonRefusal(status, p, c.header)); err != nil {
+	if _, err := c.write(builtinErrorAsJSON(status, p, c.maxHeaderBytes)); err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -170,13 +170,13 @@ func (c *conn) Write(p []byte) (int, error) {
 // for each write would cost more than most writes. So the deadline of an earlier write stays, and when it has passed this write
 // gets a new one.
 func (c *conn) write(p []byte) (int, error) {
-	if !c.writeTimed {
+	if !c.hasWriteDeadline {
 		if err := c.renewWriteDeadline(); err != nil {
 			return 0, err
 		}
 	}
-	unsent := c.unread.unsent.Load()
-	if unsent && !c.unread.begin() {
+	unsent := c.tracker.unsent.Load()
+	if unsent && !c.tracker.beginWrite() {
 		return 0, net.ErrClosed
 	}
 	n, err := c.Conn.Write(p)
@@ -189,13 +189,13 @@ func (c *conn) write(p []byte) (int, error) {
 	}
 	c.Record(n, err)
 	if unsent {
-		c.unread.wrote(c, err)
+		c.tracker.endWrite(c, err)
 	}
 	return n, err
 }
 
 func (c *conn) renewWriteDeadline() error {
-	c.writeTimed = true
+	c.hasWriteDeadline = true
 	return c.Conn.SetWriteDeadline(time.Now().Add(WriteTimeout))
 }
 
@@ -220,7 +220,7 @@ func CloseWrite(c net.Conn) error {
 type connKey struct{}
 
 func withConn(ctx context.Context, c net.Conn) context.Context {
-	if secured, ok := c.(*secureConn); ok {
+	if secured, ok := c.(*tlsConn); ok {
 		c = &secured.conn
 	}
 	return context.WithValue(ctx, connKey{}, c)
@@ -228,14 +228,14 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 
 // UntilLost returns a context that ends with ctx, the context of a request. Its cause is lost if the connection has failed, and
 // that of ctx if the client has closed it. The function releases the context.
-func UntilLost(ctx context.Context, lost error) (context.Context, func()) {
+func WithFailureCause(ctx context.Context, lost error) (context.Context, func()) {
 	c, ok := ctx.Value(connKey{}).(*conn)
 	if !ok {
 		return ctx, func() {}
 	}
 	until, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	unhook := context.AfterFunc(ctx, func() {
-		if c.cutOff.Load() {
+		if c.failed.Load() {
 			cancel(lost)
 		} else {
 			cancel(context.Cause(ctx))

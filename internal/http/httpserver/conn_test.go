@@ -24,12 +24,12 @@ func TestClosedConnectionIsNoticedBehindMoreData(t *testing.T) {
 		{"closed at once", 0, true, io.EOF},
 		{"closed after a byte", 1, true, io.EOF},
 		{"closed after some", 5000, true, io.EOF},
-		{"closed with room for one more byte", maxAhead - 1, true, io.EOF},
-		{"as much as there is room for", maxAhead, true, nil},
-		{"more than there is room for", maxAhead + 5000, true, nil},
+		{"closed with room for one more byte", maxReadAhead - 1, true, io.EOF},
+		{"as much as there is room for", maxReadAhead, true, nil},
+		{"more than there is room for", maxReadAhead + 5000, true, nil},
 		{"open", 0, false, os.ErrDeadlineExceeded},
 		{"open after a byte", 1, false, os.ErrDeadlineExceeded},
-		{"open after some", maxAhead - 1, false, os.ErrDeadlineExceeded},
+		{"open after some", maxReadAhead - 1, false, os.ErrDeadlineExceeded},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestClosedConnectionIsNoticedBehindMoreData(t *testing.T) {
 // A client that does not read cannot occupy a goroutine for ever. One that reads in time
 // gets everything, however long ago the last write was.
 func TestWriteToClientThatDoesNotReadFails(t *testing.T) {
-	const unread = -1
+	const tracker = -1
 	for _, c := range []struct {
 		name       string
 		idle, read time.Duration // before the write, and from then until it is read
@@ -82,10 +82,10 @@ func TestWriteToClientThatDoesNotReadFails(t *testing.T) {
 	}{
 		{"read at once", 0, 0, 0},
 		{"read in time", 0, WriteTimeout, 0},
-		{"not read", 0, unread, 2 * WriteTimeout},
-		{"not read, later", WriteTimeout - time.Second, unread, WriteTimeout + time.Second},
+		{"not read", 0, tracker, 2 * WriteTimeout},
+		{"not read, later", WriteTimeout - time.Second, tracker, WriteTimeout + time.Second},
 		{"read in time after an hour", time.Hour, WriteTimeout - time.Second, 0},
-		{"not read after an hour", time.Hour, unread, WriteTimeout},
+		{"not read after an hour", time.Hour, tracker, WriteTimeout},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -106,7 +106,7 @@ func TestWriteToClientThatDoesNotReadFails(t *testing.T) {
 					t.Fatal(err)
 				}
 				go read(0, 2)
-				if c.read != unread {
+				if c.read != tracker {
 					go read(c.read, 3)
 				}
 				began := time.Now()

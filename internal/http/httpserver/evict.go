@@ -12,37 +12,37 @@ import (
 // its current phase. Idle clients therefore make room quickly for health probes, while distant
 // clients have the time to renew their locks.
 const (
-	maxRefusals = 128
+	maxOverflowConns = 128
 
 	// refusalTime is the minimum time for a client to send its first bytes. These follow the TCP
 	// handshake immediately, however distant the client is.
-	refusalTime = 100 * time.Millisecond
+	firstByteTime = 100 * time.Millisecond
 
 	// handshakeTime is the minimum time, after the first bytes, to complete the TLS handshake or the
 	// request header.
 	handshakeTime = time.Second
 
 	// spareTime is the minimum time for a request that extends or releases holds.
-	spareTime = 5 * time.Second
+	extendOrUnlockTime = 5 * time.Second
 )
 
 // refusals is the set of open connections beyond the limits.
-type refusals struct {
+type overflowSet struct {
 	changed chan struct{} // wakes add after a removal or a change of protectedUntil
 
 	mu   sync.Mutex
-	open []*refused
+	open []*overflowConn
 }
 
-func newRefusals() *refusals {
-	return &refusals{changed: make(chan struct{}, 1)}
+func newOverflowSet() *overflowSet {
+	return &overflowSet{changed: make(chan struct{}, 1)}
 }
 
 // refused is a connection beyond the limits.
-type refused struct {
+type overflowConn struct {
 	limitedConn
-	set     *refusals
-	tooMany string // which limit it exceeds
+	set      *overflowSet
+	exceeded string // which limit it exceeds
 
 	firstRead      time.Time // when the first bytes arrived; only the reading goroutine uses it
 	protectedUntil time.Time // the connection is not evicted before this time; guarded by set.mu
@@ -50,9 +50,9 @@ type refused struct {
 
 // add registers c. If all slots are taken, it blocks until a connection has been closed or can be
 // evicted. Only one goroutine may call it at a time.
-func (r *refusals) add(c net.Conn, tooMany string) *refused {
+func (r *overflowSet) add(c net.Conn, exceeded string) *overflowConn {
 	r.makeRoom()
-	added := &refused{set: r, tooMany: tooMany, protectedUntil: time.Now().Add(refusalTime)}
+	added := &overflowConn{set: r, exceeded: exceeded, protectedUntil: time.Now().Add(firstByteTime)}
 	added.limitedConn = limitedConn{c, func() { r.remove(added) }}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,7 +61,7 @@ func (r *refusals) add(c net.Conn, tooMany string) *refused {
 }
 
 // makeRoom returns when a slot is free.
-func (r *refusals) makeRoom() {
+func (r *overflowSet) makeRoom() {
 	for {
 		victim, wait := r.nextVictim()
 		if victim == nil {
@@ -80,25 +80,25 @@ func (r *refusals) makeRoom() {
 
 // nextVictim returns the connection whose protection ends first, and the time until then. It
 // returns nil if a slot is free.
-func (r *refusals) nextVictim() (*refused, time.Duration) {
+func (r *overflowSet) nextVictim() (*overflowConn, time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.open) < maxRefusals {
+	if len(r.open) < maxOverflowConns {
 		return nil, 0
 	}
-	victim := slices.MinFunc(r.open, func(a, b *refused) int { return a.protectedUntil.Compare(b.protectedUntil) })
+	victim := slices.MinFunc(r.open, func(a, b *overflowConn) int { return a.protectedUntil.Compare(b.protectedUntil) })
 	return victim, time.Until(victim.protectedUntil)
 }
 
 // remove frees the slot of c. It is idempotent.
-func (r *refusals) remove(c *refused) {
+func (r *overflowSet) remove(c *overflowConn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.open = slices.DeleteFunc(r.open, func(other *refused) bool { return other == c })
+	r.open = slices.DeleteFunc(r.open, func(other *overflowConn) bool { return other == c })
 	r.notify()
 }
 
-func (r *refusals) notify() {
+func (r *overflowSet) notify() {
 	select {
 	case r.changed <- struct{}{}:
 	default:
@@ -106,14 +106,14 @@ func (r *refusals) notify() {
 }
 
 // protect prevents the eviction of c for the duration d, counted from now.
-func (c *refused) protect(d time.Duration) {
+func (c *overflowConn) protect(d time.Duration) {
 	c.set.mu.Lock()
 	defer c.set.mu.Unlock()
 	c.protectedUntil = time.Now().Add(d)
 	c.set.notify()
 }
 
-func (c *refused) Read(p []byte) (int, error) {
+func (c *overflowConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 && c.firstRead.IsZero() {
 		c.firstRead = time.Now()
@@ -124,6 +124,6 @@ func (c *refused) Read(p []byte) (int, error) {
 
 // handshakeDone gives the client one more round trip to send its request, which it needs with TLS
 // 1.2. The duration of the handshake serves as the estimate of a round trip.
-func (c *refused) handshakeDone() {
-	c.protect(min(time.Since(c.firstRead), handshakeTime) + refusalTime)
+func (c *overflowConn) handshakeDone() {
+	c.protect(min(time.Since(c.firstRead), handshakeTime) + firstByteTime)
 }

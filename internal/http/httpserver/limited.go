@@ -17,7 +17,7 @@ import (
 type limitedListener struct {
 	net.Listener
 	server   *Server
-	refusals *refusals
+	overflow *overflowSet
 	logged   logs.Throttle // of refused connections
 }
 
@@ -26,7 +26,7 @@ func (s *Server) limited(l net.Listener) net.Listener {
 	if s.connections == nil {
 		return l
 	}
-	return &limitedListener{Listener: l, server: s, refusals: newRefusals(), logged: logs.Throttle{Interval: time.Minute}}
+	return &limitedListener{Listener: l, server: s, overflow: newOverflowSet(), logged: logs.Throttle{Interval: time.Minute}}
 }
 
 func (l *limitedListener) Accept() (net.Conn, error) {
@@ -34,37 +34,37 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	leave, tooMany := l.server.Enter(accepted.RemoteAddr().String())
-	if tooMany == "" {
-		return &limitedConn{accepted, leave}, nil
+	release, exceeded := l.server.AcquireConn(accepted.RemoteAddr().String())
+	if exceeded == "" {
+		return &limitedConn{accepted, release}, nil
 	}
 	if l.logged.Allow() {
-		l.server.log.Warn("connections are refused", "address", accepted.RemoteAddr().String(), "reason", tooMany)
+		l.server.log.Warn("connections are refused", "address", accepted.RemoteAddr().String(), "reason", exceeded)
 	}
-	return l.refusals.add(accepted, tooMany), nil
+	return l.overflow.add(accepted, exceeded), nil
 }
 
 // serveWithinLimits passes a request to the handler. It refuses those on a connection beyond the limits, except for health probes and
 // requests that extend or release holds.
 func (s *Server) serveWithinLimits(w http.ResponseWriter, r *http.Request) {
-	c := refusedConn(r.Context())
+	c := overflowConnOf(r.Context())
 	if c != nil {
 		w.Header().Set("Connection", "close") // HTTP/2 ends the connection after this answer, too
 	}
 	switch {
 	case c == nil || isProbe(r):
 		s.handler.ServeHTTP(w, r)
-	case isAboutHolds(r):
-		c.protect(spareTime)
+	case isExtendOrUnlock(r):
+		c.protect(extendOrUnlockTime)
 		s.handler.ServeHTTP(w, r)
 	default:
-		_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, DefaultHeader)) // otherwise curl does not read the answer
-		refusal := wire.OverLimit("connections: %s", c.tooMany)
+		_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, DefaultHeaderBytes)) // otherwise curl does not read the answer
+		e := wire.OverLimit("connections: %s", c.exceeded)
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("Retry-After", strconv.FormatInt(wire.RetryAfter(refusal), 10))
-		w.WriteHeader(wire.Status(refusal.Code))
-		_, _ = w.Write(append(wire.AppendError(nil, refusal), '\n'))
+		w.Header().Set("Retry-After", strconv.FormatInt(wire.RetryAfter(e), 10))
+		w.WriteHeader(wire.Status(e.Code))
+		_, _ = w.Write(append(wire.AppendError(nil, e), '\n'))
 	}
 }
 
@@ -75,27 +75,27 @@ func isProbe(r *http.Request) bool {
 }
 
 // isAboutHolds reports whether a request extends or releases holds. It is answered, so that a full server costs no running job its lock.
-func isAboutHolds(r *http.Request) bool {
+func isExtendOrUnlock(r *http.Request) bool {
 	return r.Method == http.MethodPost && (r.URL.Path == "/extend" || r.URL.Path == "/unlock")
 }
 
 // limitedConn counts until it is closed.
 type limitedConn struct {
 	net.Conn
-	leave func() // may be called more than once
+	release func() // may be called more than once
 }
 
 func (c *limitedConn) Close() error {
-	defer c.leave()
+	defer c.release()
 	return c.Conn.Close()
 }
 
 func (c *limitedConn) CloseWrite() error { return CloseWrite(c.Conn) }
 
 // refusedConn returns the connection of the request of ctx if it is beyond the limits, and nil otherwise.
-func refusedConn(ctx context.Context) *refused {
+func overflowConnOf(ctx context.Context) *overflowConn {
 	for c := ctx.Value(connKey{}); c != nil; {
-		if r, ok := c.(*refused); ok {
+		if r, ok := c.(*overflowConn); ok {
 			return r
 		}
 		wrapper, ok := c.(interface{ NetConn() net.Conn })

@@ -55,7 +55,7 @@ func full(t *testing.T) *memnet.Listener {
 func TestCrowdIsRefusedWithoutADelay(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, began := full(t), time.Now()
-		for i := range 3 * maxRefusals {
+		for i := range 3 * maxOverflowConns {
 			conn, err := l.Dial(t.Context())
 			if err != nil {
 				t.Fatal(err)
@@ -99,10 +99,10 @@ func TestExtensionIsAnsweredAlthoughAnotherClientWaits(t *testing.T) {
 		}
 		oldest := dial()
 		defer oldest.Close()
-		for range maxRefusals - 1 {
+		for range maxOverflowConns - 1 {
 			defer dial().Close()
 		}
-		time.Sleep(refusalTime / 2)
+		time.Sleep(firstByteTime / 2)
 		defer dial().Close()
 		synctest.Wait() // it is accepted, and waits
 		io.WriteString(oldest, "POST /extend HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\n{}")
@@ -116,7 +116,7 @@ func TestExtensionIsAnsweredAlthoughAnotherClientWaits(t *testing.T) {
 func TestHealthProbesAreAnsweredWhileManyClientsReconnect(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l := memnet.Listen("localhost")
-		s := New(healthy{}, Limits{Connections: 50, HeaderTime: time.Hour}, 1, slog.New(slog.DiscardHandler))
+		s := New(healthy{}, Limits{Connections: 50, HeaderTimeout: time.Hour}, 1, slog.New(slog.DiscardHandler))
 		served := make(chan error, 1)
 		go func() { served <- s.Serve(l) }()
 		ctx, stop := context.WithCancel(t.Context())
@@ -181,7 +181,7 @@ func fullWithTLS(t *testing.T) (*memnet.Listener, *tls.Config) {
 	client.RootCAs.AppendCertsFromPEM(ca.Cert)
 
 	l := memnet.Listen("localhost")
-	s := New(healthy{}, Limits{Connections: 1, HeaderTime: time.Hour}, 1, slog.New(slog.DiscardHandler))
+	s := New(healthy{}, Limits{Connections: 1, HeaderTimeout: time.Hour}, 1, slog.New(slog.DiscardHandler))
 	served := make(chan error, 1)
 	go func() {
 		served <- s.ServeTLS(l, &tls.Config{Certificates: []tls.Certificate{certificate}, SessionTicketsDisabled: true})
@@ -248,9 +248,9 @@ func TestFullServerServesRenewalsFromDistantClients(t *testing.T) {
 		clients   int
 		roundTrip time.Duration
 	}{
-		{"fewer clients than slots", tls.VersionTLS13, maxRefusals - 1, 3 * time.Second},
-		{"more clients than slots", tls.VersionTLS13, maxRefusals + 20, 400 * time.Millisecond},
-		{"more clients than slots with TLS 1.2", tls.VersionTLS12, maxRefusals + 20, 400 * time.Millisecond},
+		{"fewer clients than slots", tls.VersionTLS13, maxOverflowConns - 1, 3 * time.Second},
+		{"more clients than slots", tls.VersionTLS13, maxOverflowConns + 20, 400 * time.Millisecond},
+		{"more clients than slots with TLS 1.2", tls.VersionTLS12, maxOverflowConns + 20, 400 * time.Millisecond},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -274,7 +274,7 @@ func TestFullServerServesRenewalsFromDistantClients(t *testing.T) {
 func TestIdleTLSConnectionsMakeRoomForAHealthProbe(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, config := fullWithTLS(t)
-		for range maxRefusals {
+		for range maxOverflowConns {
 			raw, err := l.Dial(t.Context())
 			if err != nil {
 				t.Fatal(err)
@@ -288,8 +288,8 @@ func TestIdleTLSConnectionsMakeRoomForAHealthProbe(t *testing.T) {
 		if err := requestOverTLS(t.Context(), l, config, 0, "GET /healthz"); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(began); took > refusalTime {
-			t.Errorf("the probe took %v, want at most %v", took, refusalTime)
+		if took := time.Since(began); took > firstByteTime {
+			t.Errorf("the probe took %v, want at most %v", took, firstByteTime)
 		}
 	})
 }

@@ -13,9 +13,9 @@ import (
 type Limiter struct {
 	maxTotal, maxPerAddress int // zero is no limit
 
-	mu sync.Mutex
-	n  int
-	of map[netip.Prefix]int
+	mu         sync.Mutex
+	total      int
+	perAddress map[netip.Prefix]int
 }
 
 // NewLimiter returns a limiter; nil if there is nothing to limit. Zero is no limit.
@@ -23,12 +23,12 @@ func NewLimiter(maxTotal, maxPerAddress int) *Limiter {
 	if maxTotal == 0 && maxPerAddress == 0 {
 		return nil
 	}
-	return &Limiter{maxTotal: maxTotal, maxPerAddress: maxPerAddress, of: map[netip.Prefix]int{}}
+	return &Limiter{maxTotal: maxTotal, maxPerAddress: maxPerAddress, perAddress: map[netip.Prefix]int{}}
 }
 
 // Enter counts a connection from an address, or says which limit it would exceed.
 // Leave must be called when the connection has ended.
-func (l *Limiter) Enter(from string) (leave func(), tooMany string) {
+func (l *Limiter) Acquire(from string) (release func(), exceeded string) {
 	if l == nil {
 		return func() {}, ""
 	}
@@ -37,22 +37,24 @@ func (l *Limiter) Enter(from string) (leave func(), tooMany string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.maxTotal > 0 && l.n >= l.maxTotal:
-		return nil, fmt.Sprintf("%d are open; more are not allowed", l.n)
-	case l.maxPerAddress > 0 && l.of[address] >= l.maxPerAddress:
-		return nil, fmt.Sprintf("%d of your address are open; more are not allowed", l.of[address])
+	case l.maxTotal > 0 && l.total >= l.maxTotal:
+		return nil, fmt.Sprintf("%d are open; more are not allowed", l.total)
+	case l.maxPerAddress > 0 && l.perAddress[address] >= l.maxPerAddress:
+		return nil, fmt.Sprintf("%d of your address are open; more are not allowed", l.perAddress[address])
 	}
-	l.n++
-	l.of[address]++
+	l.total++
+	l.perAddress[address]++
 	return sync.OnceFunc(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.n--
-		if l.of[address]--; l.of[address] == 0 {
-			delete(l.of, address)
+		l.total--
+		if l.perAddress[address]--; l.perAddress[address] == 0 {
+			delete(l.perAddress, address)
 		}
 	}), ""
 }
 
 // Enter counts a connection of another server in the limits of this one, as [Limiter.Enter] does.
-func (s *Server) Enter(from string) (leave func(), tooMany string) { return s.connections.Enter(from) }
+func (s *Server) AcquireConn(from string) (release func(), exceeded string) {
+	return s.connections.Acquire(from)
+}

@@ -14,11 +14,11 @@ import (
 // does so in one write to the connection, and conn replaces that text by JSON, like that of all other refusals.
 
 // ownHeader is in every refusal that net/http writes by itself. An answer of a Handler has a Date as well.
-var ownHeader = []byte("\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n")
+var builtinErrorHeader = []byte("\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n")
 
 // ownRefusal returns the status of p if p is a refusal by net/http itself, and zero otherwise. It compares the whole of p: a
 // later part of an answer can begin with any text that a client has put into a note.
-func ownRefusal(p []byte) int {
+func builtinErrorStatus(p []byte) int {
 	const line = "HTTP/1.1 400 "
 	if len(p) < len(line) || string(p[:7]) != "HTTP/1." {
 		return 0
@@ -29,7 +29,7 @@ func ownRefusal(p []byte) int {
 		return 0
 	}
 	reason, rest := p[9:end], p[end:]
-	switch body, own := bytes.CutPrefix(rest, ownHeader); {
+	switch body, own := bytes.CutPrefix(rest, builtinErrorHeader); {
 	case own && (bytes.Equal(body, reason) || string(body) == "Unsupported transfer encoding"):
 		return status
 	// net/http refuses an Expect header that it does not support without a body. No Handler answers with this status.
@@ -41,23 +41,23 @@ func ownRefusal(p []byte) int {
 
 var endOfHeader = []byte("\r\n\r\n")
 
-func jsonRefusal(status int, p []byte, header int) []byte {
-	refusal := &holdfast.Error{Code: holdfast.CodeInvalid}
+func builtinErrorAsJSON(status int, p []byte, maxHeaderBytes int) []byte {
+	e := &holdfast.Error{Code: holdfast.CodeInvalid}
 	switch status {
 	case http.StatusRequestHeaderFieldsTooLarge:
-		refusal.Code = holdfast.CodeTooLarge
-		refusal.Message = fmt.Sprintf("header: larger than %d bytes", header)
+		e.Code = holdfast.CodeTooLarge
+		e.Message = fmt.Sprintf("header: larger than %d bytes", maxHeaderBytes)
 	case http.StatusNotImplemented:
-		refusal.Message = "Transfer-Encoding: only chunked is understood"
+		e.Message = "Transfer-Encoding: only chunked is understood"
 	case http.StatusHTTPVersionNotSupported:
-		refusal.Message = "only HTTP/1.0 and HTTP/1.1 are understood"
+		e.Message = "only HTTP/1.0 and HTTP/1.1 are understood"
 	case http.StatusExpectationFailed:
-		refusal.Message = "Expect: only 100-continue is understood"
+		e.Message = "Expect: only 100-continue is understood"
 	default:
-		refusal.Message = "malformed HTTP request"
+		e.Message = "malformed HTTP request"
 		if _, detail, ok := bytes.Cut(p[:bytes.IndexByte(p, '\r')], []byte(": ")); ok {
-			refusal.Message += ": " + string(detail)
+			e.Message += ": " + string(detail)
 		}
 	}
-	return wire.RawHTTPError(status, refusal)
+	return wire.RawHTTPError(status, e)
 }

@@ -23,12 +23,12 @@ var Protocols = []string{"h2", "http/1.1"}
 // ServeTLS is Serve over TLS, with HTTP/2. The config should offer Protocols.
 func (s *Server) ServeTLS(l net.Listener, config *tls.Config) error {
 	s.handler.Begin(l.Addr(), config)
-	return s.serve(newSecureListener(s.limited(l), config, s))
+	return s.serve(newTLSListener(s.limited(l), config, s))
 }
 
 // secureListener returns connections after their TLS handshake. If net/http did the
 // handshake, there could be no conn between TLS and HTTP/1.
-type secureListener struct {
+type tlsListener struct {
 	net.Listener
 	config *tls.Config
 	server *Server
@@ -42,15 +42,15 @@ type secureListener struct {
 	logged logs.Throttle // of failed handshakes
 }
 
-func newSecureListener(l net.Listener, config *tls.Config, server *Server) *secureListener {
-	s := &secureListener{Listener: l, config: config, server: server, ready: make(chan net.Conn), failed: make(chan error)}
+func newTLSListener(l net.Listener, config *tls.Config, server *Server) *tlsListener {
+	s := &tlsListener{Listener: l, config: config, server: server, ready: make(chan net.Conn), failed: make(chan error)}
 	s.ctx, s.close = context.WithCancel(context.Background())
 	s.running.Go(s.accept)
 	return s
 }
 
 // accept takes connections. Each has its handshake in its own goroutine, so that a slow client does not delay the others.
-func (s *secureListener) accept() {
+func (s *tlsListener) accept() {
 	for s.ctx.Err() == nil {
 		raw, err := s.Listener.Accept()
 		if err != nil {
@@ -64,14 +64,14 @@ func (s *secureListener) accept() {
 	}
 }
 
-func (s *secureListener) handshake(raw net.Conn) {
+func (s *tlsListener) handshake(raw net.Conn) {
 	defer func() {
 		if value := recover(); value != nil { // net/http recovers the panics of later requests
 			s.server.log.Error("a TLS handshake panicked", "panic", value, "stack", string(debug.Stack()))
 			raw.Close()
 		}
 	}()
-	ctx, cancel := context.WithTimeout(s.ctx, s.server.limits.HeaderTime)
+	ctx, cancel := context.WithTimeout(s.ctx, s.server.limits.HeaderTimeout)
 	defer cancel()
 	secured := tls.Server(&conn{Conn: raw}, s.config)
 	if err := secured.HandshakeContext(ctx); err != nil {
@@ -79,7 +79,7 @@ func (s *secureListener) handshake(raw net.Conn) {
 		raw.Close()
 		return
 	}
-	if overLimit, ok := raw.(*refused); ok {
+	if overLimit, ok := raw.(*overflowConn); ok {
 		overLimit.handshakeDone()
 	}
 	ready := s.overTLS(secured)
@@ -95,9 +95,9 @@ func (s *secureListener) handshake(raw net.Conn) {
 // net/http would read HTTP/2 directly from a *tls.Conn, so that no conn could see the frames. It
 // therefore gets a connection that looks unencrypted, on which it recognizes HTTP/2 by the preface.
 // serveHTTP restores the TLS state of the requests.
-func (s *secureListener) overTLS(secured *tls.Conn) net.Conn {
-	c := &secureConn{secured: secured}
-	c.Conn, c.header, c.closing, c.arrivals = secured, s.server.limits.Header, &s.server.closing, arrival.Of(secured)
+func (s *tlsListener) overTLS(secured *tls.Conn) net.Conn {
+	c := &tlsConn{secured: secured}
+	c.Conn, c.maxHeaderBytes, c.closing, c.arrivals = secured, s.server.limits.HeaderBytes, &s.server.closing, arrival.Of(secured)
 	state := secured.ConnectionState()
 	if state.NegotiatedProtocol != "h2" {
 		return c
@@ -108,7 +108,7 @@ func (s *secureListener) overTLS(secured *tls.Conn) net.Conn {
 
 // handshakeFailed logs the error, at most once a second. A client that does not speak TLS gets an answer that says so: it is likely to
 // speak HTTP.
-func (s *secureListener) handshakeFailed(raw net.Conn, err error) {
+func (s *tlsListener) handshakeFailed(raw net.Conn, err error) {
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
 		raw.SetWriteDeadline(time.Now().Add(time.Second))
 		raw.Write(wire.RawHTTPError(http.StatusBadRequest, holdfast.Invalid("this port speaks TLS: ask https://")))
@@ -119,7 +119,7 @@ func (s *secureListener) handshakeFailed(raw net.Conn, err error) {
 }
 
 // Accept waits for the next connection with a complete handshake.
-func (s *secureListener) Accept() (net.Conn, error) {
+func (s *tlsListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-s.ready:
 		return c, nil
@@ -131,7 +131,7 @@ func (s *secureListener) Accept() (net.Conn, error) {
 }
 
 // Close accepts no more connections, and closes those that are still in their handshake.
-func (s *secureListener) Close() error {
+func (s *tlsListener) Close() error {
 	err := s.Listener.Close()
 	s.close()
 	s.running.Wait()
@@ -140,10 +140,10 @@ func (s *secureListener) Close() error {
 
 // secureConn is a connection of HTTP/1 over TLS. There is one conn on each side of TLS: the outer one, embedded here, sees the
 // refusals of net/http in plain text; the inner one sets the write deadlines.
-type secureConn struct {
+type tlsConn struct {
 	conn
 	secured *tls.Conn
 }
 
 // ConnectionState is how net/http gets the client's certificate.
-func (c *secureConn) ConnectionState() tls.ConnectionState { return c.secured.ConnectionState() }
+func (c *tlsConn) ConnectionState() tls.ConnectionState { return c.secured.ConnectionState() }

@@ -26,7 +26,7 @@ const (
 	idleTimeout = 2 * time.Minute
 
 	// DefaultHeader is the default of Limits.Header.
-	DefaultHeader = 64 << 10
+	DefaultHeaderBytes = 64 << 10
 
 	// headerSlack is by how much net/http lets a header exceed MaxHeaderBytes.
 	headerSlack = 4 << 10
@@ -34,12 +34,12 @@ const (
 
 // Limits limit the resources of a server that clients may use. Zero means no limit, unless a default is given.
 type Limits struct {
-	Connections          int // open at the same time
-	ConnectionsOfAddress int // open at the same time from one address; see auth.ClientNetwork
+	Connections           int // open at the same time
+	ConnectionsPerAddress int // open at the same time from one address; see auth.ClientNetwork
 
-	Header      int           // bytes in the header of a request; 64 KiB by default, more than 4 KiB in any case
-	HeaderTime  time.Duration // for a client to send the header, or to complete the TLS handshake; 10 s by default
-	RequestTime time.Duration // for a client to send the whole request; 10 s by default
+	HeaderBytes    int           // bytes in the header of a request; 64 KiB by default, more than 4 KiB in any case
+	HeaderTimeout  time.Duration // for a client to send the header, or to complete the TLS handshake; 10 s by default
+	RequestTimeout time.Duration // for a client to send the whole request; 10 s by default
 }
 
 type Handler interface {
@@ -67,20 +67,20 @@ type Server struct {
 
 // New returns a server that Serve starts. A client may have at most maxStreams requests open on one connection of HTTP/2.
 func New(handler Handler, limits Limits, maxStreams int, logger *slog.Logger) *Server {
-	limits.Header = cmp.Or(limits.Header, DefaultHeader)
-	limits.HeaderTime = cmp.Or(limits.HeaderTime, readTimeout)
-	limits.RequestTime = cmp.Or(limits.RequestTime, readTimeout)
+	limits.HeaderBytes = cmp.Or(limits.HeaderBytes, DefaultHeaderBytes)
+	limits.HeaderTimeout = cmp.Or(limits.HeaderTimeout, readTimeout)
+	limits.RequestTimeout = cmp.Or(limits.RequestTimeout, readTimeout)
 	s := &Server{
 		handler:     handler,
-		connections: NewLimiter(limits.Connections, limits.ConnectionsOfAddress),
+		connections: NewLimiter(limits.Connections, limits.ConnectionsPerAddress),
 		limits:      limits,
 		log:         logger,
 		http: &http.Server{
-			ReadHeaderTimeout: limits.HeaderTime,
-			ReadTimeout:       limits.RequestTime,
-			WriteTimeout:      limits.RequestTime + WriteTimeout, // over HTTP/2; see conn.SetWriteDeadline
+			ReadHeaderTimeout: limits.HeaderTimeout,
+			ReadTimeout:       limits.RequestTimeout,
+			WriteTimeout:      limits.RequestTimeout + WriteTimeout, // over HTTP/2; see conn.SetWriteDeadline
 			IdleTimeout:       idleTimeout,
-			MaxHeaderBytes:    max(1, limits.Header-headerSlack),
+			MaxHeaderBytes:    max(1, limits.HeaderBytes-headerSlack),
 			ConnContext:       withConn,
 			ErrorLog:          errorLog(logger),
 			Protocols:         new(http.Protocols),
@@ -120,7 +120,7 @@ func errorLog(logger *slog.Logger) *log.Logger {
 // Requests may still be running at that moment: wait until Shutdown returns.
 func (s *Server) Serve(l net.Listener) error {
 	s.handler.Begin(l.Addr(), nil)
-	return s.serve(listener{s.limited(l), s.limits.Header, &s.closing})
+	return s.serve(listener{s.limited(l), s.limits.HeaderBytes, &s.closing})
 }
 
 // serve accepts connections from l, which must be of type conn or secureConn.

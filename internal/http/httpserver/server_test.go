@@ -58,7 +58,7 @@ func TestPanicInHandshakeEndsOnlyItsConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := New(healthy{}, Limits{HeaderTime: time.Minute}, 1, slog.New(slog.DiscardHandler))
+	s := New(healthy{}, Limits{HeaderTimeout: time.Minute}, 1, slog.New(slog.DiscardHandler))
 	served := make(chan error, 1)
 	go func() {
 		served <- s.ServeTLS(l, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { panic("on purpose") }})

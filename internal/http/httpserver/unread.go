@@ -14,32 +14,32 @@ import (
 // RevokeIfUnread lets revoke be called if the answer to the request of ctx, which has a grant, does not reach the client. It
 // must be called before the answer is written. Over HTTP/2, where no client closes its sending side alone, it returns false
 // if the client has gone already; then revoke is not called.
-func RevokeIfUnread(ctx context.Context, revoke func(delivery.Grant), grant delivery.Grant) bool {
-	c, unread := unreadOf(ctx)
-	if unread != nil {
-		unread.add(c, revoke, grant)
+func RevokeIfUndelivered(ctx context.Context, revoke func(delivery.Grant), grant delivery.Grant) bool {
+	c, tracker := trackerOf(ctx)
+	if tracker != nil {
+		tracker.add(c, revoke, grant)
 		return true
 	}
 	return c == nil || ctx.Err() == nil && !hangup.Ended(c)
 }
 
 // HasEnded reports whether the client has closed its sending side after the request of ctx, over HTTP/1.
-func HasEnded(ctx context.Context) bool {
-	c, unread := unreadOf(ctx)
-	return unread != nil && hangup.Ended(c)
+func ClientHalfClosed(ctx context.Context) bool {
+	c, tracker := trackerOf(ctx)
+	return tracker != nil && hangup.Ended(c)
 }
 
 // unreadOf returns the connection of a request, and its unread answers, which are nil over HTTP/2.
-func unreadOf(ctx context.Context) (net.Conn, *unread) {
+func trackerOf(ctx context.Context) (net.Conn, *grantTracker) {
 	c, _ := ctx.Value(connKey{}).(net.Conn)
 	if one, ok := c.(*conn); ok && !one.http2.Load() {
-		return c, &one.unread
+		return c, &one.tracker
 	}
 	return c, nil
 }
 
 // unread has the answers with a grant that the client may not have received.
-type unread struct {
+type grantTracker struct {
 	unsent atomic.Bool // the last of them has not been written
 
 	mu       sync.Mutex
@@ -50,7 +50,7 @@ type unread struct {
 	settling bool // a goroutine finds out what was received, and then closes the connection
 }
 
-func (u *unread) add(c net.Conn, revoke func(delivery.Grant), grant delivery.Grant) {
+func (u *grantTracker) add(c net.Conn, revoke func(delivery.Grant), grant delivery.Grant) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.grants.Prune(c)
@@ -61,7 +61,7 @@ func (u *unread) add(c net.Conn, revoke func(delivery.Grant), grant delivery.Gra
 
 // begin must be called before a write while an answer is unsent, and wrote after it. It returns false if the connection
 // has been closed: then its grants may have been revoked already, and the client must not read them.
-func (u *unread) begin() bool {
+func (u *grantTracker) beginWrite() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.writing = !u.closed
@@ -69,7 +69,7 @@ func (u *unread) begin() bool {
 }
 
 // wrote ends a write that began with begin.
-func (u *unread) wrote(c net.Conn, err error) {
+func (u *grantTracker) endWrite(c net.Conn, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.writing = false
@@ -86,9 +86,9 @@ func (u *unread) wrote(c net.Conn, err error) {
 // at the same time. Both calls return only once c.closing counts what is left to do.
 func (c *conn) Close() error {
 	c.arrivals.Suspend() // the socket may stay open for a while, but no further request is read
-	c.unpinAhead()
+	c.unpinReadAhead()
 	c.streams.close()
-	u := &c.unread
+	u := &c.tracker
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	again := u.closed
@@ -108,7 +108,7 @@ func (c *conn) Close() error {
 		c.closing.Go(func() {
 			defer c.Conn.Close()
 			if hangup.Ended(c) {
-				c.awaitEnd()
+				c.readUntilEOF()
 			}
 			for _, grant := range grants.Undelivered(hangup.Received(c)) {
 				revoke(grant)
@@ -122,7 +122,7 @@ func (c *conn) Close() error {
 }
 
 // awaitEnd reads up to the end of file or the reset that has arrived: [hangup.Received] has to know which.
-func (c *conn) awaitEnd() {
+func (c *conn) readUntilEOF() {
 	c.Conn.SetReadDeadline(time.Now().Add(hangup.ReceiptTime))
 	for buffer := make([]byte, 512); ; {
 		if _, err := c.read(buffer); err != nil {

@@ -117,7 +117,7 @@ func TestGrantIsRevokedOnceAlthoughTheConnectionIsClosedTwice(t *testing.T) {
 			client, server := connect(t)
 			var revoked atomic.Int32
 			c := &conn{Conn: server, closing: new(sync.WaitGroup)}
-			test.run(t, client, c, func() { c.unread.add(c, func(delivery.Grant) { revoked.Add(1) }, delivery.Grant{UID: "u"}) })
+			test.run(t, client, c, func() { c.tracker.add(c, func(delivery.Grant) { revoked.Add(1) }, delivery.Grant{UID: "u"}) })
 			c.Close()
 			began := time.Now()
 			c.closing.Wait()

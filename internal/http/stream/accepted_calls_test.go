@@ -57,7 +57,7 @@ func TestLimitOnAcceptedCalls(t *testing.T) {
 	s := openOver(t, service, api.Options{})
 	c := s.OpenStream()
 	const atOnce = 1024
-	for i := 0; i < stream.MaxUnderWay; i += atOnce {
+	for i := 0; i < stream.MaxInFlight; i += atOnce {
 		var message strings.Builder
 		for id := i + 1; id <= i+atOnce; id++ {
 			fmt.Fprintf(&message, `,{"id":%d,"op":"lock","uid":"u","keys":"a"}`, id)
@@ -67,7 +67,7 @@ func TestLimitOnAcceptedCalls(t *testing.T) {
 	c.Send(`{"id":5000,"op":"lock","uid":"u","keys":"a"}`)
 	c.Next().WantBody(`{"id":5000,"status":429,"retry_after":1,"error":"limit","message":"too many requests are in flight on this connection","busy":true}`)
 	close(service.proceed)
-	for range stream.MaxUnderWay {
+	for range stream.MaxInFlight {
 		c.Next().WantStatus(200)
 	}
 }
@@ -76,7 +76,7 @@ func TestLimitOnAcceptedCalls(t *testing.T) {
 func TestAcceptedCallsCountAsInFlight(t *testing.T) {
 	service := delayedLocks{servicetest.Pipelined{Store: openStore(t)}, make(chan struct{})}
 	close(service.proceed)
-	s := openOver(t, service, api.Options{Limits: api.Limits{Calls: calls.Limits{UnderWay: 100}}})
+	s := openOver(t, service, api.Options{Limits: api.Limits{Calls: calls.Limits{MaxInFlight: 100}}})
 	version := s.Lock("u", "a")
 	c := s.OpenStream()
 	for _, request := range []string{
@@ -89,7 +89,7 @@ func TestAcceptedCallsCountAsInFlight(t *testing.T) {
 		c.Send(`{"id":2,` + request + `}`)
 		c.Next()
 		apitest.Eventually(t, func() string {
-			if n := s.handler.Stats().UnderWay; n != 0 {
+			if n := s.handler.Stats().InFlight; n != 0 {
 				return fmt.Sprintf("%d calls are in flight after %s, want 0", n, request)
 			}
 			return ""

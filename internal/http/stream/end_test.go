@@ -113,7 +113,7 @@ func TestStreamIsClosedAfterItsLastAnswer(t *testing.T) {
 
 func TestCallsOfALostStreamEndWithTheCauseLost(t *testing.T) {
 	lost := errors.New("lost")
-	for want, options := range map[error]api.Options{lost: {Lost: lost}, withdrawal.ErrDisconnected: {}} {
+	for want, options := range map[error]api.Options{lost: {FailureCause: lost}, withdrawal.ErrDisconnected: {}} {
 		service := controlledLock{openStore(t), make(chan context.Context, 1), make(chan error)}
 		s := openOver(t, service, options)
 		c := s.OpenStream()

@@ -45,7 +45,7 @@ func openOver(t testing.TB, service storeapi.Store, options api.Options) *testSe
 
 // eachWay runs a test with a service that answers at once, one that accepts calls in order, and one that does neither.
 func eachWay(t *testing.T, test func(t *testing.T, s *testServer), change ...func(*api.Options)) {
-	for name, wrap := range servicetest.Ways {
+	for name, wrap := range servicetest.CallStyles {
 		options := api.Options{NonBlocking: name == "non-blocking"}
 		for _, change := range change {
 			change(&options)
@@ -55,7 +55,7 @@ func eachWay(t *testing.T, test func(t *testing.T, s *testServer), change ...fun
 }
 
 // inMemory runs a test with a server over a memory store, in virtual time.
-func inMemory(t *testing.T, options api.Options, test func(t *testing.T, service storeapi.Store, m *apitest.Memory)) {
+func inMemory(t *testing.T, options api.Options, test func(t *testing.T, service storeapi.Store, m *apitest.MemoryServer)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()
@@ -66,7 +66,7 @@ func inMemory(t *testing.T, options api.Options, test func(t *testing.T, service
 	})
 }
 
-func serveInMemory(t *testing.T, service storeapi.Store, options api.Options) (*api.Handler, *apitest.Memory) {
+func serveInMemory(t *testing.T, service storeapi.Store, options api.Options) (*api.Handler, *apitest.MemoryServer) {
 	options.Logger = slog.New(slog.DiscardHandler)
 	handler := api.New(service, options)
 	return handler, apitest.ServeInMemory(t, api.NewServer(handler))

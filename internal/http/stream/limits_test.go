@@ -45,13 +45,13 @@ func (s *testServer) fillStream() *apitest.Stream {
 	c := s.OpenStream()
 	s.Lock("u", "a")
 	var message strings.Builder
-	for i := range stream.MaxUnderWay {
+	for i := range stream.MaxInFlight {
 		fmt.Fprintf(&message, `,{"id":%d,"op":"lock","uid":"u%d","keys":"a","wait":3600000}`, i+1, i)
 	}
 	c.Send("[" + message.String()[1:] + "]")
 	apitest.Eventually(s.T, func() string {
-		if n := len(s.Waiters("a")); n != stream.MaxUnderWay {
-			return fmt.Sprintf("%d wait, want %d", n, stream.MaxUnderWay)
+		if n := len(s.Waiters("a")); n != stream.MaxInFlight {
+			return fmt.Sprintf("%d wait, want %d", n, stream.MaxInFlight)
 		}
 		return ""
 	})

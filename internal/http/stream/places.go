@@ -10,7 +10,7 @@ import "net/http"
 // HeaderKeepPlace is in the upgrade request, or in a lock request over HTTP, of a client that wants to keep its positions.
 const HeaderKeepPlace = "Holdfast-Keep-Place"
 
-func KeepsPlace(header http.Header) bool {
+func WantsKeepPlace(header http.Header) bool {
 	value := header[HeaderKeepPlace]
 	return len(value) > 0 && value[0] == "true"
 }

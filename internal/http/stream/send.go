@@ -14,16 +14,16 @@ import (
 )
 
 // answers are the text of a JSON array without its closing bracket.
-type answers struct {
+type responseBatch struct {
 	text   []byte
 	count  int
 	grants []delivery.Grant // in the answers
 }
 
-var scratch = sync.Pool{New: func() any { return new(answers) }}
+var batchPool = sync.Pool{New: func() any { return new(responseBatch) }}
 
 // next begins another answer, which the caller appends to text.
-func (a *answers) next() {
+func (a *responseBatch) next() {
 	if a.count == 0 {
 		a.text, a.grants = append(a.text[:0], '['), a.grants[:0]
 	} else {
@@ -33,18 +33,18 @@ func (a *answers) next() {
 }
 
 // undo removes the answer that next has begun.
-func (a *answers) undo() {
+func (a *responseBatch) undo() {
 	a.text = a.text[:len(a.text)-1]
 	a.count--
 }
 
-func (a *answers) refuse(id uint64, refusal *holdfast.Error) {
+func (a *responseBatch) addError(id uint64, e *holdfast.Error) {
 	a.next()
-	a.text = wire.AppendErrorResponse(a.text, id, refusal)
+	a.text = wire.AppendErrorResponse(a.text, id, e)
 }
 
 // take moves all answers in others to a.
-func (a *answers) take(others *answers) {
+func (a *responseBatch) moveFrom(others *responseBatch) {
 	if a.count == 0 {
 		*a, *others = *others, *a
 		return
@@ -58,7 +58,7 @@ func (a *answers) take(others *answers) {
 }
 
 // message returns the text to send: a single answer, or an array.
-func (a *answers) message() []byte {
+func (a *responseBatch) message() []byte {
 	if a.count == 1 {
 		return a.text[1:]
 	}
@@ -68,7 +68,7 @@ func (a *answers) message() []byte {
 // send sends the answers in a, and empties it. If another goroutine is writing, that goroutine
 // sends them, and send returns at once, unless too much is unsent. done has the ids of the
 // calls that the answers end; there are none if the reader has carried them out.
-func (s *Stream) send(a *answers, done ...uint64) {
+func (s *Stream) send(a *responseBatch, done ...uint64) {
 	if a.count == 0 {
 		return
 	}
@@ -81,12 +81,12 @@ func (s *Stream) send(a *answers, done ...uint64) {
 		delete(s.calls, id)
 	}
 	if s.closed {
-		s.unread.Add(delivery.Unsent, a.grants...)
+		s.ledger.Add(delivery.Unsent, a.grants...)
 		a.count = 0
 		s.changed.Broadcast()
 		return
 	}
-	s.unsent.take(a)
+	s.unsent.moveFrom(a)
 	if s.writing {
 		return
 	}
@@ -118,7 +118,7 @@ func (s *Stream) collect() {
 func (s *Stream) write() {
 	for s.unsent.count > 0 && !s.closed {
 		sending := s.unsent
-		s.unsent = answers{}
+		s.unsent = responseBatch{}
 		s.changed.Broadcast()
 		s.mu.Unlock()
 		message := sending.message()
@@ -130,13 +130,13 @@ func (s *Stream) write() {
 			end = delivery.Unsent
 		}
 		if err != nil || s.server.options.Requests != nil {
-			s.unread.Add(end, sending.grants...)
+			s.ledger.Add(end, sending.grants...)
 		}
 		if err == nil && !s.closed {
-			s.unread.Prune(conn)
+			s.ledger.Prune(conn)
 		}
-		if s.unsent.count == 0 && cap(sending.text) <= keptBuffer {
-			s.unsent = answers{text: sending.text[:0], grants: sending.grants[:0]} // to use their memory again
+		if s.unsent.count == 0 && cap(sending.text) <= maxReusedBuffer {
+			s.unsent = responseBatch{text: sending.text[:0], grants: sending.grants[:0]} // to use their memory again
 		}
 		if err != nil {
 			s.closed = true

@@ -16,10 +16,10 @@ type Options struct {
 	Counters *calls.Counters
 
 	// Lost is the cause with which the contexts of calls end when their connection ends; nil means withdrawal.ErrDisconnected.
-	Lost error
+	DisconnectCause error
 
 	// Undelivered revokes a grant whose answer did not reach the client.
-	Undelivered func(delivery.Grant)
+	RevokeUndelivered func(delivery.Grant)
 
 	// Requests has the lock requests that clients can withdraw. Nil means that requests come from another node: they cannot be
 	// named, and a grant whose answer was sent counts as delivered.
@@ -42,44 +42,44 @@ type Server struct {
 }
 
 func New(options Options) *Server {
-	if options.Lost == nil {
-		options.Lost = withdrawal.ErrDisconnected
+	if options.DisconnectCause == nil {
+		options.DisconnectCause = withdrawal.ErrDisconnected
 	}
 	return &Server{options: options, open: map[*Stream]struct{}{}}
 }
 
 // Run serves the connection until it has ended, and all its calls.
 func (s *Stream) Run() {
-	all := s.server
-	all.mu.Lock()
-	all.open[s] = struct{}{}
-	all.running.Add(1)
-	all.mu.Unlock()
+	srv := s.server
+	srv.mu.Lock()
+	srv.open[s] = struct{}{}
+	srv.running.Add(1)
+	srv.mu.Unlock()
 	defer func() {
-		all.mu.Lock()
-		defer all.mu.Unlock()
-		delete(all.open, s)
-		all.running.Done()
+		srv.mu.Lock()
+		defer srv.mu.Unlock()
+		delete(srv.open, s)
+		srv.running.Done()
 	}()
 	s.run()
 }
 
-func (all *Server) Count() int {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return len(all.open)
+func (srv *Server) Count() int {
+	srv.mu.Lock()
+	defer srv.mu.Unlock()
+	return len(srv.open)
 }
 
 // Wait returns when no connection is open. When ctx ends first it closes them, and returns the error of ctx.
-func (all *Server) Wait(ctx context.Context) error {
-	if all.Count() == 0 { // the mutex orders this after the beginning of each connection, as a WaitGroup demands
+func (srv *Server) Wait(ctx context.Context) error {
+	if srv.Count() == 0 { // the mutex orders this after the beginning of each connection, as a WaitGroup demands
 		return nil
 	}
-	err := timing.Await(ctx, &all.running)
-	all.mu.Lock()
-	for s := range all.open {
+	err := timing.Await(ctx, &srv.running)
+	srv.mu.Lock()
+	for s := range srv.open {
 		defer s.close()
 	}
-	all.mu.Unlock()
+	srv.mu.Unlock()
 	return err
 }

@@ -21,7 +21,7 @@ import (
 // No ping can be sent while the client reads a large answer. Its reading shows that it is connected.
 func TestSlowReaderOfAStreamIsNotDisconnected(t *testing.T) {
 	for _, nonBlocking := range []bool{true, false} {
-		inMemory(t, api.Options{NonBlocking: nonBlocking}, func(t *testing.T, service storeapi.Store, m *apitest.Memory) {
+		inMemory(t, api.Options{NonBlocking: nonBlocking}, func(t *testing.T, service storeapi.Store, m *apitest.MemoryServer) {
 			const batches = 64
 			for i := range batches {
 				keys := make([]string, holdfast.MaxKeys)
@@ -70,7 +70,7 @@ func readSlowly(t *testing.T, conn net.Conn, reader *bufio.Reader, takes time.Du
 
 func TestClientThatDoesNotReadItsStreamIsDisconnected(t *testing.T) {
 	for _, nonBlocking := range []bool{true, false} {
-		inMemory(t, api.Options{NonBlocking: nonBlocking}, func(t *testing.T, service storeapi.Store, m *apitest.Memory) {
+		inMemory(t, api.Options{NonBlocking: nonBlocking}, func(t *testing.T, service storeapi.Store, m *apitest.MemoryServer) {
 			silent, _ := m.OpenStream()
 			defer silent.Close()
 			began := time.Now()
@@ -101,7 +101,7 @@ func TestClientThatDoesNotReadItsStreamIsDisconnected(t *testing.T) {
 }
 
 func TestStreamWithoutPongsIsClosed(t *testing.T) {
-	inMemory(t, api.Options{NonBlocking: true}, func(t *testing.T, service storeapi.Store, m *apitest.Memory) {
+	inMemory(t, api.Options{NonBlocking: true}, func(t *testing.T, service storeapi.Store, m *apitest.MemoryServer) {
 		if _, err := service.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("a"), Exp: time.Hour}); err != nil {
 			t.Fatal(err)
 		}

@@ -28,7 +28,7 @@ import (
 
 const (
 	// MaxUnderWay limits the requests in flight on one connection.
-	MaxUnderWay = 4096
+	MaxInFlight = 4096
 
 	// maxUnsent limits the bytes of answers that are queued for writing. Beyond that, calls wait before they add their answers.
 	maxUnsent = 1 << 20
@@ -42,10 +42,10 @@ const (
 	maxBatch = 32 << 10
 
 	// keptBuffer is the largest buffer that is kept for the next message.
-	keptBuffer = 64 << 10
+	maxReusedBuffer = 64 << 10
 
 	// keptCalls is the largest slice of requests that is kept for the next message, by its capacity.
-	keptCalls = 512
+	maxReusedCalls = 512
 
 	// closeTimeout is how long a client may take to close its side.
 	closeTimeout = time.Second
@@ -74,15 +74,15 @@ var upgrader = websocket.Upgrader{
 // There is no goroutine for writing, which would have to be woken for each answer. The
 // first goroutine with an answer writes, and continues while others add theirs; see send.
 type Stream struct {
-	server *Server
-	id     string // of the request that opened it; empty if it has none
-	socket *websocket.Conn
-	ctx    context.Context // of locks; ends with the connection
-	calm   context.Context // of other calls, which are carried out even if the client has disconnected
-	end    context.CancelCauseFunc
+	server      *Server
+	id          string // of the request that opened it; empty if it has none
+	socket      *websocket.Conn
+	ctx         context.Context // of locks; ends with the connection
+	detachedCtx context.Context // of other calls, which are carried out even if the client has disconnected
+	cancelCtx   context.CancelCauseFunc
 
 	received atomic.Uint64 // messages and pongs
-	batch    answers       // of the reader
+	batch    responseBatch // of the reader
 	accepted *[]job        // the calls of the current message that the service has accepted; nil if there are none
 
 	jobs chan *[]job  // to idle workers; nil ends one
@@ -91,30 +91,30 @@ type Stream struct {
 	mu      sync.Mutex
 	changed sync.Cond                          // there is room in unsent, or a call or a write has ended
 	calls   map[uint64]context.CancelCauseFunc // in flight, by id; nil for one that cannot be cancelled yet
-	unsent  answers
+	unsent  responseBatch
 	writing bool            // a goroutine writes unsent
 	reading bool            // the reader carries out a message
 	closing bool            // no call may begin
 	closed  bool            // nothing can be written
-	unread  delivery.Ledger // the grants that the client may not know of
+	ledger  delivery.Ledger // the grants that the client may not know of
 
-	heartbeat *time.Timer // calls checkAlive
-	heard     uint64      // received, when checkAlive was last called
-	pinged    bool        // it has sent a ping then
+	heartbeat    *time.Timer // calls checkAlive
+	lastReceived uint64      // received, when checkAlive was last called
+	pinged       bool        // it has sent a ping then
 
 	bound calls.Connection
 
-	keepsPlaces bool // see places.go
+	keepPositions bool // see places.go
 
 	// Closed is called when the connection has ended, perhaps some time before its calls. It may be called twice.
-	Closed func()
+	OnClose func()
 }
 
 // Upgrade turns the connection of a request into a WebSocket. The answer gets the header. After a websocket.HandshakeError the
 // connection still belongs to net/http, and the request can be answered.
-func (all *Server) Upgrade(w http.ResponseWriter, r *http.Request, header http.Header, requestID string) (*Stream, error) {
-	header[headerMaxMessage] = []string{strconv.Itoa(all.options.MaxMessage)}
-	if all.options.Requests != nil {
+func (srv *Server) Upgrade(w http.ResponseWriter, r *http.Request, header http.Header, requestID string) (*Stream, error) {
+	header[headerMaxMessage] = []string{strconv.Itoa(srv.options.MaxMessage)}
+	if srv.options.Requests != nil {
 		header[headerFields] = []string{"request, traceparent"}
 	}
 	var socket *websocket.Conn
@@ -124,13 +124,13 @@ func (all *Server) Upgrade(w http.ResponseWriter, r *http.Request, header http.H
 		return nil, err
 	}
 	s := &Stream{
-		server: all, id: requestID, socket: socket,
+		server: srv, id: requestID, socket: socket,
 		calls: map[uint64]context.CancelCauseFunc{}, jobs: make(chan *[]job),
-		keepsPlaces: all.options.Requests != nil && KeepsPlace(r.Header), Closed: func() {},
+		keepPositions: srv.options.Requests != nil && WantsKeepPlace(r.Header), OnClose: func() {},
 	}
 	s.changed.L = &s.mu
-	s.calm = context.WithoutCancel(r.Context())
-	s.ctx, s.end = context.WithCancelCause(s.calm)
+	s.detachedCtx = context.WithoutCancel(r.Context())
+	s.ctx, s.cancelCtx = context.WithCancelCause(s.detachedCtx)
 	return s, nil
 }
 
@@ -145,21 +145,21 @@ func (s *Stream) run() {
 	if err := s.read(); errors.Is(err, websocket.ErrReadLimit) {
 		s.drain()
 	}
-	lost := func() { s.end(s.server.options.Lost) }
-	if s.keepsPlaces {
+	lost := func() { s.cancelCtx(s.server.options.DisconnectCause) }
+	if s.keepPositions {
 		defer time.AfterFunc(s.server.options.GracePeriod, lost).Stop()
 	} else {
 		lost()
 	}
-	received := s.finalReceipt()
-	s.Closed()
-	for s.awaitChange() {
-		s.revokeUnread(received)
+	received := s.closeAndCountReceived()
+	s.OnClose()
+	for s.awaitGrantOrIdle() {
+		s.revokeUndelivered(received)
 	}
 	lost()
 	close(s.jobs)
-	s.revokeUnread(received)
-	s.server.options.Calls.Ended(&s.bound)
+	s.revokeUndelivered(received)
+	s.server.options.Calls.ConnectionClosed(&s.bound)
 }
 
 // drain reads the rest of a message that is too large. Closing the connection with unread data would reset it, and the client
@@ -188,8 +188,8 @@ func (s *Stream) checkAlive() {
 	received := s.received.Load()
 	s.mu.Lock()
 	// A ping cannot be sent during a write. If the client does not read that, the write deadline closes the connection.
-	silent, pinged, closed := received == s.heard && !s.writing, s.pinged, s.closed
-	s.heard, s.pinged = received, silent
+	silent, pinged, closed := received == s.lastReceived && !s.writing, s.pinged, s.closed
+	s.lastReceived, s.pinged = received, silent
 	s.mu.Unlock()
 	switch {
 	case closed:
@@ -249,10 +249,10 @@ func (s *Stream) read() error {
 		s.dispatchAccepted()
 		s.send(&s.batch)
 		s.setReading(false)
-		if message.Cap() > keptBuffer {
+		if message.Cap() > maxReusedBuffer {
 			message = bytes.Buffer{}
 		}
-		if clear(requests); cap(requests) > keptCalls {
+		if clear(requests); cap(requests) > maxReusedCalls {
 			requests = nil
 		}
 	}
@@ -277,33 +277,33 @@ func (s *Stream) begin(call *wire.Call, arrived time.Time) {
 	s.mu.Lock()
 	_, taken := s.calls[call.ID]
 	ends := s.closing || s.closed
-	full := len(s.calls) >= MaxUnderWay && !(call.Wait == 0 && s.server.options.Calls.NonBlocking)
+	full := len(s.calls) >= MaxInFlight && !(call.Wait == 0 && s.server.options.Calls.NonBlocking)
 	s.mu.Unlock()
 	switch {
 	case taken:
 		// With its own id, the client would take the refusal for the answer to the request in flight.
-		s.refuse(0, &call.Request, holdfast.Invalid("id: %d is that of a request that is in flight", call.ID))
+		s.reject(0, &call.Request, holdfast.Invalid("id: %d is that of a request that is in flight", call.ID))
 	case call.Err != nil:
-		s.refuse(call.ID, &call.Request, call.Err.(*holdfast.Error))
+		s.reject(call.ID, &call.Request, call.Err.(*holdfast.Error))
 	case ends:
 		// The client sees the connection end.
 	case full:
-		s.refuse(call.ID, &call.Request, wire.OverLimit("too many requests are in flight on this connection"))
+		s.reject(call.ID, &call.Request, wire.OverLimit("too many requests are in flight on this connection"))
 	default:
-		if pending := s.answer(s.contextOf(&call.Request), arrived, &call.Request, calls.Pending{}, &s.batch); pending.Finish != nil {
+		if pending := s.respond(s.contextOf(&call.Request), arrived, &call.Request, calls.Pending{}, &s.batch); pending.Finish != nil {
 			s.finishLater(arrived, &call.Request, pending)
 		}
 	}
 }
 
 // refuse refuses a request before it has begun.
-func (s *Stream) refuse(id uint64, call *wire.Request, refusal *holdfast.Error) {
+func (s *Stream) reject(id uint64, call *wire.Request, e *holdfast.Error) {
 	operation := calls.OperationNone
 	if call.Op != 0 {
 		operation = calls.Operation(call)
 	}
-	s.server.options.Counters.Count(operation, string(refusal.Code), 0)
-	s.batch.refuse(id, refusal)
+	s.server.options.Counters.Count(operation, string(e.Code), 0)
+	s.batch.addError(id, e)
 }
 
 // cancel cancels a request, unless it has been answered.
@@ -322,11 +322,11 @@ func (s *Stream) contextOf(call *wire.Request) context.Context {
 	if call.Op == wire.OpLock {
 		return s.ctx
 	}
-	return s.calm
+	return s.detachedCtx
 }
 
 // answer begins a call, or finishes a pending one. It adds the answer to a, or gives the call if it is still pending.
-func (s *Stream) answer(ctx context.Context, began time.Time, call *wire.Request, before calls.Pending, a *answers) (pending calls.Pending) {
+func (s *Stream) respond(ctx context.Context, began time.Time, call *wire.Request, before calls.Pending, a *responseBatch) (pending calls.Pending) {
 	a.next()
 	begin := len(a.text)
 	text, pending, err := s.do(ctx, call, before, a.text)
@@ -341,37 +341,37 @@ func (s *Stream) answer(ctx context.Context, began time.Time, call *wire.Request
 			a.grants = append(a.grants, delivery.Grant{UID: call.UID, Request: call.RequestID, Tokens: pending.Granted})
 		}
 	default:
-		var refusal *holdfast.Error
-		refusal, outcome = s.refusal(ctx, call, err)
-		a.text = wire.AppendErrorResponse(a.text[:begin], call.ID, refusal)
+		var e *holdfast.Error
+		e, outcome = s.errorResponse(ctx, call, err)
+		a.text = wire.AppendErrorResponse(a.text[:begin], call.ID, e)
 	}
 	s.server.options.Counters.Count(calls.Operation(call), outcome, time.Since(began))
 	return pending
 }
 
 // idOf returns the id of a call for the log: that of its trace, or else that of the request which opened the stream.
-func (s *Stream) idOf(call *wire.Request) string {
+func (s *Stream) logID(call *wire.Request) string {
 	return cmp.Or(wire.TraceID(call.TraceParent), s.id)
 }
 
 // refusal turns the error of a request into a refusal, and returns its outcome for the counters.
-func (s *Stream) refusal(ctx context.Context, call *wire.Request, err error) (refusal *holdfast.Error, outcome string) {
-	refusal, ok := errors.AsType[*holdfast.Error](err)
+func (s *Stream) errorResponse(ctx context.Context, call *wire.Request, err error) (e *holdfast.Error, outcome string) {
+	e, ok := errors.AsType[*holdfast.Error](err)
 	switch {
-	case ok && context.Cause(ctx) != s.server.options.Lost:
+	case ok && context.Cause(ctx) != s.server.options.DisconnectCause:
 	case ctx.Err() != nil:
-		return holdfast.Unavailable(err, "the connection has ended"), calls.OutcomeGone // it cannot be delivered
+		return holdfast.Unavailable(err, "the connection has ended"), calls.OutcomeDisconnected // it cannot be delivered
 	default:
-		refusal = calls.Failure(s.server.options.Calls.Logger, s.idOf(call), "stream", call.Op.String(), err)
+		e = calls.LogFailure(s.server.options.Calls.Logger, s.logID(call), "stream", call.Op.String(), err)
 	}
-	return refusal, string(refusal.Code)
+	return e, string(e.Code)
 }
 
 // do is answer without the counters. It turns a panic into a refusal.
 func (s *Stream) do(ctx context.Context, call *wire.Request, before calls.Pending, out []byte) (_ []byte, pending calls.Pending, err error) {
 	defer func() {
 		if value := recover(); value != nil {
-			err = calls.Panicked(s.server.options.Calls.Logger, s.idOf(call), "stream", call.Op.String(), value)
+			err = calls.LogPanic(s.server.options.Calls.Logger, s.logID(call), "stream", call.Op.String(), value)
 		}
 	}()
 	head := wire.Head{ID: call.ID, Status: http.StatusOK}

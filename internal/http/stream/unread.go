@@ -8,17 +8,17 @@ import (
 )
 
 // revokeUnread revokes the grants that have not arrived, when the connection has ended.
-func (s *Stream) revokeUnread(received uint64) {
+func (s *Stream) revokeUndelivered(received uint64) {
 	s.mu.Lock()
-	grants := s.unread.Undelivered(received)
+	grants := s.ledger.Undelivered(received)
 	s.mu.Unlock()
 	for _, grant := range grants {
-		s.server.options.Undelivered(grant)
+		s.server.options.RevokeUndelivered(grant)
 	}
 }
 
 // finalReceipt closes the connection, and returns how many bytes have arrived.
-func (s *Stream) finalReceipt() uint64 {
+func (s *Stream) closeAndCountReceived() uint64 {
 	defer s.socket.Close()
 	defer time.AfterFunc(hangup.ReceiptTime, func() { s.socket.Close() }).Stop() // ends a write, too
 	s.mu.Lock()
@@ -27,8 +27,8 @@ func (s *Stream) finalReceipt() uint64 {
 	for s.writing {
 		s.changed.Wait()
 	}
-	s.unread.Add(delivery.Unsent, s.unsent.grants...)
-	some := !s.unread.Empty() && s.server.options.Requests != nil
+	s.ledger.Add(delivery.Unsent, s.unsent.grants...)
+	some := !s.ledger.Empty() && s.server.options.Requests != nil
 	s.mu.Unlock()
 	if !some {
 		return 0
@@ -37,10 +37,10 @@ func (s *Stream) finalReceipt() uint64 {
 }
 
 // awaitChange waits until a request has been granted or all calls have ended. It returns false in the second case.
-func (s *Stream) awaitChange() bool {
+func (s *Stream) awaitGrantOrIdle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.calls) > 0 && s.unread.Empty() {
+	for len(s.calls) > 0 && s.ledger.Empty() {
 		s.changed.Wait()
 	}
 	return len(s.calls) > 0

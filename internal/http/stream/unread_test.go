@@ -20,9 +20,9 @@ import (
 
 // Calls and the end of their connection may arrive together, after the server has stood still.
 func TestNoLockIsTakenForAStreamThatHasEnded(t *testing.T) {
-	for name, wrap := range servicetest.Ways {
+	for name, wrap := range servicetest.CallStyles {
 		t.Run(name, func(t *testing.T) {
-			var standstill apitest.Standstill
+			var standstill apitest.Pauser
 			service := wrap(openStore(t))
 			handler := api.New(service, api.Options{NonBlocking: name == "non-blocking"})
 			s := apitest.Serve(t, service, api.NewServer(handler), func(server *httpserver.Server, l net.Listener) error {
@@ -33,11 +33,11 @@ func TestNoLockIsTakenForAStreamThatHasEnded(t *testing.T) {
 			c.Next().WantStatus(200)
 			c.Send(`{"id":2,"op":"lock","uid":"before","keys":["before"],"exp":3600000}`)
 			c.Next().WantStatus(200)
-			standstill.Stop()
+			standstill.Pause()
 			c.Send(`[{"id":3,"op":"lock","uid":"new","keys":["a"],"exp":3600000},{"id":4,"op":"lock","uid":"new","keys":["b"],"exp":3600000}]`)
 			c.Send(`{"id":5,"op":"lock","uid":"before","keys":["before","c"],"exp":3600000}`)
 			c.Conn.NetConn().Close()
-			standstill.GoOn()
+			standstill.Resume()
 			apitest.Eventually(t, func() string {
 				if handler.Stats().Streams > 0 {
 					return "the stream is open"
@@ -74,7 +74,7 @@ func TestGrantThatCannotBeSentToAnotherNodeIsRevokedLater(t *testing.T) {
 		defer store.Close()
 		revoked := make(chan []holdfast.Token, 1)
 		_, m := serveInMemory(t, grantedLate{store}, api.Options{
-			Lost: storeapi.ErrMayReconnect, RevokeLater: func(_ string, tokens []holdfast.Token) { revoked <- tokens },
+			FailureCause: storeapi.ErrMayReconnect, RevokeLater: func(_ string, tokens []holdfast.Token) { revoked <- tokens },
 		})
 		defer m.Stop()
 		c, _ := m.OpenStream()

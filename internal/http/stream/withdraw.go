@@ -22,21 +22,21 @@ func (s *Stream) beginCall(ctx context.Context, call *wire.Request, out []byte) 
 	if s.server.options.Requests == nil {
 		return out, calls.Pending{}, holdfast.Invalid(`unknown field "request"`)
 	}
-	request, err := s.server.options.Requests.BeginBrief(withdrawal.ID{UID: call.UID, Request: call.RequestID}, call.Keys)
+	request, err := s.server.options.Requests.BeginFast(withdrawal.ID{UID: call.UID, Request: call.RequestID}, call.Keys)
 	if err != nil {
 		return out, calls.Pending{}, err
 	}
-	named := namedCall{stream: s, callID: call.ID, brief: request}
+	named := withdrawableCall{stream: s, callID: call.ID, fast: request}
 	return named.run(ctx, out, func(ctx context.Context, out []byte) ([]byte, calls.Pending, error) {
 		return s.server.options.Calls.Begin(ctx, &s.bound, call, out)
 	})
 }
 
 // namedCall is a lock request with an id.
-type namedCall struct {
+type withdrawableCall struct {
 	stream *Stream
 	callID uint64
-	brief  withdrawal.Brief
+	fast   withdrawal.FastRequest
 	queued *withdrawal.Request // in place of brief, once the call has to wait
 }
 
@@ -44,25 +44,25 @@ type namedCall struct {
 var errPanicked = errors.New("the call has panicked")
 
 // run carries out a step of the call, and ends the request after the last one.
-func (n namedCall) run(ctx context.Context, out []byte, do calls.Step) (_ []byte, pending calls.Pending, err error) {
+func (n withdrawableCall) run(ctx context.Context, out []byte, do calls.Step) (_ []byte, pending calls.Pending, err error) {
 	err = errPanicked // until do returns
 	defer func() {
 		switch {
 		case pending.Finish != nil:
-			pending = n.follow(pending)
+			pending = n.wrapNextStep(pending)
 		case n.queued != nil:
 			err = n.queued.End(pending.Granted, err)
 		default:
-			err = n.stream.server.options.Requests.EndBrief(&n.brief, pending.Granted, err)
+			err = n.stream.server.options.Requests.EndFast(&n.fast, pending.Granted, err)
 		}
 	}()
 	return do(ctx, out)
 }
 
 // follow lets run carry out the next step, too.
-func (n namedCall) follow(pending calls.Pending) calls.Pending {
+func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
 	if n.queued == nil {
-		n.brief.Keys = slices.Clone(n.brief.Keys) // the reader uses those of the call again
+		n.fast.Keys = slices.Clone(n.fast.Keys) // the reader uses those of the call again
 	}
 	if n.queued == nil && !pending.InOrder {
 		n.stream.mu.Lock()
@@ -70,7 +70,7 @@ func (n namedCall) follow(pending calls.Pending) calls.Pending {
 			n.stream.calls[n.callID] = nil // from here on, cancel finds it
 		}
 		n.stream.mu.Unlock()
-		n.queued = n.stream.server.options.Requests.Queue(&n.brief, func() { n.stream.cancel(n.callID) })
+		n.queued = n.stream.server.options.Requests.Promote(&n.fast, func() { n.stream.cancel(n.callID) })
 	}
 	next := pending.Finish
 	pending.Finish = func(ctx context.Context, out []byte) ([]byte, calls.Pending, error) { return n.run(ctx, out, next) }

@@ -67,7 +67,7 @@ func TestRequestIsWithdrawnAfterItsStreamWasLost(t *testing.T) {
 // The port for other nodes does not offer the field: the node that has received the request can withdraw it.
 func TestNodesDoNotNameTheirRequests(t *testing.T) {
 	store := openStore(t)
-	s := openOver(t, store, api.Options{Lost: storeapi.ErrMayReconnect, RevokeLater: store.RevokeLater})
+	s := openOver(t, store, api.Options{FailureCause: storeapi.ErrMayReconnect, RevokeLater: store.RevokeLater})
 	c := s.OpenStream()
 	c.Send(`{"id":1,"op":"lock","uid":"u","keys":"a","request":"a-random-request-id"}`)
 	c.Next().WantStatus(400).WantBody(`{"id":1,"status":400,"error":"invalid","message":"unknown field \"request\""}`)

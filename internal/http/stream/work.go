@@ -24,7 +24,7 @@ type job struct {
 const maxIdle = 256
 
 // jobLists has used lists for the accepted calls of a message.
-var jobLists = sync.Pool{New: func() any { return new([]job) }}
+var jobListPool = sync.Pool{New: func() any { return new([]job) }}
 
 // finishLater leaves a pending call to a worker. One worker waits for all calls of a message that the service has accepted:
 // waking one for each would take longer than everything else. Any other call may take long, and has its own worker.
@@ -37,7 +37,7 @@ func (s *Stream) finishLater(began time.Time, call *wire.Request, pending calls.
 	s.calls[call.ID] = nil
 	s.mu.Unlock()
 	if s.accepted == nil {
-		s.accepted = jobLists.Get().(*[]job)
+		s.accepted = jobListPool.Get().(*[]job)
 	}
 	*s.accepted = append(*s.accepted, job{began: began, call: *call, pending: pending})
 }
@@ -100,9 +100,9 @@ func (s *Stream) work(jobs *[]job) {
 
 // finish finishes calls, and sends their answers.
 func (s *Stream) finish(jobs *[]job) {
-	a := scratch.Get().(*answers)
+	a := batchPool.Get().(*responseBatch)
 	done := make([]uint64, 0, 16)
-	accepted := &acceptedContext{Context: s.ctx, of: s}
+	accepted := &acceptedContext{Context: s.ctx, stream: s}
 	for i := range slices.Backward(*jobs) { // the service answers in order: after the last answer, the others are there
 		j := &(*jobs)[i]
 		ctx := j.ctx
@@ -114,9 +114,9 @@ func (s *Stream) finish(jobs *[]job) {
 			s.dispatch(&[]job{*j}) // its grant is revoked, which takes a while
 			continue
 		}
-		pending := s.answer(ctx, j.began, &j.call, j.pending, a)
+		pending := s.respond(ctx, j.began, &j.call, j.pending, a)
 		for pending.Finish != nil && j.ctx != nil {
-			pending = s.answer(ctx, j.began, &j.call, pending, a)
+			pending = s.respond(ctx, j.began, &j.call, pending, a)
 		}
 		if pending.Finish != nil { // a lock that is queued
 			s.dispatchAlone(job{began: j.began, call: j.call, pending: pending})
@@ -132,12 +132,12 @@ func (s *Stream) finish(jobs *[]job) {
 		}
 	}
 	s.send(a, done...)
-	if clear(*jobs); 1 < cap(*jobs) && cap(*jobs) <= keptCalls {
+	if clear(*jobs); 1 < cap(*jobs) && cap(*jobs) <= maxReusedCalls {
 		*jobs = (*jobs)[:0]
-		jobLists.Put(jobs)
+		jobListPool.Put(jobs)
 	}
-	if cap(a.text) <= keptBuffer {
-		scratch.Put(a)
+	if cap(a.text) <= maxReusedBuffer {
+		batchPool.Put(a)
 	}
 }
 
@@ -145,17 +145,17 @@ func (s *Stream) finish(jobs *[]job) {
 // the call. The latter shows in Err only, not in Done: a context that can be cancelled would cost more than the call.
 type acceptedContext struct {
 	context.Context
-	of *Stream
-	id uint64
+	stream *Stream
+	id     uint64
 }
 
 func (c *acceptedContext) Err() error {
 	if err := c.Context.Err(); err != nil {
 		return err
 	}
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
-	if c.of.calls[c.id] != nil {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	if c.stream.calls[c.id] != nil {
 		return withdrawal.ErrWithdrawn
 	}
 	return nil

@@ -22,14 +22,14 @@ const (
 
 	// maxBrief is the maximum size of the grants in bytes, and chunkSize that of the chunks in which they are kept. More would not
 	// fit into the cache of the processor.
-	maxBrief, chunkSize = 1 << 20, 128 << 10
+	maxFastGrantBytes, chunkSize = 1 << 20, 128 << 10
 
 	// A grant begins with the hash of its id and its size. Each of its tokens begins with the version and the length of the key.
 	grantHeader, tokenHeader = 8 + 4, 8 + 4
 )
 
 // briefRequests has the BeginBrief requests in flight, and their grants.
-type briefRequests struct {
+type fastPath struct {
 	inFlight [slots]atomic.Int32
 
 	chunks []chunk // the oldest first; guarded by the mutex of the registry
@@ -37,8 +37,8 @@ type briefRequests struct {
 
 // chunk has grants one after the other.
 type chunk struct {
-	text  []byte
-	ended time.Time // when the next one has begun
+	data     []byte
+	filledAt time.Time // when the next one has begun
 }
 
 var seed = maphash.MakeSeed()
@@ -49,26 +49,26 @@ func hashOf(id ID) uint64 {
 }
 
 // Brief is a request that is likely to be answered at once.
-type Brief struct {
+type FastRequest struct {
 	ID
 	Keys []holdfast.Ask
 	hash uint64
 }
 
 // BeginBrief is Begin for such a request. The caller must call EndBrief, or Queue if it has to wait after all.
-func (r *Registry) BeginBrief(id ID, keys []holdfast.Ask) (Brief, error) {
+func (r *Registry) BeginFast(id ID, keys []holdfast.Ask) (FastRequest, error) {
 	if r.withdrawn.Load() > 0 && r.wasWithdrawn(id, keys) {
-		return Brief{}, ErrWithdrawn
+		return FastRequest{}, ErrWithdrawn
 	}
-	b := Brief{id, keys, hashOf(id)}
-	r.brief.inFlight[b.hash%slots].Add(1)
+	b := FastRequest{id, keys, hashOf(id)}
+	r.fast.inFlight[b.hash%slots].Add(1)
 	return b, nil
 }
 
 func (r *Registry) wasWithdrawn(id ID, keys []holdfast.Ask) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.forget(time.Now())
+	r.evict(time.Now())
 	rec := r.records[id]
 	if rec == nil || !rec.withdrawn || !rec.scope.AllowsAll(keys) {
 		return false
@@ -78,8 +78,8 @@ func (r *Registry) wasWithdrawn(id ID, keys []holdfast.Ask) bool {
 }
 
 // EndBrief is [Request.End] for such a request.
-func (r *Registry) EndBrief(b *Brief, tokens []holdfast.Token, err error) error {
-	defer r.brief.inFlight[b.hash%slots].Add(-1)
+func (r *Registry) EndFast(b *FastRequest, tokens []holdfast.Token, err error) error {
+	defer r.fast.inFlight[b.hash%slots].Add(-1)
 	r.mu.Lock()
 	var rec *record
 	if len(r.records) > 0 {
@@ -87,7 +87,7 @@ func (r *Registry) EndBrief(b *Brief, tokens []holdfast.Token, err error) error 
 	}
 	if rec == nil && (err == nil || storeapi.HadNoEffect(err) && holdfast.ErrorCode(err) != holdfast.CodeCancelled) { // a withdrawal may ask for that
 		if err == nil {
-			r.brief.add(b.hash, tokens)
+			r.fast.add(b.hash, tokens)
 		}
 		r.mu.Unlock()
 		return err
@@ -99,8 +99,8 @@ func (r *Registry) EndBrief(b *Brief, tokens []holdfast.Token, err error) error 
 
 // Queue registers a request of BeginBrief that has to wait. It is [Registry.Begin], but withdraws the request at once if that was
 // withdrawn in the meantime.
-func (r *Registry) Queue(b *Brief, withdraw func()) *Request {
-	defer r.brief.inFlight[b.hash%slots].Add(-1)
+func (r *Registry) Promote(b *FastRequest, withdraw func()) *Request {
+	defer r.fast.inFlight[b.hash%slots].Add(-1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rec := r.record(b.ID)
@@ -112,8 +112,8 @@ func (r *Registry) Queue(b *Brief, withdraw func()) *Request {
 }
 
 // awaitBrief waits for brief requests with an id that may be in flight, and reports whether they have ended.
-func (r *Registry) awaitBrief(ctx context.Context, id ID) bool {
-	inFlight := &r.brief.inFlight[hashOf(id)%slots]
+func (r *Registry) awaitFastRequests(ctx context.Context, id ID) bool {
+	inFlight := &r.fast.inFlight[hashOf(id)%slots]
 	for pause := time.Millisecond; inFlight.Load() > 0; pause = min(2*pause, 50*time.Millisecond) {
 		if !timing.Sleep(ctx, pause) {
 			return false
@@ -123,13 +123,13 @@ func (r *Registry) awaitBrief(ctx context.Context, id ID) bool {
 }
 
 // find moves the grants to brief requests with an id into a record. The caller must hold the mutex.
-func (r *Registry) find(rec *record) {
+func (r *Registry) claimFastGrants(rec *record) {
 	hash := hashOf(rec.id)
-	for _, c := range r.brief.chunks {
-		for text := c.text; len(text) > 0; {
+	for _, c := range r.fast.chunks {
+		for text := c.data; len(text) > 0; {
 			size := binary.LittleEndian.Uint32(text[8:])
 			if binary.LittleEndian.Uint64(text) == hash {
-				rec.grants = append(rec.grants, tokensIn(text[grantHeader:size]))
+				rec.grants = append(rec.grants, decodeTokens(text[grantHeader:size]))
 				binary.LittleEndian.PutUint64(text, ^hash) // each grant is found once
 			}
 			text = text[size:]
@@ -138,7 +138,7 @@ func (r *Registry) find(rec *record) {
 }
 
 // tokensIn returns the tokens of a grant that add has written.
-func tokensIn(text []byte) (tokens []holdfast.Token) {
+func decodeTokens(text []byte) (tokens []holdfast.Token) {
 	for len(text) > 0 {
 		end := tokenHeader + binary.LittleEndian.Uint32(text[8:])
 		tokens = append(tokens, holdfast.Token{Key: string(text[tokenHeader:end]), Version: binary.LittleEndian.Uint64(text)})
@@ -148,38 +148,38 @@ func tokensIn(text []byte) (tokens []holdfast.Token) {
 }
 
 // add remembers a grant for at least a minute, or until there are maxBrief bytes of newer ones.
-func (b *briefRequests) add(hash uint64, tokens []holdfast.Token) {
+func (b *fastPath) add(hash uint64, tokens []holdfast.Token) {
 	size := grantHeader
 	for i := range tokens {
 		size += tokenHeader + len(tokens[i].Key)
 	}
-	if n := len(b.chunks); n == 0 || cap(b.chunks[n-1].text)-len(b.chunks[n-1].text) < size {
+	if n := len(b.chunks); n == 0 || cap(b.chunks[n-1].data)-len(b.chunks[n-1].data) < size {
 		b.beginChunk(size)
 	}
 	last := &b.chunks[len(b.chunks)-1]
-	text := binary.LittleEndian.AppendUint64(last.text, hash)
+	text := binary.LittleEndian.AppendUint64(last.data, hash)
 	text = binary.LittleEndian.AppendUint32(text, uint32(size))
 	for i := range tokens {
 		text = binary.LittleEndian.AppendUint64(text, tokens[i].Version)
 		text = binary.LittleEndian.AppendUint32(text, uint32(len(tokens[i].Key)))
 		text = append(text, tokens[i].Key...)
 	}
-	last.text = text
+	last.data = text
 }
 
 // beginChunk begins a chunk with room for size bytes: the oldest one, if that is not needed any more.
-func (b *briefRequests) beginChunk(size int) {
+func (b *fastPath) beginChunk(size int) {
 	next, now := chunk{}, time.Now()
 	if n := len(b.chunks); n > 0 {
-		b.chunks[n-1].ended = now
-		if oldest := b.chunks[0]; n >= maxBrief/chunkSize || now.Sub(oldest.ended) > remembered {
-			next.text = oldest.text[:0]
+		b.chunks[n-1].filledAt = now
+		if oldest := b.chunks[0]; n >= maxFastGrantBytes/chunkSize || now.Sub(oldest.filledAt) > retention {
+			next.data = oldest.data[:0]
 			copy(b.chunks, b.chunks[1:])
 			b.chunks = b.chunks[:n-1]
 		}
 	}
-	if cap(next.text) < size || cap(next.text) > 2*chunkSize {
-		next.text = make([]byte, 0, max(size, chunkSize))
+	if cap(next.data) < size || cap(next.data) > 2*chunkSize {
+		next.data = make([]byte, 0, max(size, chunkSize))
 	}
 	b.chunks = append(b.chunks, next)
 }

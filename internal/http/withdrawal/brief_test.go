@@ -16,11 +16,11 @@ import (
 // grantBriefly carries out a request that is answered at once.
 func grantBriefly(t *testing.T, r *Registry, id ID, tokens []holdfast.Token) error {
 	t.Helper()
-	b, err := r.BeginBrief(id, holdfast.Keys(tokens[0].Key))
+	b, err := r.BeginFast(id, holdfast.Keys(tokens[0].Key))
 	if err != nil {
 		return err
 	}
-	return r.EndBrief(&b, tokens, nil)
+	return r.EndFast(&b, tokens, nil)
 }
 
 // withdrawn withdraws a request, and reports whether it has left nothing.
@@ -52,7 +52,7 @@ func TestBriefRequestsAreWithdrawn(t *testing.T) {
 			t.Errorf("revoked: %v, want %v at the end", revoked.tokens, several)
 		}
 		revoked.tokens = tokensOf("a", 1)
-		r.Undelivered(delivery.Grant{UID: "another", Request: request.Request, Tokens: tokensOf("a", 2)})
+		r.RevokeUndelivered(delivery.Grant{UID: "another", Request: request.Request, Tokens: tokensOf("a", 2)})
 		if !slices.Equal(revoked.tokens, append(tokensOf("a", 1), tokensOf("a", 2)...)) {
 			t.Errorf("revoked: %v", revoked.tokens)
 		}
@@ -65,17 +65,17 @@ func TestWithdrawalWaitsForABriefRequest(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			var revoked revocations
 			r := New(revoked.revoke)
-			b, err := r.BeginBrief(request, holdfast.Keys("a"))
+			b, err := r.BeginFast(request, holdfast.Keys("a"))
 			if err != nil {
 				t.Fatal(err)
 			}
 			answer := make(chan bool, 1)
 			go func() { answer <- withdrawn(r, request) }()
 			time.Sleep(time.Second)
-			end := func() error { return r.EndBrief(&b, tokensOf("a", 1), nil) }
+			end := func() error { return r.EndFast(&b, tokensOf("a", 1), nil) }
 			if queued {
 				cancelled := false
-				q := r.Queue(&b, func() { cancelled = true })
+				q := r.Promote(&b, func() { cancelled = true })
 				if !cancelled {
 					t.Error("the request stays in the queue")
 				}
@@ -104,22 +104,22 @@ func TestMemoryForBriefRequestsIsBounded(t *testing.T) {
 			}
 		}
 		size := 0
-		for _, c := range r.brief.chunks {
-			size += cap(c.text)
+		for _, c := range r.fast.chunks {
+			size += cap(c.data)
 		}
-		if size > maxBrief {
+		if size > maxFastGrantBytes {
 			t.Errorf("%d bytes", size)
 		}
 		if withdrawn(r, id(0)) || !withdrawn(r, id(many-1)) {
 			t.Error("the oldest must be forgotten first")
 		}
-		time.Sleep(2 * remembered)
-		chunks := len(r.brief.chunks)
+		time.Sleep(2 * retention)
+		chunks := len(r.fast.chunks)
 		for i := range many / 10 {
 			grantBriefly(t, r, id(i), tokensOf(key, 2))
 		}
-		if len(r.brief.chunks) > chunks {
-			t.Errorf("%d chunks became %d", chunks, len(r.brief.chunks))
+		if len(r.fast.chunks) > chunks {
+			t.Errorf("%d chunks became %d", chunks, len(r.fast.chunks))
 		}
 	})
 }

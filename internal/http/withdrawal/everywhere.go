@@ -11,17 +11,17 @@ import (
 )
 
 // answerTime is how long a withdrawal waits for the answers of other servers.
-const answerTime = time.Second
+const broadcastTimeout = time.Second
 
 // Everywhere withdraws requests at all servers of a service.
-type Everywhere struct {
-	here  *Registry
+type Broadcaster struct {
+	local *Registry
 	store storeapi.Store // carries messages to the others
 }
 
 // Share lets the servers of a service withdraw each other's requests. store is nil while the server starts, and no request arrives.
-func Share(here *Registry, store storeapi.Store) *Everywhere {
-	e := &Everywhere{here: here, store: store}
+func NewBroadcaster(local *Registry, store storeapi.Store) *Broadcaster {
+	e := &Broadcaster{local: local, store: store}
 	if store != nil {
 		store.OnAnnouncement(e.receive)
 	}
@@ -36,7 +36,7 @@ type Withdrawal struct {
 }
 
 // at carries out the withdrawal at one server.
-func (w Withdrawal) at(ctx context.Context, r *Registry) (undone, uncertain bool) {
+func (w Withdrawal) applyTo(ctx context.Context, r *Registry) (undone, uncertain bool) {
 	id, err := wire.ReadRequestID("request", w.Request)
 	if err != nil {
 		return false, false // no request can have this id
@@ -53,34 +53,34 @@ type announcement struct {
 
 // Withdraw withdraws the requests with an id at all servers, as [Registry.Withdraw] does at one. It reports whether there were
 // any, and all of them have left nothing.
-func (e *Everywhere) Withdraw(ctx context.Context, w Withdrawal) (withdrawn bool) {
+func (e *Broadcaster) Withdraw(ctx context.Context, w Withdrawal) (withdrawn bool) {
 	var undoneElsewhere, uncertainElsewhere bool
 	var asked sync.WaitGroup
-	asked.Go(func() { undoneElsewhere = e.ask(ctx, announcement{w, false}) })
-	asked.Go(func() { uncertainElsewhere = e.ask(ctx, announcement{w, true}) })
-	undone, uncertain := w.at(ctx, e.here)
+	asked.Go(func() { undoneElsewhere = e.broadcast(ctx, announcement{w, false}) })
+	asked.Go(func() { uncertainElsewhere = e.broadcast(ctx, announcement{w, true}) })
+	undone, uncertain := w.applyTo(ctx, e.local)
 	asked.Wait()
 	return (undone || undoneElsewhere) && !uncertain && !uncertainElsewhere
 }
 
 // ask sends a message to the other servers, and reports whether one of them has answered true.
-func (e *Everywhere) ask(ctx context.Context, a announcement) bool {
+func (e *Broadcaster) broadcast(ctx context.Context, a announcement) bool {
 	message, err := json.Marshal(a)
 	if err != nil {
 		panic(err) // the type can always be marshalled
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, broadcastTimeout)
 	defer cancel()
 	return e.store.Announce(ctx, message)
 }
 
 // receive carries out a withdrawal that another server has received.
-func (e *Everywhere) receive(ctx context.Context, message []byte) bool {
+func (e *Broadcaster) receive(ctx context.Context, message []byte) bool {
 	var a announcement
 	if json.Unmarshal(message, &a) != nil {
 		return false
 	}
-	undone, uncertain := a.at(ctx, e.here)
+	undone, uncertain := a.applyTo(ctx, e.local)
 	if a.Uncertain {
 		return uncertain
 	}

@@ -50,11 +50,11 @@ func TestRequestThatWasSentToTwoServersIsWithdrawn(t *testing.T) {
 				revoked := revocations{left: test.left}
 				var all servers
 				var registries []*Registry
-				var everywhere []*Everywhere
+				var everywhere []*Broadcaster
 				for range 3 {
 					r := New(revoked.revoke)
 					registries = append(registries, r)
-					everywhere = append(everywhere, Share(r, &link{servers: &all}))
+					everywhere = append(everywhere, NewBroadcaster(r, &link{servers: &all}))
 				}
 				_, first := begin(t, registries[0], request, "a")
 				if test.first == nil {

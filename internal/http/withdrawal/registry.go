@@ -26,10 +26,10 @@ import (
 
 const (
 	// remembered is how long a registry remembers withdrawals and grants.
-	remembered = time.Minute
+	retention = time.Minute
 
 	// maxRemembered is the maximum size of their records in bytes. If they need more, the oldest are removed earlier.
-	maxRemembered = 16 << 20
+	maxRetainedBytes = 16 << 20
 
 	// recordSize is the size of a record without its texts, and tokenSize that of a token without its key.
 	recordSize, tokenSize = 400, 24
@@ -55,13 +55,13 @@ type Revoke = func(uid string, tokens []holdfast.Token) storeapi.RevokeResult
 // ids that were withdrawn. It is safe for concurrent use.
 type Registry struct {
 	revoke Revoke
-	brief  briefRequests
+	fast   fastPath
 
 	withdrawn atomic.Int32 // the number of records that are withdrawn
 
 	mu      sync.Mutex
 	records map[ID]*record
-	past    list.List // the records without requests in flight, which expire, the oldest first
+	idle    list.List // the records without requests in flight, which expire, the oldest first
 	size    int       // of the records in past, in bytes
 }
 
@@ -96,7 +96,7 @@ func New(revoke Revoke) *Registry {
 
 // record returns the record of an id. The caller must hold the mutex, and call update.
 func (r *Registry) record(id ID) *record {
-	r.forget(time.Now())
+	r.evict(time.Now())
 	rec := r.records[id]
 	if rec == nil {
 		rec = &record{id: id}
@@ -108,11 +108,11 @@ func (r *Registry) record(id ID) *record {
 // Begin registers a request. It returns ErrWithdrawn if the id was withdrawn before. Otherwise the caller must call End. A
 // withdrawal calls withdraw, which has to end the request soon. It must not call the registry, and may be called twice.
 func (r *Registry) Begin(id ID, keys []holdfast.Ask, withdraw func()) (*Request, error) {
-	b, err := r.BeginBrief(id, keys)
+	b, err := r.BeginFast(id, keys)
 	if err != nil {
 		return nil, err
 	}
-	return r.Queue(&b, withdraw), nil
+	return r.Promote(&b, withdraw), nil
 }
 
 func (r *Registry) begin(rec *record, keys []holdfast.Ask, withdraw func()) *Request {
@@ -171,12 +171,12 @@ func (r *Registry) Withdraw(ctx context.Context, id ID, scope storeapi.Scope) (u
 	r.mu.Lock()
 	r.update(r.markWithdrawn(id, scope))
 	r.mu.Unlock()
-	if !r.awaitBrief(ctx, id) {
+	if !r.awaitFastRequests(ctx, id) {
 		return false, true
 	}
 	r.mu.Lock()
 	rec := r.markWithdrawn(id, scope)
-	r.find(rec)
+	r.claimFastGrants(rec)
 	ending := slices.DeleteFunc(slices.Clone(rec.inFlight), func(q *Request) bool { return !scope.AllowsAll(q.keys) })
 	for _, q := range ending {
 		q.withdraw()
@@ -231,14 +231,14 @@ func (r *Registry) beginRevocation(rec *record, tokens []holdfast.Token) (revoke
 }
 
 // Undelivered revokes a grant whose answer did not reach the client, unless a withdrawal has done so.
-func (r *Registry) Undelivered(g delivery.Grant) {
+func (r *Registry) RevokeUndelivered(g delivery.Grant) {
 	if g.Request == 0 {
 		r.revoke(g.UID, g.Tokens)
 		return
 	}
 	r.mu.Lock()
 	rec := r.record(ID{g.UID, g.Request})
-	r.find(rec)
+	r.claimFastGrants(rec)
 	i := slices.IndexFunc(rec.grants, func(tokens []holdfast.Token) bool { return slices.Equal(tokens, g.Tokens) })
 	if i < 0 && rec.withdrawn {
 		r.mu.Unlock()
@@ -257,7 +257,7 @@ func (r *Registry) Undelivered(g delivery.Grant) {
 // remember, and lets all others expire. The caller must hold the mutex.
 func (r *Registry) update(rec *record) {
 	if rec.element != nil {
-		r.past.Remove(rec.element)
+		r.idle.Remove(rec.element)
 		r.size -= rec.size
 		rec.element = nil
 	}
@@ -277,20 +277,20 @@ func (r *Registry) update(rec *record) {
 			rec.size += tokenSize + len(tokens[i].Key)
 		}
 	}
-	rec.expires = time.Now().Add(remembered)
-	rec.element = r.past.PushBack(rec)
+	rec.expires = time.Now().Add(retention)
+	rec.element = r.idle.PushBack(rec)
 	r.size += rec.size
 }
 
 // forget removes the records that have expired, and further ones, the oldest first, while they are too large together. The
 // caller must hold the mutex.
-func (r *Registry) forget(now time.Time) {
-	for first := r.past.Front(); first != nil; first = r.past.Front() {
+func (r *Registry) evict(now time.Time) {
+	for first := r.idle.Front(); first != nil; first = r.idle.Front() {
 		rec := first.Value.(*record)
-		if rec.expires.After(now) && r.size <= maxRemembered {
+		if rec.expires.After(now) && r.size <= maxRetainedBytes {
 			return
 		}
-		r.past.Remove(first)
+		r.idle.Remove(first)
 		r.size -= rec.size
 		delete(r.records, rec.id)
 		if rec.withdrawn {

@@ -85,7 +85,7 @@ func TestGrantThatDoesNotArriveIsRevokedOnce(t *testing.T) {
 		if withdrawnBefore {
 			withdraw(t, r, request)
 		}
-		r.Undelivered(delivery.Grant{UID: request.UID, Request: request.Request, Tokens: tokens})
+		r.RevokeUndelivered(delivery.Grant{UID: request.UID, Request: request.Request, Tokens: tokens})
 		if !withdraw(t, r, request) {
 			t.Error("the request has left something")
 		}
@@ -169,7 +169,7 @@ func TestAnsweredGrantIsRevokedOnce(t *testing.T) {
 				t.Error("the request may not be answered")
 			}
 		}
-		time.Sleep(remembered - 1)
+		time.Sleep(retention - 1)
 		for range 2 { // the client has not received the first answer
 			if !withdraw(t, r, request) {
 				t.Error("the request has left something")
@@ -220,7 +220,7 @@ func TestRequestAfterItsWithdrawalIsRefusedForAMinute(t *testing.T) {
 		if withdraw(t, r, request) {
 			t.Error("a request was found before there was one")
 		}
-		time.Sleep(remembered - 1)
+		time.Sleep(retention - 1)
 		if _, err := r.Begin(request, holdfast.Keys("a"), nil); !errors.Is(err, error(ErrWithdrawn)) {
 			t.Errorf("got %v, want it refused", err)
 		}
@@ -267,14 +267,14 @@ func TestMemoryIsBounded(t *testing.T) {
 			_, q := begin(t, r, id(i), key)
 			q.End(tokensOf(key, 1), nil)
 		}
-		if r.size > 2*maxRemembered || len(r.records) != r.past.Len() {
-			t.Errorf("%d bytes in %d records, of which %d expire", r.size, len(r.records), r.past.Len())
+		if r.size > 2*maxRetainedBytes || len(r.records) != r.idle.Len() {
+			t.Errorf("%d bytes in %d records, of which %d expire", r.size, len(r.records), r.idle.Len())
 		}
 		if withdraw(t, r, id(0)) || !withdraw(t, r, id(many-1)) {
 			t.Error("the oldest must be forgotten first")
 		}
-		time.Sleep(remembered)
-		r.forget(time.Now())
+		time.Sleep(retention)
+		r.evict(time.Now())
 		if len(r.records) != 0 || r.size != 0 {
 			t.Errorf("%d records are left, of %d bytes", len(r.records), r.size)
 		}

@@ -113,7 +113,7 @@ func TestCounts(t *testing.T) {
 				t.Errorf("%s: %d, %v; want %d, %v", name, d.Count(), sum, d.count, d.sum)
 			}
 		}
-		servicetest.EveryFigureIsFed(t, whileWaiting, got)
+		servicetest.CheckAllStatsReported(t, whileWaiting, got)
 	})
 }
 

@@ -38,7 +38,7 @@ func TestStartLock(t *testing.T) {
 				if err == nil {
 					_, _ = lock.Finish(t.Context())
 				}
-				for _, wrap := range servicetest.Ways {
+				for _, wrap := range servicetest.CallStyles {
 					grant, err := storeapi.Do(t.Context(), wrap(store).StartLock, req)
 					if holdfast.ErrorCode(err) != test.code || (err == nil) != (len(grant.Tokens) == 1) {
 						t.Errorf("got %v, %v, want the code %q", grant, err, test.code)

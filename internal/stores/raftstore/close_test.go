@@ -16,7 +16,7 @@ func TestCommandInFlightAtCloseIsAnsweredAsUnknown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 1, true)
 		n := w.leader()
-		fast := n.onDisk(func(d *raftsim.Disk) { d.MaxWrite = 20 * simPatience }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.UsualWrite })
+		fast := n.onDisk(func(d *raftsim.Disk) { d.MaxWrite = 20 * simPatience }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.DefaultMaxWrite })
 		first := n.running()
 		answer := make(chan error, 1)
 		go func() {

@@ -140,7 +140,7 @@ func asking(t testing.TB, urls ...string) *client.Client {
 func serveLeading(service LocalLeader, listener net.Listener) (stop func()) {
 	return serve(api.New(service, api.Options{
 		Logger: slog.New(slog.DiscardHandler), Cluster: service, Backup: service.Backup, Internal: service.InternalHandlers(),
-		Lost: storeapi.ErrMayReconnect, RevokeLater: service.RevokeLater, PassedOn: true,
+		FailureCause: storeapi.ErrMayReconnect, RevokeLater: service.RevokeLater, Forwarded: true,
 	}), listener).stop
 }
 
@@ -407,7 +407,7 @@ func TestStepDownSucceedsWhenAnotherNodeLeads(t *testing.T) {
 	t.Parallel()
 	a := newNode(t, "a", t.TempDir())
 	a.options.Node.Serve = func(service LocalLeader, listener net.Listener) (stop func()) {
-		return serve(api.New(service, api.Options{Logger: slog.New(slog.DiscardHandler), Cluster: mute{service}, Lost: storeapi.ErrMayReconnect, RevokeLater: service.RevokeLater}), listener).stop
+		return serve(api.New(service, api.Options{Logger: slog.New(slog.DiscardHandler), Cluster: mute{service}, FailureCause: storeapi.ErrMayReconnect, RevokeLater: service.RevokeLater}), listener).stop
 	}
 	a.start()
 	b := newNode(t, "b", t.TempDir(), a).start()

@@ -417,7 +417,7 @@ func TestStalledDiskDoesNotEndFollower(t *testing.T) {
 		w := newWorld(t, 1, 3, false)
 		leader := w.leader()
 		follower := w.nodes[(leader.index+1)%3]
-		well := follower.onDisk(func(d *raftsim.Disk) { d.MaxWrite = 25 * time.Second }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.UsualWrite })
+		well := follower.onDisk(func(d *raftsim.Disk) { d.MaxWrite = 25 * time.Second }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.DefaultMaxWrite })
 		raise := table.Command{Op: table.RaiseVersion, Floor: leader.running().engine.Version() + 1000}
 		if _, err := leader.running().propose(t.Context(), raise); err != nil {
 			t.Error(err)

@@ -227,7 +227,7 @@ func TestAdmittedNodeDoesNotVoteAtOnce(t *testing.T) {
 			n.loseDisk(rng, false)
 		}
 		for _, n := range lost {
-			w.network.Change(func(link func(from, to int) *raftsim.Link) { link(leader.index, n.index).DropsLong = true }) // n gets no entries yet
+			w.network.Change(func(link func(from, to int) *raftsim.Link) { link(leader.index, n.index).DropPayloads = true }) // n gets no entries yet
 			n.keepDown(-1)
 			n.start()
 			w.eventually("it is taken in", func() bool { return n.running().members.admitted.Load() })

@@ -37,7 +37,7 @@ func TestNodeIsReadyOnceItHasCaughtUp(t *testing.T) {
 					}
 				}
 				committed := leader.running().raft.CommitIndex()
-				fast := late.onDisk(func(d *raftsim.Disk) { d.MaxWrite = 2 * time.Second }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.UsualWrite })
+				fast := late.onDisk(func(d *raftsim.Disk) { d.MaxWrite = 2 * time.Second }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.DefaultMaxWrite })
 				back()
 				w.eventually("it knows the leader", func() bool { return late.running().CanServe(context.Background()) == nil })
 				w.eventually("it is ready", func() bool { return late.running().Ready(context.Background()) == nil })

@@ -79,7 +79,7 @@ func (w *world) readPast() (again *simNode, readOn func()) {
 	w.join(w.spare)
 	w.remove(again, rng)
 	again.loseDisk(rng, false)
-	readOn = again.onDisk(func(d *raftsim.Disk) { d.LastWithRoom = last }, func(d *raftsim.Disk) { d.LastWithRoom = 0 })
+	readOn = again.onDisk(func(d *raftsim.Disk) { d.FullAfterIndex = last }, func(d *raftsim.Disk) { d.FullAfterIndex = 0 })
 	again.keepDown(-1)
 	again.start()
 	w.eventually("it reads that it was a voter", again.votes)

@@ -66,11 +66,11 @@ var simFaults = []simFault{
 	}},
 	{"slow network", 1500 * time.Millisecond, func(w *world, rng *rand.Rand) func() {
 		slowest := time.Duration(1 + rng.Int64N(int64(raftsim.SlowDelay)))
-		return w.changeLinks(func(l *raftsim.Link) { l.MaxDelay = slowest }, func(l *raftsim.Link) { l.MaxDelay = raftsim.UsualDelay })
+		return w.changeLinks(func(l *raftsim.Link) { l.MaxDelay = slowest }, func(l *raftsim.Link) { l.MaxDelay = raftsim.DefaultDelay })
 	}},
 	{"slow disk", 1500 * time.Millisecond, func(w *world, rng *rand.Rand) func() {
 		n, slowest := w.pick(rng), time.Duration(1+rng.Int64N(int64(300*time.Millisecond)))
-		return n.onDisk(func(d *raftsim.Disk) { d.MaxWrite = slowest }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.UsualWrite })
+		return n.onDisk(func(d *raftsim.Disk) { d.MaxWrite = slowest }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.DefaultMaxWrite })
 	}},
 	{"full disk", 700 * time.Millisecond, func(w *world, rng *rand.Rand) func() {
 		return w.pick(rng).onDisk(func(d *raftsim.Disk) { d.Full = true }, func(d *raftsim.Disk) { d.Full = false })

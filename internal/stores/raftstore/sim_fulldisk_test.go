@@ -24,7 +24,7 @@ func TestNodeThatCouldNotClearItsLogRecovers(t *testing.T) {
 		level := func() bool { return has(late) == has(leader) }
 		write()
 		w.eventually("all are level", level)
-		late.disk.Change(func(d *raftsim.Disk) { d.RefusesDrops = true })
+		late.disk.Change(func(d *raftsim.Disk) { d.FailDeletes = true })
 		heal := w.cut(func(from, to int) bool { return from == late.index || to == late.index })
 		for range 40 {
 			write()
@@ -43,7 +43,7 @@ func TestNodeThatCouldNotClearItsLogRecovers(t *testing.T) {
 		if newest, _ := late.running().disk.NewestSnapshot(); last == 0 || last >= newest.Index {
 			t.Errorf("the log ends with entry %d, the snapshot with %d", last, newest.Index)
 		}
-		late.disk.Change(func(d *raftsim.Disk) { d.RefusesDrops = false })
+		late.disk.Change(func(d *raftsim.Disk) { d.FailDeletes = false })
 		w.eventually("it catches up", level)
 		write()
 		w.eventually("it keeps up", level)
@@ -77,12 +77,12 @@ func TestNodeThatCouldNotReplaceEndOfLogRecovers(t *testing.T) {
 			return leader != nil
 		})
 		write(leader)
-		old.disk.Change(func(d *raftsim.Disk) { d.LastWithRoom = last })
+		old.disk.Change(func(d *raftsim.Disk) { d.FullAfterIndex = last })
 		heal()
 		w.eventually("the end of its log is dropped", func() bool { now, _ := old.disk.LastIndex(); return now == last })
 		write(leader)
 		time.Sleep(time.Second)
-		old.disk.Change(func(d *raftsim.Disk) { d.LastWithRoom = 0 })
+		old.disk.Change(func(d *raftsim.Disk) { d.FullAfterIndex = 0 })
 		level := func() bool { return has(old) == has(leader) }
 		w.eventually("it catches up", level)
 		write(leader)

@@ -63,7 +63,7 @@ func faultsNamed(names ...string) []simFault {
 func (m *mixture) prepare(w *world) {
 	w.mixture = m
 	w.snapshotEvery = m.snapshotEvery
-	w.network.Timeout, w.network.RefusesUnreachable = m.timeout, m.refusesUnreachable
+	w.network.Timeout, w.network.FailFast = m.timeout, m.refusesUnreachable
 	if m.stalls.odds > 0 {
 		w.stalls.Store(&m.stalls)
 	}

@@ -34,7 +34,7 @@ func TestSimulationFindsMissingPatches(t *testing.T) {
 			for _, without := range []patch{noPatch, c.patch} {
 				inVirtualTime(t, func(t *testing.T) {
 					w := newWorld(t, 1, c.size, false, func(w *world) {
-						w.without, w.snapshotEvery, w.network.RefusesUnreachable = without, 1<<16, true
+						w.without, w.snapshotEvery, w.network.FailFast = without, 1<<16, true
 					})
 					c.play(w)
 					w.mu.Lock()

@@ -76,7 +76,7 @@ func (s *simRaft) stall() {
 		s.mu.Lock()
 		var wait time.Duration
 		if s.rng.Float64() < often.odds {
-			wait = raftsim.DrawTime(s.rng, shortestStall, often.longest)
+			wait = raftsim.RandomDuration(s.rng, shortestStall, often.longest)
 		}
 		s.mu.Unlock()
 		time.Sleep(wait)

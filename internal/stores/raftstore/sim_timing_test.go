@@ -18,14 +18,14 @@ import (
 
 // slowDisk makes writes take up to some seconds: all writes, or only those of the log.
 func slowDisk(w *world, rng *rand.Rand) func() {
-	slowest := raftsim.DrawTime(rng, 20*time.Millisecond, 4*time.Second)
+	slowest := raftsim.RandomDuration(rng, 20*time.Millisecond, 4*time.Second)
 	nodes := []*simNode{w.pick(rng)}
 	if rng.IntN(4) == 0 {
 		nodes = w.nodes
 	}
 	slow, usual := func(d *raftsim.Disk) { d.LogDelay = slowest }, func(d *raftsim.Disk) { d.LogDelay = 0 }
 	if rng.IntN(2) == 0 {
-		slow, usual = func(d *raftsim.Disk) { d.MaxWrite = slowest }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.UsualWrite }
+		slow, usual = func(d *raftsim.Disk) { d.MaxWrite = slowest }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.DefaultMaxWrite }
 	}
 	var undo []func()
 	for _, n := range nodes {
@@ -65,7 +65,7 @@ func crashAtVote(w *world, rng *rand.Rand) func() {
 }
 
 func (w *world) crashAtWrite(n *simNode, rng *rand.Rand, voteOnly bool) func() {
-	heardAfter := raftsim.DrawTime(rng, time.Millisecond, time.Second)
+	heardAfter := raftsim.RandomDuration(rng, time.Millisecond, time.Second)
 	off := make(chan struct{})
 	l := n.running()
 	if l == nil {
@@ -106,11 +106,11 @@ func returnOfLeader(w *world, rng *rand.Rand) func() {
 		old.proposeNothing()
 	}
 	if crash {
-		time.Sleep(raftsim.DrawTime(rng, time.Millisecond, 20*time.Millisecond))
+		time.Sleep(raftsim.RandomDuration(rng, time.Millisecond, 20*time.Millisecond))
 		bringBack()
 		bringBack = w.crash(rng, old)
 	}
-	slowest := choose(rng, 0, raftsim.DrawTime(rng, 50*time.Millisecond, time.Second), time.Second, 2*time.Second)
+	slowest := choose(rng, 0, raftsim.RandomDuration(rng, 50*time.Millisecond, time.Second), time.Second, 2*time.Second)
 	others := slices.DeleteFunc(slices.Clone(w.nodes), func(n *simNode) bool { return n == old })
 	slowLog := func(nodes []*simNode, by time.Duration) {
 		for _, n := range nodes {
@@ -171,10 +171,10 @@ func returnInSteps(w *world, rng *rand.Rand) func() {
 	bringBack, bringFriendBack := apart(old), apart(friend)
 	w.awaitElection(old, friend)
 	bringBack()
-	time.Sleep(raftsim.DrawTime(rng, 10*time.Millisecond, time.Second))
+	time.Sleep(raftsim.RandomDuration(rng, 10*time.Millisecond, time.Second))
 	if next := w.elected(); next != nil && rng.IntN(2) == 0 {
 		next.handOver(friend)
-		time.Sleep(raftsim.DrawTime(rng, 10*time.Millisecond, time.Second))
+		time.Sleep(raftsim.RandomDuration(rng, 10*time.Millisecond, time.Second))
 	}
 	return bringFriendBack
 }
@@ -210,13 +210,13 @@ func (w *world) awaitElection(except ...*simNode) {
 }
 
 func pauseProcess(w *world, rng *rand.Rand) func() {
-	until := time.Now().Add(raftsim.DrawTime(rng, 10*time.Millisecond, 3*time.Second))
+	until := time.Now().Add(raftsim.RandomDuration(rng, 10*time.Millisecond, 3*time.Second))
 	w.network.Pause(w.pick(rng).index, until)
 	return func() { time.Sleep(time.Until(until)) }
 }
 
 func lateMessages(w *world, rng *rand.Rand) func() {
-	late, latest := rng.Float64()/3, raftsim.DrawTime(rng, 20*time.Millisecond, 3*time.Second)
+	late, latest := rng.Float64()/3, raftsim.RandomDuration(rng, 20*time.Millisecond, 3*time.Second)
 	undo := w.changeLinks(func(l *raftsim.Link) { l.Late, l.MaxLate = late, latest }, func(l *raftsim.Link) { l.Late = 0 })
 	return func() {
 		undo()
@@ -230,7 +230,7 @@ func heartbeatsOnly(w *world, rng *rand.Rand) func() {
 	change := func(short bool) {
 		w.network.Change(func(link func(from, to int) *raftsim.Link) {
 			for to := range w.nodes {
-				link(n, to).DropsLong = short
+				link(n, to).DropPayloads = short
 			}
 		})
 	}
@@ -268,7 +268,7 @@ func manyHandOvers(w *world, rng *rand.Rand) func() {
 		if leader := w.elected(to); leader != nil {
 			leader.handOver(to)
 		}
-		time.Sleep(raftsim.DrawTime(rng, time.Millisecond, 500*time.Millisecond))
+		time.Sleep(raftsim.RandomDuration(rng, time.Millisecond, 500*time.Millisecond))
 	}
 	return func() {}
 }

@@ -313,7 +313,7 @@ func (w *world) assumeMajority() {
 // updateIsolated records which nodes cannot have a majority from now on: those that reach too few others in both directions, and
 // no node that reaches enough.
 func (w *world) updateIsolated() {
-	w.network.InspectReach(func(reach func(from, to int) bool) {
+	w.network.WithReachability(func(reach func(from, to int) bool) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.members.Load() {
@@ -402,7 +402,7 @@ func askOnce[T any](ctx context.Context, c *simClient, ask func(context.Context,
 	c.mu.Lock()
 	node := c.world.nodes[c.at]
 	c.mu.Unlock()
-	time.Sleep(c.draw(raftsim.UsualDelay))
+	time.Sleep(c.draw(raftsim.DefaultDelay))
 	began := time.Now()
 	l := node.running()
 	if l == nil {
@@ -433,7 +433,7 @@ func askOnce[T any](ctx context.Context, c *simClient, ask func(context.Context,
 			c.world.logEvent("%s to owner %d: %v", node.id, c.owner, a.err)
 			c.nextNode()
 		}
-		time.Sleep(c.draw(raftsim.UsualDelay))
+		time.Sleep(c.draw(raftsim.DefaultDelay))
 		return a.value, a.err
 	case <-l.over:
 		c.world.logEvent("%s is lost to owner %d", node.id, c.owner)

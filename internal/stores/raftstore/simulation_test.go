@@ -163,7 +163,7 @@ func (w *world) run(long time.Duration) []proof.Op {
 		op := &history[i]
 		calm := slices.ContainsFunc(w.calm, func(s span) bool { return int64(s.from) <= op.Call && op.Return <= int64(s.to) })
 		mayExpire := op.Return-op.Call >= op.Exp*1e6 // the hold may expire before its grant is delivered, since a disk may stall at any time
-		op.Again = op.Kind == proof.Lock && (!calm || mayExpire)
+		op.Retried = op.Kind == proof.Lock && (!calm || mayExpire)
 	}
 	return history
 }

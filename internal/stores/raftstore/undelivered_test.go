@@ -60,7 +60,7 @@ func TestLateGrantIsRevoked(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 1, true)
 		s := w.leader().running()
-		fast := w.nodes[0].onDisk(func(d *raftsim.Disk) { d.MaxWrite = 2*simPatience - 100*time.Millisecond }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.UsualWrite })
+		fast := w.nodes[0].onDisk(func(d *raftsim.Disk) { d.MaxWrite = 2*simPatience - 100*time.Millisecond }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.DefaultMaxWrite })
 		granted, unknown := 0, 0
 		for n := 0; unknown == 0 && n < 50; n++ {
 			_, err := s.Lock(context.Background(), holdfast.LockRequest{UID: "a", Keys: holdfast.Keys(fmt.Sprint(n)), Exp: time.Hour})
@@ -87,7 +87,7 @@ func TestLateGrantIsRevokedAfterExtension(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 1, true)
 		s := w.leader().running()
-		fast := w.nodes[0].onDisk(func(d *raftsim.Disk) { d.MaxWrite = 2*simPatience - 100*time.Millisecond }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.UsualWrite })
+		fast := w.nodes[0].onDisk(func(d *raftsim.Disk) { d.MaxWrite = 2*simPatience - 100*time.Millisecond }, func(d *raftsim.Disk) { d.MaxWrite = raftsim.DefaultMaxWrite })
 		var unheard []string
 		for n := range 20 {
 			name := fmt.Sprint(n)

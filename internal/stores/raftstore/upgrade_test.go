@@ -20,7 +20,7 @@ func withoutTransactions(o *Options) {
 		internal := service.InternalHandlers()
 		internal[transactPath] = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotImplemented) }
 		return serve(api.New(service, api.Options{
-			Logger: slog.New(slog.DiscardHandler), Cluster: service, Internal: internal, PassedOn: true,
+			Logger: slog.New(slog.DiscardHandler), Cluster: service, Internal: internal, Forwarded: true,
 		}), listener).stop
 	}
 }

@@ -92,7 +92,7 @@ func TestStats(t *testing.T) {
 	if holdfast.ErrorCode(err) != holdfast.CodeDeadlock || one.counts.Deadlocks.Load() != 1 {
 		t.Errorf("got %v and %d counted deadlocks, want deadlock and 1", err, one.counts.Deadlocks.Load())
 	}
-	servicetest.EveryFigureIsFed(t, whileWaiting, stats.Locks{Counts: one.counts.Counts})
+	servicetest.CheckAllStatsReported(t, whileWaiting, stats.Locks{Counts: one.counts.Counts})
 }
 
 // After a move from another store, versions may be ahead of the clock. The duration of a hold is then unknown, and not counted.

@@ -12,7 +12,7 @@ import (
 
 // Answer is the answer to a request, or to a call on a stream. Its methods check it, and give it
 // back for the next check.
-type Answer struct {
+type Response struct {
 	T      testing.TB
 	Status int
 	Header http.Header
@@ -20,12 +20,12 @@ type Answer struct {
 }
 
 // NewAnswer returns an answer that was received in another way than with a [Server].
-func NewAnswer(t testing.TB, status int, header http.Header, body string) Answer {
-	return Answer{t, status, header, body}
+func NewResponse(t testing.TB, status int, header http.Header, body string) Response {
+	return Response{t, status, header, body}
 }
 
 // WantStatus checks the status.
-func (a Answer) WantStatus(status int) Answer {
+func (a Response) WantStatus(status int) Response {
 	a.T.Helper()
 	if a.Status != status {
 		a.T.Fatalf("answered %d, want %d: %s", a.Status, status, a.Body)
@@ -34,7 +34,7 @@ func (a Answer) WantStatus(status int) Answer {
 }
 
 // WantRefusal checks a refusal: its status, code and how its message begins.
-func (a Answer) WantRefusal(status int, code holdfast.Code, message string) Answer {
+func (a Response) WantError(status int, code holdfast.Code, message string) Response {
 	a.T.Helper()
 	a.WantStatus(status)
 	if got := a.Header.Get("Content-Type"); got != "application/json" {
@@ -49,7 +49,7 @@ func (a Answer) WantRefusal(status int, code holdfast.Code, message string) Answ
 }
 
 // WantBody checks the body. Mask hides the versions and times that are not known.
-func (a Answer) WantBody(want string) Answer {
+func (a Response) WantBody(want string) Response {
 	a.T.Helper()
 	if got := strings.TrimSuffix(a.Body, "\n"); got != want {
 		a.T.Errorf("answered %s\nwant     %s", got, want)
@@ -58,7 +58,7 @@ func (a Answer) WantBody(want string) Answer {
 }
 
 // Decode reads the body as JSON.
-func (a Answer) Decode(value any) Answer {
+func (a Response) Decode(value any) Response {
 	a.T.Helper()
 	if err := json.Unmarshal([]byte(a.Body), value); err != nil {
 		a.T.Fatalf("%v: %s", err, a.Body)
@@ -67,13 +67,13 @@ func (a Answer) Decode(value any) Answer {
 }
 
 // Without removes fields with a number, which must not be the first ones.
-func (a Answer) Without(fields ...string) Answer {
+func (a Response) Without(fields ...string) Response {
 	a.Body = regexp.MustCompile(`,"(`+strings.Join(fields, "|")+`)":-?\d+`).ReplaceAllString(a.Body, "")
 	return a
 }
 
 // Mask replaces the numbers of the named fields by #.
-func (a Answer) Mask(fields ...string) Answer {
+func (a Response) Mask(fields ...string) Response {
 	for _, field := range fields {
 		rest, masked := a.Body, ""
 		for {

@@ -13,7 +13,7 @@ import (
 
 // Memory is a running server whose connections are in memory, so that it works in a bubble of
 // testing/synctest.
-type Memory struct {
+type MemoryServer struct {
 	t        testing.TB
 	listener *memnet.Listener
 	server   *httpserver.Server
@@ -21,14 +21,14 @@ type Memory struct {
 }
 
 // ServeInMemory starts a server. The test must call Stop.
-func ServeInMemory(t testing.TB, server *httpserver.Server) *Memory {
-	m := &Memory{t, memnet.Listen("localhost"), server, make(chan error, 1)}
+func ServeInMemory(t testing.TB, server *httpserver.Server) *MemoryServer {
+	m := &MemoryServer{t, memnet.Listen("localhost"), server, make(chan error, 1)}
 	go func() { m.done <- server.Serve(m.listener) }()
 	return m
 }
 
 // Stop shuts the server down.
-func (m *Memory) Stop() {
+func (m *MemoryServer) Stop() {
 	m.t.Helper()
 	if err := m.server.Shutdown(m.t.Context()); err != nil {
 		m.t.Error(err)
@@ -37,7 +37,7 @@ func (m *Memory) Stop() {
 }
 
 // Dial opens a connection.
-func (m *Memory) Dial() net.Conn {
+func (m *MemoryServer) Dial() net.Conn {
 	m.t.Helper()
 	conn, err := m.listener.Dial(m.t.Context())
 	if err != nil {
@@ -51,7 +51,7 @@ const Upgrade = "GET /stream HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\
 	"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
 
 // OpenStream opens a stream, and returns its bare connection, on which a test writes frames by itself.
-func (m *Memory) OpenStream() (net.Conn, *bufio.Reader) {
+func (m *MemoryServer) OpenStream() (net.Conn, *bufio.Reader) {
 	m.t.Helper()
 	conn := m.Dial()
 	go io.WriteString(conn, Upgrade)

@@ -76,7 +76,7 @@ func (s *Server) Stop() {
 }
 
 // Do sends a request. The path is sent as it is written; header has names and values by turns.
-func (s *Server) Do(method, path, body string, header ...string) Answer {
+func (s *Server) Do(method, path, body string, header ...string) Response {
 	s.T.Helper()
 	answer, err := s.TryDo(s.T.Context(), method, path, body, header...)
 	if err != nil {
@@ -86,10 +86,10 @@ func (s *Server) Do(method, path, body string, header ...string) Answer {
 }
 
 // TryDo is Do for requests that may fail.
-func (s *Server) TryDo(ctx context.Context, method, path, body string, header ...string) (Answer, error) {
+func (s *Server) TryDo(ctx context.Context, method, path, body string, header ...string) (Response, error) {
 	target, err := url.Parse(s.Scheme + s.Address + path)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	request := (&http.Request{Method: method, URL: target, Header: http.Header{}}).WithContext(ctx)
 	if body != "" {
@@ -101,15 +101,15 @@ func (s *Server) TryDo(ctx context.Context, method, path, body string, header ..
 	}
 	response, err := s.Client.Do(request)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	defer response.Body.Close()
 	content, err := io.ReadAll(response.Body)
-	return Answer{s.T, response.StatusCode, response.Header, string(content)}, err
+	return Response{s.T, response.StatusCode, response.Header, string(content)}, err
 }
 
 // Post sends a POST request.
-func (s *Server) Post(path, body string) Answer {
+func (s *Server) Post(path, body string) Response {
 	s.T.Helper()
 	return s.Do(http.MethodPost, path, body)
 }
@@ -131,8 +131,8 @@ func (s *Server) DoAsync(ctx context.Context, method, path, body string) <-chan 
 
 // Result is what came of a request in the background.
 type Result struct {
-	Answer Answer
-	Err    error
+	Response Response
+	Err      error
 }
 
 // Lock locks a key for an hour, and returns its version.

@@ -6,41 +6,41 @@ import (
 )
 
 // Standstill lets a server stand still, as a process that was stopped: it receives nothing until it goes on.
-type Standstill struct{ going sync.RWMutex }
+type Pauser struct{ running sync.RWMutex }
 
 // Stop lets the server stand still.
-func (s *Standstill) Stop() { s.going.Lock() }
+func (s *Pauser) Pause() { s.running.Lock() }
 
 // GoOn ends that.
-func (s *Standstill) GoOn() { s.going.Unlock() }
+func (s *Pauser) Resume() { s.running.Unlock() }
 
 // Listener returns l with connections of that server.
-func (s *Standstill) Listener(l net.Listener) net.Listener { return standingListener{l, s} }
+func (s *Pauser) Listener(l net.Listener) net.Listener { return pausableListener{l, s} }
 
-type standingListener struct {
+type pausableListener struct {
 	net.Listener
-	s *Standstill
+	s *Pauser
 }
 
-func (l standingListener) Accept() (net.Conn, error) {
+func (l pausableListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return standingConn{c, l.s}, nil
+	return pausableConn{c, l.s}, nil
 }
 
-type standingConn struct {
+type pausableConn struct {
 	net.Conn
-	s *Standstill
+	s *Pauser
 }
 
-func (c standingConn) Read(p []byte) (int, error) {
+func (c pausableConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.s.going.RLock()
-	defer c.s.going.RUnlock()
+	c.s.running.RLock()
+	defer c.s.running.RUnlock()
 	return n, err
 }
 
 // NetConn returns the connection itself.
-func (c standingConn) NetConn() net.Conn { return c.Conn }
+func (c pausableConn) NetConn() net.Conn { return c.Conn }

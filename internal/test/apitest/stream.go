@@ -14,7 +14,7 @@ import (
 type Stream struct {
 	t testing.TB
 	*websocket.Conn
-	answers []string // received, but not returned by next
+	responses []string // received, but not returned by next
 }
 
 // OpenStream opens a stream without credentials.
@@ -48,9 +48,9 @@ func (s *Stream) Send(message string) {
 }
 
 // Next returns the next answer, with its versions masked.
-func (s *Stream) Next() Answer {
+func (s *Stream) Next() Response {
 	s.t.Helper()
-	for len(s.answers) == 0 {
+	for len(s.responses) == 0 {
 		_, message, err := s.ReadMessage()
 		if err != nil {
 			s.t.Fatal(err)
@@ -64,11 +64,11 @@ func (s *Stream) Next() Answer {
 			several = []json.RawMessage{message}
 		}
 		for _, one := range several {
-			s.answers = append(s.answers, string(one))
+			s.responses = append(s.responses, string(one))
 		}
 	}
-	a := Answer{T: s.t, Body: s.answers[0]}
-	s.answers = s.answers[1:]
+	a := Response{T: s.t, Body: s.responses[0]}
+	s.responses = s.responses[1:]
 	var head struct{ Status int }
 	a.Decode(&head)
 	a.Status = head.Status

@@ -22,11 +22,11 @@ import (
 type Verdict struct {
 	Problems []string // none if the rules held
 
-	history  []Op
-	pictures []picture
+	history        []Op
+	visualizations []visualization
 }
 
-type picture struct {
+type visualization struct {
 	model porcupine.Model
 	info  porcupine.LinearizationInfo
 }
@@ -38,7 +38,7 @@ func Check(history []Op, budget time.Duration) *Verdict {
 	for i := range v.history {
 		v.history[i].ID = i
 	}
-	v.Problems = direct(history)
+	v.Problems = checkInvariants(history)
 	setFloors(v.history)
 	for _, group := range groups(v.history) {
 		v.checkOrder(group, budget)
@@ -72,7 +72,7 @@ func (v *Verdict) Save(dir string) error {
 	if err := os.WriteFile(filepath.Join(dir, "problems.txt"), []byte(problems), 0o644); err != nil {
 		return err
 	}
-	for i, p := range v.pictures {
+	for i, p := range v.visualizations {
 		if err := porcupine.VisualizePath(p.model, p.info, filepath.Join(dir, fmt.Sprintf("picture-%d.html", i+1))); err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func setFloors(history []Op) {
 // groups splits a history into groups of keys that are requested together or by the same owner. It leaves out
 // calls that have no effect and show nothing.
 func groups(history []Op) []group {
-	of := sets{}
+	of := unionFind{}
 	for i := range history {
 		op := &history[i]
 		names := namesOf(op)
@@ -128,11 +128,11 @@ func groups(history []Op) []group {
 		}
 	}
 	byRoot := map[string]*group{}
-	shared := map[owned]bool{} // owners and keys with a shared hold at some time
+	shared := map[ownerKey]bool{} // owners and keys with a shared hold at some time
 	for i := range history {
 		for j, token := range history[i].Held {
 			if op := &history[i]; op.Kind == Lock && j < len(op.Asks) && op.Asks[j].Mode == holdfast.Shared {
-				shared[owned{op.UID, token.Key}] = true
+				shared[ownerKey{op.UID, token.Key}] = true
 			}
 		}
 	}
@@ -144,7 +144,7 @@ func groups(history []Op) []group {
 	}
 	for i := range history {
 		op := &history[i]
-		shows := op.Outcome != Nothing && op.Kind != Write && !op.isAboutJob() && !unseen[of.root(namesOf(op)[0])]
+		shows := op.Outcome != NoEffect && op.Kind != Write && !op.isAboutJob() && !unseen[of.root(namesOf(op)[0])]
 		if op.Outcome == Open && op.Kind != Lock && op.Kind != Unlock {
 			shows = false // an extension without an answer can only make holds last longer
 		}
@@ -155,14 +155,14 @@ func groups(history []Op) []group {
 		if byRoot[root] == nil {
 			byRoot[root] = &group{}
 		}
-		if op.Again && op.Outcome != Open {
+		if op.Retried && op.Outcome != Open {
 			// An earlier attempt may have been granted until the answer, and not
 			// afterwards.
 			attempt, end := *op, *op
 			attempt.Outcome = Open
 			end.Outcome, end.Call = attemptsEnd, op.Return
 			byRoot[root].ops = append(byRoot[root].ops, &attempt)
-			if !op.Left && !mayBeUpgrade(op, shared) {
+			if !op.MayRemainQueued && !mayBeUpgrade(op, shared) {
 				byRoot[root].ops = append(byRoot[root].ops, &end)
 			}
 		}
@@ -182,9 +182,9 @@ func groups(history []Op) []group {
 // mayBeUpgrade reports whether a request may have been an upgrade. The upgrade of an earlier attempt can outlive a
 // refusal: it keeps the time to live of the shared hold that it replaced, while another key of the same grant
 // has expired.
-func mayBeUpgrade(op *Op, shared map[owned]bool) bool {
+func mayBeUpgrade(op *Op, shared map[ownerKey]bool) bool {
 	return op.Outcome != Done && slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool {
-		return ask.Mode == holdfast.Exclusive && shared[owned{op.UID, ask.Key}]
+		return ask.Mode == holdfast.Exclusive && shared[ownerKey{op.UID, ask.Key}]
 	})
 }
 
@@ -223,9 +223,9 @@ func keysOf(ops []*Op) string {
 }
 
 // sets is a union-find structure over names.
-type sets map[string]string
+type unionFind map[string]string
 
-func (s sets) root(name string) string {
+func (s unionFind) root(name string) string {
 	for {
 		up, ok := s[name]
 		if !ok {
@@ -235,7 +235,7 @@ func (s sets) root(name string) string {
 	}
 }
 
-func (s sets) join(a, b string) {
+func (s unionFind) join(a, b string) {
 	if a, b = s.root(a), s.root(b); a != b {
 		s[b] = a
 	}
@@ -255,7 +255,7 @@ func (v *Verdict) checkOrder(g group, budget time.Duration) {
 	}
 	if result != porcupine.Ok {
 		_, info := porcupine.CheckOperationsVerbose(m, operations(g.ops), min(budget, 10*time.Second))
-		v.pictures = append(v.pictures, picture{m, info})
+		v.visualizations = append(v.visualizations, visualization{m, info})
 	}
 }
 
@@ -360,7 +360,7 @@ func (op *Op) String() string {
 		writeTokens(&b, op.Lost)
 	}
 	if op.Kind == CheckKeys {
-		fmt.Fprintf(&b, " %v", op.Is)
+		fmt.Fprintf(&b, " %v", op.AnyHeld)
 	}
 	for _, blocker := range op.Blockers {
 		if blocker.Waiting {

@@ -155,9 +155,9 @@ func (op *Op) parseArgument(word string) error {
 	case isSet:
 		op.Tokens = append(op.Tokens, holdfast.Token{Key: name, Version: uint64(n)})
 	case op.Kind == Lock && word == "again":
-		op.Again = true
+		op.Retried = true
 	case op.Kind == Lock && word == "left":
-		op.Left = true
+		op.MayRemainQueued = true
 	case op.Kind == Lock && word == "gave_up":
 		op.GaveUp = true
 	case word == "unanswered":
@@ -206,7 +206,7 @@ func (op *Op) parseAnswer(words []string) error {
 		case op.Redis:
 			op.Held = append(op.Held, holdfast.Token{Key: word})
 		case word == "true" || word == "false":
-			op.Is = word == "true"
+			op.AnyHeld = word == "true"
 		case op.Kind == Write:
 			op.Sequence, _ = strconv.ParseInt(word, 10, 64)
 		case op.Outcome == Deadlock:
@@ -331,7 +331,7 @@ func TestProblemsAreReadable(t *testing.T) {
 			Kind: Lock, UID: "a", Asks: pool[:1], Outcome: Deadlock, Cycle: []holdfast.Link{{UID: "a", Key: "x"}, {UID: "b", Key: "y"}},
 		},
 		"c extend a x=7 -> done x=7 lost x=7 [0.000 ms to 0.000 ms]": {Kind: Extend, UID: "a", Tokens: tokens, Held: tokens, Lost: tokens, Outcome: Done},
-		"c check x y -> done true [0.000 ms to 0.000 ms]":            {Kind: CheckKeys, Keys: []string{"x", "y"}, Is: true, Outcome: Done},
+		"c check x y -> done true [0.000 ms to 0.000 ms]":            {Kind: CheckKeys, Keys: []string{"x", "y"}, AnyHeld: true, Outcome: Done},
 		"c get x -> done a=7 +b [0.000 ms to 0.000 ms]": {
 			Kind: Get, Keys: []string{"x"}, Outcome: Done, Holders: []holdfast.Holder{{UID: "a", Version: 7}}, Waiters: []holdfast.Waiter{{UID: "b"}},
 		},

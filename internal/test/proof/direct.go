@@ -10,8 +10,8 @@ import (
 )
 
 // direct makes the checks that need no order of the calls.
-func direct(history []Op) []string {
-	d := newDirectCheck(history)
+func checkInvariants(history []Op) []string {
+	d := newInvariantChecker(history)
 	for i := range d.ops {
 		d.wellFormed(&d.ops[i])
 		d.unique(&d.ops[i])
@@ -19,11 +19,11 @@ func direct(history []Op) []string {
 	d.versionsGrow()
 	d.noOverlap()
 	d.limits()
-	d.noneRefusedItsHold()
-	d.noneLosesItsHold()
-	d.clientsWereTold()
-	d.unknownIsNoRefusal()
-	d.queuedHaveAsked()
+	d.holdersAreNotRejected()
+	d.holdsAreNotLost()
+	d.noOrphanedHolds()
+	d.unknownIsNotRejection()
+	d.waitersHaveRequests()
 	d.grantedInOrder()
 	d.register()
 	d.jobs()
@@ -33,7 +33,7 @@ func direct(history []Op) []string {
 // CheckVersions checks only that versions are unique and grow, over all keys. That also holds if the service has lost
 // answered changes. But then an owner may have a hold again that had ended.
 func CheckVersions(history []Op) *Verdict {
-	d := newDirectCheck(history)
+	d := newInvariantChecker(history)
 	d.endsAreLost = true
 	for i := range d.ops {
 		d.unique(&d.ops[i])
@@ -42,11 +42,11 @@ func CheckVersions(history []Op) *Verdict {
 	return &Verdict{Problems: d.problems, history: history}
 }
 
-func newDirectCheck(history []Op) *directCheck {
-	d := &directCheck{
+func newInvariantChecker(history []Op) *invariantChecker {
+	d := &invariantChecker{
 		ops:   slices.Clone(history),
-		asked: map[owned][]*Op{}, waits: map[owned][]*Op{}, byOwner: map[owned][]*Op{}, answers: map[ownToken]*answers{},
-		byHolder: map[owned][]*confirmed{}, byKey: map[string][]*confirmed{},
+		asked: map[ownerKey][]*Op{}, waits: map[ownerKey][]*Op{}, byOwner: map[ownerKey][]*Op{}, byToken: map[holdID]*holdOps{},
+		byHolder: map[ownerKey][]*confirmed{}, byKey: map[string][]*confirmed{},
 		owners: map[uint64]string{},
 	}
 	slices.SortStableFunc(d.ops, func(a, b Op) int { return cmp.Compare(a.Call, b.Call) })
@@ -57,13 +57,13 @@ func newDirectCheck(history []Op) *directCheck {
 	return d
 }
 
-type directCheck struct {
-	ops      []Op            // by call
-	asked    map[owned][]*Op // lock calls
-	waits    map[owned][]*Op // lock calls that make an owner wait for a key
-	byOwner  map[owned][]*Op // lock calls that may have had an effect
-	answers  map[ownToken]*answers
-	byHolder map[owned][]*confirmed
+type invariantChecker struct {
+	ops      []Op               // by call
+	asked    map[ownerKey][]*Op // lock calls
+	waits    map[ownerKey][]*Op // lock calls that make an owner wait for a key
+	byOwner  map[ownerKey][]*Op // lock calls that may have had an effect
+	byToken  map[holdID]*holdOps
+	byHolder map[ownerKey][]*confirmed
 	byKey    map[string][]*confirmed // in the order of their beginning
 	owners   map[uint64]string       // by version
 	problems []string
@@ -72,14 +72,14 @@ type directCheck struct {
 }
 
 // owned is an owner and a key.
-type owned struct{ uid, key string }
+type ownerKey struct{ uid, key string }
 
-func (d *directCheck) problem(format string, args ...any) {
+func (d *invariantChecker) problem(format string, args ...any) {
 	d.problems = append(d.problems, fmt.Sprintf(format, args...))
 }
 
 // wellFormed checks each answer by itself.
-func (d *directCheck) wellFormed(op *Op) {
+func (d *invariantChecker) wellFormed(op *Op) {
 	if op.Kind == Unlock && op.Error != "" && op.Outcome == Done {
 		d.problem("%s: %s", op.Error, op)
 	}
@@ -154,7 +154,7 @@ func sameTokens(a, b []holdfast.Token) bool {
 }
 
 // unique checks that each version is granted to one owner only.
-func (d *directCheck) unique(op *Op) {
+func (d *invariantChecker) unique(op *Op) {
 	if op.Outcome != Done || op.Kind != Lock && op.Kind != Extend || op.Redis {
 		return
 	}
@@ -191,7 +191,7 @@ func newest(ops []Op) []seen {
 
 // versionsGrow checks rule 5 in real time, over all keys: a request after the answer to a grant gets a newer
 // version.
-func (d *directCheck) versionsGrow() {
+func (d *invariantChecker) versionsGrow() {
 	newest := newest(d.ops)
 	for i := range d.ops {
 		op := &d.ops[i]
@@ -206,8 +206,8 @@ func (d *directCheck) versionsGrow() {
 			// An earlier request must have been granted this version: perhaps one whose
 			// grant was not delivered, and which was refused when another of its keys
 			// had expired.
-			if !slices.ContainsFunc(d.byOwner[owned{op.UID, token.Key}], func(o *Op) bool {
-				return o.Call <= newest[n].at && (d.endsAreLost || o.mayHave(op) || o.Again && o.Outcome == Locked || o.Outcome == Done && slices.Contains(o.Held, token))
+			if !slices.ContainsFunc(d.byOwner[ownerKey{op.UID, token.Key}], func(o *Op) bool {
+				return o.Call <= newest[n].at && (d.endsAreLost || o.mayHave(op) || o.Retried && o.Outcome == Locked || o.Outcome == Done && slices.Contains(o.Held, token))
 			}) {
 				d.problem("%d had been granted before this request: %s", newest[n].version, op)
 			}
@@ -218,11 +218,11 @@ func (d *directCheck) versionsGrow() {
 // mayHave reports whether a lock call without a definite answer may have been granted the hold that the later call
 // `found` shows.
 func (op *Op) mayHave(found *Op) bool {
-	return op.Outcome == Open || op.Again && op.Outcome != Done && (op.Left || op.Return >= found.Call)
+	return op.Outcome == Open || op.Retried && op.Outcome != Done && (op.MayRemainQueued || op.Return >= found.Call)
 }
 
 // noOverlap checks rule 2: two holds that exclude each other never exist at the same time.
-func (d *directCheck) noOverlap() {
+func (d *invariantChecker) noOverlap() {
 	for _, holds := range d.byKey {
 		for a, b := range overlaps(holds) {
 			d.problem("key %s: %s holds version %d for certain from %.3f to %.3f ms, and %s version %d from %.3f to %.3f ms", a.Key,
@@ -233,14 +233,14 @@ func (d *directCheck) noOverlap() {
 
 // limits checks the other half of rule 2: a request with a limit was granted while fewer than that many other
 // owners shared the key.
-func (d *directCheck) limits() {
+func (d *invariantChecker) limits() {
 	for i := range d.ops {
 		op := &d.ops[i]
 		if op.Kind != Lock || op.Outcome != Done || len(op.Held) != len(op.Asks) {
 			continue
 		}
 		for i, ask := range op.Asks {
-			earlier := slices.ContainsFunc(d.byOwner[owned{op.UID, ask.Key}], func(o *Op) bool {
+			earlier := slices.ContainsFunc(d.byOwner[ownerKey{op.UID, ask.Key}], func(o *Op) bool {
 				return o != op && o.Call <= op.Return && (o.mayHave(op) || slices.Contains(o.Held, op.Held[i]))
 			})
 			if ask.Limit == 0 || earlier {
@@ -261,7 +261,7 @@ func (d *directCheck) limits() {
 
 // register checks what package fence promises: the register accepts no older version after a newer one, and
 // refuses no write of a holder.
-func (d *directCheck) register() {
+func (d *invariantChecker) register() {
 	last := map[string]*Op{}
 	var writes []*Op
 	for i := range d.ops {

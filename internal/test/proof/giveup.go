@@ -16,8 +16,8 @@ import (
 // away. The holds that they leave behind stay visible, since these live for longer than a round.
 
 const (
-	givenUpExp = time.Minute
-	keysLast   = 2 * time.Second // after this time all owners move on to new keys, since holds may be left on the old ones
+	givenUpExp  = time.Minute
+	keyRotation = 2 * time.Second // after this time all owners move on to new keys, since holds may be left on the old ones
 )
 
 // GiveUp makes owners that give up send requests through services, an owner for each, until ctx ends. It returns
@@ -33,7 +33,7 @@ func (w *Workload) GiveUp(ctx context.Context, services []*Service) {
 		}
 		done.Go(func() {
 			for pause(ctx, o.ms(0, 60)) {
-				o.hurry(ctx, w)
+				o.impatientCycle(ctx, w)
 			}
 		})
 	}
@@ -52,36 +52,36 @@ func (op *Op) isGivenUp() bool {
 
 // CurrentKey returns one of the keys that owners that give up lock at the moment.
 func (w *Workload) CurrentKey(record *Recorder, n int) string {
-	return fmt.Sprintf("%s%d/%d", w.prefix(), record.clock()/int64(keysLast), n%3)
+	return fmt.Sprintf("%s%d/%d", w.prefix(), record.clock()/int64(keyRotation), n%3)
 }
 
 // hurry takes a lock, keeps it for a moment, and releases it, and gives up from time to time.
-func (o *owner) hurry(ctx context.Context, w *Workload) {
-	if !o.one(3) {
+func (o *owner) impatientCycle(ctx context.Context, w *Workload) {
+	if !o.oneIn(3) {
 		o.number++ // otherwise it uses its last uid again
 	}
 	first := o.rng.IntN(3)
-	lease, held := o.takeInHaste(ctx, w.CurrentKey(o.Record, first))
+	lease, held := o.lockImpatiently(ctx, w.CurrentKey(o.Record, first))
 	if !held {
 		return
 	}
 	pause(ctx, o.ms(0, 40))
-	if o.one(3) {
-		o.extendInHaste(lease)
+	if o.oneIn(3) {
+		o.extendImpatiently(lease)
 	}
-	if o.Redis && o.one(8) { // some programs do not release a lock, but let it end soon
+	if o.Redis && o.oneIn(8) { // some programs do not release a lock, but let it end soon
 		lease.Exp = o.ms(100, 1000)
-		o.extendInHaste(lease)
+		o.extendImpatiently(lease)
 		return
 	}
-	if o.one(4) { // a nested lock, often against the order of another owner
-		inner, held := o.takeInHaste(ctx, w.CurrentKey(o.Record, first+1+o.rng.IntN(2)))
+	if o.oneIn(4) { // a nested lock, often against the order of another owner
+		inner, held := o.lockImpatiently(ctx, w.CurrentKey(o.Record, first+1+o.rng.IntN(2)))
 		if held && inner.Keys[0] != lease.Keys[0] {
 			pause(ctx, o.ms(0, 20))
-			o.releaseInHaste(ctx, inner)
+			o.unlockImpatiently(ctx, inner)
 		}
 	}
-	o.releaseInHaste(ctx, lease)
+	o.unlockImpatiently(ctx, lease)
 }
 
 // lease is a lock that an owner was told of.
@@ -91,7 +91,7 @@ type lease struct {
 }
 
 // hasty returns a ctx for a call, which often ends before a slow answer.
-func (o *owner) hasty(wait time.Duration) (context.Context, context.CancelFunc) {
+func (o *owner) impatientContext(wait time.Duration) (context.Context, context.CancelFunc) {
 	timeout := o.ms(50, 500)
 	switch o.rng.IntN(4) {
 	case 0:
@@ -103,19 +103,19 @@ func (o *owner) hasty(wait time.Duration) (context.Context, context.CancelFunc) 
 }
 
 // takeInHaste asks for a key, several times if there is no answer or the key is held.
-func (o *owner) takeInHaste(ctx context.Context, key string) (lease, bool) {
+func (o *owner) lockImpatiently(ctx context.Context, key string) (lease, bool) {
 	req := holdfast.LockRequest{UID: o.uid(), Keys: holdfast.Keys(key), Exp: givenUpExp}
 	for range 1 + o.rng.IntN(6) {
-		if !o.Redis && o.one(2) {
+		if !o.Redis && o.oneIn(2) {
 			req.Wait = o.ms(1, 500)
 		}
-		call, cancel := o.hasty(req.Wait / 2)
+		call, cancel := o.impatientContext(req.Wait / 2)
 		grant, err := o.Lock(call, req)
 		cancel()
 		if err == nil {
 			return lease{req, grant.Tokens}, true
 		}
-		if o.Redis && holdfast.ErrorCode(err) != holdfast.CodeLocked && o.one(3) {
+		if o.Redis && holdfast.ErrorCode(err) != holdfast.CodeLocked && o.oneIn(3) {
 			// Redlock releases after each attempt that failed.
 			o.releaseOnce(lease{req, []holdfast.Token{{Key: key}}})
 		}
@@ -126,28 +126,28 @@ func (o *owner) takeInHaste(ctx context.Context, key string) (lease, bool) {
 	return lease{}, false
 }
 
-func (o *owner) extendInHaste(l lease) {
-	call, cancel := o.hasty(0)
+func (o *owner) extendImpatiently(l lease) {
+	call, cancel := o.impatientContext(0)
 	defer cancel()
 	o.Extend(call, holdfast.ExtendRequest{UID: l.UID, Tokens: l.tokens, Exp: l.Exp})
 }
 
 func (o *owner) releaseOnce(l lease) error {
-	call, cancel := o.hasty(0)
+	call, cancel := o.impatientContext(0)
 	defer cancel()
 	_, err := o.Unlock(call, holdfast.UnlockRequest{UID: l.UID, Tokens: l.tokens})
 	return err
 }
 
 // releaseInHaste releases a lock. Without an answer it goes away, releases it again, or first locks the key again.
-func (o *owner) releaseInHaste(ctx context.Context, l lease) {
+func (o *owner) unlockImpatiently(ctx context.Context, l lease) {
 	for o.releaseOnce(l) != nil {
 		switch o.rng.IntN(4) {
 		case 0:
 			return
 		case 1, 2:
 			pause(ctx, time.Duration(o.rng.Int64N(int64(2*o.Apart+1))))
-			call, cancel := o.hasty(0)
+			call, cancel := o.impatientContext(0)
 			grant, err := o.Lock(call, l.LockRequest)
 			cancel()
 			if err != nil {
@@ -179,7 +179,7 @@ func (w *Workload) Leftovers(ctx context.Context, record *Recorder, service hold
 			}
 			gets = append(gets, get)
 		}
-		d := newDirectCheck(history)
+		d := newInvariantChecker(history)
 		wait := slices.ContainsFunc(gets, func(get Op) bool {
 			return len(get.Waiters) > 0 || slices.ContainsFunc(get.Holders, func(h holdfast.Holder) bool {
 				return d.leftover(h, get.Keys[0], call) != ""
@@ -189,7 +189,7 @@ func (w *Workload) Leftovers(ctx context.Context, record *Recorder, service hold
 		for i := range history {
 			last = max(last, history[i].Return)
 		}
-		if !wait || call > last+int64(leftBehind) {
+		if !wait || call > last+int64(orphanTime) {
 			return gets, nil
 		}
 		if !pause(ctx, 500*time.Millisecond) {

@@ -37,7 +37,7 @@ const (
 	Locked   Outcome = "locked"   // a lock: refused because of blockers
 	Deadlock Outcome = "deadlock" // a lock: refused, it would close a cycle
 	Stale    Outcome = "stale"    // a write: refused, the register has seen a newer version
-	Nothing  Outcome = "nothing"  // refused, and certain to have had no effect
+	NoEffect Outcome = "nothing"  // refused, and certain to have had no effect
 
 	// Withdrawn is a lock that its client has given up, and the server has said that nothing is left of it. Until then it may
 	// have been granted.
@@ -51,24 +51,24 @@ type Op struct {
 	Client string `json:"client"` // the caller, for readers of the history
 	Kind   Kind   `json:"kind"`
 
-	UID    string           `json:"uid,omitempty"`
-	Asks   []holdfast.Ask   `json:"asks,omitempty"`   // lock
-	Tokens []holdfast.Token `json:"tokens,omitempty"` // unlock, extend, write
-	All    bool             `json:"all,omitempty"`    // extend: all holds of uid
-	Keys   []string         `json:"keys,omitempty"`   // check, get
-	Exp    int64            `json:"exp,omitempty"`    // lock, extend
-	Longer int64            `json:"longer,omitempty"` // for how many more ms the hold or the queue position may exist, since a new leader starts its time again
-	Wait   int64            `json:"wait,omitempty"`   // lock
-	Within []string         `json:"within,omitempty"` // lock: the uids of the outer holds, which wait, too
+	UID         string           `json:"uid,omitempty"`
+	Asks        []holdfast.Ask   `json:"asks,omitempty"`   // lock
+	Tokens      []holdfast.Token `json:"tokens,omitempty"` // unlock, extend, write
+	All         bool             `json:"all,omitempty"`    // extend: all holds of uid
+	Keys        []string         `json:"keys,omitempty"`   // check, get
+	Exp         int64            `json:"exp,omitempty"`    // lock, extend
+	ExtraMillis int64            `json:"longer,omitempty"` // for how many more ms the hold or the queue position may exist, since a new leader starts its time again
+	Wait        int64            `json:"wait,omitempty"`   // lock
+	Within      []string         `json:"within,omitempty"` // lock: the uids of the outer holds, which wait, too
 
 	// Again says that the request may have reached the store more than once before
 	// its answer: a lock is retried when its server has stopped, or when its hold
 	// expired before the grant was delivered.
-	Again bool `json:"again,omitempty"`
+	Retried bool `json:"again,omitempty"`
 
 	// Left says that an attempt of a refused lock may still be queued: its server
 	// has stopped, and the leader may not have noticed.
-	Left bool `json:"left,omitempty"`
+	MayRemainQueued bool `json:"left,omitempty"`
 
 	// GaveUp says that the caller of a lock had stopped waiting before the answer. The
 	// client then withdraws the request, and asks once more whether it was granted: it
@@ -96,7 +96,7 @@ type Op struct {
 	Outcome  Outcome            `json:"outcome"`
 	Held     []holdfast.Token   `json:"held,omitempty"` // granted, unlocked or extended
 	Lost     []holdfast.Token   `json:"lost,omitempty"` // extend
-	Is       bool               `json:"is,omitempty"`   // check: one of the keys is held
+	AnyHeld  bool               `json:"is,omitempty"`   // check: one of the keys is held
 	Blockers []holdfast.Blocker `json:"blockers,omitempty"`
 	Cycle    []holdfast.Link    `json:"cycle,omitempty"`
 	Holders  []holdfast.Holder  `json:"holders,omitempty"`  // get
@@ -159,7 +159,7 @@ func (r *Recorder) Call(op Op, do func() (answer func(*Op), err error)) {
 	id := r.begin(op)
 	answer, err := do()
 	r.end(id, func(op *Op) {
-		op.answered(err)
+		op.setOutcome(err)
 		answer(op)
 	})
 }

@@ -19,23 +19,23 @@ const (
 )
 
 // Did is a job that a program does.
-type Did struct {
+type JobRun struct {
 	record *Recorder
 	id     int
 }
 
 // Job records that a program begins to do a job. It has had the key since a time of the clock.
-func (r *Recorder) Job(client, key string, since int64) Did {
+func (r *Recorder) Job(client, key string, since int64) JobRun {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	op := Op{ID: len(r.ops), Client: client, Kind: Job, Keys: []string{key}, Call: since, Outcome: Open}
 	r.ops = append(r.ops, op)
 	r.write(op)
-	return Did{r, op.ID}
+	return JobRun{r, op.ID}
 }
 
 // Recorded records that the job counts as done from now on, unless that was recorded earlier.
-func (d Did) Recorded() {
+func (d JobRun) Recorded() {
 	at := d.record.clock()
 	d.record.mu.Lock()
 	defer d.record.mu.Unlock()
@@ -51,7 +51,7 @@ func (r *Recorder) Await(client, key string, wait func() (done bool)) {
 	done := wait()
 	r.end(id, func(op *Op) {
 		if op.Outcome = Done; !done {
-			op.Outcome = Nothing
+			op.Outcome = NoEffect
 		}
 	})
 }
@@ -60,7 +60,7 @@ func (op *Op) isAboutJob() bool { return op.Kind == Job || op.Kind == Await }
 
 // jobs checks that no job is done again after it was recorded, and that none is left undone while a program waits for it. The
 // service must not lose what it has answered.
-func (d *directCheck) jobs() {
+func (d *invariantChecker) jobs() {
 	done := map[string]*Op{} // the first by job
 	for i := range d.ops {
 		op := &d.ops[i]
@@ -76,7 +76,7 @@ func (d *directCheck) jobs() {
 		switch {
 		case op.Kind == Job && done[op.Keys[0]] != nil && op.Call > done[op.Keys[0]].Return:
 			d.problem("a job is done again:\n\t%s\n\t%s", done[op.Keys[0]], op)
-		case op.Kind == Await && op.Outcome == Nothing:
+		case op.Kind == Await && op.Outcome == NoEffect:
 			d.problem("a job is left undone while a program waits for it: %s", op)
 		}
 	}

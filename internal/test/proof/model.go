@@ -55,8 +55,8 @@ func (s *state) hash() uint64 {
 // step applies one call to the model. If wrong is set, the call cannot have happened in this place of the order.
 type step struct {
 	state
-	until int64  // the moment of the answer
-	wrong string // why the call cannot have happened here; "" if it can
+	until     int64  // the moment of the answer
+	violation string // why the call cannot have happened here; "" if it can
 }
 
 // apply applies a call, and returns why its answer is not possible here; "" if it is.
@@ -71,7 +71,7 @@ func (s *state) apply(op *Op) (*state, string) {
 	case op.Kind == Lock && op.Outcome == Done:
 		t.granted(op)
 	case op.Kind == Lock:
-		t.refused(op)
+		t.rejected(op)
 	case op.Kind == Unlock && op.Outcome == Open:
 		t.mayUnlock(op)
 	case op.Kind == Unlock:
@@ -93,12 +93,12 @@ func (s *state) apply(op *Op) (*state, string) {
 			h.end = 0
 		}
 	}
-	return &t.state, t.wrong
+	return &t.state, t.violation
 }
 
 func (t *step) fail(why string) {
-	if t.wrong == "" {
-		t.wrong = why
+	if t.violation == "" {
+		t.violation = why
 	}
 }
 
@@ -265,7 +265,7 @@ func (t *step) absent(uid string, token holdfast.Token) {
 }
 
 // refused checks a refusal: the holds of all its blockers, or of its cycle, exist at one moment.
-func (t *step) refused(op *Op) {
+func (t *step) rejected(op *Op) {
 	for _, b := range op.Blockers {
 		if !b.Waiting {
 			t.exists(b.UID, holdfast.Token{Key: b.Key, Version: b.Version}, b.Mode)
@@ -322,7 +322,7 @@ func (t *step) extended(op *Op) {
 }
 
 func (t *step) checked(op *Op) {
-	if op.Is {
+	if op.AnyHeld {
 		for _, key := range op.Keys {
 			if slices.ContainsFunc(t.holds, func(h hold) bool { return h.key == key }) || slices.ContainsFunc(t.open, func(r request) bool {
 				return slices.ContainsFunc(r.asks, func(a holdfast.Ask) bool { return a.Key == key })

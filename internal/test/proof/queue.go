@@ -12,14 +12,14 @@ import (
 // the queue, and the order of grants.
 
 // noneRefusedItsHold checks that no owner is refused a key that it holds (rule 4).
-func (d *directCheck) noneRefusedItsHold() {
+func (d *invariantChecker) holdersAreNotRejected() {
 	for i := range d.ops {
 		op := &d.ops[i]
 		if op.Kind != Lock || op.Outcome != Locked && op.Outcome != Deadlock || op.Redis {
 			continue
 		}
 		lacks := slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool {
-			return !slices.ContainsFunc(d.byHolder[owned{op.UID, ask.Key}], func(h *confirmed) bool {
+			return !slices.ContainsFunc(d.byHolder[ownerKey{op.UID, ask.Key}], func(h *confirmed) bool {
 				return covers(h.Mode, ask.Mode) && h.From < op.Call && op.Return < h.To
 			})
 		})
@@ -30,7 +30,7 @@ func (d *directCheck) noneRefusedItsHold() {
 }
 
 // queuedHaveAsked checks that every waiter that an answer names has sent a request that waits.
-func (d *directCheck) queuedHaveAsked() {
+func (d *invariantChecker) waitersHaveRequests() {
 	for i := range d.ops {
 		op := &d.ops[i]
 		checkWaiter := func(uid, key string) {
@@ -58,24 +58,24 @@ func (d *directCheck) queuedHaveAsked() {
 }
 
 // mayWait reports whether an owner may have been queued for a key at some moment of a call.
-func (d *directCheck) mayWait(uid, key string, during *Op) bool {
-	return slices.ContainsFunc(d.waits[owned{uid, key}], func(o *Op) bool {
-		return o.Wait > 0 && o.Call <= during.Return && (o.Outcome == Open || o.Left || o.Return >= during.Call ||
-			o.isGivenUp() && o.Return+int64(leftBehind) >= during.Call) // an attempt whose server has died leaves the queue later
+func (d *invariantChecker) mayWait(uid, key string, during *Op) bool {
+	return slices.ContainsFunc(d.waits[ownerKey{uid, key}], func(o *Op) bool {
+		return o.Wait > 0 && o.Call <= during.Return && (o.Outcome == Open || o.MayRemainQueued || o.Return >= during.Call ||
+			o.isGivenUp() && o.Return+int64(orphanTime) >= during.Call) // an attempt whose server has died leaves the queue later
 	})
 }
 
 // grantedInOrder checks that no request overtakes another one (rule 3), for requests for one key whose owner
 // sends no other request. A waiter is granted before the waiters that Get shows after it, and before requests sent after
 // the Get.
-func (d *directCheck) grantedInOrder() {
+func (d *invariantChecker) grantedInOrder() {
 	asked := map[string]int{}
 	for i := range d.ops {
 		if op := &d.ops[i]; op.Kind == Lock {
 			asked[op.UID]++
 		}
 	}
-	ended := map[owned]*Op{}      // requests that were granted, or whose wait expired
+	ended := map[ownerKey]*Op{}   // requests that were granted, or whose wait expired
 	granted := map[string][]*Op{} // the granted ones by key, in the order of their calls
 	for i := range d.ops {
 		op := &d.ops[i]
@@ -85,10 +85,10 @@ func (d *directCheck) grantedInOrder() {
 		key := op.Asks[0].Key
 		switch {
 		case op.Outcome == Done && len(op.Held) == 1:
-			ended[owned{op.UID, key}] = op
+			ended[ownerKey{op.UID, key}] = op
 			granted[key] = append(granted[key], op)
 		case op.Outcome == Locked:
-			ended[owned{op.UID, key}] = op
+			ended[ownerKey{op.UID, key}] = op
 		}
 	}
 	for i := range d.ops {
@@ -102,7 +102,7 @@ func (d *directCheck) grantedInOrder() {
 		later = later[first:min(len(later), first+100)]
 		var queue []*Op // the waiters so far, in the order of the queue
 		for _, w := range get.Waiters {
-			op := ended[owned{w.UID, key}]
+			op := ended[ownerKey{w.UID, key}]
 			if op == nil {
 				continue
 			}
@@ -132,23 +132,23 @@ const positionReserved = storeapi.DefaultGracePeriod
 // A request that took longer than positionReserved may have lost its queue position. A request that was retried
 // may have been granted the key without a delivered answer, and queued again after that hold had expired. So it
 // counts only if the key was never free for long enough.
-func (d *directCheck) overtook(op, ahead, get *Op) bool {
+func (d *invariantChecker) overtook(op, ahead, get *Op) bool {
 	shares := ahead.Asks[0].Mode == holdfast.Shared
 	switch {
-	case op.Outcome != Done || ahead.GaveUp || shares && (op.Asks[0].Mode == holdfast.Shared || ahead.Again):
+	case op.Outcome != Done || ahead.GaveUp || shares && (op.Asks[0].Mode == holdfast.Shared || ahead.Retried):
 		return false
 	case ahead.Outcome == Locked:
 		// It stayed queued until its wait was over. The wait may have been cut to
 		// whole milliseconds.
-		return !ahead.Again && op.Return < ahead.Call+(ahead.Wait-1)*1e6
+		return !ahead.Retried && op.Return < ahead.Call+(ahead.Wait-1)*1e6
 	case ahead.Held[0].Version < op.Held[0].Version || ahead.Return-ahead.Call >= int64(positionReserved):
 		return false
 	}
-	return !ahead.Again || d.longestFree(ahead.Asks[0].Key, get.Call, op.Return) < ahead.Exp*1e6
+	return !ahead.Retried || d.longestFree(ahead.Asks[0].Key, get.Call, op.Return) < ahead.Exp*1e6
 }
 
 // longestFree returns the longest time within a span during which no hold on the key is certain.
-func (d *directCheck) longestFree(key string, from, to int64) int64 {
+func (d *invariantChecker) longestFree(key string, from, to int64) int64 {
 	var longest int64
 	for _, h := range d.byKey[key] {
 		if h.To <= h.From {

@@ -23,7 +23,7 @@ type Service struct {
 
 	// Told says that To waits until the server has said what is left of a lock request that is given up. Otherwise nothing may
 	// be left: see Op.GaveUp.
-	Told bool
+	ConfirmsWithdrawal bool
 }
 
 // begin records a call before it is made.
@@ -40,9 +40,9 @@ func (s *Service) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.
 	})
 	grant, err := s.To.Lock(ctx, req)
 	s.Record.end(id, func(op *Op) {
-		op.answered(err)
+		op.setOutcome(err)
 		op.Held = grant.Tokens
-		op.GaveUp = ctx.Err() != nil && !s.Told
+		op.GaveUp = ctx.Err() != nil && !s.ConfirmsWithdrawal
 	})
 	return grant, err
 }
@@ -61,8 +61,8 @@ func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 	}
 	keys, err := s.To.Unlock(ctx, req)
 	s.Record.end(id, func(op *Op) {
-		op.answered(err)
-		if _, repeats := s.To.(goClient); repeats && op.Outcome == Nothing {
+		op.setOutcome(err)
+		if _, repeats := s.To.(goClient); repeats && op.Outcome == NoEffect {
 			op.Outcome = Open // the client goes on in the background
 		}
 		if len(*req.Returned) > 0 && op.Outcome == Done {
@@ -91,7 +91,7 @@ func (s *Service) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdf
 	})
 	extension, err := s.To.Extend(ctx, req)
 	s.Record.end(id, func(op *Op) {
-		op.answered(err)
+		op.setOutcome(err)
 		op.Held, op.Lost = extension.Tokens, extension.Lost
 	})
 	return extension, err
@@ -102,8 +102,8 @@ func (s *Service) Check(ctx context.Context, keys []string) (bool, error) {
 	id := s.begin(Op{Kind: CheckKeys, Keys: keys})
 	is, err := s.To.Check(ctx, keys)
 	s.Record.end(id, func(op *Op) {
-		op.answered(err)
-		op.Is = is
+		op.setOutcome(err)
+		op.AnyHeld = is
 	})
 	return is, err
 }
@@ -113,14 +113,14 @@ func (s *Service) Get(ctx context.Context, key string) (holdfast.Lock, error) {
 	id := s.begin(Op{Kind: Get, Keys: []string{key}})
 	state, err := s.To.Get(ctx, key)
 	s.Record.end(id, func(op *Op) {
-		op.answered(err)
+		op.setOutcome(err)
 		op.Holders, op.Waiters = state.Holders, state.Waiters
 	})
 	return state, err
 }
 
 // answered sets the outcome that an error means.
-func (op *Op) answered(err error) {
+func (op *Op) setOutcome(err error) {
 	op.Outcome = Done
 	if err == nil {
 		return
@@ -131,12 +131,12 @@ func (op *Op) answered(err error) {
 	case !ok:
 	case refusal.Code == holdfast.CodeLocked:
 		op.Outcome, op.Blockers = Locked, refusal.Blockers
-		op.Left = refusal.OutcomeUnknown
+		op.MayRemainQueued = refusal.OutcomeUnknown
 	case refusal.Code == holdfast.CodeDeadlock:
 		op.Outcome, op.Cycle = Deadlock, refusal.Cycle
 	case refusal.Code == holdfast.CodeCancelled && !refusal.OutcomeUnknown:
 		op.Outcome = Withdrawn
 	case !refusal.OutcomeUnknown:
-		op.Outcome = Nothing
+		op.Outcome = NoEffect
 	}
 }

@@ -41,11 +41,11 @@ func (w *Workload) session(uid string, services []*Service, rng *rand.Rand) {
 		relying.Go(func() {
 			time.Sleep(o.ms(0, 50))
 			req := req
-			if o.one(2) {
+			if o.oneIn(2) {
 				req.Wait = o.ms(1, 1000)
 			}
 			timeout := o.ms(0, 1000)
-			if o.one(3) {
+			if o.oneIn(3) {
 				timeout = req.Wait + callTime
 			}
 			call, cancel := context.WithTimeout(context.Background(), timeout)

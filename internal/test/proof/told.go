@@ -11,41 +11,41 @@ import (
 // This file derives from the answers to owners when an owner certainly holds a key, and which holds may exist.
 
 // ownToken is a hold. Among the holds of Redis clients, which have no versions, it is all holds of an owner on a key.
-type ownToken struct {
+type holdID struct {
 	uid string
 	holdfast.Token
 }
 
 // answers are the answers about a hold, in the order of the calls.
-type answers struct {
+type holdOps struct {
 	mode     holdfast.Mode
 	confirms []*Op // calls whose answers told the owner that it holds the key
 	ends     []*Op // calls that may have ended the hold, or shortened its time to live
 }
 
 // index adds a call to the maps. Calls are added in the order in which they were made.
-func (d *directCheck) index(op *Op) {
+func (d *invariantChecker) index(op *Op) {
 	if op.Kind == Lock {
 		for _, ask := range op.Asks {
-			o := owned{op.UID, ask.Key}
+			o := ownerKey{op.UID, ask.Key}
 			d.asked[o] = append(d.asked[o], op)
 			for _, uid := range append([]string{op.UID}, op.Within...) {
-				d.waits[owned{uid, ask.Key}] = append(d.waits[owned{uid, ask.Key}], op)
+				d.waits[ownerKey{uid, ask.Key}] = append(d.waits[ownerKey{uid, ask.Key}], op)
 			}
-			if op.Outcome != Nothing {
+			if op.Outcome != NoEffect {
 				d.byOwner[o] = append(d.byOwner[o], op)
 			}
 		}
 	}
-	if op.Kind == Unlock && op.Outcome != Nothing || op.Kind == Extend && op.Redis {
+	if op.Kind == Unlock && op.Outcome != NoEffect || op.Kind == Extend && op.Redis {
 		for _, token := range op.Tokens {
-			a := d.answersTo(op.UID, token)
+			a := d.opsOf(op.UID, token)
 			a.ends = append(a.ends, op)
 		}
 	}
 	if op.Outcome == Done && (op.Kind == Lock || op.Kind == Extend || op.Kind == Holding) {
 		for i, token := range op.Held {
-			a := d.answersTo(op.UID, token)
+			a := d.opsOf(op.UID, token)
 			a.confirms = append(a.confirms, op)
 			if i < len(op.Asks) && op.Asks[i].Mode == holdfast.Exclusive {
 				a.mode = holdfast.Exclusive
@@ -54,21 +54,21 @@ func (d *directCheck) index(op *Op) {
 	}
 }
 
-func (d *directCheck) answersTo(uid string, token holdfast.Token) *answers {
-	id := ownToken{uid, token}
-	if d.answers[id] == nil {
-		d.answers[id] = &answers{mode: holdfast.Shared}
+func (d *invariantChecker) opsOf(uid string, token holdfast.Token) *holdOps {
+	id := holdID{uid, token}
+	if d.byToken[id] == nil {
+		d.byToken[id] = &holdOps{mode: holdfast.Shared}
 	}
-	return d.answers[id]
+	return d.byToken[id]
 }
 
 // findConfirmed finds when each hold certainly existed: from an answer that confirmed it to its owner until the earliest
 // moment at which it can have ended.
-func (d *directCheck) findConfirmed() {
-	for id, a := range d.answers {
+func (d *invariantChecker) findConfirmed() {
+	for id, a := range d.byToken {
 		ends := a.ends
 		if a.mode == holdfast.Shared { // a request for an exclusive hold may have replaced it
-			for _, op := range d.byOwner[owned{id.uid, id.Key}] {
+			for _, op := range d.byOwner[ownerKey{id.uid, id.Key}] {
 				if slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return ask.Key == id.Key && ask.Mode == holdfast.Exclusive }) {
 					ends = append(slices.Clip(ends), op)
 				}
@@ -76,7 +76,7 @@ func (d *directCheck) findConfirmed() {
 		}
 		for _, s := range certain(a.confirms, ends, id.Version != 0) {
 			h := &confirmed{Token: id.Token, UID: id.uid, Mode: a.mode, From: s.from, To: s.to}
-			d.byHolder[owned{id.uid, id.Key}] = append(d.byHolder[owned{id.uid, id.Key}], h)
+			d.byHolder[ownerKey{id.uid, id.Key}] = append(d.byHolder[ownerKey{id.uid, id.Key}], h)
 			d.byKey[id.Key] = append(d.byKey[id.Key], h)
 		}
 	}
@@ -99,14 +99,14 @@ func certain(confirms, ends []*Op, versioned bool) []span {
 			spans = append(spans, span{op.Call, op.Return})
 			continue
 		}
-		if slices.ContainsFunc(ends, func(end *Op) bool { return end.Call < op.Call && end.Kind != Extend && !end.isOverBefore(op) }) {
+		if slices.ContainsFunc(ends, func(end *Op) bool { return end.Call < op.Call && end.Kind != Extend && !end.settledBefore(op) }) {
 			continue
 		}
 		s := span{op.Return, op.Call + op.Exp*1e6}
 		ended := false // between the last answer and this one
 		for _, end := range ends {
 			if end.Kind == Extend {
-				if end != op && !end.isOverBefore(op) {
+				if end != op && !end.settledBefore(op) {
 					s.to = min(s.to, end.Call+end.Exp*1e6)
 				}
 				continue
@@ -128,7 +128,7 @@ func certain(confirms, ends []*Op, versioned bool) []span {
 
 // isOverBefore reports whether a request can no longer end a hold that is granted to a later one. Either it was answered; or its
 // client has given it up, and has sent the later one to the same server late enough.
-func (op *Op) isOverBefore(later *Op) bool {
+func (op *Op) settledBefore(later *Op) bool {
 	if op.Kind == Lock || op.Return == 0 || op.Return > later.Call {
 		return false
 	}
@@ -139,14 +139,14 @@ func (op *Op) isOverBefore(later *Op) bool {
 }
 
 // holdsThroughout reports whether an owner certainly holds a key during a call.
-func (d *directCheck) holdsThroughout(uid string, token holdfast.Token, during *Op) bool {
-	return slices.ContainsFunc(d.byHolder[owned{uid, token.Key}], func(h *confirmed) bool {
+func (d *invariantChecker) holdsThroughout(uid string, token holdfast.Token, during *Op) bool {
+	return slices.ContainsFunc(d.byHolder[ownerKey{uid, token.Key}], func(h *confirmed) bool {
 		return h.Token == token && h.From < during.Call && during.Return < h.To
 	})
 }
 
 // noneLosesItsHold checks that no owner is told that it has lost a hold that it certainly has.
-func (d *directCheck) noneLosesItsHold() {
+func (d *invariantChecker) holdsAreNotLost() {
 	for i := range d.ops {
 		op := &d.ops[i]
 		if op.Outcome != Done || op.Kind != Unlock && op.Kind != Extend {
@@ -156,7 +156,7 @@ func (d *directCheck) noneLosesItsHold() {
 			if slices.Contains(op.Held, token) {
 				continue
 			}
-			a := d.answersTo(op.UID, token)
+			a := d.opsOf(op.UID, token)
 			others := slices.DeleteFunc(slices.Clone(a.ends), func(end *Op) bool { return end == op })
 			if a.mode == holdfast.Exclusive && slices.ContainsFunc(certain(a.confirms, others, token.Version != 0), func(s span) bool {
 				return s.from < op.Call && op.Return < s.to
@@ -170,23 +170,23 @@ func (d *directCheck) noneLosesItsHold() {
 // leftBehind is for how long a hold may exist of which no client was told, after its client has given up the request:
 // until a server notices that another server has died, the queue positions of the latter are reserved, and the client may
 // still try to withdraw its request.
-const leftBehind = 3 * positionReserved
+const orphanTime = 3 * positionReserved
 
 // clientsWereTold checks rule 9 where a call shows who holds a key: the client of each hold was told of it, and has not
 // released it since, unless that was a short time ago.
-func (d *directCheck) clientsWereTold() {
+func (d *invariantChecker) noOrphanedHolds() {
 	for i := range d.ops {
 		get := &d.ops[i]
 		if get.Kind != Get || get.Outcome != Done {
 			continue
 		}
 		for _, h := range get.Holders {
-			if why := d.leftover(h, get.Keys[0], get.Call-int64(leftBehind)); why != "" {
+			if why := d.leftover(h, get.Keys[0], get.Call-int64(orphanTime)); why != "" {
 				d.problem("%s: %s holds %s: %s", why, h.UID, get.Keys[0], get)
 			}
 		}
 		for _, w := range get.Waiters {
-			if d.askedSince(w.UID, get.Keys[0], get.Call-int64(leftBehind)) {
+			if d.askedSince(w.UID, get.Keys[0], get.Call-int64(orphanTime)) {
 				continue
 			}
 			d.problem("a request that waits for no client: %s waits for %s: %s", w.UID, get.Keys[0], get)
@@ -195,24 +195,24 @@ func (d *directCheck) clientsWereTold() {
 }
 
 // askedSince reports whether an owner has asked for a key, and its client was still waiting at a moment.
-func (d *directCheck) askedSince(uid, key string, moment int64) bool {
-	return slices.ContainsFunc(d.asked[owned{uid, key}], func(op *Op) bool { return op.Return == 0 || op.Return+op.Longer*1e6 >= moment })
+func (d *invariantChecker) askedSince(uid, key string, moment int64) bool {
+	return slices.ContainsFunc(d.asked[ownerKey{uid, key}], func(op *Op) bool { return op.Return == 0 || op.Return+op.ExtraMillis*1e6 >= moment })
 }
 
 // leftover returns why a hold should not exist, given the requests that ended before a moment; "" if it may exist.
-func (d *directCheck) leftover(h holdfast.Holder, key string, before int64) string {
+func (d *invariantChecker) leftover(h holdfast.Holder, key string, before int64) string {
 	if d.askedSince(h.UID, key, before) {
 		return "" // the client may still withdraw its request
 	}
-	if slices.ContainsFunc(d.asked[owned{h.UID, key}], func(op *Op) bool { return op.Outcome == Open && !op.GaveUp }) {
+	if slices.ContainsFunc(d.asked[ownerKey{h.UID, key}], func(op *Op) bool { return op.Outcome == Open && !op.GaveUp }) {
 		return "" // the client was told that it may have been granted the key, and has to ask again
 	}
-	a := d.answers[ownToken{h.UID, holdfast.Token{Key: key, Version: h.Version}}]
+	a := d.byToken[holdID{h.UID, holdfast.Token{Key: key, Version: h.Version}}]
 	if a == nil || len(a.confirms) == 0 {
 		return "a hold that no client was told of"
 	}
 	last := a.confirms[len(a.confirms)-1]
-	if last.Exp > 0 && last.Server != "" && last.Return+(last.Exp+last.Longer)*1e6 < before && !d.mayGoOnAfter(last, h.UID, key) {
+	if last.Exp > 0 && last.Server != "" && last.Return+(last.Exp+last.ExtraMillis)*1e6 < before && !d.mayBeRenewedAfter(last, h.UID, key) {
 		return "a hold that has outlived its time to live"
 	}
 	for _, end := range a.ends {
@@ -228,7 +228,7 @@ func (d *directCheck) leftover(h holdfast.Holder, key string, before int64) stri
 }
 
 // mayGoOnAfter reports whether a request without an answer may have extended a hold after an answer that confirmed it.
-func (d *directCheck) mayGoOnAfter(last *Op, uid, key string) bool {
+func (d *invariantChecker) mayBeRenewedAfter(last *Op, uid, key string) bool {
 	return slices.ContainsFunc(d.ops, func(op Op) bool {
 		return op.UID == uid && op.Outcome == Open && op.Call+op.Apart*1e6 > last.Call &&
 			(slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return ask.Key == key }) ||
@@ -238,7 +238,7 @@ func (d *directCheck) mayGoOnAfter(last *Op, uid, key string) bool {
 
 // unknownIsNoRefusal checks the errors of Redis clients: some take an error that begins with ERR to mean that the
 // lock is not theirs.
-func (d *directCheck) unknownIsNoRefusal() {
+func (d *invariantChecker) unknownIsNotRejection() {
 	for i := range d.ops {
 		if op := &d.ops[i]; op.Redis && op.Kind != Lock && op.Outcome == Open && strings.HasPrefix(op.Error, "ERR") {
 			d.problem("an unknown outcome that looks like a refusal: %s: %s", op.Error, op)

@@ -89,7 +89,7 @@ func (o *owner) ms(min, max int) time.Duration {
 	return time.Duration(min+o.rng.IntN(max-min+1)) * time.Millisecond
 }
 
-func (o *owner) one(in int) bool { return o.rng.IntN(in) == 0 }
+func (o *owner) oneIn(in int) bool { return o.rng.IntN(in) == 0 }
 
 // pause waits for d, and reports whether to continue.
 func pause(ctx context.Context, d time.Duration) bool {
@@ -135,7 +135,7 @@ func (o *owner) mixCalls(ctx context.Context) {
 // some returns some of the keys in random order.
 func (o *owner) some() []string {
 	n := 1
-	if o.one(3) {
+	if o.oneIn(3) {
 		n += o.rng.IntN(len(o.keys))
 	}
 	var keys []string
@@ -147,22 +147,22 @@ func (o *owner) some() []string {
 
 func (o *owner) lock(ctx context.Context) {
 	req := holdfast.LockRequest{UID: o.uid(), Exp: o.ms(20, 400)}
-	if o.one(8) {
+	if o.oneIn(8) {
 		req.Exp = o.ms(1000, 3000)
 	}
 	for _, key := range o.some() {
 		ask := holdfast.Ask{Key: key}
-		if o.one(2) {
+		if o.oneIn(2) {
 			ask.Mode = holdfast.Shared
 			ask.Limit = o.rng.IntN(4)
 		}
 		req.Keys = append(req.Keys, ask)
 	}
-	if !o.one(3) {
+	if !o.oneIn(3) {
 		req.Wait = o.ms(1, 400)
 	}
 	timeout := req.Wait + callTime
-	if o.one(6) { // cancelled before the answer
+	if o.oneIn(6) { // cancelled before the answer
 		timeout = o.ms(0, 30)
 	}
 	call, cancel := bounded(ctx, timeout)
@@ -189,7 +189,7 @@ func (o *owner) lock(ctx context.Context) {
 			break
 		}
 	}
-	if o.one(2) {
+	if o.oneIn(2) {
 		o.number++ // continue as another owner
 		o.held = nil
 	}
@@ -211,7 +211,7 @@ func (o *owner) forget(key string) {
 // use writes to the register with the tokens of exclusive holds. Shared holders do not write: fence is for
 // exclusive keys.
 func (o *owner) use(ctx context.Context, req holdfast.LockRequest) {
-	if !o.one(2) {
+	if !o.oneIn(2) {
 		return
 	}
 	pause(ctx, o.ms(0, int(req.Exp.Milliseconds())/2))
@@ -231,17 +231,17 @@ func (o *owner) unlock(ctx context.Context) {
 		return
 	}
 	tokens := o.held
-	if o.one(3) {
+	if o.oneIn(3) {
 		tokens = o.held[:1]
 	}
 	call, cancel := bounded(ctx, callTime)
 	defer cancel()
 	req := holdfast.UnlockRequest{UID: o.uid(), Tokens: tokens}
 	_, err := o.Unlock(call, req)
-	if err != nil || o.one(10) {
+	if err != nil || o.oneIn(10) {
 		o.Unlock(call, req) // a repeated unlock is harmless
 	}
-	if o.one(10) {
+	if o.oneIn(10) {
 		return // keep the tokens, and use them when they are stale
 	}
 	for _, token := range tokens {
@@ -251,7 +251,7 @@ func (o *owner) unlock(ctx context.Context) {
 
 func (o *owner) extend(ctx context.Context) {
 	req := holdfast.ExtendRequest{UID: o.uid(), Exp: o.ms(20, 400)}
-	if o.one(2) {
+	if o.oneIn(2) {
 		if len(o.held) == 0 {
 			return
 		}
@@ -270,17 +270,17 @@ func (o *owner) extend(ctx context.Context) {
 func (o *owner) queueRepeatedly(ctx context.Context) {
 	for pause(ctx, o.ms(0, 40)) {
 		o.number++
-		if o.one(3) {
+		if o.oneIn(3) {
 			call, cancel := bounded(ctx, callTime)
 			o.Get(call, o.keys[0])
 			cancel()
 		}
 		req := holdfast.LockRequest{UID: o.uid(), Keys: holdfast.Keys(o.keys[0]), Exp: o.ms(50, 300), Wait: o.ms(500, 4000)}
-		if o.one(5) {
+		if o.oneIn(5) {
 			req.Keys[0].Mode = holdfast.Shared
 		}
 		timeout := req.Wait + callTime
-		if o.one(8) {
+		if o.oneIn(8) {
 			timeout = o.ms(0, 100)
 		}
 		call, cancel := bounded(ctx, timeout)
@@ -294,7 +294,7 @@ func (o *owner) queueRepeatedly(ctx context.Context) {
 		if req.Keys[0].Mode != holdfast.Shared { // see use
 			o.write(call, o.register, req.UID, grant.Tokens)
 		}
-		if !o.one(6) { // otherwise the hold expires
+		if !o.oneIn(6) { // otherwise the hold expires
 			o.Unlock(call, holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens})
 		}
 		cancel()

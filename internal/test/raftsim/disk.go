@@ -23,13 +23,13 @@ import (
 type Disk struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
-	synced  kept
+	synced  diskState
 	pending map[*pending]struct{}
 
-	MaxWrite     time.Duration // the longest time of a write
-	Full         bool
-	LastWithRoom uint64 // there is room up to this entry of the log; zero for any
-	RefusesDrops bool   // dropping entries fails for lack of room
+	MaxWrite       time.Duration // the longest time of a write
+	Full           bool
+	FullAfterIndex uint64 // there is room up to this entry of the log; zero for any
+	FailDeletes    bool   // dropping entries fails for lack of room
 
 	LogDelay time.Duration // added to each write of entries
 	PowerCut *PowerCut     // nil if none is due
@@ -39,7 +39,7 @@ type Disk struct {
 }
 
 // kept is the content of a disk. Entries, values and snapshots never change once they are there.
-type kept struct {
+type diskState struct {
 	first, last uint64 // entries of the log; zero if there are none
 	entries     map[uint64]*raft.Log
 	values      map[string][]byte
@@ -53,7 +53,7 @@ type snapshot struct {
 }
 
 // pending is a write that is not synced yet.
-type pending struct{ change func(*kept) }
+type pending struct{ change func(*diskState) }
 
 // writeKind distinguishes the writes at which a fault can be aimed.
 type writeKind int
@@ -72,14 +72,14 @@ type PowerCut struct {
 	Off      func() // closes the connections of the process
 }
 
-const UsualWrite = time.Millisecond
+const DefaultMaxWrite = time.Millisecond
 
 func NewDisk(rng *rand.Rand) *Disk {
 	return &Disk{
 		rng:      rng,
-		synced:   kept{entries: map[uint64]*raft.Log{}, values: map[string][]byte{}, numbers: map[string]uint64{}},
+		synced:   diskState{entries: map[uint64]*raft.Log{}, values: map[string][]byte{}, numbers: map[string]uint64{}},
 		pending:  map[*pending]struct{}{},
-		MaxWrite: UsualWrite,
+		MaxWrite: DefaultMaxWrite,
 	}
 }
 
@@ -96,9 +96,9 @@ func (d *Disk) AfterCrash() *Disk {
 
 func (d *Disk) crashed() *Disk {
 	next := NewDisk(rand.New(rand.NewPCG(d.rng.Uint64(), d.rng.Uint64())))
-	next.Full, next.LastWithRoom, next.MaxWrite, next.LogDelay, next.LostEntries = d.Full, d.LastWithRoom, d.MaxWrite, d.LogDelay, d.LostEntries
-	d.Full, d.MaxWrite, d.LogDelay = false, UsualWrite, 0 // so that the old process ends soon
-	next.synced = kept{
+	next.Full, next.FullAfterIndex, next.MaxWrite, next.LogDelay, next.LostEntries = d.Full, d.FullAfterIndex, d.MaxWrite, d.LogDelay, d.LostEntries
+	d.Full, d.MaxWrite, d.LogDelay = false, DefaultMaxWrite, 0 // so that the old process ends soon
+	next.synced = diskState{
 		first: d.synced.first, last: d.synced.last, entries: maps.Clone(d.synced.entries),
 		values: maps.Clone(d.synced.values), numbers: maps.Clone(d.synced.numbers), snapshots: slices.Clone(d.synced.snapshots),
 	}
@@ -124,7 +124,7 @@ func (d *Disk) LostPower() bool {
 }
 
 // write makes a change, and returns when it is synced.
-func (d *Disk) write(kind writeKind, change func(*kept)) error {
+func (d *Disk) write(kind writeKind, change func(*diskState)) error {
 	d.mu.Lock()
 	took := time.Duration(d.rng.Int64N(int64(d.MaxWrite)))
 	if kind == writeLog {
@@ -214,7 +214,7 @@ func (d *Disk) StoreLogs(entries []*raft.Log) error {
 		return fmt.Errorf("entry %d after %d", entries[0].Index, last)
 	}
 	d.mu.Lock()
-	room := d.LastWithRoom
+	room := d.FullAfterIndex
 	d.mu.Unlock()
 	if room > 0 && entries[len(entries)-1].Index > room {
 		return syscall.ENOSPC
@@ -224,7 +224,7 @@ func (d *Disk) StoreLogs(entries []*raft.Log) error {
 		copied := *entry
 		copies[i] = &copied
 	}
-	return d.write(writeLog, func(k *kept) {
+	return d.write(writeLog, func(k *diskState) {
 		for _, entry := range copies {
 			if k.last == 0 {
 				k.first = entry.Index
@@ -236,12 +236,12 @@ func (d *Disk) StoreLogs(entries []*raft.Log) error {
 
 func (d *Disk) DeleteRange(from, to uint64) error {
 	d.mu.Lock()
-	keeps := d.RefusesDrops
+	keeps := d.FailDeletes
 	d.mu.Unlock()
 	if keeps {
 		return syscall.ENOSPC
 	}
-	return d.write(writeLog, func(k *kept) {
+	return d.write(writeLog, func(k *diskState) {
 		// The log may have become another one since the range was chosen: a
 		// snapshot of this node drops entries while another snapshot comes from the leader.
 		first, last := max(from, k.first), min(to, k.last)
@@ -275,7 +275,7 @@ var errNotFound = errors.New("not found") // the text by which raft recognises i
 
 func (d *Disk) Set(key, value []byte) error {
 	value = bytes.Clone(value)
-	return d.write(kindOf(key), func(k *kept) { k.values[string(key)] = value })
+	return d.write(kindOf(key), func(k *diskState) { k.values[string(key)] = value })
 }
 
 func (d *Disk) Get(key []byte) ([]byte, error) {
@@ -289,7 +289,7 @@ func (d *Disk) Get(key []byte) ([]byte, error) {
 }
 
 func (d *Disk) SetUint64(key []byte, value uint64) error {
-	return d.write(kindOf(key), func(k *kept) { k.numbers[string(key)] = value })
+	return d.write(kindOf(key), func(k *diskState) { k.numbers[string(key)] = value })
 }
 
 func (d *Disk) GetUint64(key []byte) (uint64, error) {
@@ -334,22 +334,22 @@ func (d *Disk) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 // sink takes a snapshot, which exists once Close is synced.
 type sink struct {
 	bytes.Buffer
-	disk *Disk
-	meta raft.SnapshotMeta
-	over bool
+	disk   *Disk
+	meta   raft.SnapshotMeta
+	closed bool
 }
 
 func (s *sink) ID() string    { return s.meta.ID }
-func (s *sink) Cancel() error { s.over = true; return nil }
+func (s *sink) Cancel() error { s.closed = true; return nil }
 
 func (s *sink) Close() error {
-	if s.over {
+	if s.closed {
 		return nil
 	}
-	s.over = true
+	s.closed = true
 	s.meta.Size = int64(s.Len())
 	taken := snapshot{s.meta, s.Bytes()}
-	return s.disk.write(writeOther, func(k *kept) {
+	return s.disk.write(writeOther, func(k *diskState) {
 		k.snapshots = append(k.snapshots, taken)
 		slices.SortStableFunc(k.snapshots, func(a, b snapshot) int {
 			if a.meta.Term != b.meta.Term {

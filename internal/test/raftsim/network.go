@@ -19,25 +19,25 @@ type Network struct {
 	rafts     map[string]*Transport // by address
 	paused    map[int]time.Time     // nodes whose process is paused, and until when
 
-	Timeout            time.Duration // of raft's messages
-	RefusesUnreachable bool          // an unreachable node refuses at once, as a machine without the process does
+	Timeout  time.Duration // of raft's messages
+	FailFast bool          // an unreachable node refuses at once, as a machine without the process does
 }
 
 // Link is one direction between two nodes. What happens to each message is drawn from the seed.
 type Link struct {
-	rng       *rand.Rand
-	Cuts      int           // faults that cut it now
-	MaxDelay  time.Duration // of messages
-	Drop      float64       // the share of raft's messages that are lost
-	Duplicate float64       // the share that arrive twice
-	Late      float64       // the share that take up to MaxLate
-	MaxLate   time.Duration
-	DropsLong bool // only messages without entries or a snapshot pass
+	rng          *rand.Rand
+	Cuts         int           // faults that cut it now
+	MaxDelay     time.Duration // of messages
+	Drop         float64       // the share of raft's messages that are lost
+	Duplicate    float64       // the share that arrive twice
+	Late         float64       // the share that take up to MaxLate
+	MaxLate      time.Duration
+	DropPayloads bool // only messages without entries or a snapshot pass
 }
 
 const (
-	UsualDelay = time.Millisecond
-	SlowDelay  = 20 * time.Millisecond // in a slow network
+	DefaultDelay = time.Millisecond
+	SlowDelay    = 20 * time.Millisecond // in a slow network
 
 	// Some messages are much slower than the others, so that later ones
 	// overtake them.
@@ -53,7 +53,7 @@ func NewNetwork(seed uint64, nodes int) *Network {
 	for from := range nodes {
 		for to := range nodes {
 			n.links[[2]int{from, to}] = &Link{
-				rng: rand.New(rand.NewPCG(seed, uint64(1000+100*from+to))), MaxDelay: UsualDelay,
+				rng: rand.New(rand.NewPCG(seed, uint64(1000+100*from+to))), MaxDelay: DefaultDelay,
 			}
 		}
 	}
@@ -63,7 +63,7 @@ func NewNetwork(seed uint64, nodes int) *Network {
 // delay draws the time of a message in flight.
 func (l *Link) delay() time.Duration {
 	if l.Late > 0 && l.rng.Float64() < l.Late {
-		return DrawTime(l.rng, time.Millisecond, l.MaxLate)
+		return RandomDuration(l.rng, time.Millisecond, l.MaxLate)
 	}
 	maxDelay := l.MaxDelay
 	if l.rng.IntN(100) == 0 {
@@ -73,7 +73,7 @@ func (l *Link) delay() time.Duration {
 }
 
 // DrawTime draws a time so that each order of magnitude is equally likely.
-func DrawTime(rng *rand.Rand, min, max time.Duration) time.Duration {
+func RandomDuration(rng *rand.Rand, min, max time.Duration) time.Duration {
 	return time.Duration(float64(min) * math.Pow(float64(max)/float64(min), rng.Float64()))
 }
 
@@ -119,7 +119,7 @@ func (n *Network) send(from, to int, long bool, deliver func()) {
 		copies = 2
 	}
 	for range copies {
-		if link.Cuts > 0 || link.DropsLong && long || link.rng.Float64() < link.Drop {
+		if link.Cuts > 0 || link.DropPayloads && long || link.rng.Float64() < link.Drop {
 			continue
 		}
 		time.AfterFunc(link.delay(), func() {
@@ -166,7 +166,7 @@ func (p *Port) Dial(ctx context.Context, address string) (net.Conn, error) {
 		ours, theirs, answered := p.connect(address)
 		wait := 50 * time.Millisecond
 		if answered {
-			wait = UsualDelay
+			wait = DefaultDelay
 		}
 		select {
 		case <-time.After(wait):
@@ -285,7 +285,7 @@ func (n *Network) cut(a, b int) bool {
 
 // InspectReach calls do with a function that reports whether two nodes reach each other. The
 // links do not change until do returns.
-func (n *Network) InspectReach(do func(reaches func(from, to int) bool)) {
+func (n *Network) WithReachability(do func(reaches func(from, to int) bool)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	runs := map[int]bool{}

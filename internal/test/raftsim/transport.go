@@ -24,7 +24,7 @@ type Transport struct {
 	commits   map[chan<- raft.RPCResponse]uint64 // the leader's commit index in messages that raft has not answered
 	divert    func(command any) chan<- raft.RPC  // see Divert
 	once      sync.Once
-	over      chan struct{} // closed by Close
+	closed    chan struct{} // closed by Close
 }
 
 const MessageTimeout = 300 * time.Millisecond
@@ -32,7 +32,7 @@ const MessageTimeout = 300 * time.Millisecond
 var errLostMessage = errors.New("no answer came")
 
 func NewTransport(n *Network, node int, self raft.ServerAddress) *Transport {
-	t := &Transport{network: n, node: node, self: self, consumer: make(chan raft.RPC), over: make(chan struct{}),
+	t := &Transport{network: n, node: node, self: self, consumer: make(chan raft.RPC), closed: make(chan struct{}),
 		commits: map[chan<- raft.RPCResponse]uint64{}}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -43,7 +43,7 @@ func NewTransport(n *Network, node int, self raft.ServerAddress) *Transport {
 // Close ends the process: no message of it arrives any more, and none reaches it.
 func (t *Transport) Close() error {
 	t.once.Do(func() {
-		close(t.over)
+		close(t.closed)
 		t.network.mu.Lock()
 		defer t.network.mu.Unlock()
 		if t.network.rafts[string(t.self)] == t {
@@ -53,9 +53,9 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-func (t *Transport) isOver() bool {
+func (t *Transport) isClosed() bool {
 	select {
-	case <-t.over:
+	case <-t.closed:
 		return true
 	default:
 		return false
@@ -68,19 +68,19 @@ func (t *Transport) send(target raft.ServerAddress, command any, data []byte) <-
 	t.network.AwaitRunning(t.node)
 	t.network.mu.Lock()
 	to := t.network.rafts[string(target)]
-	refused := t.network.RefusesUnreachable && (to == nil || t.network.links[[2]int{t.node, to.node}].Cuts > 0)
+	refused := t.network.FailFast && (to == nil || t.network.links[[2]int{t.node, to.node}].Cuts > 0)
 	t.network.mu.Unlock()
-	if refused && !t.isOver() {
-		time.Sleep(UsualDelay)
+	if refused && !t.isClosed() {
+		time.Sleep(DefaultDelay)
 		answers <- raft.RPCResponse{Error: errLostMessage}
 		return answers
 	}
-	if to == nil || t.isOver() {
+	if to == nil || t.isClosed() {
 		return answers
 	}
 	command = copied(command)
 	var taken atomic.Bool
-	t.network.send(t.node, to.node, isLong(command), func() {
+	t.network.send(t.node, to.node, hasPayload(command), func() {
 		if taken.Swap(true) && data != nil {
 			return
 		}
@@ -120,22 +120,22 @@ func (t *Transport) Deliver(command any, data []byte) (raft.RPCResponse, bool) {
 	}
 	t.mu.Unlock()
 	switch {
-	case t.isOver():
+	case t.isClosed():
 		return raft.RPCResponse{}, false
 	case heartbeat != nil && isHeartbeat(command):
 		heartbeat(rpc)
 	default:
 		select {
 		case receiver <- rpc:
-		case <-t.over:
+		case <-t.closed:
 			return raft.RPCResponse{}, false
 		}
 	}
 	select {
 	case a := <-answer:
 		t.network.AwaitRunning(t.node)
-		return a, !t.isOver()
-	case <-t.over:
+		return a, !t.isClosed()
+	case <-t.closed:
 		return raft.RPCResponse{}, false
 	}
 }
@@ -152,7 +152,7 @@ func (t *Transport) Divert(which func(command any) chan<- raft.RPC) {
 func (t *Transport) Receive(rpc raft.RPC) { t.consumer <- rpc }
 
 // Closed returns a channel that is closed by Close.
-func (t *Transport) Closed() <-chan struct{} { return t.over }
+func (t *Transport) Closed() <-chan struct{} { return t.closed }
 
 func (t *Transport) noteCommit(answer chan<- raft.RPCResponse, index uint64) {
 	t.mu.Lock()
@@ -175,7 +175,7 @@ func (t *Transport) SentCommit(answer chan<- raft.RPCResponse) uint64 {
 }
 
 // isLong reports whether a message carries entries or a snapshot.
-func isLong(command any) bool {
+func hasPayload(command any) bool {
 	switch m := command.(type) {
 	case *raft.AppendEntriesRequest:
 		return len(m.Entries) > 0
@@ -225,7 +225,7 @@ func (t *Transport) await(answers <-chan raft.RPCResponse, limit time.Duration) 
 		return a.Response, a.Error
 	case <-time.After(limit):
 		return nil, errLostMessage
-	case <-t.over:
+	case <-t.closed:
 		return nil, raft.ErrTransportShutdown
 	}
 }
@@ -286,7 +286,7 @@ func (t *Transport) SetHeartbeatHandler(heartbeat func(raft.RPC)) {
 // AppendEntriesPipeline sends entries without waiting for earlier answers.
 func (t *Transport) AppendEntriesPipeline(_ raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	p := &pipeline{
-		transport: t, target: target, over: make(chan struct{}), sent: make(chan *appendFuture, 16), answered: make(chan raft.AppendFuture, 16),
+		transport: t, target: target, closed: make(chan struct{}), sent: make(chan *appendFuture, 16), answered: make(chan raft.AppendFuture, 16),
 	}
 	go p.collect()
 	return p, nil
@@ -298,12 +298,12 @@ type pipeline struct {
 	sent      chan *appendFuture
 	answered  chan raft.AppendFuture
 	once      sync.Once
-	over      chan struct{}
+	closed    chan struct{}
 }
 
 func (p *pipeline) AppendEntries(m *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	select {
-	case <-p.over:
+	case <-p.closed:
 		return nil, raft.ErrPipelineShutdown
 	default:
 	}
@@ -312,8 +312,8 @@ func (p *pipeline) AppendEntries(m *raft.AppendEntriesRequest, a *raft.AppendEnt
 	select {
 	case p.sent <- future:
 		return future, nil
-	case <-p.over:
-	case <-p.transport.over:
+	case <-p.closed:
+	case <-p.transport.closed:
 	}
 	return nil, raft.ErrPipelineShutdown
 }
@@ -335,14 +335,14 @@ func (p *pipeline) collect() {
 			close(future.done)
 			select {
 			case p.answered <- future:
-			case <-p.over:
+			case <-p.closed:
 				return
-			case <-p.transport.over:
+			case <-p.transport.closed:
 				return
 			}
-		case <-p.over:
+		case <-p.closed:
 			return
-		case <-p.transport.over:
+		case <-p.transport.closed:
 			return
 		}
 	}
@@ -351,7 +351,7 @@ func (p *pipeline) collect() {
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answered }
 
 func (p *pipeline) Close() error {
-	p.once.Do(func() { close(p.over) })
+	p.once.Do(func() { close(p.closed) })
 	return nil
 }
 

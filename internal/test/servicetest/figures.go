@@ -10,7 +10,7 @@ import (
 
 // EveryFigureIsFed checks that each figure of [stats.Locks] is above zero in one of the results, so that no store forgets a new
 // figure. The caller has caused everything that a store counts.
-func EveryFigureIsFed(t testing.TB, results ...stats.Locks) {
+func CheckAllStatsReported(t testing.TB, results ...stats.Locks) {
 	t.Helper()
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[stats.Locks]()) {
 		if field.Anonymous {

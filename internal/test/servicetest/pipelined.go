@@ -8,7 +8,7 @@ import (
 )
 
 // Ways has all ways in which stores begin calls, as functions that wrap a store in memory. That of "non-blocking" answers at once.
-var Ways = map[string]func(storeapi.Store) storeapi.Store{
+var CallStyles = map[string]func(storeapi.Store) storeapi.Store{
 	"non-blocking": func(s storeapi.Store) storeapi.Store { return s },
 	"pipelined":    func(s storeapi.Store) storeapi.Store { return Pipelined{s} },
 	"goroutines":   func(s storeapi.Store) storeapi.Store { return Slow{Pipelined{s}} },

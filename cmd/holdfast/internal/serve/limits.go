@@ -60,11 +60,11 @@ func (l *limitSettings) historyBytes() int {
 func (l *limitSettings) apiLimits() (api.Limits, error) {
 	limits := api.Limits{
 		Server: httpserver.Limits{
-			Connections: cmp.Or(int(l.MaxConnections), connectionsWithin(openFiles())), ConnectionsOfAddress: int(l.MaxConnectionsPerAddress),
-			Header: int(l.MaxHeader), HeaderTime: l.HeaderTimeout, RequestTime: l.RequestTimeout,
+			Connections: cmp.Or(int(l.MaxConnections), connectionsWithin(openFiles())), ConnectionsPerAddress: int(l.MaxConnectionsPerAddress),
+			HeaderBytes: int(l.MaxHeader), HeaderTimeout: l.HeaderTimeout, RequestTimeout: l.RequestTimeout,
 		},
-		Calls: calls.Limits{Keys: int(l.MaxKeys), Key: int(l.MaxKeyLength), UnderWay: int(l.MaxUnderWay), Wait: l.MaxWait},
-		Body:  int(l.MaxBody), StreamsOfAddress: int(l.MaxStreamsPerAddress), RequestsPerSecond: int(l.MaxStreamRate),
+		Calls: calls.Limits{Keys: int(l.MaxKeys), Key: int(l.MaxKeyLength), MaxInFlight: int(l.MaxUnderWay), Wait: l.MaxWait},
+		Body:  int(l.MaxBody), StreamsPerAddress: int(l.MaxStreamsPerAddress), RequestsPerSecond: int(l.MaxStreamRate),
 	}
 	problem := ""
 	switch {
@@ -76,8 +76,8 @@ func (l *limitSettings) apiLimits() (api.Limits, error) {
 		problem = fmt.Sprintf("--max-key-length (MAX_KEY_LENGTH): must be at most %d, not %d", holdfast.MaxKey, limits.Calls.Key)
 	case l.MaxHistory != 0 && l.MaxHistory < minHistory:
 		problem = fmt.Sprintf("--max-history (MAX_HISTORY): must be 0 or at least %d, not %d", minHistory, l.MaxHistory)
-	case limits.Server.Header != 0 && limits.Server.Header < minHeader:
-		problem = fmt.Sprintf("--max-header (MAX_HEADER): must be at least %d, not %d", minHeader, limits.Server.Header)
+	case limits.Server.HeaderBytes != 0 && limits.Server.HeaderBytes < minHeader:
+		problem = fmt.Sprintf("--max-header (MAX_HEADER): must be at least %d, not %d", minHeader, limits.Server.HeaderBytes)
 	case l.HeaderTimeout < 100*time.Millisecond || l.HeaderTimeout > time.Hour:
 		problem = fmt.Sprintf("--header-timeout (HEADER_TIMEOUT): must be between 100ms and 1h, not %s", l.HeaderTimeout)
 	case l.RequestTimeout < 100*time.Millisecond || l.RequestTimeout > time.Hour:

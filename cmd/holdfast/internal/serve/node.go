@@ -195,7 +195,7 @@ func (c *Command) checkReplaced() error {
 // serveLeading serves the requests that other nodes forward to this leader.
 func serveLeading(service raftstore.LocalLeader, listener net.Listener, log *slog.Logger) (stop func()) {
 	server := api.NewServer(api.New(service, api.Options{
-		Backup: service.Backup, Cluster: service, PassedOn: true, Internal: service.InternalHandlers(), Lost: storeapi.ErrMayReconnect,
+		Backup: service.Backup, Cluster: service, Forwarded: true, Internal: service.InternalHandlers(), FailureCause: storeapi.ErrMayReconnect,
 		RevokeLater: service.RevokeLater, Logger: log,
 	}))
 	var serving sync.WaitGroup

@@ -179,7 +179,7 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 		watching.Go(func() { outage.watch(ctx, store.canServe) })
 		redis := redisapi.New(store.backend, redisapi.Options{
 			Keyring: keyring, TLS: secure, DefaultTTL: time.Duration(c.RedisClientExpiry), NonBlocking: store.nonBlocking,
-			Enter: server.Enter, Outage: outage.lasts, Replicas: store.replicas, RequestTime: c.RequestTimeout, AccessLog: c.AccessLog, Logger: log,
+			Enter: server.AcquireConn, Outage: outage.lasts, Replicas: store.replicas, RequestTime: c.RequestTimeout, AccessLog: c.AccessLog, Logger: log,
 		})
 		figures.RedisClients(redis.Stats)
 		stopRedis = c.serveRedis(redis, redisListener, log)

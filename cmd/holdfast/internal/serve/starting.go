@@ -14,8 +14,8 @@ import (
 // serveWhileOpening answers requests until the store is open: health checks succeed, and clients learn at once that the server is
 // not ready. Reading a large state takes a while, and a node may wait for a cluster to join. stop leaves the listener open.
 func serveWhileOpening(listener *listen.Listener, secure *tls.Config, options api.Options, self *self) (stop func()) {
-	options.Waits = self.waits.Load
-	server := httpserver.New(noticing{api.New(nil, options), self}, options.Limits.Server, stream.MaxUnderWay, options.Logger)
+	options.WaitingForCluster = self.waits.Load
+	server := httpserver.New(noticing{api.New(nil, options), self}, options.Limits.Server, stream.MaxInFlight, options.Logger)
 	ended := make(chan error, 1)
 	go func() { ended <- serveOn(server, listener.Lend(), secure) }()
 	return func() {

@@ -21,7 +21,7 @@ func fullLog(closing context.Context) (*truncatedLog, *raftsim.Disk) {
 	for index := uint64(4); index <= 8; index++ {
 		memory.StoreLog(&raft.Log{Index: index})
 	}
-	memory.RefusesDrops = true
+	memory.FailDeletes = true
 	return &truncatedLog{LogStore: memory, closing: closing, logger: slog.New(slog.DiscardHandler)}, memory
 }
 
@@ -33,7 +33,7 @@ func TestLogIsClearedOnceDiskHasRoom(t *testing.T) {
 				t.Errorf("entries %d to %d: %v", some[0], some[1], err)
 			}
 		}
-		time.AfterFunc(time.Minute, func() { memory.Change(func(d *raftsim.Disk) { d.RefusesDrops = false }) })
+		time.AfterFunc(time.Minute, func() { memory.Change(func(d *raftsim.Disk) { d.FailDeletes = false }) })
 		if err := log.DeleteRange(4, 8); err != nil {
 			t.Error(err)
 		}
@@ -46,7 +46,7 @@ func TestLogIsClearedOnceDiskHasRoom(t *testing.T) {
 func TestEndOfLogIsReplacedOnceDiskHasRoom(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		log, memory := fullLog(t.Context())
-		memory.RefusesDrops, memory.LastWithRoom = false, 5
+		memory.FailDeletes, memory.FullAfterIndex = false, 5
 		if err := log.StoreLogs([]*raft.Log{{Index: 9}}); !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("entries after the end: %v", err)
 		}
@@ -54,7 +54,7 @@ func TestEndOfLogIsReplacedOnceDiskHasRoom(t *testing.T) {
 			t.Error(err)
 		}
 		began := time.Now()
-		time.AfterFunc(time.Minute, func() { memory.Change(func(d *raftsim.Disk) { d.LastWithRoom = 7 }) })
+		time.AfterFunc(time.Minute, func() { memory.Change(func(d *raftsim.Disk) { d.FullAfterIndex = 7 }) })
 		if err := log.StoreLogs([]*raft.Log{{Index: 6}, {Index: 7}}); err != nil || time.Since(began) < time.Minute {
 			t.Errorf("entries that replace others: %v after %v", err, time.Since(began))
 		}

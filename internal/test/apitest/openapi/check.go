@@ -24,7 +24,7 @@ func (d *Document) Check(request *http.Request, sent []byte, response *http.Resp
 		if head {
 			return ""
 		}
-		return CheckRefusal(body)
+		return CheckError(body)
 	}
 	method := request.Method
 	if head {
@@ -44,7 +44,7 @@ func (d *Document) Check(request *http.Request, sent []byte, response *http.Resp
 	if head {
 		return ""
 	}
-	if err := operation.checkAnswer(response, body); err != nil {
+	if err := operation.checkResponse(response, body); err != nil {
 		return "the document refuses the answer: " + err.Error()
 	}
 	return ""
@@ -131,8 +131,8 @@ func readForm(sent []byte) (map[string]any, error) {
 	return fields, err
 }
 
-func (o *operation) checkAnswer(response *http.Response, body []byte) error {
-	answer := o.answers[strconv.Itoa(response.StatusCode)]
+func (o *operation) checkResponse(response *http.Response, body []byte) error {
+	answer := o.responses[strconv.Itoa(response.StatusCode)]
 	if answer == nil {
 		return fmt.Errorf("%s has no status %d", o.id, response.StatusCode)
 	}
@@ -143,7 +143,7 @@ func (o *operation) checkAnswer(response *http.Response, body []byte) error {
 	return errors.Join(append(problems, answer.checkBody(response, body))...)
 }
 
-func (a *answer) checkBody(response *http.Response, body []byte) error {
+func (a *responseSpec) checkBody(response *http.Response, body []byte) error {
 	if len(a.content) == 0 {
 		if len(body) > 0 {
 			return fmt.Errorf("a body, where there is none: %.100q", body)
@@ -207,7 +207,7 @@ func (v *value) check(parsed any) error {
 }
 
 // CheckRefusal reports what is wrong with the body of a refusal that has only a code and a message.
-func CheckRefusal(body []byte) string {
+func CheckError(body []byte) string {
 	var refusal map[string]any
 	if err := json.Unmarshal(body, &refusal); err != nil {
 		return err.Error()

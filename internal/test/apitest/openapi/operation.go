@@ -18,10 +18,10 @@ type operation struct {
 	parameters       []*value
 	bodyRequired     bool
 	body             map[string]*value // by media type
-	answers          map[string]*answer
+	responses        map[string]*responseSpec
 }
 
-type answer struct {
+type responseSpec struct {
 	headers []*value
 	content map[string]*value // by media type
 }
@@ -102,12 +102,12 @@ func (r *reader) operation(method, path string, item, p part) *operation {
 		parameters:   append(r.parameters(item), r.parameters(p)...),
 		bodyRequired: body.fields["required"] == true,
 		body:         r.content(body),
-		answers:      map[string]*answer{},
+		responses:    map[string]*responseSpec{},
 	}
 	responses := r.field(p, "responses")
 	for _, status := range responses.names() {
 		response := r.field(responses, status)
-		o.answers[status] = &answer{r.headers(response), r.content(response)}
+		o.responses[status] = &responseSpec{r.headers(response), r.content(response)}
 	}
 	if stem, rest, ok := strings.Cut(path, "{"); ok {
 		name, _, _ := strings.Cut(rest, "}")

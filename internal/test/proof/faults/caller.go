@@ -21,10 +21,10 @@ import (
 // after all, or an unknown outcome.
 
 // toldTime is how long they wait for that: also a leader that stands still answers by then, or is replaced.
-const toldTime = 10 * time.Second
+const withdrawalTimeout = 10 * time.Second
 
 // errNotTold is the outcome of a request if no server has said what it has left.
-var errNotTold error = &holdfast.Error{Code: holdfast.CodeUnavailable, Message: "no server has said what is left of the request", OutcomeUnknown: true}
+var errOutcomeUnknown error = &holdfast.Error{Code: holdfast.CodeUnavailable, Message: "no server has said what is left of the request", OutcomeUnknown: true}
 
 // httpCaller withdraws its requests with POST /withdraw, at any server.
 type httpCaller struct {
@@ -45,7 +45,7 @@ func (c *httpCaller) Lock(ctx context.Context, req holdfast.LockRequest) (holdfa
 
 // withdraw withdraws a lock request, and returns what the server says of it as the result of the request.
 func withdraw(server, uid, id string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), toldTime)
+	ctx, cancel := context.WithTimeout(context.Background(), withdrawalTimeout)
 	defer cancel()
 	body, _ := json.Marshal(map[string]string{"uid": uid, "request": id}) // it cannot fail
 	withdrawn, err := postTo(ctx, server+"/withdraw", "", body, func(text []byte) (bool, error) {
@@ -54,7 +54,7 @@ func withdraw(server, uid, id string) error {
 		return answer.Withdrawn, err
 	})
 	if err != nil || !withdrawn {
-		return errNotTold
+		return errOutcomeUnknown
 	}
 	return &holdfast.Error{Code: holdfast.CodeCancelled, Message: "withdrawn"}
 }
@@ -100,7 +100,7 @@ type streamCaller struct {
 	servers          []string
 	socket           *websocket.Conn
 	named            bool        // the server accepts ids of lock requests
-	answers          chan []byte // closed when the connection has ended
+	responses        chan []byte // closed when the connection has ended
 	id               int
 }
 
@@ -137,7 +137,7 @@ func (c *streamCaller) connect(ctx context.Context) error {
 		return holdfast.Unavailable(nil, "%v", err)
 	}
 	answers := make(chan []byte, 1)
-	c.socket, c.answers = socket, answers
+	c.socket, c.responses = socket, answers
 	c.named = strings.Contains(response.Header.Get("Holdfast-Fields"), "request")
 	go func() {
 		defer close(answers)
@@ -167,12 +167,12 @@ func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byt
 	request := fmt.Appendf(nil, `{"id":%d,"op":%q,`, c.id, op)
 	if err := c.socket.WriteMessage(websocket.TextMessage, append(request, body[1:]...)); err != nil {
 		c.close()
-		return answer, errNotTold
+		return answer, errOutcomeUnknown
 	}
 	var text []byte
 	var open bool
 	select {
-	case text, open = <-c.answers:
+	case text, open = <-c.responses:
 	case <-ctx.Done():
 		if undo != nil {
 			c.close()
@@ -180,13 +180,13 @@ func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byt
 		}
 		c.socket.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `{"id":%d,"op":"cancel"}`, c.id)) // an error closes the answers
 		select {
-		case text, open = <-c.answers:
-		case <-time.After(toldTime):
+		case text, open = <-c.responses:
+		case <-time.After(withdrawalTimeout):
 		}
 	}
 	if !open {
 		c.close()
-		return answer, errNotTold
+		return answer, errOutcomeUnknown
 	}
 	var head struct{ Status int }
 	if err := json.Unmarshal(text, &head); err != nil {

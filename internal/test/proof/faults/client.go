@@ -26,9 +26,9 @@ type work struct {
 	proof.Workload
 	Servers  []string
 	Register string
-	Ways     []way    // of the owners that give up
-	Direct   []string // the servers, without links, for owners whose uid several calls use
-	Jobs     bool     // there are jobs, which are done once
+	Ways     []accessPath // of the owners that give up
+	Direct   []string     // the servers, without links, for owners whose uid several calls use
+	Jobs     bool         // there are jobs, which are done once
 }
 
 // now reads the monotonic clock that all processes of this machine share.

@@ -17,7 +17,7 @@ import (
 type connection struct {
 	address    string
 	conn       *net.TCPConn
-	answers    *bufio.Reader
+	reader     *bufio.Reader
 	unanswered bool
 }
 
@@ -25,7 +25,7 @@ type connection struct {
 func (c *connection) Unanswered() bool { return c.unanswered }
 
 // ask sends a request, and waits for the beginning of its answer.
-func (c *connection) ask(ctx context.Context, request []byte) error {
+func (c *connection) send(ctx context.Context, request []byte) error {
 	c.unanswered = false
 	if c.conn == nil {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", c.address)
@@ -35,7 +35,7 @@ func (c *connection) ask(ctx context.Context, request []byte) error {
 		if err != nil {
 			return err
 		}
-		c.conn, c.answers = conn.(*net.TCPConn), bufio.NewReader(conn)
+		c.conn, c.reader = conn.(*net.TCPConn), bufio.NewReader(conn)
 	}
 	deadline, _ := ctx.Deadline()
 	err := c.conn.SetDeadline(deadline)
@@ -43,7 +43,7 @@ func (c *connection) ask(ctx context.Context, request []byte) error {
 		_, err = c.conn.Write(request)
 	}
 	if err == nil {
-		if _, err = c.answers.Peek(1); errors.Is(err, os.ErrDeadlineExceeded) {
+		if _, err = c.reader.Peek(1); errors.Is(err, os.ErrDeadlineExceeded) {
 			err = c.hangUp(err)
 			c.unanswered = err != nil
 		}
@@ -71,7 +71,7 @@ func (c *connection) hangUp(why error) error {
 	if err := c.conn.SetReadDeadline(time.Now().Add(startTime)); err != nil {
 		return err
 	}
-	if _, err := c.answers.Peek(1); err != nil {
+	if _, err := c.reader.Peek(1); err != nil {
 		return why
 	}
 	return nil

@@ -32,7 +32,7 @@ type Deployment struct {
 	spare       *mesh     // the cluster, if a spare node can join; otherwise nil
 	disk        *disk     // has the data directory, if write-backs are to fail; otherwise nil
 
-	below      []int       // the ports of the Redis below
+	redisPorts []int       // the ports of the Redis below
 	replicated *replicated // the same, if it has replicas
 }
 
@@ -99,7 +99,7 @@ func redis(s Site) (*Deployment, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.below = []int{port}
+	d.redisPorts = []int{port}
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	data := filepath.Join(s.Dir, "redis")
 	if err := os.Mkdir(data, 0o755); err != nil {
@@ -250,7 +250,7 @@ func (d *Deployment) Start(ctx context.Context) error {
 func (d *Deployment) Stop() error {
 	var errs []error
 	for _, p := range slices.Backward(d.Processes) {
-		errs = append(errs, p.Ended(), p.Terminate())
+		errs = append(errs, p.UnexpectedExit(), p.Terminate())
 	}
 	for _, l := range d.Links {
 		l.Close()

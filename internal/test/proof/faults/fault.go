@@ -51,8 +51,8 @@ var faultKinds = []faultKind{
 	{"full memory", (*round).overRedis, 2500 * time.Millisecond, fullMemory},
 	{"flushed scripts", (*round).overRedis, 0, flushScripts},
 	{"long outage", (*round).overRedis, 0, longOutage},
-	{SetBack, (*round).wholeOnDisk, 1500 * time.Millisecond, setBack},
-	{WriteBack, (*round).onRefusingDisk, 1500 * time.Millisecond, failWriteBack},
+	{Rollback, (*round).wholeOnDisk, 1500 * time.Millisecond, rollBack},
+	{WriteBack, (*round).onFailingDisk, 1500 * time.Millisecond, failWriteBack},
 }
 
 func (r *round) processes() []any {
@@ -109,7 +109,7 @@ func (r *round) wholeOnDisk() []any {
 }
 
 // onRefusingDisk returns the server whose data directory is on a [disk].
-func (r *round) onRefusingDisk() []any {
+func (r *round) onFailingDisk() []any {
 	if r.d.disk == nil {
 		return nil
 	}

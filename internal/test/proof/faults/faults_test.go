@@ -74,7 +74,7 @@ func TestFaults(t *testing.T) {
 
 // alone has the kinds of faults that need rounds without others, by deployment.
 var alone = map[string][]string{
-	"durable": {SetBack, WriteBack, Restart}, "cluster-3": {SetBack, LeaderPause}, "cluster-5": {SetBack}, "redis-replicas": {Replay},
+	"durable": {Rollback, WriteBack, Restart}, "cluster-3": {Rollback, LeaderPause}, "cluster-5": {Rollback}, "redis-replicas": {Replay},
 }
 
 // plans returns what to do with a deployment and a seed: each kind of round for a short time, or one for as long as possible.
@@ -142,9 +142,9 @@ func testRound(t *testing.T, program, name string, plan Plan) {
 		}
 		return
 	}
-	plan.GivingUp = *hasty && plan.Kind != SetBack // these rounds do not check what such owners show
+	plan.GivingUp = *hasty && plan.Kind != Rollback // these rounds do not check what such owners show
 	plan.Sharing = plan.GivingUp || plan.Kind == LeaderPause
-	plan.Jobs = plan.Kind != SetBack
+	plan.Jobs = plan.Kind != Rollback
 	history, err := d.Round(t.Context(), plan)
 	if err != nil {
 		t.Error(err)
@@ -153,7 +153,7 @@ func testRound(t *testing.T, program, name string, plan Plan) {
 		t.Error(err)
 	}
 	var verdict *proof.Verdict
-	if plan.Kind == SetBack {
+	if plan.Kind == Rollback {
 		verdict = proof.CheckVersions(history)
 	} else {
 		verdict = proof.Check(history, budget)

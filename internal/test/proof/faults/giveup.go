@@ -15,7 +15,7 @@ import (
 )
 
 // way is how an owner that gives up reaches a server.
-type way struct {
+type accessPath struct {
 	Protocol string // curl, plain, stream or redis
 	Address  string // the URL, or that of the port for Redis clients
 	Server   string // its URL, if nothing between the owner and the server can delay a request
@@ -24,21 +24,21 @@ type way struct {
 // ways returns a way for each owner that gives up in a client process. A link or a proxy can delay requests, so that they
 // arrive in another order, and can take an answer for a client that has gone. Only the Go client copes with that: it
 // withdraws what it gives up. Others connect to a server directly.
-func (d *Deployment) ways(client int) []way {
-	var ways []way
+func (d *Deployment) ways(client int) []accessPath {
+	var ways []accessPath
 	for i, url := range d.URLs(client) {
-		ways = append(ways, way{Protocol: []string{"plain", "stream"}[(i+client)%2], Address: url})
+		ways = append(ways, accessPath{Protocol: []string{"plain", "stream"}[(i+client)%2], Address: url})
 	}
 	for i := range 2 {
 		n := (client + i) % len(d.Servers)
 		server := d.Servers[n]
-		ways = append(ways, way{"curl", server, server}, way{"stream", server, server}, way{"redis", d.Redis[n], server})
+		ways = append(ways, accessPath{"curl", server, server}, accessPath{"stream", server, server}, accessPath{"redis", d.Redis[n], server})
 	}
 	return ways
 }
 
 // service returns a client that sends each request once.
-func (w way) service(seed uint64) (holdfast.Service, error) {
+func (w accessPath) service(seed uint64) (holdfast.Service, error) {
 	switch w.Protocol {
 	case "redis":
 		return newRedisClient(w.Address, seed), nil
@@ -102,9 +102,9 @@ func (r *round) excuse(op *proof.Op) {
 		op.Server = "" // a shorter time to live is forgotten if a node was away when the first one was to be logged
 	}
 	if op.Outcome == proof.Done {
-		op.Longer = r.longer(op.Return, time.Duration(op.Exp)*time.Millisecond)
+		op.ExtraMillis = r.extraMillis(op.Return, time.Duration(op.Exp)*time.Millisecond)
 	} else if op.Return > 0 {
-		op.Longer = r.longer(op.Return, gracePeriod)
+		op.ExtraMillis = r.extraMillis(op.Return, gracePeriod)
 	}
 	if op.Outcome != proof.Open {
 		return
@@ -161,7 +161,7 @@ func (r *round) leaderEndedAfter(op *proof.Op) bool {
 }
 
 // longer returns for how many more ms something exists whose time begins again with each new leader.
-func (r *round) longer(since int64, lasts time.Duration) int64 {
+func (r *round) extraMillis(since int64, lasts time.Duration) int64 {
 	end := since + int64(lasts)
 	for _, at := range r.leaderChanges {
 		if since <= at && at <= end {

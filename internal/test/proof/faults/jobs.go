@@ -83,7 +83,7 @@ var errJobFailed = errors.New("the job has failed")
 // once calls Once, and records who does the job.
 func (s *scheduler) once(ctx context.Context, key string, takes time.Duration, fails bool) error {
 	call := &jobCall{}
-	var did proof.Did
+	var did proof.JobRun
 	ran, err := s.client.Once(context.WithValue(ctx, jobCallKey{}, call), key, jobDone, func(ctx context.Context, _ []holdfast.Token) error {
 		did = s.record.Job(s.name, key, call.granted.Load())
 		pauseFor(ctx, takes)

@@ -39,10 +39,10 @@ func (c *plainClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (h
 
 func post[T any](ctx context.Context, c *plainClient, path string, body []byte, read func([]byte) (T, error)) (answer T, err error) {
 	request := fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n", path, c.address, len(body))
-	if err := c.ask(ctx, append(request, body...)); err != nil {
+	if err := c.send(ctx, append(request, body...)); err != nil {
 		return answer, err
 	}
-	response, err := http.ReadResponse(c.answers, nil)
+	response, err := http.ReadResponse(c.reader, nil)
 	if err != nil {
 		c.close()
 		return answer, err

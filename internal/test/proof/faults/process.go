@@ -42,7 +42,7 @@ type Process struct {
 	running *exec.Cmd
 	exited  chan struct{}
 	wanted  bool    // it should run
-	early   error   // why it exited by itself
+	exitErr error   // why it exited by itself
 	ends    []int64 // when it ended, each time
 }
 
@@ -88,7 +88,7 @@ func (p *Process) launch() error {
 		p.mu.Lock()
 		p.ends = append(p.ends, now())
 		if p.wanted && p.running == command && !p.mayExit {
-			p.early = fmt.Errorf("%s exited by itself: %v; see %s", p.Name, err, p.Log())
+			p.exitErr = fmt.Errorf("%s exited by itself: %v; see %s", p.Name, err, p.Log())
 		}
 		p.mu.Unlock()
 		close(exited)
@@ -158,10 +158,10 @@ func (p *Process) SetMayExit(mayExit bool) {
 }
 
 // Ended returns an error if the process exited by itself.
-func (p *Process) Ended() error {
+func (p *Process) UnexpectedExit() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.early
+	return p.exitErr
 }
 
 // Kill kills the process with SIGKILL, and waits for its end.

@@ -90,10 +90,10 @@ func (c *redisClient) do(ctx context.Context, words ...string) (string, error) {
 	for _, word := range words {
 		command = fmt.Appendf(command, "$%d\r\n%s\r\n", len(word), word)
 	}
-	if err := c.ask(ctx, command); err != nil {
+	if err := c.send(ctx, command); err != nil {
 		return "", err
 	}
-	answer, err := c.answers.ReadString('\n')
+	answer, err := c.reader.ReadString('\n')
 	if err != nil {
 		c.close()
 		return "", err

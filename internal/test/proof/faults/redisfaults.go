@@ -19,7 +19,7 @@ import (
 
 // overRedis returns the deployment if its state is in Redis. No other fault is active at that time.
 func (r *round) overRedis() []any {
-	if len(r.d.below) == 0 {
+	if len(r.d.redisPorts) == 0 {
 		return nil
 	}
 	return []any{r.d}
@@ -34,7 +34,7 @@ func (r *round) movableNames() []any {
 }
 
 // withinTime limits how long servers may take to notice a change.
-const withinTime = 20 * time.Second
+const convergeTime = 20 * time.Second
 
 // moveName promotes a replica and moves the name of Redis there, as an operator does who cannot reach the old primary. That
 // goes on, and serves all clients again. All servers must leave it.
@@ -55,7 +55,7 @@ func moveName(r *round, target any, rng *rand.Rand) (func() error, error) {
 	if _, err := redisCLI(old, strings.Fields("ACL SETUSER default -@all +acl +client +info +role +replicaof +ping +psync +replconf")...); err != nil {
 		return nil, err
 	}
-	if err := await(ctx, func() error { return hasAllOf(next, old) }); err != nil {
+	if err := await(ctx, func() error { return checkCaughtUp(next, old) }); err != nil {
 		return nil, err
 	}
 	if _, err := redisCLI(next, "REPLICAOF", "NO", "ONE"); err != nil {
@@ -74,9 +74,9 @@ func moveName(r *round, target any, rng *rand.Rand) (func() error, error) {
 	if err := restarted.Start(ctx); err != nil {
 		return nil, err
 	}
-	leaving, cancel := context.WithTimeout(r.ctx, withinTime)
+	leaving, cancel := context.WithTimeout(r.ctx, convergeTime)
 	defer cancel()
-	left := await(leaving, func() error { return isLeft(old) })
+	left := await(leaving, func() error { return checkNoClients(old) })
 	_, err := redisCLI(old, "ACL", "SETUSER", "default", "+@all")
 	return func() error {
 		_, err := redisCLI(old, "REPLICAOF", "127.0.0.1", strconv.Itoa(next))
@@ -85,7 +85,7 @@ func moveName(r *round, target any, rng *rand.Rand) (func() error, error) {
 }
 
 // hasAllOf returns an error if a replica has not received all writes of its primary.
-func hasAllOf(replica, primary int) error {
+func checkCaughtUp(replica, primary int) error {
 	from, err := redisCLI(primary, "INFO", "replication")
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func infoNumber(info, name string) int {
 }
 
 // isLeft returns an error if a Redis has clients, other than redis-cli and replicas.
-func isLeft(port int) error {
+func checkNoClients(port int) error {
 	clients, err := redisCLI(port, "CLIENT", "LIST")
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func fullMemory(r *round, target any, _ *rand.Rand) (func() error, error) {
 		defer via.Close()
 		var errs []error
 		for _, url := range d.Servers {
-			errs = append(errs, refusesNewHolds(r.ctx, url, r.Name))
+			errs = append(errs, checkRejectsNewHolds(r.ctx, url, r.Name))
 		}
 		_, err := via.Lock(r.ctx, owner)
 		errs = append(errs, err)
@@ -148,15 +148,15 @@ func fullMemory(r *round, target any, _ *rand.Rand) (func() error, error) {
 
 func (d *Deployment) setMaxMemory(bytes string) error {
 	var errs []error
-	for _, port := range d.below {
+	for _, port := range d.redisPorts {
 		_, err := redisCLI(port, "CONFIG", "SET", "maxmemory", bytes)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
-func refusesNewHolds(ctx context.Context, url, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, withinTime)
+func checkRejectsNewHolds(ctx context.Context, url, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, convergeTime)
 	defer cancel()
 	if err := await(ctx, func() error { return ready(ctx, url) }); err != nil {
 		return fmt.Errorf("while Redis is full: %w", err)
@@ -181,7 +181,7 @@ func refusesNewHolds(ctx context.Context, url, name string) error {
 func flushScripts(r *round, target any, _ *rand.Rand) (func() error, error) {
 	d := target.(*Deployment)
 	pauseFor(r.ctx, betweenFailovers)
-	for _, port := range d.below {
+	for _, port := range d.redisPorts {
 		if _, err := redisCLI(port, "SCRIPT", "FLUSH"); err != nil {
 			return nil, err
 		}
@@ -216,9 +216,9 @@ func longOutage(r *round, target any, rng *rand.Rand) (func() error, error) {
 		for _, p := range restarted {
 			errs = append(errs, p.AwaitReady(r.ctx))
 		}
-		ctx, cancel := context.WithTimeout(r.ctx, withinTime)
+		ctx, cancel := context.WithTimeout(r.ctx, convergeTime)
 		defer cancel()
-		errs = append(errs, await(ctx, d.leaseClockIsThatOfRedis))
+		errs = append(errs, await(ctx, d.checkLeaseClock))
 		_, err := via.Unlock(r.ctx, holdfast.UnlockRequest{UID: "owner", Tokens: held.Tokens})
 		return errors.Join(append(errs, err)...)
 	}, nil
@@ -237,21 +237,21 @@ func (r *round) excuseOutage(op *proof.Op) {
 
 // excuseTakenBack ignores what a call has shown of other clients while Redis made changes that a failover has taken back. Servers
 // repeat only what they have answered: another client may have seen a lock whose owner got no answer.
-func (r *round) excuseTakenBack(op *proof.Op) {
+func (r *round) excuseLostWrites(op *proof.Op) {
 	switch {
-	case !during(op, r.takenBack, 0):
+	case !during(op, r.lostWritePeriods, 0):
 	case op.Outcome == proof.Locked || op.Outcome == proof.Deadlock:
 		op.Outcome, op.Wait, op.Blockers, op.Cycle = proof.Locked, max(1, op.Wait), nil, nil // without blockers, a refusal is valid only after a wait
 	case op.Redis && op.Kind == proof.Extend && op.Outcome != proof.Done:
 		op.Server = "" // as in excuse: a shorter TTL may be lost if it was not acknowledged
 	case op.Outcome == proof.Done && (op.Kind == proof.Get || op.Kind == proof.CheckKeys):
-		op.Outcome = proof.Nothing
+		op.Outcome = proof.NoEffect
 	}
 }
 
 // excuseAskedAgain corrects what a lock promises whose client gave up while Redis did not answer, after it had given up an unlock
 // of the same key in the same outage. The server repeats the unlock, but spares a hold that its owner has asked for again.
-func (r *round) excuseAskedAgain(history []proof.Op, op *proof.Op) {
+func (r *round) excuseRelock(history []proof.Op, op *proof.Op) {
 	if op.Kind != proof.Lock || op.Outcome != proof.Open || !during(op, r.withoutRedis, redisTimeout) {
 		return
 	}
@@ -288,8 +288,8 @@ func (d *Deployment) stopRedis() (back func(context.Context) error) {
 func (d *Deployment) servers() []*Process { return d.Processes[len(d.Processes)-len(d.Servers):] }
 
 // leaseClockIsThatOfRedis returns an error if the lease clock is behind by half a second or more.
-func (d *Deployment) leaseClockIsThatOfRedis() error {
-	for _, port := range d.below {
+func (d *Deployment) checkLeaseClock() error {
+	for _, port := range d.redisPorts {
 		state, _ := redisCLI(port, "GET", "{holdfast}:lease") // the other nodes of a cluster refuse it
 		if words := strings.Fields(state); len(words) == 4 {
 			if behind, err := strconv.Atoi(words[1]); err != nil || behind >= 500_000 {

@@ -99,7 +99,7 @@ func (r *replayRound) detachReplica() (int, error) {
 		return 0, err
 	}
 	next := r.redis.ports[(r.redis.primary+1+r.rng.IntN(2))%len(r.redis.ports)]
-	if err := await(r.ctx, func() error { return hasAllOf(next, r.primary()) }); err != nil {
+	if err := await(r.ctx, func() error { return checkCaughtUp(next, r.primary()) }); err != nil {
 		return 0, err
 	}
 	_, err := redisCLI(next, "REPLICAOF", "NO", "ONE")
@@ -139,7 +139,7 @@ func (r *replayRound) wantLocked(server int, key string) error {
 
 // command sends a command to the Redis port of a server, and returns its integer reply.
 func (r *replayRound) command(server int, words ...string) (int, error) {
-	ctx, cancel := context.WithTimeout(r.ctx, withinTime)
+	ctx, cancel := context.WithTimeout(r.ctx, convergeTime)
 	defer cancel()
 	c := newRedisClient(r.d.Redis[server], 0)
 	defer c.close()

@@ -92,7 +92,7 @@ func (r *replicated) addServers(url func() (string, error)) (*Deployment, error)
 		}
 		p.Killable = true
 	}
-	r.d.replicated, r.d.below = r, r.ports
+	r.d.replicated, r.d.redisPorts = r, r.ports
 	return r.d, r.d.linkClients()
 }
 
@@ -344,7 +344,7 @@ func failover(r *round, target any, rng *rand.Rand) (func() error, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.takenBack = append(r.takenBack, [2]int64{began, now()})
+	r.lostWritePeriods = append(r.lostWritePeriods, [2]int64{began, now()})
 	return func() error { return r.d.awaitService(r.ctx) }, nil // the pause of the servers is part of the fault
 }
 

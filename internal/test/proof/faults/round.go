@@ -49,13 +49,13 @@ type round struct {
 	counts   map[string]int  // faults by kind
 	timeline strings.Builder // of the faults, with the times of the history
 
-	clientsEnd    int64 // when the clients are stopped
-	leaderChanges []int64
-	leaders       []*Process // the new leader of each change
-	withoutRedis  [][2]int64 // when Redis, or a connection to it, had a fault
-	takenBack     [][2]int64 // when a primary of Redis made changes that were lost
-	betweenNodes  [][2]int64 // when a connection between two nodes had a fault
-	withoutDisk   [][2]int64 // when a single server could write nothing: holds and positions then stay longer
+	clientsEnd       int64 // when the clients are stopped
+	leaderChanges    []int64
+	leaders          []*Process // the new leader of each change
+	withoutRedis     [][2]int64 // when Redis, or a connection to it, had a fault
+	lostWritePeriods [][2]int64 // when a primary of Redis made changes that were lost
+	betweenNodes     [][2]int64 // when a connection between two nodes had a fault
+	withoutDisk      [][2]int64 // when a single server could write nothing: holds and positions then stay longer
 }
 
 // Round injects faults into a running deployment while a workload runs. It returns the history of the clients,
@@ -72,7 +72,7 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]proof.Op, error) {
 	defer server.Close()
 
 	for n := range d.clientLinks {
-		var ways []way
+		var ways []accessPath
 		var direct []string
 		if plan.GivingUp {
 			ways = d.ways(n)
@@ -118,11 +118,11 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]proof.Op, error) {
 	pauseFor(ctx, time.Second) // for clients and servers to reconnect
 	r.clientsEnd = now()
 	for _, c := range r.clients {
-		r.note(c.Ended())
+		r.note(c.UnexpectedExit())
 		r.note(c.Terminate())
 	}
 	for _, p := range d.Processes {
-		r.note(p.Ended())
+		r.note(p.UnexpectedExit())
 	}
 	var history []proof.Op
 	for _, c := range r.clients {
@@ -130,7 +130,7 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]proof.Op, error) {
 	}
 	for i := range history {
 		history[i].ID = i
-		history[i].Again = history[i].Kind == proof.Lock
+		history[i].Retried = history[i].Kind == proof.Lock
 	}
 	r.excuseAll(history)
 	settle, cancel := context.WithTimeout(ctx, startTime)
@@ -159,8 +159,8 @@ func (r *round) excuseAll(history []proof.Op) {
 	for i := range history {
 		r.excuse(&history[i])
 		r.excuseOutage(&history[i])
-		r.excuseTakenBack(&history[i])
-		r.excuseAskedAgain(history, &history[i])
+		r.excuseLostWrites(&history[i])
+		r.excuseRelock(history, &history[i])
 	}
 }
 
@@ -176,7 +176,7 @@ func (r *round) note(err error) {
 func (r *round) injectFaults() {
 	random := rand.New(rand.NewPCG(r.Seed, 1))
 	possible := slices.DeleteFunc(slices.Clone(faultKinds), func(k faultKind) bool {
-		return len(k.targets(r)) == 0 || k.name != r.Kind && (r.Kind != "" || k.name == SetBack)
+		return len(k.targets(r)) == 0 || k.name != r.Kind && (r.Kind != "" || k.name == Rollback)
 	})
 	if len(possible) == 0 {
 		r.note(fmt.Errorf("this deployment has no fault %q", r.Kind))

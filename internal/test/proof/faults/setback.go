@@ -19,11 +19,11 @@ import (
 // SetBack is the kind of fault that puts an earlier copy of a data directory back, as an operator does with the snapshot of a
 // volume. Disks must never do that, so answered changes may be lost, and only versions are checked: see [proof.CheckVersions].
 // No other fault occurs in the same round. Above all wall clocks stay right, since versions follow them.
-const SetBack = "a directory is set back"
+const Rollback = "a directory is set back"
 
 // setBack sets back the data directory of a node. In a cluster, a minority is away until then, and another minority afterwards,
 // the leader among them. So the majority that remains has lost all changes in between, at least one grant among them.
-func setBack(r *round, _ any, rng *rand.Rand) (func() error, error) {
+func rollBack(r *round, _ any, rng *rand.Rand) (func() error, error) {
 	nodes, err := r.d.followersFirst(r.ctx, rng)
 	if err != nil {
 		return nil, err

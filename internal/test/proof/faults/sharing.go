@@ -21,7 +21,7 @@ func (w *work) share(ctx context.Context, record *proof.Recorder) error {
 	add := func(name string, told bool, caller func(i int) holdfast.Service) {
 		var group []*proof.Service
 		for i := range atOnce {
-			group = append(group, &proof.Service{To: caller(i), Record: record, Client: fmt.Sprintf("%s.%d.%s", w.Name, w.Part, name), Told: told})
+			group = append(group, &proof.Service{To: caller(i), Record: record, Client: fmt.Sprintf("%s.%d.%s", w.Name, w.Part, name), ConfirmsWithdrawal: told})
 		}
 		groups = append(groups, group)
 	}

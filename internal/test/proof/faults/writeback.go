@@ -22,7 +22,7 @@ import (
 const WriteBack = "write-back fails"
 
 // refusals are the errors of write-backs. Some of them also mean that a system call does not exist or was interrupted.
-var refusals = []syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EPERM, syscall.EINVAL, syscall.EOPNOTSUPP, syscall.EINTR, syscall.ENOSYS}
+var writeBackErrors = []syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EPERM, syscall.EINVAL, syscall.EOPNOTSUPP, syscall.EINTR, syscall.ENOSYS}
 
 // disk is a process that mounts a directory once more, as a file system in user space with a write-back cache in the kernel.
 type disk struct {
@@ -38,7 +38,7 @@ func newDisk(dir string) (*disk, error) {
 	d := &disk{dir: dir}
 	d.Process = &Process{Name: "disk", Dir: filepath.Dir(dir), NoFaults: true,
 		Command: func() *exec.Cmd {
-			command := exec.Command(program, d.real(), d.mounted(), d.refusal())
+			command := exec.Command(program, d.real(), d.mounted(), d.errnoFile())
 			command.Env = plainEnvironment()
 			return command
 		},
@@ -65,18 +65,18 @@ func buildDisk(dir string) (string, error) {
 	return program, nil
 }
 
-func (d *disk) real() string    { return filepath.Join(d.dir, "real") }
-func (d *disk) mounted() string { return filepath.Join(d.dir, "mounted") }
-func (d *disk) refusal() string { return filepath.Join(d.dir, "refusal") } // a file with the number of the error; without it, writes succeed
+func (d *disk) real() string      { return filepath.Join(d.dir, "real") }
+func (d *disk) mounted() string   { return filepath.Join(d.dir, "mounted") }
+func (d *disk) errnoFile() string { return filepath.Join(d.dir, "refusal") } // a file with the number of the error; without it, writes succeed
 
 // refuse lets all write-backs fail.
-func (d *disk) refuse(errno syscall.Errno) error {
-	return os.WriteFile(d.refusal(), []byte(strconv.Itoa(int(errno))), 0o644)
+func (d *disk) failWrites(errno syscall.Errno) error {
+	return os.WriteFile(d.errnoFile(), []byte(strconv.Itoa(int(errno))), 0o644)
 }
 
 // accept ends that.
-func (d *disk) accept() error {
-	err := os.Remove(d.refusal())
+func (d *disk) allowWrites() error {
+	err := os.Remove(d.errnoFile())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -101,20 +101,20 @@ func NeedsFUSE(dir string) error {
 func failWriteBack(r *round, target any, rng *rand.Rand) (func() error, error) {
 	server, disk := target.(*Process), r.d.disk
 	server.SetMayExit(true)
-	errno := refusals[rng.IntN(len(refusals))]
+	errno := writeBackErrors[rng.IntN(len(writeBackErrors))]
 	end := func() error {
 		kept, err := r.holdForever(fmt.Sprintf("%s-disk/%d", r.Name, now()))
 		if err != nil {
 			return err
 		}
 		if rng.IntN(2) == 0 { // the server goes on with what it has
-			if err := disk.accept(); err != nil {
+			if err := disk.allowWrites(); err != nil {
 				return err
 			}
 			pauseFor(r.ctx, time.Duration(rng.IntN(500))*time.Millisecond)
 		}
 		server.Kill()
-		if err := errors.Join(disk.Terminate(), disk.accept(), disk.Start(r.ctx), server.Start(r.ctx)); err != nil {
+		if err := errors.Join(disk.Terminate(), disk.allowWrites(), disk.Start(r.ctx), server.Start(r.ctx)); err != nil {
 			return err
 		}
 		server.SetMayExit(false)
@@ -123,7 +123,7 @@ func failWriteBack(r *round, target any, rng *rand.Rand) (func() error, error) {
 		}
 		return nil
 	}
-	return end, disk.refuse(errno)
+	return end, disk.failWrites(errno)
 }
 
 // holdForever tries to lock some keys, and returns the requests and the tokens that were answered.
