@@ -136,11 +136,11 @@ pictures: needs ## update the screenshots in docs; best with the fonts Inter and
 	go test -C internal/test/browser -run Pictures -count=1 -pictures "$(CURDIR)/docs"
 
 faults: needs ## inject faults into real deployments and check the rules: SEED=7 TIME=30m ONLY=cluster-3 KIND=pause
-	go test ./internal/test/proof/faults -run TestFaults -count 1 -v -timeout 0 \
+	go test ./internal/test/faults -run TestFaults -count 1 -v -timeout 0 \
 		-args -giving-up -seed $(or $(SEED),0) $(if $(TIME),-time $(TIME)) $(if $(ONLY),-only $(ONLY)) $(if $(KIND),-kind "$(KIND)") $(if $(PROGRAM),-program "$(abspath $(PROGRAM))")
 
 soak: ## run for TIME (default 1h) and check that memory and goroutines do not grow
-	go test ./internal/test/proof/faults -run TestSoak -count 1 -v -timeout 0 -args -soak $(or $(TIME),1h)
+	go test ./internal/test/faults -run TestSoak -count 1 -v -timeout 0 -args -soak $(or $(TIME),1h)
 
 clean: ## remove build results
 	rm -rf bin dist

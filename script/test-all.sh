@@ -9,7 +9,7 @@ status=0
 # The slowest packages start first, so that the others fill the gaps. Many tests wait for servers,
 # so more of them run in parallel than a small machine has cores.
 CGO_ENABLED=1 go test -race -count=1 -vet=off -timeout 30m -parallel 4 \
-	./internal/stores/raftstore ./cmd/holdfast ./internal/test/proof/faults ./internal/stores/redisstore ./... || status=1
+	./internal/stores/raftstore ./cmd/holdfast ./internal/test/faults ./internal/stores/redisstore ./... || status=1
 
 # These run after the Go tests and not beside them, so that neither starves the other on two cores.
 make --no-print-directory --keep-going test-clients test-modules || status=1

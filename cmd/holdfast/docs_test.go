@@ -166,7 +166,7 @@ var goEnvironment = sync.OnceValue(func() []string {
 	if err != nil {
 		panic(err)
 	}
-	cache, err := os.UserCacheDir() // of internal/test/proof/faults
+	cache, err := os.UserCacheDir() // of internal/test/faults
 	if err != nil {
 		panic(err)
 	}

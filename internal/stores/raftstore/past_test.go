@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/test/historytest"
 	"holdfast/internal/test/needs"
-	"holdfast/internal/test/pasttest"
 )
 
 func TestHistoryAgreesWithClientsAcrossRestarts(t *testing.T) {
@@ -14,7 +14,7 @@ func TestHistoryAgreesWithClientsAcrossRestarts(t *testing.T) {
 	dir := t.TempDir()
 	var current atomic.Pointer[Store]
 	current.Store(open(t, dir))
-	var r pasttest.Record
+	var r historytest.Record
 	for seed := range uint64(needs.Cases(3, 10)) {
 		restarted := make(chan struct{})
 		go func() {
@@ -23,22 +23,22 @@ func TestHistoryAgreesWithClientsAcrossRestarts(t *testing.T) {
 			current.Load().Close()
 			current.Store(open(t, dir))
 		}()
-		r.Run(t, seed, 800*time.Millisecond, func() []pasttest.Service { return []pasttest.Service{current.Load()} })
+		r.Run(t, seed, 800*time.Millisecond, func() []historytest.Service { return []historytest.Service{current.Load()} })
 		<-restarted
 	}
 	s := current.Load()
-	pasttest.AwaitEnds(t, s)
+	historytest.AwaitEnds(t, s)
 	r.Check(t, s)
 }
 
 // Each node has the whole history, even if others have led.
 func TestHistoryAgreesWithClientsAcrossFailovers(t *testing.T) {
 	nodes := cluster(t, "a", "b", "c")
-	var services []pasttest.Service
+	var services []historytest.Service
 	for _, n := range nodes {
 		services = append(services, n.Store)
 	}
-	var r pasttest.Record
+	var r historytest.Record
 	for seed := range uint64(needs.Cases(3, 10)) {
 		done := make(chan struct{})
 		go func() {
@@ -46,11 +46,11 @@ func TestHistoryAgreesWithClientsAcrossFailovers(t *testing.T) {
 			time.Sleep(300 * time.Millisecond)
 			_ = nodes[0].StepDown(t.Context()) // if this fails, the next attempt follows soon
 		}()
-		r.Run(t, seed, 800*time.Millisecond, func() []pasttest.Service { return services })
+		r.Run(t, seed, 800*time.Millisecond, func() []historytest.Service { return services })
 		<-done
 	}
 	leader, _ := leaderOf(t, nodes)
-	pasttest.AwaitEnds(t, leader.Store)
+	historytest.AwaitEnds(t, leader.Store)
 	applied := leader.raft.AppliedIndex()
 	eventually(t, func() bool {
 		for _, n := range nodes {

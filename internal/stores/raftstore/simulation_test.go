@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"holdfast/internal/test/bubble"
+	"holdfast/internal/test/lincheck"
 	"holdfast/internal/test/needs"
-	"holdfast/internal/test/proof"
 	"holdfast/internal/test/racetest"
 	"holdfast/internal/test/raftsim"
 )
@@ -82,13 +82,13 @@ func simulate(t *testing.T, seed uint64, long time.Duration, did map[string]int,
 		size = 1
 	}
 	var w *world
-	var history []proof.Op
+	var history []lincheck.Op
 	inVirtualTime(t, func(t *testing.T) {
 		w = newWorld(t, seed, size, lone, append([]func(*world){newMixture(seed).prepare}, prepare...)...)
 		history = w.run(long)
 	})
 	problems := w.problems
-	verdict := proof.Check(history, enough)
+	verdict := lincheck.Check(history, enough)
 	for _, problem := range verdict.Problems {
 		if strings.Contains(problem, "nor that there is none") {
 			did[undecided]++
@@ -134,9 +134,9 @@ func inVirtualTime(t *testing.T, f func(*testing.T)) {
 }
 
 // run lets clients work during faults, and then checks the state. When it returns, all goroutines of the world have ended.
-func (w *world) run(long time.Duration) []proof.Op {
-	record := proof.NewRecorder(func() int64 { return int64(time.Since(w.began)) }, nil)
-	work := &proof.Workload{Seed: w.seed, Name: "sim", Groups: 2, Owners: 3}
+func (w *world) run(long time.Duration) []lincheck.Op {
+	record := lincheck.NewRecorder(func() int64 { return int64(time.Since(w.began)) }, nil)
+	work := &lincheck.Workload{Seed: w.seed, Name: "sim", Groups: 2, Owners: 3}
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		w.injectFaults(long)
@@ -144,7 +144,7 @@ func (w *world) run(long time.Duration) []proof.Op {
 		cancel()
 	}()
 	w.stopping.Go(func() { w.needLevel(ctx) })
-	work.Run(ctx, record, &proof.Register{}, w.client)
+	work.Run(ctx, record, &lincheck.Register{}, w.client)
 	settled, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if err := work.Settle(settled, w.client(0)); err != nil {
@@ -163,7 +163,7 @@ func (w *world) run(long time.Duration) []proof.Op {
 		op := &history[i]
 		calm := slices.ContainsFunc(w.calm, func(s span) bool { return int64(s.from) <= op.Call && op.Return <= int64(s.to) })
 		mayExpire := op.Return-op.Call >= op.Exp*1e6 // the hold may expire before its grant is delivered, since a disk may stall at any time
-		op.Retried = op.Kind == proof.Lock && (!calm || mayExpire)
+		op.Retried = op.Kind == lincheck.Lock && (!calm || mayExpire)
 	}
 	return history
 }

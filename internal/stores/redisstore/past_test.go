@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/test/historytest"
 	"holdfast/internal/test/needs"
-	"holdfast/internal/test/pasttest"
 	"holdfast/internal/test/redistest"
 )
 
@@ -15,19 +15,19 @@ func TestHistoriesOfServersAgreeWithClients(t *testing.T) {
 	url := redistest.Start(t).URL()
 	steady, second := openOver(t, url), openOver(t, url)
 	var mu sync.Mutex
-	services := []pasttest.Service{steady, second}
+	services := []historytest.Service{steady, second}
 	all := services
-	var r pasttest.Record
+	var r historytest.Record
 	for seed := range uint64(needs.Cases(3, 10)) {
-		r.Run(t, seed, 500*time.Millisecond, func() []pasttest.Service {
+		r.Run(t, seed, 500*time.Millisecond, func() []historytest.Service {
 			mu.Lock()
 			defer mu.Unlock()
 			return services
 		})
-		services = []pasttest.Service{steady, openOver(t, url)}
+		services = []historytest.Service{steady, openOver(t, url)}
 		all = append(all, services[1])
 	}
-	pasttest.AwaitEnds(t, steady)
+	historytest.AwaitEnds(t, steady)
 	time.Sleep(200 * time.Millisecond) // the servers learn of the last ends
 	r.Check(t, all...)
 }

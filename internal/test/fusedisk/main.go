@@ -1,5 +1,5 @@
 // Command fusedisk mounts a FUSE file system whose write-back can fail, for the fault injection in
-// internal/test/proof/faults:
+// internal/test/faults:
 //
 //	fusedisk DIRECTORY MOUNTPOINT ERRNO-FILE
 //

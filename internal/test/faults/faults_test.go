@@ -1,0 +1,169 @@
+package faults
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast/internal/test/lincheck"
+	"holdfast/internal/test/needs"
+)
+
+var (
+	seed  = flag.Uint64("seed", 5, "seed of all random choices; zero takes a random one")
+	long  = flag.Duration("time", 0, "for how long to inject faults, in rounds of 15s at most; zero is one short round of each deployment")
+	only  = flag.String("only", "", "the only deployment to test")
+	kind  = flag.String("kind", "", "the only kind of fault, such as \"full memory\"")
+	hasty = flag.Bool("giving-up", false, "add owners that give up, as make faults does")
+	other = flag.String("program", "", "the program to test: a file that Build has made, or a clone of the repository, for example at an earlier commit; empty is this clone")
+)
+
+func TestMain(m *testing.M) {
+	RunClient()
+	flag.Parse()
+	os.Exit(m.Run())
+}
+
+// budget limits the search for an order of the calls on each group of keys. It takes up to 100 MB a second.
+const budget = 30 * time.Second
+
+// TestFaults injects faults into each deployment, and checks the rules. For other
+// faults: make faults SEED=… TIME=….
+func TestFaults(t *testing.T) {
+	needs.Long(t)
+	if _, there := Deployments[*only]; !there && *only != "" {
+		t.Fatalf("there is no deployment %q, only %v", *only, slices.Sorted(maps.Keys(Deployments)))
+	}
+	if *seed == 0 {
+		*seed = rand.Uint64N(1_000_000)
+	}
+	program := *other
+	if file, err := os.Stat(program); program == "" || err == nil && file.IsDir() {
+		if program, err = Build(t.TempDir(), program); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var names []string
+	for name := range Deployments {
+		// Failovers of Redis need an idle machine: its replicas are not always linked in time. A cluster behind
+		// a proxy is that of cluster-3.
+		if *only == "" && !strings.HasPrefix(name, "redis-") && !strings.Contains(name, "nginx") && !strings.Contains(name, "haproxy") || *only == name {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	began := time.Now()
+	for n := uint64(0); n == 0 || time.Since(began) < *long; n++ {
+		for _, name := range names {
+			for _, plan := range plans(name, *seed+n) {
+				t.Run(strings.TrimSuffix(fmt.Sprintf("%s/%d/%s", name, plan.Seed, plan.Kind), "/"), func(t *testing.T) { testRound(t, program, name, plan) })
+				if t.Failed() || *long > 0 && time.Since(began) > *long {
+					return
+				}
+			}
+		}
+	}
+}
+
+// alone has the kinds of faults that need rounds without others, by deployment.
+var alone = map[string][]string{
+	"durable": {Rollback, WriteBack, Restart}, "cluster-3": {Rollback, LeaderPause}, "cluster-5": {Rollback}, "redis-replicas": {Replay},
+}
+
+// plans returns what to do with a deployment and a seed: each kind of round for a short time, or one for as long as possible.
+func plans(name string, seed uint64) []Plan {
+	plan := Plan{Seed: seed, Duration: 15 * time.Second, Kind: *kind}
+	kinds := alone[name]
+	if *long > 0 {
+		plan.Duration = min(plan.Duration, *long)
+		if n := int(seed % 8); n < len(kinds) && *kind == "" {
+			plan.Kind = kinds[n]
+		}
+		return []Plan{plan}
+	}
+	plan.Duration = 8 * time.Second
+	all := []Plan{plan}
+	if *kind == "" && name != "cluster-5" {
+		for _, plan.Kind = range kinds {
+			plan.Duration = 5 * time.Second
+			all = append(all, plan)
+		}
+	}
+	return all
+}
+
+// testRound runs one round of faults.
+func testRound(t *testing.T, program, name string, plan Plan) {
+	dir, err := os.MkdirTemp("", "holdfast-faults-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if plan.Kind == WriteBack {
+		if err := NeedsFUSE(dir); err != nil {
+			t.Skip(err)
+		}
+	}
+	defer func() {
+		if t.Failed() {
+			t.Logf("the history, the logs and a picture are in %s; to repeat it: make faults SEED=%d ONLY=%s KIND=%q", dir, plan.Seed, name, plan.Kind)
+		} else {
+			os.RemoveAll(dir)
+		}
+	}()
+	d, err := Deployments[name](Site{Program: program, Dir: dir, Clients: 3, WriteBack: plan.Kind == WriteBack})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := d.Stop(); err != nil {
+			t.Error(err)
+		}
+	}()
+	if err := d.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	plan.Name, plan.Groups, plan.Owners, plan.Logf = fmt.Sprint("k", plan.Seed), 6, 6, t.Logf
+	if plan.Kind == Restart {
+		if err := d.RestartUnderJobs(t.Context(), plan); err != nil {
+			t.Error(err)
+		}
+		return
+	}
+	if plan.Kind == Replay {
+		if err := d.ReplayScenarios(t.Context(), plan); err != nil {
+			t.Error(err)
+		}
+		return
+	}
+	plan.GivingUp = *hasty && plan.Kind != Rollback // these rounds do not check what such owners show
+	plan.Sharing = plan.GivingUp || plan.Kind == LeaderPause
+	plan.Jobs = plan.Kind != Rollback
+	history, err := d.Round(t.Context(), plan)
+	if err != nil {
+		t.Error(err)
+	}
+	if err := lincheck.SaveHistory(filepath.Join(dir, "history.jsonl"), history); err != nil { // before the check, which may not return
+		t.Error(err)
+	}
+	var verdict *lincheck.Verdict
+	if plan.Kind == Rollback {
+		verdict = lincheck.CheckVersions(history)
+	} else {
+		verdict = lincheck.Check(history, budget)
+	}
+	if err := verdict.Err(); err != nil {
+		t.Error(err)
+	}
+	if t.Failed() {
+		if err := verdict.Save(dir); err != nil {
+			t.Error(err)
+		}
+	}
+}

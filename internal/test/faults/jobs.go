@@ -1,0 +1,127 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast"
+	"holdfast/client"
+	"holdfast/internal/test/lincheck"
+)
+
+const (
+	jobEvery = 500 * time.Millisecond
+	jobDone  = time.Hour // longer than a round
+	jobExp   = 2 * time.Second
+
+	// A job must be done within this time after the last fault: the place of a dead program in the queue is kept for a while.
+	jobPatience = 40 * time.Second
+)
+
+// scheduler starts a job twice each time that all other client processes start it, too, like machines with the same crontab.
+type scheduler struct {
+	client *client.Client
+	record *lincheck.Recorder
+	name   string
+	rng    *rand.Rand
+}
+
+func (w *work) doJobs(ctx context.Context, record *lincheck.Recorder) error {
+	if !w.Jobs {
+		return nil
+	}
+	locks, err := client.Options{Observer: jobObserver{}}.New(w.Servers...)
+	if err != nil {
+		return err
+	}
+	defer locks.Close()
+	s := &scheduler{client: locks, record: record, name: fmt.Sprintf("%s-jobs-%d.%d", w.Name, w.Part, w.Generation),
+		rng: rand.New(rand.NewPCG(w.Seed, uint64(4_000_000+w.Part+w.Generation<<32)))}
+	patient, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(jobPatience, giveUp) })()
+	var callers sync.WaitGroup
+	for ctx.Err() == nil {
+		number := now()/int64(jobEvery) + 1
+		planned := time.Duration(number*int64(jobEvery) - now())
+		for range 2 {
+			late := time.Duration(s.rng.Int64N(int64(jobEvery)))
+			takes, fails := time.Duration(s.rng.Int64N(int64(200*time.Millisecond))), s.rng.IntN(4) == 0
+			callers.Go(func() {
+				pauseFor(ctx, planned+late)
+				s.await(patient, fmt.Sprintf("%s-jobs/%d", w.Name, number), takes, fails)
+			})
+		}
+		pauseFor(ctx, planned)
+	}
+	callers.Wait()
+	return nil
+}
+
+// await repeats a job until it is done.
+func (s *scheduler) await(ctx context.Context, key string, takes time.Duration, fails bool) {
+	s.record.Await(s.name, key, func() (done bool) {
+		for ctx.Err() == nil {
+			err := s.once(ctx, key, takes, fails)
+			if err == nil {
+				return true
+			}
+			fails = false
+			pauseFor(ctx, takes)
+		}
+		return false
+	})
+}
+
+var errJobFailed = errors.New("the job has failed")
+
+// once calls Once, and records who does the job.
+func (s *scheduler) once(ctx context.Context, key string, takes time.Duration, fails bool) error {
+	call := &jobCall{}
+	var did lincheck.JobRun
+	ran, err := s.client.Once(context.WithValue(ctx, jobCallKey{}, call), key, jobDone, func(ctx context.Context, _ []holdfast.Token) error {
+		did = s.record.Job(s.name, key, call.granted.Load())
+		pauseFor(ctx, takes)
+		if fails {
+			return errJobFailed
+		}
+		context.AfterFunc(ctx, func() {
+			if context.Cause(ctx) == client.ErrUnlocked && !call.unrecorded.Load() { // Once unlocks the key after it has recorded the success
+				did.Recorded()
+			}
+		})
+		return nil
+	}, client.Exp(jobExp))
+	if ran && err == nil && !call.unrecorded.Load() {
+		did.Recorded()
+	}
+	return err
+}
+
+// jobCall is what the observer is told of one call of Once.
+type jobCall struct {
+	granted    atomic.Int64 // when it had the key
+	unrecorded atomic.Bool  // the success could not be recorded
+}
+
+type jobCallKey struct{}
+
+type jobObserver struct{}
+
+func (jobObserver) Observe(ctx context.Context, e client.Event) {
+	call, ok := ctx.Value(jobCallKey{}).(*jobCall)
+	if !ok {
+		return
+	}
+	switch e.Type {
+	case client.Granted:
+		call.granted.Store(now())
+	case client.NotRecorded:
+		call.unrecorded.Store(true)
+	}
+}

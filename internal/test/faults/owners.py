@@ -1,0 +1,215 @@
+"""A client process of the faults test that uses the Python client.
+
+Threads and coroutines hold keys and give up at any moment: by a timeout, a
+cancelled task or Ctrl-C. The history goes to stdout, for package lincheck.
+HOLDFAST_PROOF_CLIENT has the work that the Go client processes have.
+"""
+
+import asyncio
+import json
+import os
+import random
+import signal
+import threading
+import time
+
+from holdfast_lock import Client, Error
+from holdfast_lock._lease import Lease
+from holdfast_lock._registry import service_of
+
+WORK = json.loads(os.environ["HOLDFAST_PROOF_CLIENT"])
+KEYS_LAST = 2_000_000_000  # ns, as keyRotation of package lincheck
+TASKS = 6
+
+# An unlock is tried for 5 s, and gives up at most 2 s earlier. If it ends
+# sooner, a server has answered it.
+ANSWERED = 2_000_000_000  # ns
+
+stopping = threading.Event()
+writing = threading.Lock()
+written = 0  # calls
+
+
+def now():
+    return time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+
+
+def write(op):
+    """Writes a call, or its answer if the call was written before."""
+    global written
+    with writing:
+        if "id" not in op:
+            op["id"] = written
+            written += 1
+        os.write(1, json.dumps(op).encode() + b"\n")
+
+
+class Session:
+    """One hold, and what its program was told of it."""
+
+    def __init__(self, name, number, chance):
+        self.name = name
+        self.uid = f"{name}.{WORK['Generation']}.{number}"
+        period, n = now() // KEYS_LAST, chance.randrange(3)
+        self.key = f"{WORK['Name']}-given-up/{period}/{n}"
+        self.mode = chance.choice(["exclusive", "exclusive", "shared"])
+        # Some holds end during a fault, and others show what is left behind.
+        self.exp = chance.choice([0.3, 0.3, 60])
+        self.wait = chance.uniform(0.01, 2)
+        self.work = chance.uniform(0, 0.3) + chance.choice([0, 1.5])
+        self.patience = chance.uniform(0, 3)
+        self.tokens = self.lease = None
+        self.first = self.last = 0  # when it was told that it has the hold
+        self.call = self.op("lock", call=now(), wait=int(self.wait * 1000) + 1)
+        write(self.call)
+
+    def op(self, kind, **fields):
+        asks = [{"key": self.key, "mode": self.mode}]
+        return {
+            "client": self.name,
+            "kind": kind,
+            "uid": self.uid,
+            "outcome": "open",
+            **({} if kind == "unlock" else {"asks": asks}),
+            **fields,
+        }
+
+    def hold(self, locks):
+        hold = locks.hold(
+            self.key, mode=self.mode, exp=self.exp, wait=self.wait
+        )
+
+        def lease(service):
+            self.lease = Lease(self.uid, hold._request)
+            service.lease(self.lease)
+            service.keeper.start()
+            return self.lease
+
+        # The history has the owner of each request, also of one that fails.
+        hold._lease = lease
+        return hold
+
+    def is_told(self, held):
+        """Notes that the program still has the hold, or raises Lost."""
+        at = now()  # before the look, since the process may be paused after it
+        held.check()
+        if not self.first:
+            self.tokens = [
+                {"key": t.key, "version": t.version} for t in held.tokens
+            ]
+            self.first = at
+        self.last = at
+
+    def end(self):
+        """Writes what came of it. The client has to release what it has given
+        up, whatever the reason was."""
+        if not self.tokens:
+            write({**self.call, "return": now(), "gave_up": True})
+            return
+        held = {"held": self.tokens, "outcome": "done"}
+        write({**self.call, **held, "return": self.first})
+        held["return"] = self.last
+        write(self.op("holding", call=self.first, **held))
+        ended = False
+        while held and not ended:
+            ended = self.lease.unlocked
+            if now() >= self.last + ANSWERED:  # also after a pause
+                held = {}
+            time.sleep(0.005)
+        unlock = self.op("unlock", call=self.last + 1, tokens=self.tokens)
+        write({**unlock, **held, "return": now()})
+
+
+async def hold_in_task(session, locks):
+    async with session.hold(locks) as held:
+        end = time.monotonic() + session.work
+        session.is_told(held)
+        while time.monotonic() < end:
+            await asyncio.sleep(0.005)
+            session.is_told(held)
+
+
+async def run_tasks(locks):
+    async def work(number):
+        chance = random.Random(f"{WORK['Seed']} {WORK['Generation']} {number}")
+        count = 0
+        while not stopping.is_set():
+            count += 1
+            session = Session(f"{WORK['Name']}-python-{number}", count, chance)
+            try:
+                async with asyncio.timeout(session.patience):
+                    await hold_in_task(session, locks)
+            except (Error, TimeoutError):
+                pass
+            await asyncio.to_thread(session.end)
+            await asyncio.sleep(chance.uniform(0, 0.1))
+
+    await asyncio.gather(*map(work, range(TASKS)))
+
+
+class Interrupts:
+    """Sends this process a Ctrl-C, which counts at most once a session."""
+
+    def __init__(self):
+        self.allowed = False
+        signal.signal(signal.SIGINT, self._interrupt)
+        signal.signal(signal.SIGTERM, self._stop)
+
+    def _interrupt(self, *_):
+        if self.allowed:
+            self.allowed = False
+            raise KeyboardInterrupt
+
+    def _stop(self, *_):
+        self.allowed = False  # or a Ctrl-C might end this function
+        stopping.set()
+
+    def after(self, delay):
+        timer = threading.Timer(delay, os.kill, [os.getpid(), signal.SIGINT])
+        timer.daemon = True
+        timer.start()
+
+
+def run_interrupted(locks, interrupts):
+    chance = random.Random(f"{WORK['Seed']} {WORK['Generation']}")
+    count = 0
+    while not stopping.is_set():
+        count += 1
+        session = Session(f"{WORK['Name']}-python-main", count, chance)
+        interrupts.after(chance.choice([0.01, 1]) * session.patience)
+        try:
+            interrupts.allowed = True
+            with session.hold(locks) as held:
+                end = time.monotonic() + session.work
+                session.is_told(held)
+                while time.monotonic() < end:
+                    time.sleep(0.005)
+                    session.is_told(held)
+        except (Error, KeyboardInterrupt):
+            pass
+        interrupts.allowed = False
+        held = None  # a program that ends its work drops the hold, too
+        session.end()
+
+
+def refuse_streams(client):
+    """Lets a client work as behind a proxy that passes no WebSocket on."""
+    service = service_of(client._settings)
+    for server in service.servers:
+        service._plain[server] = float("inf")
+
+
+def main():
+    interrupts = Interrupts()
+    stream = Client(WORK["Servers"])
+    # Clients with the same settings share their connections.
+    plain = Client(WORK["Servers"], patience=29)
+    refuse_streams(plain)
+    tasks = threading.Thread(target=asyncio.run, args=[run_tasks(stream)])
+    tasks.start()
+    run_interrupted(plain, interrupts)
+    tasks.join()
+
+
+if __name__ == "__main__":
+    main()

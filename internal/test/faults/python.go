@@ -1,0 +1,57 @@
+package faults
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"holdfast/internal/test/lincheck"
+)
+
+// pythonClient is the directory of the Python client.
+const pythonClient = "../../../clients/python"
+
+// pythonName is the name of the process that uses it.
+const pythonName = "python"
+
+// newPythonProcess returns a client process whose owners use the Python client and give up (owners.py). It returns nil if no
+// Python 3.11 is installed.
+func newPythonProcess(dir string, n int, w work) (*clientProcess, error) {
+	python := "/usr/bin/python3" // that of Debian, for which the tests install packages
+	if _, err := os.Stat(python); err != nil {
+		python = "python3"
+	}
+	if exec.Command(python, "-c", "import sys; sys.exit(sys.version_info < (3, 11))").Run() != nil {
+		return nil, nil
+	}
+	source, err := filepath.Abs(pythonClient)
+	if err != nil {
+		return nil, err
+	}
+	// go test repeats a test whose result it has cached if a directory that it has read has changed.
+	if _, err := os.ReadDir(filepath.Join(source, "holdfast_lock")); err != nil {
+		return nil, err
+	}
+	program, err := filepath.Abs("owners.py")
+	if err != nil {
+		return nil, err
+	}
+	c := newClientProcess(dir, n, w)
+	c.Name = pythonName
+	c.Command = func() *exec.Cmd {
+		command := c.command()
+		command.Path, command.Args = python, []string{python, program}
+		if found, err := exec.LookPath(python); err == nil {
+			command.Path = found
+		}
+		command.Env = append(command.Env, "PYTHONPATH="+source, "PYTHONDONTWRITEBYTECODE=1")
+		return command
+	}
+	return c, nil
+}
+
+// hasOwnUID reports whether the client for Python or TypeScript has made a call, under a uid that no other call uses.
+func hasOwnUID(op *lincheck.Op) bool {
+	return strings.Contains(op.Client, "-python-") || strings.Contains(op.Client, "-node-")
+}

@@ -1,0 +1,336 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast"
+	"holdfast/internal/test/lincheck"
+)
+
+// Plan describes a round.
+type Plan struct {
+	Seed     uint64        // of all random choices
+	Name     string        // prefix of the keys of this round
+	Duration time.Duration // of the faults
+
+	NoFaults bool   // only the workload runs
+	Kind     string // the only kind of fault; empty for all that are possible, but SetBack
+
+	Groups, Owners int  // of the workload
+	GivingUp       bool // there are also owners that give up
+	Sharing        bool // there are also owners whose uid several calls use at once
+	Jobs           bool // there are also programs that do jobs once
+	Logf           func(format string, args ...any)
+}
+
+// round is a deployment, its clients, and the faults that are injected for a while.
+type round struct {
+	Plan
+	ctx     context.Context
+	d       *Deployment
+	clients []*clientProcess
+
+	mu       sync.Mutex
+	busy     map[any]bool // targets with an active fault
+	backups  []string
+	problems []error
+	counts   map[string]int  // faults by kind
+	timeline strings.Builder // of the faults, with the times of the history
+
+	clientsEnd       int64 // when the clients are stopped
+	leaderChanges    []int64
+	leaders          []*Process // the new leader of each change
+	withoutRedis     [][2]int64 // when Redis, or a connection to it, had a fault
+	lostWritePeriods [][2]int64 // when a primary of Redis made changes that were lost
+	betweenNodes     [][2]int64 // when a connection between two nodes had a fault
+	withoutDisk      [][2]int64 // when a single server could write nothing: holds and positions then stay longer
+}
+
+// Round injects faults into a running deployment while a workload runs. It returns the history of the clients,
+// and the other problems. When it returns, all faults have ended; a fault that could not be removed is a
+// problem.
+func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error) {
+	r := &round{Plan: plan, ctx: ctx, d: d, busy: map[any]bool{}, counts: map[string]int{}}
+	register, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	server := &http.Server{Handler: new(lincheck.Register)}
+	go server.Serve(register)
+	defer server.Close()
+
+	for n := range d.clientLinks {
+		var ways []accessPath
+		var direct []string
+		if plan.GivingUp {
+			ways = d.ways(n)
+		}
+		if plan.Sharing {
+			direct = d.Servers
+		}
+		c := newClientProcess(d.Dir, n, work{
+			Workload: lincheck.Workload{
+				Seed: plan.Seed, Name: plan.Name, Groups: plan.Groups, Owners: plan.Owners, Part: n, Parts: len(d.clientLinks),
+			},
+			Servers: d.URLs(n), Register: "http://" + register.Addr().String(), Ways: ways, Direct: direct, Jobs: plan.Jobs,
+		})
+		r.clients = append(r.clients, c)
+		if err := c.Start(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if plan.GivingUp {
+		for _, newProcess := range []func(string, int, work) (*clientProcess, error){newPythonProcess, newNodeProcess} {
+			process, err := newProcess(d.Dir, len(r.clients), r.clients[0].work)
+			if err != nil {
+				return nil, err
+			}
+			if process == nil {
+				continue
+			}
+			r.clients = append(r.clients, process)
+			if err := process.Start(ctx); err != nil {
+				return nil, err
+			}
+		}
+	}
+	watching, stopWatching := context.WithCancel(ctx)
+	defer stopWatching()
+	var watch sync.WaitGroup
+	watch.Go(func() { r.watchLeaders(watching) })
+	if plan.NoFaults {
+		pauseFor(ctx, plan.Duration)
+	} else {
+		r.injectFaults()
+	}
+	pauseFor(ctx, time.Second) // for clients and servers to reconnect
+	r.clientsEnd = now()
+	for _, c := range r.clients {
+		r.note(c.UnexpectedExit())
+		r.note(c.Terminate())
+	}
+	for _, p := range d.Processes {
+		r.note(p.UnexpectedExit())
+	}
+	var history []lincheck.Op
+	for _, c := range r.clients {
+		history = append(history, c.collect()...)
+	}
+	for i := range history {
+		history[i].ID = i
+		history[i].Retried = history[i].Kind == lincheck.Lock
+	}
+	r.excuseAll(history)
+	settle, cancel := context.WithTimeout(ctx, startTime)
+	defer cancel()
+	via := d.Client()
+	defer via.Close()
+	r.note(r.clients[0].work.Settle(settle, via))
+	if plan.GivingUp || plan.Sharing {
+		left, err := r.clients[0].work.Leftovers(settle, lincheck.NewRecorder(now, nil), via, history)
+		r.note(err)
+		stopWatching()
+		watch.Wait()
+		r.excuseAll(history) // the last fault may have ended several leaders since
+		history = append(history, left...)
+	}
+	r.note(r.checkBackup(history))
+	r.note(os.WriteFile(filepath.Join(d.Dir, "faults.txt"), []byte(r.timeline.String()), 0o644))
+	r.Logf("%d calls, %s; %s; %v", len(history), lincheck.Counts(history), lincheck.Jobs(history), r.counts)
+	return history, errors.Join(r.problems...)
+}
+
+// excuseAll corrects what calls without an answer promise, as far as the faults so far explain it.
+func (r *round) excuseAll(history []lincheck.Op) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range history {
+		r.excuse(&history[i])
+		r.excuseOutage(&history[i])
+		r.excuseLostWrites(&history[i])
+		r.excuseRelock(history, &history[i])
+	}
+}
+
+func (r *round) note(err error) {
+	if err != nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.problems = append(r.problems, err)
+	}
+}
+
+// injectFaults injects random faults until the time is over, and waits until all have ended.
+func (r *round) injectFaults() {
+	random := rand.New(rand.NewPCG(r.Seed, 1))
+	possible := slices.DeleteFunc(slices.Clone(faultKinds), func(k faultKind) bool {
+		return len(k.targets(r)) == 0 || k.name != r.Kind && (r.Kind != "" || k.name == Rollback)
+	})
+	if len(possible) == 0 {
+		r.note(fmt.Errorf("this deployment has no fault %q", r.Kind))
+		return
+	}
+	atOnce := 1 + random.IntN(3)
+	if random.IntN(3) == 0 { // only one kind
+		possible = possible[random.IntN(len(possible)):][:1]
+		atOnce = 1
+	}
+	names := make([]string, len(possible))
+	for i, k := range possible {
+		names[i] = k.name
+	}
+	r.Logf("seed %d: up to %d at once of: %s", r.Seed, atOnce, strings.Join(names, ", "))
+	timeUp := time.After(r.Duration)
+	slots := make(chan struct{}, atOnce)
+	var done sync.WaitGroup
+	defer done.Wait()
+	for step := uint64(0); ; step++ {
+		// Each step has its own random source, so that the timing of one does not
+		// change the others.
+		rng := rand.New(rand.NewPCG(r.Seed, 2+step))
+		rest := time.Duration(20+rng.IntN(400)) * time.Millisecond
+		select {
+		case <-timeUp:
+			return
+		case <-r.ctx.Done():
+			return
+		case <-time.After(rest):
+		}
+		select {
+		case slots <- struct{}{}:
+		case <-timeUp:
+			return
+		}
+		k := possible[rng.IntN(len(possible))]
+		targets := k.targets(r)
+		target := targets[rng.IntN(len(targets))]
+		if !r.take(target) {
+			<-slots
+			continue
+		}
+		done.Go(func() {
+			defer func() { <-slots }()
+			r.injectFault(k, target, rng)
+			r.release(target)
+		})
+	}
+}
+
+// take reserves a target for a fault, if it has none. The whole deployment is reserved only while no other
+// target is.
+func (r *round) take(target any) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, whole := target.(*Deployment); whole && len(r.busy) > 0 || r.busy[r.d] || r.busy[target] {
+		return false
+	}
+	r.busy[target] = true
+	return true
+}
+
+func (r *round) release(target any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.busy, target)
+}
+
+// injectFault injects one fault and removes it again.
+func (r *round) injectFault(k faultKind, target any, rng *rand.Rand) {
+	duration := time.Duration(0)
+	if k.longest > 0 {
+		duration = 50*time.Millisecond + time.Duration(rng.Int64N(int64(k.longest)))
+	}
+	r.mu.Lock()
+	r.counts[k.name]++
+	r.mu.Unlock()
+	began := now()
+	end, err := k.begin(r, target, rng)
+	defer func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		ended, name := now(), nameOf(target)
+		fmt.Fprintf(&r.timeline, "%.3f to %.3f ms: %s of %s\n", float64(began)/1e6, float64(ended)/1e6, k.name, name)
+		_, whole := target.(*Deployment)
+		if isRedis(name) || whole && slices.ContainsFunc(r.d.Processes, func(p *Process) bool { return isRedis(p.Name) }) {
+			r.withoutRedis = append(r.withoutRedis, [2]int64{began, ended})
+		}
+		if k.name == WriteBack {
+			r.withoutDisk = append(r.withoutDisk, [2]int64{began, ended})
+		}
+		if strings.HasPrefix(name, "node ") {
+			r.betweenNodes = append(r.betweenNodes, [2]int64{began, ended})
+		}
+	}()
+	if err != nil {
+		r.note(fmt.Errorf("%s of %s: %w", k.name, nameOf(target), err))
+		return
+	}
+	pauseFor(r.ctx, duration)
+	if err := end(); err != nil {
+		r.note(fmt.Errorf("after %s of %s: %w", k.name, nameOf(target), err))
+	}
+}
+
+// isRedis reports whether a target is Redis, or a connection to it.
+func isRedis(name string) bool { return strings.Contains(strings.ToLower(name), "redis") }
+
+func nameOf(target any) string {
+	switch t := target.(type) {
+	case *Process:
+		return t.Name
+	case *Link:
+		return t.Name
+	case *replicated:
+		return "Redis"
+	case *mesh:
+		return "a spare node"
+	}
+	return "the deployment"
+}
+
+func pauseFor(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
+
+// checkBackup restores the last backup into a new server, which must grant newer versions than all in the
+// history (rule 5).
+func (r *round) checkBackup(history []lincheck.Op) error {
+	if len(r.backups) == 0 {
+		return nil
+	}
+	name := r.backups[len(r.backups)-1]
+	data := name + "-restored"
+	if out, err := exec.Command(r.d.Program, "restore", name, "--data-dir", data).CombinedOutput(); err != nil {
+		return fmt.Errorf("the backup cannot be restored: %w: %s", err, out)
+	}
+	restored := &Deployment{Site: r.d.Site}
+	if _, err := restored.serve(filepath.Base(data), "--data-dir", data); err != nil {
+		return err
+	}
+	defer os.RemoveAll(data)
+	if err := restored.Start(r.ctx); err != nil {
+		return err
+	}
+	via := restored.Client()
+	defer via.Close()
+	grant, err := via.Lock(r.ctx, holdfast.LockRequest{UID: "after", Keys: holdfast.Keys(r.Name + "/after")})
+	if err == nil {
+		err = lincheck.NewerThanAll(history, grant.Tokens[0].Version)
+	}
+	return errors.Join(err, restored.Stop())
+}

@@ -1,0 +1,109 @@
+package historytest
+
+import (
+	"cmp"
+	"slices"
+	"testing"
+
+	"holdfast"
+	"holdfast/internal/locks/verify"
+)
+
+// secondOwners are the ways in which a key can have too many owners. Each returns the holds before a later one that must have ended for
+// it to be granted. All of them are on its key, the earliest first.
+var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold{
+	"an exclusive owner and an exclusive one": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
+		return last(before, holdfast.Exclusive, 1, later.Mode == holdfast.Exclusive)
+	},
+	"an exclusive owner and a shared one": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
+		return last(before, holdfast.Exclusive, 1, later.Mode == holdfast.Shared)
+	},
+	"a shared owner and an exclusive one": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
+		return last(before, holdfast.Shared, 1, later.Mode == holdfast.Exclusive)
+	},
+	"more shared owners than the limit": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
+		return last(before, holdfast.Shared, later.Limit, later.Limit > 0)
+	},
+	"an owner from before a restart or a change of leader, and another one": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
+		return last(before, holdfast.Exclusive, 1, len(before) > 0 && before[len(before)-1].TwoClocks)
+	},
+}
+
+// last returns the last n holds if all of them have a mode.
+func last(before []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) []*holdfast.PastHold {
+	if !applies || len(before) < n {
+		return nil
+	}
+	before = before[len(before)-n:]
+	if slices.ContainsFunc(before, func(h *holdfast.PastHold) bool { return h.Mode != mode }) {
+		return nil
+	}
+	return before
+}
+
+// checkPlanted lets some holds end only after a later one was granted that they exclude, and checks that holdfast verify finds each case.
+// It returns their number.
+func checkPlanted(t testing.TB, i int, pages []holdfast.History) (planted int) {
+	t.Helper()
+	keys := map[string]*holdfast.History{} // only with the holds, which show who the owners were
+	for _, page := range pages {
+		for _, h := range page.Holds {
+			if keys[h.Key] == nil {
+				keys[h.Key] = &holdfast.History{Partial: page.Partial}
+			}
+			keys[h.Key].Holds = append(keys[h.Key].Holds, h)
+		}
+	}
+	for kind, excluding := range secondOwners {
+		begin := planted
+		for key, past := range keys {
+			of := inOrderOfGrant(past.Holds)
+			for n, later := range of {
+				earlier := excluding(of[:n], later)
+				if len(earlier) > 0 && areOfDifferentOwners(of[n-len(earlier):n+1]) && planted-begin < 50 {
+					planted++
+					if r := verdictWith(*past, earlier, later.Version); !slices.ContainsFunc(r.Findings, func(f verify.Finding) bool {
+						return f.Rule == verify.SecondOwner && f.Key == key && f.Time.Equal(later.From)
+					}) {
+						t.Errorf("service %d: verify does not find %s: %+v", i, kind, *later)
+					}
+				}
+			}
+		}
+	}
+	return planted
+}
+
+func inOrderOfGrant(holds []holdfast.PastHold) []*holdfast.PastHold {
+	ordered := make([]*holdfast.PastHold, len(holds))
+	for i := range holds {
+		ordered[i] = &holds[i]
+	}
+	slices.SortFunc(ordered, func(a, b *holdfast.PastHold) int { return cmp.Compare(a.Version, b.Version) })
+	return ordered
+}
+
+// areOfDifferentOwners reports whether no owner has two of the holds. If the answer to a request is lost, its owner asks again, and may get
+// another hold.
+func areOfDifferentOwners(holds []*holdfast.PastHold) bool {
+	owners := map[string]bool{}
+	for _, h := range holds {
+		owners[h.UID] = true
+	}
+	return len(owners) == len(holds)
+}
+
+// verdictWith returns the verdict on the history of a key if some of its holds had lasted until a version was granted.
+func verdictWith(past holdfast.History, holds []*holdfast.PastHold, version uint64) verify.Report {
+	var ends []uint64
+	for _, h := range holds {
+		ends = append(ends, h.Newest)
+		h.Newest = max(h.Newest, version)
+	}
+	defer func() {
+		for i, h := range holds {
+			h.Newest = ends[i]
+		}
+	}()
+	return verdict([]holdfast.History{past})
+}

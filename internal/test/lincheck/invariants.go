@@ -1,0 +1,299 @@
+package lincheck
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sort"
+
+	"holdfast"
+)
+
+// direct makes the checks that need no order of the calls.
+func checkInvariants(history []Op) []string {
+	d := newInvariantChecker(history)
+	for i := range d.ops {
+		d.wellFormed(&d.ops[i])
+		d.unique(&d.ops[i])
+	}
+	d.versionsGrow()
+	d.noOverlap()
+	d.limits()
+	d.holdersAreNotRejected()
+	d.holdsAreNotLost()
+	d.noOrphanedHolds()
+	d.unknownIsNotRejection()
+	d.waitersHaveRequests()
+	d.grantedInOrder()
+	d.register()
+	d.jobs()
+	return d.problems
+}
+
+// CheckVersions checks only that versions are unique and grow, over all keys. That also holds if the service has lost
+// answered changes. But then an owner may have a hold again that had ended.
+func CheckVersions(history []Op) *Verdict {
+	d := newInvariantChecker(history)
+	d.endsAreLost = true
+	for i := range d.ops {
+		d.unique(&d.ops[i])
+	}
+	d.versionsGrow()
+	return &Verdict{Problems: d.problems, history: history}
+}
+
+func newInvariantChecker(history []Op) *invariantChecker {
+	d := &invariantChecker{
+		ops:   slices.Clone(history),
+		asked: map[ownerKey][]*Op{}, waits: map[ownerKey][]*Op{}, byOwner: map[ownerKey][]*Op{}, byToken: map[holdID]*holdOps{},
+		byHolder: map[ownerKey][]*confirmed{}, byKey: map[string][]*confirmed{},
+		owners: map[uint64]string{},
+	}
+	slices.SortStableFunc(d.ops, func(a, b Op) int { return cmp.Compare(a.Call, b.Call) })
+	for i := range d.ops {
+		d.index(&d.ops[i])
+	}
+	d.findConfirmed()
+	return d
+}
+
+type invariantChecker struct {
+	ops      []Op               // by call
+	asked    map[ownerKey][]*Op // lock calls
+	waits    map[ownerKey][]*Op // lock calls that make an owner wait for a key
+	byOwner  map[ownerKey][]*Op // lock calls that may have had an effect
+	byToken  map[holdID]*holdOps
+	byHolder map[ownerKey][]*confirmed
+	byKey    map[string][]*confirmed // in the order of their beginning
+	owners   map[uint64]string       // by version
+	problems []string
+
+	endsAreLost bool // a hold may be there again after it has ended
+}
+
+// owned is an owner and a key.
+type ownerKey struct{ uid, key string }
+
+func (d *invariantChecker) problem(format string, args ...any) {
+	d.problems = append(d.problems, fmt.Sprintf(format, args...))
+}
+
+// wellFormed checks each answer by itself.
+func (d *invariantChecker) wellFormed(op *Op) {
+	if op.Kind == Unlock && op.Error != "" && op.Outcome == Done {
+		d.problem("%s: %s", op.Error, op)
+	}
+	if op.Kind == Extend && op.Outcome == Done && !op.All && !sameTokens(op.Tokens, slices.Concat(op.Held, op.Lost)) {
+		d.problem("the answer does not match the tokens of the request: %s", op)
+	}
+	if op.Kind != Lock || op.Redis {
+		return
+	}
+	switch op.Outcome {
+	case Done:
+		if len(op.Held) != len(op.Asks) {
+			d.problem("%d tokens for %d keys: %s", len(op.Held), len(op.Asks), op)
+			return
+		}
+		for i, token := range op.Held {
+			if token.Key != op.Asks[i].Key {
+				d.problem("the tokens are not in the order of the request: %s", op)
+			}
+			if token.Version == 0 || token.Version >= holdfast.VersionEnd {
+				d.problem("an invalid version: %s", op)
+			}
+		}
+	case Locked:
+		if len(op.Blockers) == 0 && op.Wait == 0 {
+			d.problem("refused without a blocker: %s", op)
+		}
+		for _, b := range op.Blockers {
+			i := slices.IndexFunc(op.Asks, func(a holdfast.Ask) bool { return a.Key == b.Key })
+			switch {
+			case i < 0:
+				d.problem("a blocker on a key that was not requested: %s", op)
+			case b.UID == op.UID:
+				d.problem("an owner blocks itself: %s", op)
+			case !b.Waiting && b.Mode == holdfast.Shared && op.Asks[i].Mode == holdfast.Shared && !op.full(op.Asks[i]):
+				d.problem("a shared hold blocks a shared request: %s", op)
+			}
+		}
+	case Deadlock:
+		if len(op.Cycle) < 2 || !op.isOf(op.Cycle[0].UID) || !op.asks(op.Cycle[0].Key) {
+			d.problem("a cycle that does not begin with the request: %s", op)
+		}
+	}
+}
+
+// full reports whether a refusal names as many sharing holders of a key as the limit allows.
+func (op *Op) full(ask holdfast.Ask) bool {
+	sharing := 0
+	for _, b := range op.Blockers {
+		if b.Key == ask.Key && !b.Waiting {
+			sharing++
+		}
+	}
+	return ask.Limit > 0 && (sharing >= ask.Limit || len(op.Blockers) >= holdfast.MaxBlockers)
+}
+
+// isOf reports whether a lock makes an owner wait: the owner of the request, or that of an outer hold.
+func (op *Op) isOf(uid string) bool { return op.UID == uid || slices.Contains(op.Within, uid) }
+
+func (op *Op) asks(key string) bool {
+	return slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return ask.Key == key })
+}
+
+// sameTokens reports whether two lists have the same tokens, in any order.
+func sameTokens(a, b []holdfast.Token) bool {
+	sorted := func(tokens []holdfast.Token) []holdfast.Token {
+		return slices.SortedFunc(slices.Values(tokens), func(a, b holdfast.Token) int {
+			return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Version, b.Version))
+		})
+	}
+	return slices.Equal(sorted(a), sorted(b))
+}
+
+// unique checks that each version is granted to one owner only.
+func (d *invariantChecker) unique(op *Op) {
+	if op.Outcome != Done || op.Kind != Lock && op.Kind != Extend || op.Redis {
+		return
+	}
+	for _, token := range op.Held {
+		if owner, ok := d.owners[token.Version]; ok && owner != op.UID {
+			d.problem("version %d was granted to %s and to %s: %s", token.Version, owner, op.UID, op)
+		}
+		d.owners[token.Version] = op.UID
+	}
+}
+
+// seen is the newest version in all answers up to a moment.
+type seen struct {
+	at      int64
+	version uint64
+}
+
+// newest returns the newest version after each answer.
+func newest(ops []Op) []seen {
+	var all []seen
+	for i := range ops {
+		if op := &ops[i]; op.Kind == Lock && op.Outcome == Done {
+			for _, token := range op.Held {
+				all = append(all, seen{op.Return, token.Version})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b seen) int { return cmp.Compare(a.at, b.at) })
+	for i := 1; i < len(all); i++ {
+		all[i].version = max(all[i].version, all[i-1].version)
+	}
+	return all
+}
+
+// versionsGrow checks rule 5 in real time, over all keys: a request after the answer to a grant gets a newer
+// version.
+func (d *invariantChecker) versionsGrow() {
+	newest := newest(d.ops)
+	for i := range d.ops {
+		op := &d.ops[i]
+		if op.Kind != Lock || op.Outcome != Done || op.Redis {
+			continue
+		}
+		for _, token := range op.Held {
+			n := sort.Search(len(newest), func(i int) bool { return newest[i].version > token.Version })
+			if n == len(newest) || newest[n].at >= op.Call {
+				continue
+			}
+			// An earlier request must have been granted this version: perhaps one whose
+			// grant was not delivered, and which was refused when another of its keys
+			// had expired.
+			if !slices.ContainsFunc(d.byOwner[ownerKey{op.UID, token.Key}], func(o *Op) bool {
+				return o.Call <= newest[n].at && (d.endsAreLost || o.mayHave(op) || o.Retried && o.Outcome == Locked || o.Outcome == Done && slices.Contains(o.Held, token))
+			}) {
+				d.problem("%d had been granted before this request: %s", newest[n].version, op)
+			}
+		}
+	}
+}
+
+// mayHave reports whether a lock call without a definite answer may have been granted the hold that the later call
+// `found` shows.
+func (op *Op) mayHave(found *Op) bool {
+	return op.Outcome == Open || op.Retried && op.Outcome != Done && (op.MayRemainQueued || op.Return >= found.Call)
+}
+
+// noOverlap checks rule 2: two holds that exclude each other never exist at the same time.
+func (d *invariantChecker) noOverlap() {
+	for _, holds := range d.byKey {
+		for a, b := range overlaps(holds) {
+			d.problem("key %s: %s holds version %d for certain from %.3f to %.3f ms, and %s version %d from %.3f to %.3f ms", a.Key,
+				a.UID, a.Version, float64(a.From)/1e6, float64(a.To)/1e6, b.UID, b.Version, float64(b.From)/1e6, float64(b.To)/1e6)
+		}
+	}
+}
+
+// limits checks the other half of rule 2: a request with a limit was granted while fewer than that many other
+// owners shared the key.
+func (d *invariantChecker) limits() {
+	for i := range d.ops {
+		op := &d.ops[i]
+		if op.Kind != Lock || op.Outcome != Done || len(op.Held) != len(op.Asks) {
+			continue
+		}
+		for i, ask := range op.Asks {
+			earlier := slices.ContainsFunc(d.byOwner[ownerKey{op.UID, ask.Key}], func(o *Op) bool {
+				return o != op && o.Call <= op.Return && (o.mayHave(op) || slices.Contains(o.Held, op.Held[i]))
+			})
+			if ask.Limit == 0 || earlier {
+				continue
+			}
+			sharing := 0
+			for _, h := range d.byKey[ask.Key] {
+				if h.UID != op.UID && h.From < op.Call && op.Return < h.To {
+					sharing++
+				}
+			}
+			if sharing >= ask.Limit {
+				d.problem("%d others shared the key throughout: %s", sharing, op)
+			}
+		}
+	}
+}
+
+// register checks what package fence promises: the register accepts no older version after a newer one, and
+// refuses no write of a holder.
+func (d *invariantChecker) register() {
+	last := map[string]*Op{}
+	var writes []*Op
+	for i := range d.ops {
+		op := &d.ops[i]
+		if op.Kind != Write {
+			continue
+		}
+		if op.Outcome == Done {
+			writes = append(writes, op)
+		}
+		for _, token := range op.Tokens {
+			if op.Outcome == Stale && len(op.Tokens) == 1 && d.holdsThroughout(op.UID, token, op) {
+				d.problem("the register has seen a newer version than that of the holder: %s", op)
+			}
+		}
+	}
+	slices.SortFunc(writes, func(a, b *Op) int { return cmp.Compare(a.Sequence, b.Sequence) })
+	for _, op := range writes {
+		for _, token := range op.Tokens {
+			if before := last[token.Key]; before != nil && versionOf(before, token.Key) > token.Version {
+				d.problem("the register accepted version %d after %d: %s", token.Version, versionOf(before, token.Key), op)
+			}
+			last[token.Key] = op
+		}
+	}
+}
+
+func versionOf(op *Op, key string) uint64 {
+	for _, token := range op.Tokens {
+		if token.Key == key {
+			return token.Version
+		}
+	}
+	return 0
+}

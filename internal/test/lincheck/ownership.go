@@ -1,0 +1,247 @@
+package lincheck
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"holdfast"
+)
+
+// This file derives from the answers to owners when an owner certainly holds a key, and which holds may exist.
+
+// ownToken is a hold. Among the holds of Redis clients, which have no versions, it is all holds of an owner on a key.
+type holdID struct {
+	uid string
+	holdfast.Token
+}
+
+// answers are the answers about a hold, in the order of the calls.
+type holdOps struct {
+	mode     holdfast.Mode
+	confirms []*Op // calls whose answers told the owner that it holds the key
+	ends     []*Op // calls that may have ended the hold, or shortened its time to live
+}
+
+// index adds a call to the maps. Calls are added in the order in which they were made.
+func (d *invariantChecker) index(op *Op) {
+	if op.Kind == Lock {
+		for _, ask := range op.Asks {
+			o := ownerKey{op.UID, ask.Key}
+			d.asked[o] = append(d.asked[o], op)
+			for _, uid := range append([]string{op.UID}, op.Within...) {
+				d.waits[ownerKey{uid, ask.Key}] = append(d.waits[ownerKey{uid, ask.Key}], op)
+			}
+			if op.Outcome != NoEffect {
+				d.byOwner[o] = append(d.byOwner[o], op)
+			}
+		}
+	}
+	if op.Kind == Unlock && op.Outcome != NoEffect || op.Kind == Extend && op.Redis {
+		for _, token := range op.Tokens {
+			a := d.opsOf(op.UID, token)
+			a.ends = append(a.ends, op)
+		}
+	}
+	if op.Outcome == Done && (op.Kind == Lock || op.Kind == Extend || op.Kind == Holding) {
+		for i, token := range op.Held {
+			a := d.opsOf(op.UID, token)
+			a.confirms = append(a.confirms, op)
+			if i < len(op.Asks) && op.Asks[i].Mode == holdfast.Exclusive {
+				a.mode = holdfast.Exclusive
+			}
+		}
+	}
+}
+
+func (d *invariantChecker) opsOf(uid string, token holdfast.Token) *holdOps {
+	id := holdID{uid, token}
+	if d.byToken[id] == nil {
+		d.byToken[id] = &holdOps{mode: holdfast.Shared}
+	}
+	return d.byToken[id]
+}
+
+// findConfirmed finds when each hold certainly existed: from an answer that confirmed it to its owner until the earliest
+// moment at which it can have ended.
+func (d *invariantChecker) findConfirmed() {
+	for id, a := range d.byToken {
+		ends := a.ends
+		if a.mode == holdfast.Shared { // a request for an exclusive hold may have replaced it
+			for _, op := range d.byOwner[ownerKey{id.uid, id.Key}] {
+				if slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return ask.Key == id.Key && ask.Mode == holdfast.Exclusive }) {
+					ends = append(slices.Clip(ends), op)
+				}
+			}
+		}
+		for _, s := range certain(a.confirms, ends, id.Version != 0) {
+			h := &confirmed{Token: id.Token, UID: id.uid, Mode: a.mode, From: s.from, To: s.to}
+			d.byHolder[ownerKey{id.uid, id.Key}] = append(d.byHolder[ownerKey{id.uid, id.Key}], h)
+			d.byKey[id.Key] = append(d.byKey[id.Key], h)
+		}
+	}
+	for _, holds := range d.byKey {
+		slices.SortFunc(holds, func(a, b *confirmed) int {
+			return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Version, b.Version), cmp.Compare(a.UID, b.UID))
+		})
+	}
+}
+
+type span struct{ from, to int64 }
+
+// certain returns the spans of time in which a hold certainly existed. An answer that confirms the hold counts if all
+// earlier requests that may have ended it are over. With a version, what existed at two moments existed between them.
+func certain(confirms, ends []*Op, versioned bool) []span {
+	var spans []span
+	last := int64(0) // the call of the last answer that counts
+	for _, op := range confirms {
+		if op.Kind == Holding {
+			spans = append(spans, span{op.Call, op.Return})
+			continue
+		}
+		if slices.ContainsFunc(ends, func(end *Op) bool { return end.Call < op.Call && end.Kind != Extend && !end.settledBefore(op) }) {
+			continue
+		}
+		s := span{op.Return, op.Call + op.Exp*1e6}
+		ended := false // between the last answer and this one
+		for _, end := range ends {
+			if end.Kind == Extend {
+				if end != op && !end.settledBefore(op) {
+					s.to = min(s.to, end.Call+end.Exp*1e6)
+				}
+				continue
+			}
+			if end.Call >= op.Call {
+				s.to = min(s.to, end.Call)
+			}
+			ended = ended || last <= end.Call && end.Call < op.Call
+		}
+		if n := len(spans); n > 0 && !ended && (versioned || s.from <= spans[n-1].to) {
+			spans[n-1] = span{min(spans[n-1].from, s.from), max(spans[n-1].to, s.to)}
+		} else {
+			spans = append(spans, s)
+		}
+		last = op.Call
+	}
+	return spans
+}
+
+// isOverBefore reports whether a request can no longer end a hold that is granted to a later one. Either it was answered; or its
+// client has given it up, and has sent the later one to the same server late enough.
+func (op *Op) settledBefore(later *Op) bool {
+	if op.Kind == Lock || op.Return == 0 || op.Return > later.Call {
+		return false
+	}
+	if op.Outcome != Done && op.Kind == Unlock && later.Kind == Extend && !later.Redis && later.Apart > 0 {
+		return false // over HTTP, only a lock waits for the unlocks on other connections
+	}
+	return op.Outcome == Done || op.Server != "" && op.Server == later.Server && later.Call-op.Call >= later.Apart*1e6
+}
+
+// holdsThroughout reports whether an owner certainly holds a key during a call.
+func (d *invariantChecker) holdsThroughout(uid string, token holdfast.Token, during *Op) bool {
+	return slices.ContainsFunc(d.byHolder[ownerKey{uid, token.Key}], func(h *confirmed) bool {
+		return h.Token == token && h.From < during.Call && during.Return < h.To
+	})
+}
+
+// noneLosesItsHold checks that no owner is told that it has lost a hold that it certainly has.
+func (d *invariantChecker) holdsAreNotLost() {
+	for i := range d.ops {
+		op := &d.ops[i]
+		if op.Outcome != Done || op.Kind != Unlock && op.Kind != Extend {
+			continue
+		}
+		for _, token := range op.Tokens {
+			if slices.Contains(op.Held, token) {
+				continue
+			}
+			a := d.opsOf(op.UID, token)
+			others := slices.DeleteFunc(slices.Clone(a.ends), func(end *Op) bool { return end == op })
+			if a.mode == holdfast.Exclusive && slices.ContainsFunc(certain(a.confirms, others, token.Version != 0), func(s span) bool {
+				return s.from < op.Call && op.Return < s.to
+			}) {
+				d.problem("the owner was told that it holds the key, and then that it does not: %s", op)
+			}
+		}
+	}
+}
+
+// leftBehind is for how long a hold may exist of which no client was told, after its client has given up the request:
+// until a server notices that another server has died, the queue positions of the latter are reserved, and the client may
+// still try to withdraw its request.
+const orphanTime = 3 * positionReserved
+
+// clientsWereTold checks rule 9 where a call shows who holds a key: the client of each hold was told of it, and has not
+// released it since, unless that was a short time ago.
+func (d *invariantChecker) noOrphanedHolds() {
+	for i := range d.ops {
+		get := &d.ops[i]
+		if get.Kind != Get || get.Outcome != Done {
+			continue
+		}
+		for _, h := range get.Holders {
+			if why := d.leftover(h, get.Keys[0], get.Call-int64(orphanTime)); why != "" {
+				d.problem("%s: %s holds %s: %s", why, h.UID, get.Keys[0], get)
+			}
+		}
+		for _, w := range get.Waiters {
+			if d.askedSince(w.UID, get.Keys[0], get.Call-int64(orphanTime)) {
+				continue
+			}
+			d.problem("a request that waits for no client: %s waits for %s: %s", w.UID, get.Keys[0], get)
+		}
+	}
+}
+
+// askedSince reports whether an owner has asked for a key, and its client was still waiting at a moment.
+func (d *invariantChecker) askedSince(uid, key string, moment int64) bool {
+	return slices.ContainsFunc(d.asked[ownerKey{uid, key}], func(op *Op) bool { return op.Return == 0 || op.Return+op.ExtraMillis*1e6 >= moment })
+}
+
+// leftover returns why a hold should not exist, given the requests that ended before a moment; "" if it may exist.
+func (d *invariantChecker) leftover(h holdfast.Holder, key string, before int64) string {
+	if d.askedSince(h.UID, key, before) {
+		return "" // the client may still withdraw its request
+	}
+	if slices.ContainsFunc(d.asked[ownerKey{h.UID, key}], func(op *Op) bool { return op.Outcome == Open && !op.GaveUp }) {
+		return "" // the client was told that it may have been granted the key, and has to ask again
+	}
+	a := d.byToken[holdID{h.UID, holdfast.Token{Key: key, Version: h.Version}}]
+	if a == nil || len(a.confirms) == 0 {
+		return "a hold that no client was told of"
+	}
+	last := a.confirms[len(a.confirms)-1]
+	if last.Exp > 0 && last.Server != "" && last.Return+(last.Exp+last.ExtraMillis)*1e6 < before && !d.mayBeRenewedAfter(last, h.UID, key) {
+		return "a hold that has outlived its time to live"
+	}
+	for _, end := range a.ends {
+		switch {
+		case end.Kind != Unlock || end.Call < last.Call || end.Return >= before:
+		case end.Outcome == Done:
+			return "a hold that no client was told of since its release"
+		case end.Unanswered:
+			return "a hold whose owner has released it"
+		}
+	}
+	return ""
+}
+
+// mayGoOnAfter reports whether a request without an answer may have extended a hold after an answer that confirmed it.
+func (d *invariantChecker) mayBeRenewedAfter(last *Op, uid, key string) bool {
+	return slices.ContainsFunc(d.ops, func(op Op) bool {
+		return op.UID == uid && op.Outcome == Open && op.Call+op.Apart*1e6 > last.Call &&
+			(slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return ask.Key == key }) ||
+				op.Kind == Extend && slices.ContainsFunc(op.Tokens, func(token holdfast.Token) bool { return token.Key == key }))
+	})
+}
+
+// unknownIsNoRefusal checks the errors of Redis clients: some take an error that begins with ERR to mean that the
+// lock is not theirs.
+func (d *invariantChecker) unknownIsNotRejection() {
+	for i := range d.ops {
+		if op := &d.ops[i]; op.Redis && op.Kind != Lock && op.Outcome == Open && strings.HasPrefix(op.Error, "ERR") {
+			d.problem("an unknown outcome that looks like a refusal: %s: %s", op.Error, op)
+		}
+	}
+}

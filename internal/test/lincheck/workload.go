@@ -1,0 +1,322 @@
+package lincheck
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"holdfast"
+)
+
+// Workload makes many owners send requests to a lock service. All random choices come from Seed, so the same
+// seed sends the same requests, as long as the answers are the same.
+type Workload struct {
+	Seed   uint64
+	Name   string // prefix of all keys and owners
+	Groups int    // half of them have three keys that are requested together, half one key with a queue
+	Owners int    // in each group
+
+	// Part and Parts split the owners among several processes: this one runs the
+	// owners of part number Part out of Parts.
+	Part, Parts int
+
+	// Generation differs between processes that run the same part one after the
+	// other, and so do the uids of their owners.
+	Generation int
+}
+
+// keys returns the keys of a group: three, or one with a queue.
+func (w *Workload) keys(group int) []string {
+	if w.queued(group) {
+		return []string{fmt.Sprintf("%s/queue-%d", w.Name, group)}
+	}
+	var keys []string
+	for _, letter := range "abc" {
+		keys = append(keys, fmt.Sprintf("%s/%d/%c", w.Name, group, letter))
+	}
+	return keys
+}
+
+func (w *Workload) queued(group int) bool { return group%2 == 1 }
+
+// Run runs the owners until ctx ends, and returns when all calls have been answered. Each owner gets a service
+// of its own from dial, since a client stays with one server.
+func (w *Workload) Run(ctx context.Context, record *Recorder, register Writer, dial func(owner int) holdfast.Service) {
+	var done sync.WaitGroup
+	for n := range w.Groups * w.Owners {
+		if w.Parts > 1 && n%w.Parts != w.Part {
+			continue
+		}
+		group := n % w.Groups
+		o := &owner{
+			Service:  Service{To: dial(n), Record: record, Client: fmt.Sprintf("%s.%d", w.Name, n)},
+			register: register,
+			keys:     w.keys(group),
+			name:     fmt.Sprintf("%s-%d-%d", w.Name, group, n/w.Groups),
+			number:   w.Generation * 1_000_000,
+			rng:      rand.New(rand.NewPCG(w.Seed, uint64(n+w.Generation<<32))),
+		}
+		done.Go(func() {
+			if w.queued(group) {
+				o.queueRepeatedly(ctx)
+			} else {
+				o.mixCalls(ctx)
+			}
+		})
+	}
+	done.Wait()
+}
+
+// owner makes one call after the other.
+type owner struct {
+	Service
+	register Writer
+	keys     []string
+	name     string
+	number   int // part of its uid, which changes when its holds are unknown
+	rng      *rand.Rand
+
+	held []holdfast.Token // the tokens that it remembers
+}
+
+func (o *owner) uid() string { return fmt.Sprintf("%s.%d", o.name, o.number) }
+
+// ms returns a random duration.
+func (o *owner) ms(min, max int) time.Duration {
+	return time.Duration(min+o.rng.IntN(max-min+1)) * time.Millisecond
+}
+
+func (o *owner) oneIn(in int) bool { return o.rng.IntN(in) == 0 }
+
+// pause waits for d, and reports whether to continue.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// bounded returns a ctx for one call. The end of ctx does not cancel it, so that a grant at the end of the
+// workload is still delivered.
+func bounded(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), d)
+}
+
+// callTime is how long a call may take in addition to its wait.
+const callTime = 4 * time.Second
+
+// mixCalls makes all kinds of calls for a few keys.
+func (o *owner) mixCalls(ctx context.Context) {
+	for pause(ctx, o.ms(0, 15)) {
+		switch o.rng.IntN(12) {
+		default:
+			o.lock(ctx)
+		case 5, 6, 7:
+			o.unlock(ctx)
+		case 8, 9:
+			o.extend(ctx)
+		case 10:
+			call, cancel := bounded(ctx, callTime)
+			o.Check(call, o.some())
+			cancel()
+		case 11:
+			call, cancel := bounded(ctx, callTime)
+			o.Get(call, o.keys[o.rng.IntN(len(o.keys))])
+			cancel()
+		}
+	}
+}
+
+// some returns some of the keys in random order.
+func (o *owner) some() []string {
+	n := 1
+	if o.oneIn(3) {
+		n += o.rng.IntN(len(o.keys))
+	}
+	var keys []string
+	for _, i := range o.rng.Perm(len(o.keys))[:n] {
+		keys = append(keys, o.keys[i])
+	}
+	return keys
+}
+
+func (o *owner) lock(ctx context.Context) {
+	req := holdfast.LockRequest{UID: o.uid(), Exp: o.ms(20, 400)}
+	if o.oneIn(8) {
+		req.Exp = o.ms(1000, 3000)
+	}
+	for _, key := range o.some() {
+		ask := holdfast.Ask{Key: key}
+		if o.oneIn(2) {
+			ask.Mode = holdfast.Shared
+			ask.Limit = o.rng.IntN(4)
+		}
+		req.Keys = append(req.Keys, ask)
+	}
+	if !o.oneIn(3) {
+		req.Wait = o.ms(1, 400)
+	}
+	timeout := req.Wait + callTime
+	if o.oneIn(6) { // cancelled before the answer
+		timeout = o.ms(0, 30)
+	}
+	call, cancel := bounded(ctx, timeout)
+	defer cancel()
+	grant, err := o.Lock(call, req)
+	if err == nil {
+		o.remember(grant.Tokens)
+		o.use(ctx, req)
+		return
+	}
+	switch holdfast.ErrorCode(err) {
+	case holdfast.CodeLocked, holdfast.CodeDeadlock:
+		return
+	}
+	// The outcome is unknown. Sending the same request again is harmless, and shows which keys are
+	// held.
+	for range 1 + o.rng.IntN(2) {
+		pause(ctx, o.ms(0, 100))
+		again, cancel := bounded(ctx, req.Wait+callTime)
+		grant, err := o.Lock(again, req)
+		cancel()
+		if err == nil {
+			o.remember(grant.Tokens)
+			break
+		}
+	}
+	if o.oneIn(2) {
+		o.number++ // continue as another owner
+		o.held = nil
+	}
+}
+
+// remember keeps tokens, the newest of each key.
+func (o *owner) remember(tokens []holdfast.Token) {
+	for _, token := range tokens {
+		o.forget(token.Key)
+		o.held = append(o.held, token)
+	}
+}
+
+func (o *owner) forget(key string) {
+	// A copy: the recorder keeps the tokens of earlier calls.
+	o.held = slices.DeleteFunc(slices.Clone(o.held), func(token holdfast.Token) bool { return token.Key == key })
+}
+
+// use writes to the register with the tokens of exclusive holds. Shared holders do not write: fence is for
+// exclusive keys.
+func (o *owner) use(ctx context.Context, req holdfast.LockRequest) {
+	if !o.oneIn(2) {
+		return
+	}
+	pause(ctx, o.ms(0, int(req.Exp.Milliseconds())/2))
+	for _, ask := range req.Keys {
+		for _, token := range o.held {
+			if token.Key == ask.Key && ask.Mode == holdfast.Exclusive {
+				call, cancel := bounded(ctx, callTime)
+				o.write(call, o.register, o.uid(), []holdfast.Token{token})
+				cancel()
+			}
+		}
+	}
+}
+
+func (o *owner) unlock(ctx context.Context) {
+	if len(o.held) == 0 {
+		return
+	}
+	tokens := o.held
+	if o.oneIn(3) {
+		tokens = o.held[:1]
+	}
+	call, cancel := bounded(ctx, callTime)
+	defer cancel()
+	req := holdfast.UnlockRequest{UID: o.uid(), Tokens: tokens}
+	_, err := o.Unlock(call, req)
+	if err != nil || o.oneIn(10) {
+		o.Unlock(call, req) // a repeated unlock is harmless
+	}
+	if o.oneIn(10) {
+		return // keep the tokens, and use them when they are stale
+	}
+	for _, token := range tokens {
+		o.forget(token.Key)
+	}
+}
+
+func (o *owner) extend(ctx context.Context) {
+	req := holdfast.ExtendRequest{UID: o.uid(), Exp: o.ms(20, 400)}
+	if o.oneIn(2) {
+		if len(o.held) == 0 {
+			return
+		}
+		req.Tokens = o.held
+	}
+	call, cancel := bounded(ctx, callTime)
+	defer cancel()
+	extension, err := o.Extend(call, req)
+	if err == nil && req.Tokens != nil {
+		o.held = extension.Tokens
+	}
+}
+
+// queueRepeatedly waits for one key again and again, each time as another owner, so that the history shows the
+// order of the requests. Some of them are shared.
+func (o *owner) queueRepeatedly(ctx context.Context) {
+	for pause(ctx, o.ms(0, 40)) {
+		o.number++
+		if o.oneIn(3) {
+			call, cancel := bounded(ctx, callTime)
+			o.Get(call, o.keys[0])
+			cancel()
+		}
+		req := holdfast.LockRequest{UID: o.uid(), Keys: holdfast.Keys(o.keys[0]), Exp: o.ms(50, 300), Wait: o.ms(500, 4000)}
+		if o.oneIn(5) {
+			req.Keys[0].Mode = holdfast.Shared
+		}
+		timeout := req.Wait + callTime
+		if o.oneIn(8) {
+			timeout = o.ms(0, 100)
+		}
+		call, cancel := bounded(ctx, timeout)
+		grant, err := o.Lock(call, req)
+		cancel()
+		if err != nil {
+			continue
+		}
+		pause(ctx, o.ms(0, 20))
+		call, cancel = bounded(ctx, callTime)
+		if req.Keys[0].Mode != holdfast.Shared { // see use
+			o.write(call, o.register, req.UID, grant.Tokens)
+		}
+		if !o.oneIn(6) { // otherwise the hold expires
+			o.Unlock(call, holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens})
+		}
+		cancel()
+	}
+}
+
+// Settle waits until all keys are free and no request is queued: holds that were not unlocked must expire. When
+// ctx ends it returns an error that names what is left.
+func (w *Workload) Settle(ctx context.Context, service holdfast.Service) error {
+	left := "no answer from List"
+	for {
+		page, err := service.List(ctx, holdfast.ListRequest{Prefix: w.Name + "/"})
+		switch {
+		case err != nil && ctx.Err() == nil:
+			left = err.Error()
+		case err == nil && len(page.Locks) == 0:
+			return nil
+		case err == nil:
+			left = fmt.Sprintf("%+v", page.Locks)
+		}
+		if !pause(ctx, 20*time.Millisecond) {
+			return fmt.Errorf("the keys are still in use: %s", left)
+		}
+	}
+}
