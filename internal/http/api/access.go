@@ -10,19 +10,21 @@ import (
 	"holdfast/internal/http/httpserver"
 )
 
-// access is the right that a route requires. Which keys a caller may lock or list is checked for each call, by auth.Guard.
+// access is the permission that a route requires. Permissions on individual keys are checked
+// separately for each call, by auth.Guard.
 type access uint8
 
 const (
-	accessUnset   access = iota // a route without a right in the table: all requests are refused
-	accessPublic                // none: the route says nothing about locks
-	accessCaller                // a valid token or certificate
-	accessAdmin                 // the verb admin
-	accessViewer                // the verb admin, or list on every key
-	accessMetrics               // the verb metrics
+	accessUnset   access = iota // missing from the route table; all requests are rejected
+	accessPublic                // no credentials; the route reveals nothing about locks
+	accessCaller                // any valid access token or client certificate
+	accessAdmin                 // the admin permission
+	accessViewer                // the admin permission, or list on all keys
+	accessMetrics               // the metrics permission
 )
 
-// authorize refuses a request whose caller lacks the right that its route requires. Without a keyring there is no access control.
+// authorize returns an error if the caller lacks the required permission. Without a keyring, access
+// control is off.
 func (h *Handler) authorize(x *exchange, required access) error {
 	if required == accessPublic || h.options.Keyring == nil && required != accessUnset {
 		return nil
@@ -47,7 +49,8 @@ func (h *Handler) authorize(x *exchange, required access) error {
 	return caller.AuthorizeService(auth.Admin)
 }
 
-// authenticate returns the caller of a request: that of its bearer token or, if it has none, that of its client certificate.
+// authenticate identifies the caller by its bearer token or, if the request has none, by its client
+// certificate.
 func (h *Handler) authenticate(x *exchange) (*auth.Caller, error) {
 	values := x.request.Header["Authorization"]
 	if len(values) == 0 {
@@ -65,13 +68,14 @@ func (h *Handler) authenticate(x *exchange) (*auth.Caller, error) {
 			return caller, nil
 		}
 	}
-	done := httpserver.Dismiss(x.request) // the locks of other clients must not wait for this delay
+	done := httpserver.Dismiss(x.request) // other clients' lock requests must not wait for this delay
 	defer done()
 	h.attempts.Delay(x.request.RemoteAddr, h.options.Logger, x.request.Context().Done(), h.stopping.Done())
 	return nil, unauthenticated("Authorization: not a valid Bearer token")
 }
 
-// certificateName returns the name in the client certificate, and whether there is a certificate that was verified.
+// certificateName returns the name in the client certificate of r, and whether r has a verified
+// certificate.
 func certificateName(r *http.Request) (name string, verified bool) {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return "", false

@@ -12,27 +12,28 @@ import (
 	"holdfast/internal/wire"
 )
 
-// Cluster is the cluster to which a service belongs.
+// Cluster is the administrative interface of the cluster that a server belongs to.
 type Cluster interface {
-	// Cluster returns the nodes. It works without a leader, too.
+	// Cluster returns the state of the nodes. It works even without a leader.
 	Cluster(ctx context.Context) (holdfast.Cluster, error)
 
-	// RemoveNode removes a node. It fails with CodeNotFound if the cluster has no such
-	// node, and with CodeInvalid if it has no other.
+	// RemoveNode removes the node with the given id. It fails with CodeNotFound if there is no such
+	// node, and with CodeInvalid if it is the only node.
 	RemoveNode(ctx context.Context, id string) error
 
-	// StepDown makes another node the leader. It fails with CodeInvalid if there is none.
+	// StepDown transfers leadership to another node. It fails with CodeInvalid if there is no other
+	// node.
 	StepDown(ctx context.Context) error
 }
 
-// cluster is GET /cluster.
+// cluster handles GET /cluster.
 func (h *Handler) cluster(x *exchange) error {
 	optional, err := x.boolean("optional")
 	if err != nil {
 		return err
 	}
 	if optional && h.options.Cluster == nil {
-		x.writeHeader(http.StatusNoContent) // browsers log each 404 as an error
+		x.writeHeader(http.StatusNoContent) // not 404, which browsers log as an error
 		return nil
 	}
 	if err := h.requireCluster(); err != nil {
@@ -41,17 +42,18 @@ func (h *Handler) cluster(x *exchange) error {
 	return h.serveCluster(x)
 }
 
-// removeNode is DELETE /cluster/nodes/{id}.
+// removeNode handles DELETE /cluster/nodes/{id}.
 func (h *Handler) removeNode(x *exchange) error {
 	return h.changeCluster(x, "remove node", x.key, func(ctx context.Context) error { return h.options.Cluster.RemoveNode(ctx, x.key) })
 }
 
-// stepDown is POST /cluster/step-down. It takes no body.
+// stepDown handles POST /cluster/step-down, which takes no body.
 func (h *Handler) stepDown(x *exchange) error {
 	return h.changeCluster(x, "step down", "", func(ctx context.Context) error { return h.options.Cluster.StepDown(ctx) })
 }
 
-// change changes the cluster, logs an audit line, and answers with the new state.
+// changeCluster calls do to change the cluster, writes an audit log entry, and responds with the
+// new state.
 func (h *Handler) changeCluster(x *exchange, action, node string, do func(context.Context) error) error {
 	if err := h.requireCluster(); err != nil {
 		return err
@@ -88,7 +90,8 @@ func (h *Handler) serveCluster(x *exchange) error {
 
 var typeBytes = []string{"application/octet-stream"}
 
-// backup is GET /backup: the whole state in the format of the store. It ends with a checksum, which shows that it is complete.
+// backup handles GET /backup. It streams the whole state in the store's own format, which ends with
+// a checksum so that truncation can be detected.
 func (h *Handler) backup(x *exchange) error {
 	if h.options.Backup == nil {
 		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this store keeps nothing that a backup would help"}
@@ -112,8 +115,8 @@ func (h *Handler) backup(x *exchange) error {
 	return err
 }
 
-// lateStart writes an endless answer, whose header it sends with the first byte. Until
-// then an error can be answered with a refusal.
+// lazyHeaderWriter streams a response, and delays its header until the first write. An error before
+// that point can still be reported in an error response.
 type lazyHeaderWriter struct{ x *exchange }
 
 var errClientDisconnected = errors.New("the client has gone")

@@ -11,24 +11,28 @@ import (
 	"holdfast/internal/access/certs"
 )
 
-// Any web page can make the browser of its visitor send requests, also to servers that only the visitor can reach. Such requests
-// carry no token, but a server on localhost may need none.
+// Any web page can make a visitor's browser send requests, even to servers that only the visitor
+// can reach. Such requests carry no access token, but a server on localhost may not require one.
+// The checks in this file reject them.
 
-// checkOrigin refuses requests from pages of another origin, except to public routes. That includes requests which change
-// nothing: a page must not open streams, nor learn anything from the time that an answer takes.
+// checkOrigin rejects cross-origin requests from browsers. This includes read-only requests,
+// because a page must not be able to open streams or learn anything from response times. Only safe
+// methods on public routes are exempt.
 func (h *Handler) checkOrigin(r *http.Request, required access) error {
 	if r.Header["Origin"] == nil && r.Header["Sec-Fetch-Site"] == nil {
-		// Not a browser, or a request of an old one to its own origin, or a GET over http:// to a name other than localhost, such as
-		// that of an image, for which browsers send neither header. The page cannot read the answer.
+		// The request is not from a browser, or is a same-origin request from an old browser. It
+		// may also be a GET over http:// to a host other than localhost, for example for an image,
+		// but then the page cannot read the response.
 		return nil
 	}
 	checked := *r
 	if required != accessPublic {
-		checked.Method = http.MethodPost // the check allows every GET
+		checked.Method = http.MethodPost // Check allows every GET
 	}
-	// A proxy can name the host that the browser has requested, and must do so if it sends Host: localhost. A page of another origin
-	// cannot: the browser would first ask this server whether it may send the header.
-	forwarded, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",") // each further proxy adds one
+	// A proxy may report the host that the browser requested, and must do so if it rewrites Host to
+	// localhost. A cross-origin page cannot forge this header, because it would trigger a CORS
+	// preflight.
+	forwarded, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",") // each proxy appends a host
 	forwarded = strings.TrimSpace(forwarded)
 	local := certs.IsLoopbackHost(hostname(r.Host))
 	if (forwarded == "" || !local) && h.origins.Check(&checked) == nil {
@@ -45,17 +49,19 @@ func (h *Handler) checkOrigin(r *http.Request, required access) error {
 	return &holdfast.Error{Code: holdfast.CodeForbidden, Message: message}
 }
 
-// hostname returns a host without its port.
+// hostname returns host without its port.
 func hostname(host string) string { return (&url.URL{Host: host}).Hostname() }
 
-// checkHost refuses requests for another host to a server on loopback. The owner of a web page can let its name resolve to
-// 127.0.0.1, and then the page is of the same origin as the server (DNS rebinding). Other names are accepted if the server has a
-// certificate for them or has them in its settings, since no page can choose those, or if the request has a valid token: a proxy
-// on this machine or its clients can have those, such a page cannot. A client certificate proves nothing here, since browsers
-// send it by themselves.
+// checkHost protects a server that listens on loopback against DNS rebinding, in which the owner of
+// a web page points its domain at 127.0.0.1 to give the page the same origin as the server.
+//
+// It accepts a Host header only if it names loopback, appears in Options.Hosts, or matches the
+// server's certificate, because a page cannot choose those names. It also accepts any request with
+// a valid access token, which a local proxy or its clients can have but such a page cannot. A
+// client certificate is not sufficient, because browsers send it automatically.
 func (h *Handler) checkHost(x *exchange) error {
 	r := x.request
-	if !h.onLoopback.Load() || r.Host == "" { // browsers always send one
+	if !h.onLoopback.Load() || r.Host == "" { // browsers always send Host
 		return nil
 	}
 	host := hostname(r.Host)
@@ -76,7 +82,7 @@ func (h *Handler) checkHost(x *exchange) error {
 	}
 }
 
-// hasCertificateFor reports whether the server has a certificate for a name.
+// hasCertificateFor reports whether the server has a TLS certificate that is valid for host.
 func (h *Handler) hasCertificateFor(host string) bool {
 	config := h.certificate.Load()
 	if config == nil {

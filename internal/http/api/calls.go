@@ -28,10 +28,11 @@ func callRoute(op wire.Op, allowed wire.Fields) func(*Handler, *exchange) error 
 	}
 }
 
-// run carries out the call of a request, and appends its answer.
+// run executes a lock, unlock, extend or check request, and appends the response to x.out.
 func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 	ctx := x.request.Context()
-	if h.options.FailureCause != nil { // the request comes from another node, which does the rest for its client
+	// For a forwarded request, the forwarding node handles withdrawals and undelivered grants.
+	if h.options.FailureCause != nil {
 		ctx, release := httpserver.WithFailureCause(ctx, h.options.FailureCause)
 		defer release()
 		return h.call(ctx, x, body)
@@ -40,7 +41,7 @@ func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 		return h.call(ctx, x, body)
 	}
 	if body.Wait > 0 && httpserver.ClientHalfClosed(ctx) {
-		body.Wait = 0 // the client cannot wait any more, but may still read an answer
+		body.Wait = 0 // do not queue it, but respond: the client may still be reading
 	}
 	if ids := x.request.Header[headerRequest]; len(ids) > 0 && ids[0] != "" {
 		if body.RequestID, err = wire.ReadRequestID(headerRequest, ids[0]); err != nil {
@@ -56,12 +57,13 @@ func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 	return err
 }
 
-// call is run with a context that ends when the client disconnects.
+// call executes body and waits for its result. ctx must be cancelled when the client disconnects.
 func (h *Handler) call(ctx context.Context, x *exchange, body *wire.Request) error {
 	open := ctx
 	if x.request.ProtoMajor == 1 && h.options.FailureCause == nil {
-		// The client may have closed its sending side alone, and still read. It gets an answer, unless it has to wait
-		// for it. If it has disconnected, revokeIfUnread notices.
+		// The client may have only half-closed the connection and still be reading, so a disconnect
+		// cancels only a wait in the queue. If the client is no longer reading, revokeIfUndelivered
+		// revokes the grant.
 		open = detachedContext{h.serving, ctx}
 	}
 	out, pending, err := h.calls.Do(open, body, x.out)
@@ -74,7 +76,7 @@ func (h *Handler) call(ctx context.Context, x *exchange, body *wire.Request) err
 	return err
 }
 
-// list is GET /locks.
+// list handles GET /locks.
 func (h *Handler) list(x *exchange) error {
 	limit, err1 := x.number("limit", holdfast.MaxPage)
 	waiters, err2 := x.number("waiters", holdfast.MaxPage)
@@ -112,7 +114,7 @@ func (h *Handler) list(x *exchange) error {
 	return nil
 }
 
-// get is GET /locks/{key}.
+// get handles GET /locks/{key}.
 func (h *Handler) get(x *exchange) error {
 	limit, err := x.number("limit", holdfast.MaxPage)
 	if err != nil {
@@ -126,7 +128,8 @@ func (h *Handler) get(x *exchange) error {
 	return nil
 }
 
-// mayForce returns what an answer says about the caller's right to force; nil without access control.
+// mayForce returns a function that reports whether the caller may force-release a key. It returns
+// nil if access control is off.
 func (x *exchange) mayForce() wire.MayForce {
 	if x.caller == nil {
 		return nil
@@ -134,7 +137,7 @@ func (x *exchange) mayForce() wire.MayForce {
 	return func(key string) bool { return x.caller.AuthorizeKey(auth.Force, key) == nil }
 }
 
-// count is GET /count.
+// count handles GET /count.
 func (h *Handler) count(x *exchange) error {
 	if h.options.Count == nil {
 		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this store does not count"}
@@ -147,14 +150,15 @@ func (h *Handler) count(x *exchange) error {
 	return nil
 }
 
-// forceNamed is DELETE /locks?key=…, for the keys "." and "..": browsers cannot send them
-// in a path, where they name directories, escaped or not.
+// forceNamed handles DELETE /locks?key=…. This route exists for the keys "." and "..", which
+// browsers normalize out of a path even when they are escaped.
 func (h *Handler) forceNamed(x *exchange) error {
 	x.key = x.query["key"]
 	return h.force(x)
 }
 
-// operator returns the name of the caller, or the one that another node has passed on; "" without access control.
+// operator returns the name of the caller, or for a forwarded request the name that the forwarding
+// node sent. It returns "" if access control is off.
 func (h *Handler) operator(x *exchange) string {
 	if x.caller != nil {
 		return x.caller.Name()
@@ -166,10 +170,11 @@ func (h *Handler) operator(x *exchange) string {
 	return ""
 }
 
-// headerBy is the header in which a node passes on the name of the caller. It is ignored outside of the port for nodes.
+// headerBy carries the name of the original caller in a forwarded request. It is honored only on
+// the peer port.
 const headerBy = "Holdfast-By"
 
-// force is DELETE /locks/{key}.
+// force handles DELETE /locks/{key}.
 func (h *Handler) force(x *exchange) error {
 	newest, err := x.number("max_version", holdfast.VersionEnd-1)
 	if err != nil {
@@ -184,7 +189,7 @@ func (h *Handler) force(x *exchange) error {
 	}
 	uid, given := x.query["uid"]
 	if given && uid == "" {
-		return holdfast.Invalid("uid: must not be empty") // it would mean all owners
+		return holdfast.Invalid("uid: must not be empty") // an empty uid would match all owners
 	}
 	req := holdfast.ForceRequest{Key: x.key, Reason: x.query["reason"], MaxVersion: newest, By: h.operator(x), UID: uid, AsOf: asOf}
 	released, err := h.service.Force(x.request.Context(), req)

@@ -13,8 +13,8 @@ import (
 
 var typeEvents = []string{"text/event-stream"}
 
-// events is GET /events. The answer ends when the client disconnects, the server stops, or
-// the service fails. The client can resume with Last-Event-ID.
+// events handles GET /events. It streams events until the client disconnects, the server stops, or
+// the store fails. The client can resume with Last-Event-ID.
 func (h *Handler) events(x *exchange) error {
 	req, err := x.watchRequest()
 	if err != nil {
@@ -40,12 +40,12 @@ func (h *Handler) events(x *exchange) error {
 	pending := make(chan holdfast.Event, maxPendingEvents)
 	var done sync.WaitGroup
 	defer done.Wait()
-	defer release() // ends the goroutine if the client has disconnected
+	defer release() // stops the goroutine before done.Wait
 	done.Go(func() {
 		defer close(pending)
 		for e, err := range watched {
 			if err != nil {
-				return // the answer ends, and the client resumes
+				return // end the response; the client will reconnect and resume
 			}
 			select {
 			case pending <- e:
@@ -58,7 +58,7 @@ func (h *Handler) events(x *exchange) error {
 	return nil
 }
 
-// watchRequest reads which events the client wants.
+// watchRequest parses the event filters and the resume position from the request.
 func (x *exchange) watchRequest() (req holdfast.WatchRequest, err error) {
 	req.Prefix = x.query["prefix"]
 	if req.UID, err = x.uid(); err != nil {
@@ -72,12 +72,13 @@ func (x *exchange) watchRequest() (req holdfast.WatchRequest, err error) {
 	return req, nil
 }
 
-// maxPendingEvents limits the events that wait for one client. A slower client then uses up the buffer of the service, and after that
-// it gets a gap event.
+// maxPendingEvents limits the events buffered for one client. A client that falls further behind
+// reads from the store's buffer, and receives a gap event if it falls behind that too.
 const maxPendingEvents = 128
 
-// sendEvents sends events, those that are pending at the same time in one write, and heartbeats while there are none. It returns when
-// the events end or the client disconnects.
+// sendEvents writes the events from pending to the client, batching those that are ready into one
+// write, and sends periodic heartbeats. It returns when pending is closed or the client
+// disconnects.
 func (x *exchange) sendEvents(pending <-chan holdfast.Event) {
 	heartbeat := time.NewTicker(wire.HeartbeatInterval)
 	defer heartbeat.Stop()

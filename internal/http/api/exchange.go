@@ -12,53 +12,55 @@ import (
 	"holdfast/internal/wire"
 )
 
-// ownLength is the size of the largest answer for which net/http sets Content-Length by itself: it buffers that much.
+// autoLengthLimit is the size of net/http's response buffer. It sets Content-Length automatically
+// only for responses that fit.
 const autoLengthLimit = 2048
 
-// Values of Content-Type. Requests share them, so they must not be changed.
+// Content-Type header values. All requests share these slices, so they must not be modified.
 var (
 	typeJSON = []string{"application/json"}
 	typeText = []string{"text/plain; charset=utf-8"}
 	typeYAML = []string{"application/yaml"}
 )
 
+// exchange holds the state of one HTTP request and its response.
 type exchange struct {
 	writer  http.ResponseWriter
 	request *http.Request
 
-	key   string            // from the path, if the route has a {key} or {id}
-	query map[string]string // the parameters of the query
+	key   string            // the path segment that matched {key} or {id}, if any
+	query map[string]string // the query parameters
 
-	caller *auth.Caller // nil if the route is public, or there is no access control
+	caller *auth.Caller // nil if the route is public or access control is off
 
-	out []byte // the body of the answer
+	out []byte // the response body
 
-	granted []holdfast.Token // of a lock request
+	granted []holdfast.Token // the tokens that a lock request was granted
 
 	contentType          []string
 	waited               bool // the request had to wait
-	unambiguouslyChunked bool // the body is chunked, and its length is not given in another way
+	unambiguouslyChunked bool // see httpserver.IsUnambiguouslyChunked
 
 	began     time.Time
-	route     *route // nil until it is found
-	operation string // the name of the request in metrics
-	id        string // the X-Request-Id; empty if there is none
-	status    int    // of the answer; zero until its header is sent
-	outcome   string // in metrics; see record
+	route     *route // nil until a route has matched
+	operation string // operation label in metrics
+	id        string // the X-Request-Id, or empty
+	status    int    // response status; zero until the header is sent
+	outcome   string // outcome label in metrics; see Handler.record
 }
 
 func newExchange(w http.ResponseWriter, r *http.Request) *exchange {
 	return &exchange{writer: w, request: r, contentType: typeJSON, began: time.Now(), operation: calls.OperationNone}
 }
 
-// write sends the answer in x.out.
+// write sends a response with the given status and the body in x.out.
 func (x *exchange) write(status int) {
 	if &x.contentType[0] == &typeJSON[0] {
 		x.out = append(x.out, '\n')
 	}
 	header := x.writer.Header()
 	header["Content-Type"] = x.contentType
-	if len(x.out) > autoLengthLimit || x.waited { // a late answer is flushed, so that net/http does not know its length
+	if len(x.out) > autoLengthLimit || x.waited { // the flush below keeps net/http from setting it
 		header.Set("Content-Length", strconv.Itoa(len(x.out)))
 	}
 	x.writeHeader(status)
@@ -72,16 +74,20 @@ func (x *exchange) write(status int) {
 
 func (x *exchange) flush() bool { return http.NewResponseController(x.writer).Flush() == nil }
 
-// begin sends the header. After that the answer cannot become a refusal.
+// writeHeader sends the response header. After that, an error can no longer be reported to the
+// client.
 func (x *exchange) writeHeader(status int) {
 	x.status = status
 	x.writer.WriteHeader(status)
 }
 
-// setWriteTimeout sets how long the next write may take over HTTP/2; zero means no limit. The deadline of the connection is not
-// enough there: a client can read, but hold up a single answer by not opening its window. Before the first call, the WriteTimeout
-// of the server applies, counted from the request. After the flush the limit must be removed, or net/http would apply it even
-// though the answer has ended.
+// setWriteTimeout limits how long the next write may take over HTTP/2; zero removes the limit. The
+// connection's write deadline is not sufficient there, because a client can keep reading the
+// connection while it stalls one response through flow control.
+//
+// Until the first call, the server's WriteTimeout applies, measured from the start of the request.
+// The caller must remove the limit after flushing, or net/http would enforce it even though the
+// write is complete.
 func (x *exchange) setWriteTimeout(maxTime time.Duration) {
 	if x.request.ProtoMajor < 2 {
 		return
@@ -93,11 +99,11 @@ func (x *exchange) setWriteTimeout(maxTime time.Duration) {
 	_ = http.NewResponseController(x.writer).SetWriteDeadline(until)
 }
 
-// answered reports whether the header of the answer has been sent.
+// headerSent reports whether the response header has been sent.
 func (x *exchange) headerSent() bool { return x.status != 0 }
 
-// startEndless sends the header of an answer of unknown length. The caller writes the body with send;
-// an error after this aborts the answer.
+// startStreaming sends the header of a response of unknown length. The caller writes the body with
+// send. An error after this point aborts the response.
 func (x *exchange) startStreaming(contentType []string) {
 	x.writer.Header()["Content-Type"] = contentType
 	x.writer.Header()["X-Accel-Buffering"] = unbuffered
@@ -111,8 +117,8 @@ var (
 	bearer     = []string{`Bearer realm="holdfast"`}
 )
 
-// send writes a part of an answer of unknown length, and flushes it. It returns false when the client has disconnected, or has not
-// read for too long.
+// send writes and flushes part of a streaming response. It returns false if the client has
+// disconnected or the write timed out.
 func (x *exchange) send(b []byte) bool {
 	x.setWriteTimeout(httpserver.WriteTimeout)
 	defer x.setWriteTimeout(0)

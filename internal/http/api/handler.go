@@ -1,26 +1,28 @@
 /*
-Package api is the HTTP API of a [holdfast.Service].
+Package api implements the HTTP API of a [holdfast.Service].
 
-A [Handler] finds the route of a request in a table, checks whether the caller may
-use it, and calls the function of the route. That reads the body or the query, calls
-the service, and appends the answer to a buffer. The package deals with paths,
-methods, headers and sizes. The other parts are elsewhere:
+A [Handler] looks up each request in a route table, checks the caller's permissions, and calls the
+route's function. That function parses the body or query, calls the service, and appends the
+response to a buffer. This package deals with paths, methods, headers and size limits, and leaves
+the rest to others:
 
   - httpserver accepts connections and reads requests from them;
-  - calls carries out lock, unlock, extend and check;
-  - stream does so for the many calls of one WebSocket;
-  - wire reads and writes JSON;
-  - the service checks the values in a request.
+  - calls executes lock, unlock, extend and check;
+  - stream multiplexes those calls over a WebSocket;
+  - wire encodes and decodes JSON;
+  - the service validates the values in a request.
 
-# Clients that disconnect
+# Client disconnects
 
-net/http cancels the context of a request when the client closes the connection, but
-only after the body has been read to its end. The service removes a request from the
-queue when its context ends (rule 9). So a route reads the whole body first, and then
-only has to pass the context on. A client may also close its sending side alone: all
-requests that need not wait are answered, and a grant is revoked if its answer does not
-arrive; see package delivery. After the body net/http also removes the read
-deadline, so that a lock may wait for longer than a client may take to send a request.
+The service removes a request from the queue when its context is cancelled (rule 9). net/http
+cancels the context when the client closes the connection, but only after the request body has been
+read to its end. A route therefore reads the whole body first, and then passes the context on.
+Reading the body also makes net/http clear the read deadline, so a lock request can wait for longer
+than the request timeout.
+
+A client may half-close its connection and continue to read. It then receives a response to every
+request that does not have to wait. A grant whose response does not arrive is revoked; see package
+delivery.
 */
 package api
 
@@ -50,81 +52,94 @@ import (
 
 // Options configure a Handler. The zero value is valid.
 type Options struct {
-	// DefaultExp is the time to live of holds if the request does not name one; zero means holdfast.DefaultExp.
+	// DefaultExp is the TTL for requests that do not specify one. If zero, holdfast.DefaultExp is
+	// used.
 	DefaultExp time.Duration
 
-	// Ready returns an error if the service cannot serve at the moment, for /readyz. Nil means that it always can.
+	// Ready is the check behind /readyz. It returns an error if the store cannot currently serve
+	// requests. If Ready is nil, the store is always ready.
 	Ready func(context.Context) error
 
-	// Waits reports whether a server without a service waits for a node of its cluster. Nil means that it never does.
+	// WaitingForCluster reports whether a server that has no store yet is waiting for another node
+	// of its cluster. It selects the error message during startup, and may be nil.
 	WaitingForCluster func() bool
 
-	// Backup writes the whole state, for /backup; nil if the store has no backups. An error before the first byte is answered as
-	// a refusal; a later one aborts the answer.
+	// Backup writes the whole state for /backup. It is nil if the store does not support backups.
+	// An error before the first write becomes an error response; a later error aborts the response.
 	Backup func(context.Context, io.Writer) error
 
-	// Cluster is the cluster of which the service is a node, or nil.
+	// Cluster is the cluster that this server belongs to, or nil.
 	Cluster Cluster
 
-	// NonBlocking says that the service answers every call at once, except for locks that
-	// are queued. A stream then needs no goroutine for each call.
+	// NonBlocking indicates that the store completes every call without blocking, except for lock
+	// requests that have to wait in the queue. Streams then need no goroutine per call.
 	NonBlocking bool
 
-	// BindGrace is how long after the end of a stream the holds that are bound to it are released; zero means DefaultBindGrace.
+	// BindGrace is the delay between the end of a stream and the release of the holds that are
+	// bound to it. If zero, DefaultBindGrace is used.
 	BindGrace time.Duration
 
-	// GracePeriod is how long a client that asks for it may lose its connection, as when a proxy reloads its
-	// configuration, and keep its queue positions; zero means [storeapi.DefaultGracePeriod].
+	// GracePeriod is how long a disconnected client keeps its queue positions if it asked for that,
+	// for example while a proxy reloads its configuration. If zero, [storeapi.DefaultGracePeriod]
+	// is used.
 	GracePeriod time.Duration
 
-	// Lost is the cause with which the contexts of calls end when their connection
-	// fails, that is, when the client has not closed it; nil means that they end as if it had.
+	// FailureCause is the cause with which a call's context is cancelled when its connection fails,
+	// as opposed to being closed by the client. If nil, both cases are treated alike. Only the peer
+	// port sets it.
 	FailureCause error
 
-	// Hosts are names in the settings that may mean this server. Requests for them are accepted even if they are names of loopback.
+	// Hosts lists the configured names of this server. A server that listens on loopback accepts
+	// them in the Host header; see checkHost.
 	Hosts []string
 
-	// ServiceName returns the name of the service, by which clients recognise a server of another one; "" if it is not known. Nil
-	// means that it never is.
+	// ServiceName returns the name by which clients detect that they have reached a server of a
+	// different service. If ServiceName is nil or returns "", no name is sent.
 	ServiceName func() string
 
 	Limits Limits
 
-	// Keyring has the callers and their rights. Nil turns access control off.
+	// Keyring holds the known callers and their permissions. If nil, access control is off.
 	Keyring *auth.Keyring
 
-	// Count counts holds and waiters, for /count; nil if the store cannot do so at little cost.
+	// Count counts the holds and waiters for /count. It is nil if the store cannot count them
+	// cheaply.
 	Count func(context.Context) (holdfast.Count, error)
 
-	// Logger receives panics, unexpected errors of the service, and audit lines (see package logs). Nil means slog.Default.
+	// Logger receives panics, unexpected store errors, and audit log entries (see package logs). If
+	// nil, slog.Default is used.
 	Logger *slog.Logger
 
-	// PassedOn means that requests come from other nodes, which have logged their audit lines already.
+	// Forwarded indicates that all requests are forwarded by other nodes, which write the audit log
+	// entries themselves.
 	Forwarded bool
 
-	// RevokeLater revokes a grant whose answer could not be sent to the other node, but leaves its client time to ask again. Nil means
-	// that requests come from clients, whose grants are revoked at once.
+	// RevokeLater revokes a grant whose response could not be sent to the forwarding node, after
+	// giving the client time to retry. It is nil if requests come directly from clients, whose
+	// undelivered grants are revoked immediately.
 	RevokeLater func(uid string, tokens []holdfast.Token)
 
-	// Internal has the handlers, by path, of requests that only nodes send to each other. They are not part of the API.
+	// Internal maps paths to the handlers of node-to-node requests, which are not part of the
+	// public API.
 	Internal map[string]http.HandlerFunc
 
-	// Metrics answers /metrics; nil if there are no metrics.
+	// Metrics serves /metrics. If nil, that route returns 404.
 	Metrics http.Handler
 
 	AccessLog bool
 }
 
-// DefaultBindGrace is the default of Options.BindGrace. Within that time a client can reconnect and keep its bound holds.
+// DefaultBindGrace is the default of Options.BindGrace. A client that reconnects within this time
+// can keep its bound holds.
 const DefaultBindGrace = 5 * time.Second
 
-// Handler answers the requests that openapi.yaml describes. It is safe for concurrent use.
+// Handler serves the API that openapi.yaml describes. It is safe for concurrent use.
 type Handler struct {
 	service storeapi.Store
 	options Options
 	calls   *calls.Runner
 
-	requests    *withdrawal.Registry // lock requests with an id
+	requests    *withdrawal.Registry // lock requests that have a withdrawal ID
 	withdrawals *withdrawal.Broadcaster
 
 	origins    http.CrossOriginProtection
@@ -132,25 +147,25 @@ type Handler struct {
 
 	certificate atomic.Pointer[tls.Config] // nil without TLS
 	attempts    auth.Attempts
-	streaming   *httpserver.Limiter // connections of /stream and /events
+	streaming   *httpserver.Limiter // limits the connections to /stream and /events
 
-	stopping context.Context // ends when the server stops; requests that wait then fail with its cause
+	stopping context.Context // cancelled by Stop; waiting requests fail with its cause
 	stop     context.CancelCauseFunc
 
-	revoking          sync.WaitGroup       // see delivery.Revoker
-	revokeUndelivered func(delivery.Grant) // revokes a grant whose answer the client has not received
+	revoking          sync.WaitGroup       // background revocations; see delivery.Revoker
+	revokeUndelivered func(delivery.Grant) // revokes a grant whose response was lost
 
-	serving context.Context // ends when the server has stopped
+	serving context.Context // cancelled by Finish
 	stopped context.CancelFunc
 
 	streams      *stream.Server
 	counters     *calls.Counters
-	eventStreams atomic.Int64  // the number of open ones
-	searching    chan struct{} // has an element while a search reads the table
+	eventStreams atomic.Int64  // number of open /events responses
+	searching    chan struct{} // semaphore that allows one search at a time
 }
 
-// New returns the handler of a service. While the server is starting, the service may be
-// nil: routes that need one then answer CodeUnavailable.
+// New returns a Handler for service. While the server is starting, service may be nil; routes that
+// need it then fail with CodeUnavailable.
 func New(service storeapi.Store, options Options) *Handler {
 	options.DefaultExp = cmp.Or(options.DefaultExp, holdfast.DefaultExp)
 	options.BindGrace = cmp.Or(options.BindGrace, DefaultBindGrace)
@@ -187,10 +202,10 @@ func New(service storeapi.Store, options Options) *Handler {
 	return h
 }
 
-// errStopping is the answer to requests that wait when the server stops.
+// errStopping is the error for requests that are waiting when the server stops.
 var errStopping = holdfast.Unavailable(nil, "the server is stopping; ask again")
 
-// The answers to requests that need a service while there is none.
+// Errors for requests that need the store before it has been opened.
 var (
 	errStarting          = holdfast.Unavailable(nil, "the server is starting; ask again")
 	errWaitingForCluster = noCluster("the server is starting: it waits for a node of its cluster; if there is no cluster yet, the node that --first-node names begins it once all servers in --join run")
@@ -209,18 +224,18 @@ func (h *Handler) startingError() error {
 	return errStarting
 }
 
-// Stop ends all requests that wait, and later ones that would have to wait. It closes each stream after its last answer. Other
-// requests are served as before. It may be called more than once.
+// Stop fails all waiting requests, including later ones that would have to wait, and closes each
+// stream after its last response. Other requests are still served. Stop is idempotent.
 func (h *Handler) Stop() { h.stop(errStopping) }
 
-// Begin sets the address and the TLS config of the server. Without TLS, secure is nil.
+// Begin records the server's listen address and TLS configuration. secure is nil without TLS.
 func (h *Handler) Begin(at net.Addr, secure *tls.Config) {
 	h.certificate.Store(secure)
 	h.onLoopback.Store(certs.IsLoopbackAddr(at))
 }
 
-// Finish waits until all streams have ended, and leaves the bound holds to expire. When
-// ctx ends first it closes the streams, and returns the error of ctx.
+// Finish waits for all streams to close, and leaves the remaining bound holds to expire. If ctx is
+// done first, Finish closes the streams and returns ctx's error.
 func (h *Handler) Finish(ctx context.Context) error {
 	h.stopped()
 	err := h.streams.Wait(ctx)
@@ -229,6 +244,7 @@ func (h *Handler) Finish(ctx context.Context) error {
 	return err
 }
 
+// ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if internal := h.options.Internal[r.URL.Path]; internal != nil {
 		internal(w, r)
@@ -242,7 +258,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			w.Header()[headerService] = []string{name}
 		}
 	}
-	if r.Method != http.MethodPost { // caches do not keep the answer to a POST
+	if r.Method != http.MethodPost { // responses to POST are not cached anyway
 		w.Header()["Cache-Control"] = noStore
 	}
 	if id := clientRequestID(r.Header); id != "" {
@@ -254,7 +270,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case x.headerSent() && err != nil:
 		x.outcome = calls.OutcomeDisconnected
-		panic(http.ErrAbortHandler) // the answer has begun, and can only be aborted
+		panic(http.ErrAbortHandler) // too late for an error response
 	case x.headerSent():
 	case err != nil:
 		h.reject(x, err)
@@ -265,8 +281,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (h *Handler) serve(x *exchange) error {
 	if len(x.request.TransferEncoding) > 0 {
-		// A proxy may disagree with this server on where such a body ends, and then what follows could be part of it and not a
-		// request (request smuggling). readBody keeps the connection if that is certain.
+		// If a proxy disagrees with this server about where the body ends, the bytes that follow
+		// could be misread as another request (request smuggling). Close the connection by default;
+		// readBody keeps it open if the framing is unambiguous.
 		x.unambiguouslyChunked = httpserver.IsUnambiguouslyChunked(x.request.Context(), x.request.Method)
 		x.closeAfterResponse()
 	}
@@ -292,13 +309,13 @@ func (h *Handler) serve(x *exchange) error {
 	return route.call(h, x)
 }
 
-// refuse writes err as a refusal. An unexpected error is logged.
+// reject sends err as an error response. It logs any error that is not a *holdfast.Error.
 func (h *Handler) reject(x *exchange, err error) {
 	e, ok := errors.AsType[*holdfast.Error](err)
 	if !ok {
 		if x.request.Context().Err() != nil {
-			// The client has disconnected. If this returned, net/http would send an empty
-			// 200, and a client that has closed only its sending side would read it.
+			// The client has disconnected. Abort instead of returning, or net/http would send an
+			// empty 200 response, which a half-closed client would still read.
 			panic(http.ErrAbortHandler)
 		}
 		e = calls.LogFailure(h.options.Logger, x.requestID(), x.request.Method, x.request.URL.Path, err)
@@ -306,7 +323,7 @@ func (h *Handler) reject(x *exchange, err error) {
 	x.writeError(e)
 }
 
-// recoverPanic logs a panic, and answers it with a refusal.
+// recoverPanic logs a panic in a route and sends an error response. It must be deferred.
 func (h *Handler) recoverPanic(x *exchange) {
 	value := recover()
 	if value == nil {
@@ -318,12 +335,12 @@ func (h *Handler) recoverPanic(x *exchange) {
 	e := calls.LogPanic(h.options.Logger, x.requestID(), x.request.Method, x.request.URL.Path, value)
 	if x.headerSent() {
 		x.outcome = calls.OutcomeDisconnected
-		panic(http.ErrAbortHandler) // the answer has begun, and can only be aborted
+		panic(http.ErrAbortHandler) // too late for an error response
 	}
 	x.writeError(e)
 }
 
-// NewServer returns a server of handler. Serve starts it.
+// NewServer returns an HTTP server for handler. Call its Serve or ServeTLS method to start it.
 func NewServer(handler *Handler) *httpserver.Server {
 	options := &handler.options
 	return httpserver.New(handler, options.Limits.Server, stream.MaxInFlight, options.Logger)

@@ -9,20 +9,21 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
-// ping is GET /ping.
+// ping handles GET /ping.
 func (h *Handler) ping(x *exchange) error {
 	x.contentType = typeText
 	x.out = append(x.out, "pong"...)
 	return nil
 }
 
-// healthz is GET /healthz: the process works, and need not be restarted.
+// healthz handles GET /healthz, the liveness probe. It succeeds as long as the process can respond.
 func (h *Handler) healthz(x *exchange) error {
 	x.out = append(x.out, `{"status":"ok"}`...)
 	return nil
 }
 
-// readyz is GET /readyz: the server can serve requests.
+// readyz handles GET /readyz, the readiness probe. It succeeds if the server can serve lock
+// requests.
 func (h *Handler) readyz(x *exchange) error {
 	if h.stopping.Err() != nil {
 		return context.Cause(h.stopping)
@@ -39,8 +40,8 @@ func (h *Handler) readyz(x *exchange) error {
 	return nil
 }
 
-// notReady returns the refusal of a server that cannot serve. Only authenticated callers
-// get the reason: it may name internal machines, such as that of Redis.
+// notReady converts the result of Options.Ready to an error response. Only authenticated callers
+// see the reason, because it may name internal hosts such as the Redis server.
 func (h *Handler) notReady(x *exchange, err error) error {
 	if h.options.Keyring != nil {
 		if _, unknown := h.authenticate(x); unknown != nil {
@@ -53,15 +54,17 @@ func (h *Handler) notReady(x *exchange, err error) error {
 	return holdfast.Unavailable(err, "not ready: %v", err)
 }
 
+// Stats is a snapshot of a Handler's request metrics.
 type Stats struct {
 	Requests []stats.Outcome
 
-	EventStreams int // open answers of /events
-	Streams      int // open connections of /stream
-	InFlight     int // calls; 0 if they are not limited
-	BoundHolds   int // holds that end with a connection of /stream
+	EventStreams int // open /events responses
+	Streams      int // open /stream connections
+	InFlight     int // calls in flight; 0 unless they are limited
+	BoundHolds   int // holds bound to a /stream connection
 }
 
+// Stats returns the current request metrics.
 func (h *Handler) Stats() Stats {
 	return Stats{
 		Requests:     h.counters.Read(),
@@ -70,6 +73,7 @@ func (h *Handler) Stats() Stats {
 	}
 }
 
+// Count returns the total number of completed requests.
 func (s Stats) Count() (n uint64) {
 	for _, r := range s.Requests {
 		n += r.Took.Count()
@@ -77,7 +81,7 @@ func (s Stats) Count() (n uint64) {
 	return n
 }
 
-// metrics is GET /metrics.
+// metrics handles GET /metrics.
 func (h *Handler) metrics(x *exchange) error {
 	if h.options.Metrics == nil {
 		return notFound(x.request.URL.Path)

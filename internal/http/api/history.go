@@ -8,13 +8,13 @@ import (
 	"holdfast/internal/wire"
 )
 
-// historyParameters are the parameters that both routes of the history accept.
+// historyParameters lists the query parameters that both history routes accept.
 var historyParameters = []string{"uid", "search", "from", "until", "limit", "after"}
 
-// keyHistory is GET /locks/{key}/history.
+// keyHistory handles GET /locks/{key}/history.
 func (h *Handler) keyHistory(x *exchange) error { return h.serveHistory(x, x.key) }
 
-// history is GET /history.
+// history handles GET /history.
 func (h *Handler) history(x *exchange) error {
 	if by, given := x.query["by"]; given && by != "key" {
 		return holdfast.Invalid("by: must be key, not %.64q", by)
@@ -43,14 +43,14 @@ func (h *Handler) serveHistory(x *exchange, key string) error {
 	if err != nil {
 		return err
 	}
-	if history.AllKeys == nil { // there is no access control
+	if history.AllKeys == nil { // access control is off
 		history.AllKeys = new(true)
 	}
 	x.out = wire.AppendHistory(x.out, history)
 	return nil
 }
 
-// contention is GET /contention.
+// contention handles GET /contention.
 func (h *Handler) contention(x *exchange) error {
 	from, err1 := x.time("from")
 	limit, err2 := x.number("limit", holdfast.MaxPage)
@@ -65,7 +65,8 @@ func (h *Handler) contention(x *exchange) error {
 	return nil
 }
 
-// time returns a parameter that is a time; the zero time if it was not given.
+// time parses the query parameter name as an RFC 3339 timestamp. It returns the zero time if the
+// parameter is absent.
 func (x *exchange) time(name string) (time.Time, error) {
 	text, given := x.query[name]
 	if !given {

@@ -16,20 +16,22 @@ import (
 	"holdfast/internal/http/httpserver"
 )
 
-// MaxBody is the maximum size of the body of a request in bytes.
+// MaxBody is the maximum size of a request body in bytes.
 const MaxBody = 1 << 20
 
-// Limits limit the resources that clients may use. Zero means no limit, unless a default is given.
+// Limits restrict the resources that clients may use. A zero field selects the default, or no limit
+// if there is no default.
 type Limits struct {
 	Server httpserver.Limits
 	Calls  calls.Limits
 
-	Body              int // bytes in the body of a request, and in a message of a stream; MaxBody by default, and at most
-	StreamsPerAddress int // connections of /stream and /events of one address
-	RequestsPerSecond int // on one connection of /stream
+	Body              int // bytes per request body or stream message; default and maximum MaxBody
+	StreamsPerAddress int // connections to /stream and /events per client address
+	RequestsPerSecond int // rate limit per /stream connection
 }
 
-// readBody returns the whole body of a request. Before its end net/http does not notice when the client disconnects.
+// readBody reads the whole request body. net/http starts to detect disconnects only after the body
+// has been read to its end.
 func (h *Handler) readBody(x *exchange) ([]byte, error) {
 	for _, coding := range x.request.Header["Content-Encoding"] {
 		if !strings.EqualFold(coding, "identity") {
@@ -63,12 +65,13 @@ func (h *Handler) readBody(x *exchange) ([]byte, error) {
 	return body, err
 }
 
-// closeAfter makes net/http close the connection after the answer. What follows on it may
-// be the rest of a body, and not a request.
+// closeAfterResponse makes net/http close the connection after the response. It is used when the
+// next bytes on the connection may be the rest of a body instead of a new request.
 func (x *exchange) closeAfterResponse() { x.writer.Header().Set("Connection", "close") }
 
-// readQuery reads the query into x.query. It refuses parameters that are unknown, malformed
-// or given twice: with a misspelt one, a request would silently list everything.
+// readQuery parses the query string into x.query. It rejects parameters that are malformed,
+// duplicated or not in allowed, because a misspelled filter would otherwise silently match
+// everything.
 func (x *exchange) readQuery(allowed []string) error {
 	raw := x.request.URL.RawQuery
 	if raw == "" {
@@ -93,7 +96,8 @@ func (x *exchange) readQuery(allowed []string) error {
 	return nil
 }
 
-// number returns a parameter as a whole number from 1 to high, or zero if it was not given.
+// number parses the query parameter name as an integer from 1 to high. It returns zero if the
+// parameter is absent.
 func (x *exchange) number(name string, high uint64) (uint64, error) {
 	text, given := x.query[name]
 	if !given {
@@ -106,7 +110,8 @@ func (x *exchange) number(name string, high uint64) (uint64, error) {
 	return n, nil
 }
 
-// boolean returns a parameter that is true or false; false if it was not given.
+// boolean parses the query parameter name as "true" or "false". It returns false if the parameter
+// is absent.
 func (x *exchange) boolean(name string) (bool, error) {
 	switch text, given := x.query[name]; {
 	case !given || text == "false":
@@ -118,14 +123,15 @@ func (x *exchange) boolean(name string) (bool, error) {
 	}
 }
 
-// reason returns the parameter reason, for the audit log; "" if it was not given.
+// reason returns the validated "reason" query parameter for the audit log, or "" if it is absent.
 func (x *exchange) reason() (string, error) {
 	reason := x.query["reason"]
 	return reason, holdfast.ValidReason(reason)
 }
 
-// uid returns the parameter uid; "" if it was not given, which means all owners. An empty one
-// is refused: the caller must have meant a certain owner.
+// uid returns the validated "uid" query parameter. If it is absent, uid returns "", which matches
+// all owners. An explicitly empty value is rejected, because the caller must have meant a specific
+// owner.
 func (x *exchange) uid() (string, error) {
 	uid, given := x.query["uid"]
 	if !given {

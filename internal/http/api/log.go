@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/platform/logs"
 )
 
-// record counts a request, and writes its line in the access log.
+// record adds a finished request to the metrics and to the access log.
 func (h *Handler) record(x *exchange) {
 	switch {
 	case !x.headerSent():
@@ -26,7 +26,8 @@ func (h *Handler) record(x *exchange) {
 	}
 }
 
-// logAccess writes the line of the access log. It has the route, not the path: keys do not belong into logs.
+// logAccess writes an access log entry. It logs the route pattern instead of the path, to keep keys
+// out of the log.
 func (h *Handler) logAccess(x *exchange, took time.Duration) {
 	path := ""
 	if x.route != nil {
@@ -42,18 +43,20 @@ func (h *Handler) logAccess(x *exchange, took time.Duration) {
 		slog.String("remote", x.request.RemoteAddr))
 }
 
-// shortened cuts a method at the length of the longest valid one. A client can send any text.
+// truncateMethod limits method, which the client controls, to the length of the longest valid
+// method.
 func truncateMethod(method string) string { return method[:min(len(method), len(http.MethodOptions))] }
 
-// audit logs an audit line (see logs.Audit) with the caller. For requests that another
-// node has passed on, that node has logged one.
+// audit writes an audit log entry (see logs.Audit) that identifies the caller. It skips forwarded
+// requests, which the forwarding node logs.
 func (h *Handler) audit(x *exchange, action string, attrs ...slog.Attr) {
 	if !h.options.Forwarded {
 		logs.Audit(h.options.Logger, action, append([]slog.Attr{callerAttr(x)}, attrs...)...)
 	}
 }
 
-// callerAttr is everything that is known about the caller. Requests with an audit line have no uid.
+// callerAttr returns the log attributes that identify the caller. There is no uid among them,
+// because audited requests are not made on behalf of an owner.
 func callerAttr(x *exchange) slog.Attr {
 	known := []slog.Attr{
 		slog.String("remote", x.request.RemoteAddr),
@@ -65,14 +68,15 @@ func callerAttr(x *exchange) slog.Attr {
 	return slog.GroupAttrs("by", known...)
 }
 
-// auditForce logs a forced release, unless it has certainly failed.
+// auditForce writes an audit log entry for a forced release, unless the release is known to have
+// had no effect.
 func (h *Handler) auditForce(x *exchange, req holdfast.ForceRequest, released []holdfast.Released, err error) {
 	if storeapi.HadNoEffect(err) {
 		return
 	}
-	const shown = 32 // holds in the line: a key may have very many
+	const shown = 32 // holds per log entry; a key may have many more
 	if released == nil {
-		released = []holdfast.Released{} // an array in JSON, too
+		released = []holdfast.Released{} // log [] instead of null
 	}
 	h.audit(x, "force",
 		slog.String("key", req.Key),

@@ -7,11 +7,12 @@ import (
 	"holdfast/internal/wire"
 )
 
-// nodePath is the prefix of the paths for clients of the Node service that Holdfast replaces. The calls are those of /lock,
-// /unlock and /check with other bodies, which docs/node.md describes and internal/wire reads and writes.
+// nodePath is the path prefix of the compatibility routes for clients of the Node.js service that
+// Holdfast replaces. The routes behave like /lock, /unlock and /check, but use the body formats
+// described in docs/node.md and implemented in package wire.
 const nodePath = "/api/"
 
-// nodeRoute returns the function of a route for such clients.
+// nodeRoute returns the handler function of the compatibility route for op.
 func nodeRoute(op wire.Op) func(*Handler, *exchange) error {
 	return func(h *Handler, x *exchange) error {
 		text, err := h.readBody(x)
@@ -25,7 +26,7 @@ func nodeRoute(op wire.Op) func(*Handler, *exchange) error {
 			return err
 		}
 		if op == wire.OpUnlock && len(body.Tokens) == 0 {
-			// These clients unlock even if they were refused, and have no tokens then.
+			// These clients send an unlock without tokens after a rejected lock request.
 			x.out = wire.AppendUnlocked(x.out, nil, nil)
 			return nil
 		}
@@ -37,8 +38,8 @@ func nodeRoute(op wire.Op) func(*Handler, *exchange) error {
 	}
 }
 
-// appendRefusal replaces x.out by a refusal, in the format of the route, and returns its
-// status. For clients of the Node service, "locked" is not an error.
+// appendError replaces x.out with an error response in the format of the route, and returns the
+// HTTP status. The compatibility routes report "locked" with status 200.
 func (x *exchange) appendError(e *holdfast.Error) (status int) {
 	x.out = x.out[:0]
 	if x.route != nil && strings.HasPrefix(x.route.path, nodePath) {

@@ -8,18 +8,19 @@ import (
 	"holdfast/internal/wire"
 )
 
-// maxRequestID is the maximum length of the X-Request-Id of a client in bytes.
+// maxRequestID is the maximum length in bytes of an X-Request-Id that a client supplies.
 const maxRequestID = 128
 
-// Headers in the canonical form of net/http.
+// Header names, in net/http's canonical form.
 const (
 	headerService     = "Holdfast-Service" // see Options.ServiceName
 	headerRequestID   = "X-Request-Id"
 	headerTraceparent = "Traceparent"
 )
 
-// requestID returns the id of the request. If there is none it makes a new one, which is in the answer too unless that has begun.
-// So a request without an id gets one only when something is logged about it: a new one for each request would cost too much.
+// requestID returns the request's ID. If there is none, it generates one and adds it to the
+// response header, unless that has already been sent. IDs are generated only when something is
+// logged, because generating one for every request would be too expensive.
 func (x *exchange) requestID() string {
 	if x.id == "" {
 		x.setRequestID(rand.Text())
@@ -32,8 +33,9 @@ func (x *exchange) setRequestID(id string) {
 	x.writer.Header()[headerRequestID] = []string{id}
 }
 
-// givenID returns the X-Request-Id, or else the trace-id in the Traceparent; empty if there is neither. It ignores malformed
-// values: a header that a proxy has added must not make a lock fail.
+// clientRequestID returns the X-Request-Id header, or else the trace ID from the Traceparent
+// header, or else "". It ignores malformed values, because a header added by a proxy must not make
+// a lock request fail.
 func clientRequestID(header http.Header) string {
 	if ids := header[headerRequestID]; len(ids) == 1 && validRequestID(ids[0]) {
 		return ids[0]
@@ -44,7 +46,7 @@ func clientRequestID(header http.Header) string {
 	return ""
 }
 
-// validRequestID reports whether id has 1 to maxRequestID visible ASCII characters.
+// validRequestID reports whether id consists of 1 to maxRequestID visible ASCII characters.
 func validRequestID(id string) bool {
 	invisible := func(r rune) bool { return r <= ' ' || r > '~' }
 	return id != "" && len(id) <= maxRequestID && !strings.ContainsFunc(id, invisible)

@@ -13,14 +13,14 @@ import (
 
 type route struct {
 	method    string
-	path      string   // {…} stands for one segment
-	operation string   // its operationId in openapi.yaml, and its name in metrics
-	query     []string // the parameters that it accepts
-	access    access   // the right that it requires
+	path      string   // {…} matches one path segment
+	operation string   // operationId in openapi.yaml, and label in metrics
+	query     []string // accepted query parameters
+	access    access   // required permission
 	call      func(*Handler, *exchange) error
 }
 
-// routes are all routes. One with GET also answers HEAD.
+// routes is the route table. Every GET route also serves HEAD.
 var routes = []route{
 	{http.MethodPost, "/lock", "lock", nil, accessCaller, callRoute(wire.OpLock, wire.LockFields)},
 	{http.MethodPost, "/unlock", "unlock", nil, accessCaller, callRoute(wire.OpUnlock, wire.UnlockFields)},
@@ -53,14 +53,16 @@ var routes = []route{
 	{http.MethodGet, "/ui/{file}", "file", nil, accessPublic, (*Handler).asset},
 }
 
-// probes are the paths for health probes. There OPTIONS is answered as GET, since HAProxy's option httpchk sends that.
+// probes lists the paths of the health probes. They treat OPTIONS as GET, because HAProxy's "option
+// httpchk" sends OPTIONS.
 var probes = []string{"/ping", "/healthz", "/readyz"}
 
-// operations returns the names of the routes in metrics.
+// operations returns the operation labels of all routes.
 func operations() []string { return lists.Map(routes, func(r route) string { return r.operation }) }
 
-// find returns the route of a request, and sets x.key to the segment of the path for the {…} of the route, if it has one. The mux
-// of net/http cannot be used: it would redirect /locks/a//b and /locks/.., but these are keys like any other.
+// findRoute returns the route that matches the request, and sets x.key to the path segment that
+// matched its placeholder, if any. http.ServeMux is unsuitable, because it would clean paths such
+// as /locks/a//b and /locks/.. and redirect them, although ".." is a valid key.
 func findRoute(x *exchange) (*route, error) {
 	path, escaped := rawPath(x.request.URL)
 	method := x.request.Method
@@ -95,8 +97,9 @@ func findRoute(x *exchange) (*route, error) {
 	return nil, notFound(path)
 }
 
-// rawPath returns the path as the client has sent it if it matters how: a %2F belongs to a
-// segment, a slash separates two. net/url keeps the raw path only in that case.
+// rawPath returns the path of u, and whether it is still escaped. The escaped form distinguishes
+// %2F inside a segment from a slash between segments. net/url keeps that form only when it differs
+// from the default encoding of the path.
 func rawPath(u *url.URL) (path string, escaped bool) {
 	if u.RawPath != "" {
 		return u.RawPath, true
@@ -104,7 +107,8 @@ func rawPath(u *url.URL) (path string, escaped bool) {
 	return u.Path, false
 }
 
-// match reports whether a path belongs to the route, and returns the segment for its {…}.
+// match reports whether path matches the route, and returns the segment that matched its
+// placeholder.
 func (r *route) match(path string) (segment string, ok bool) {
 	stem, rest, named := strings.Cut(r.path, "{")
 	if !named {
@@ -116,7 +120,8 @@ func (r *route) match(path string) (segment string, ok bool) {
 	return segment, begins && ends && !strings.Contains(segment, "/")
 }
 
-// notAllowed returns the refusal of a method that the path does not have.
+// notAllowed sets the Allow header, and returns the error for a method that the path does not
+// support.
 func (x *exchange) notAllowed(allowed []string) error {
 	if slices.Contains(allowed, http.MethodGet) {
 		allowed = append(allowed, http.MethodHead)

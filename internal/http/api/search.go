@@ -8,16 +8,17 @@ import (
 	"holdfast"
 )
 
-// search is a list of locks that contain a text, or that are not ordered by key. The stores support
-// neither, so a search reads the store's list page by page.
+// search is a list request that filters by text or sorts by something other than the key. Stores
+// support neither, so a search scans the store's list page by page.
 type search struct {
 	holdfast.ListRequest
 	text string // Search in lower case; "" matches every lock
 }
 
-// find returns the locks of a search. Only the order by key has a next page.
+// searchLocks executes a search. Only results that are ordered by key can be paginated.
 func (h *Handler) searchLocks(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
-	select { // one search reads the whole table; several at once would slow down the locks
+	// A search scans the whole table. Run one at a time, so that searches do not slow down locking.
+	select {
 	case h.searching <- struct{}{}:
 		defer func() { <-h.searching }()
 	case <-ctx.Done():
@@ -27,7 +28,7 @@ func (h *Handler) searchLocks(ctx context.Context, req holdfast.ListRequest) (ho
 	part := req
 	part.Search, part.Sort, part.Limit = "", "", holdfast.MaxPage
 	if s.text != "" || s.UID != "" {
-		part.Waiters = 0 // any of them may match
+		part.Waiters = 0 // fetch all waiters, since any of them may match
 	}
 	found := holdfast.Page{Locks: []holdfast.Lock{}}
 	for more := true; more; more = part.After != "" {
@@ -55,8 +56,9 @@ func (h *Handler) searchLocks(ctx context.Context, req holdfast.ListRequest) (ho
 	return found, nil
 }
 
-// listPage returns a page for a request that needs no search. If the request names an owner whose
-// waiting request may have been cut from a queue, listPage reads that queue in full to show it.
+// listPage executes a list request that needs no search. If the request filters by owner and that
+// owner's waiting request may have been truncated from a queue, listPage reads the full queue so
+// that it can include the request.
 func (h *Handler) listPage(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
 	page, err := h.service.List(ctx, req)
 	if err != nil || req.UID == "" {
@@ -82,8 +84,8 @@ func (h *Handler) listPage(ctx context.Context, req holdfast.ListRequest) (holdf
 	return page, nil
 }
 
-// listKey returns a page with the lock of one key, or none if the key is free or the other filters exclude it. The caller
-// must have the right to list the key.
+// listKey returns a page that contains only the lock on key. The page is empty if the key is free
+// or the filters in req exclude it. It fails if the caller lacks permission to list the key.
 func (h *Handler) listKey(ctx context.Context, key string, req holdfast.ListRequest) (holdfast.Page, error) {
 	if err := holdfast.ValidKey(key); err != nil {
 		return holdfast.Page{}, err
@@ -91,7 +93,7 @@ func (h *Handler) listKey(ctx context.Context, key string, req holdfast.ListRequ
 	s := search{req, strings.ToLower(req.Search)}
 	limit := s.Waiters
 	if s.text != "" || s.UID != "" {
-		limit = 0 // any of them may match
+		limit = 0 // fetch all waiters, since any of them may match
 	}
 	lock, err := h.service.GetLimited(ctx, key, limit)
 	if err != nil {
@@ -105,7 +107,7 @@ func (h *Handler) listKey(ctx context.Context, key string, req holdfast.ListRequ
 	return page, nil
 }
 
-// includes reports whether a key is locked or waited for, and fits all filters of the search.
+// includes reports whether l has holders or waiters and passes all filters of the search.
 func (s *search) includes(l *holdfast.Lock) bool {
 	ofOwner := s.UID == "" || slices.ContainsFunc(l.Holders, func(h holdfast.Holder) bool { return h.UID == s.UID }) ||
 		slices.ContainsFunc(l.Waiters, func(w holdfast.Waiter) bool { return w.UID == s.UID })
@@ -113,7 +115,7 @@ func (s *search) includes(l *holdfast.Lock) bool {
 		strings.HasPrefix(l.Key, s.Prefix) && l.Key > s.After && s.matches(l)
 }
 
-// first returns the first locks in the order of the search.
+// sortAndLimit sorts locks in the order of the search, and returns the first s.Limit of them.
 func (s *search) sortAndLimit(locks []holdfast.Lock) []holdfast.Lock {
 	slices.SortFunc(locks, s.Sort.Compare)
 	if len(locks) > s.Limit {
@@ -123,7 +125,8 @@ func (s *search) sortAndLimit(locks []holdfast.Lock) []holdfast.Lock {
 	return locks
 }
 
-// matches reports whether a key, or an owner or a note on it, contains the text.
+// matches reports whether the search text occurs in the key of l, or in the uid or note of one of
+// its holders or waiters.
 func (s *search) matches(l *holdfast.Lock) bool {
 	return s.containsText(l.Key) ||
 		slices.ContainsFunc(l.Holders, func(h holdfast.Holder) bool { return s.containsText(h.UID) || s.containsText(h.Note) }) ||
@@ -138,8 +141,9 @@ func (s *search) containsText(text string) bool {
 	return strings.Contains(strings.ToLower(text), s.text)
 }
 
-// keepWaiters reduces the waiters of a lock to limit, unless that is zero: to the first ones, but up to half of them,
-// rounded up, are the first of those that match. If waiters are missing between others, each has its position.
+// truncateWaiters reduces lock.Waiters to limit entries; zero means no limit. Up to half of the
+// entries, rounded up, are reserved for the first waiters that match. The rest come from the front
+// of the queue. If the result skips any waiters, each entry has its Position set.
 func truncateWaiters(lock *holdfast.Lock, limit int, matches func(holdfast.Waiter) bool) {
 	if limit == 0 || len(lock.Waiters) <= limit {
 		return
@@ -153,7 +157,7 @@ func truncateWaiters(lock *holdfast.Lock, limit int, matches func(holdfast.Waite
 	kept := make([]holdfast.Waiter, 0, limit)
 	for i := 0; len(kept) < limit; i++ {
 		if len(matching) > 0 && len(kept)+len(matching) == limit {
-			i = matching[0] // the rest of the room is for those that match
+			i = matching[0] // the remaining entries are reserved for matches
 		}
 		if len(matching) > 0 && i == matching[0] {
 			matching = matching[1:]

@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/http/ui"
 )
 
-// introduction is the answer of GET / to curl and other programs.
+// introduction is the response to GET / for clients other than browsers, such as curl.
 const introduction = `Holdfast is a lock service. Lock a key for a minute:
 
     curl HOST:PORT/lock -d '{"uid":"me","keys":"a","exp":60000}'
@@ -19,7 +19,8 @@ const introduction = `Holdfast is a lock service. Lock a key for a minute:
 /openapi.yaml describes all calls. A browser shows the locks at this address.
 `
 
-// page is GET /: the page if the client accepts HTML, otherwise the introduction.
+// page handles GET /. It serves the web UI if the client accepts HTML, and the introduction
+// otherwise.
 func (h *Handler) page(x *exchange) error {
 	x.writer.Header().Set("Vary", "Accept")
 	if !strings.Contains(x.request.Header.Get("Accept"), "text/html") {
@@ -30,10 +31,11 @@ func (h *Handler) page(x *exchange) error {
 	return x.file("index.html")
 }
 
-// asset is GET /ui/{file}: the files of the page.
+// asset handles GET /ui/{file}, which serves the web UI's static files.
 func (h *Handler) asset(x *exchange) error { return x.file(x.key) }
 
-// file sends a file of the page, or "not modified" if the client has it.
+// file serves the web UI file with the given name, or responds with 304 if the client's copy is
+// current.
 func (x *exchange) file(name string) error {
 	file, ok := ui.Files[name]
 	if !ok {
@@ -49,16 +51,17 @@ func (x *exchange) file(name string) error {
 	header.Set("Content-Type", file.Type)
 	header.Set("Content-Length", strconv.Itoa(len(file.Content)))
 	x.writeHeader(http.StatusOK)
-	_, _ = x.writer.Write(file.Content) // an error means that the client has gone
+	_, _ = x.writer.Write(file.Content) // an error means that the client has disconnected
 	return nil
 }
 
-// Document describes the API as OpenAPI 3.1, in YAML.
+// Document is the OpenAPI 3.1 description of the API, in YAML.
 //
 //go:embed openapi.yaml
 var Document []byte
 
-// openapi is GET /openapi.yaml. A viewer on a page of another origin may read it: it is the same for everybody.
+// openapi handles GET /openapi.yaml. The document is public, so API viewers on any origin may read
+// it.
 func (h *Handler) openapi(x *exchange) error {
 	x.writer.Header().Set("Access-Control-Allow-Origin", "*")
 	x.contentType = typeYAML

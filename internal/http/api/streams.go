@@ -12,7 +12,7 @@ import (
 	"holdfast/internal/wire"
 )
 
-// openStream is GET /stream.
+// openStream handles GET /stream.
 func (h *Handler) openStream(x *exchange) error {
 	if h.stopping.Err() != nil {
 		return context.Cause(h.stopping)
@@ -36,7 +36,7 @@ func (h *Handler) openStream(x *exchange) error {
 		}
 	}
 	s, err := h.streams.Upgrade(x.writer, x.request, header, x.id)
-	if _, refused := errors.AsType[websocket.HandshakeError](err); !refused { // net/http has given the connection away
+	if _, refused := errors.AsType[websocket.HandshakeError](err); !refused { // the connection was hijacked
 		x.status = http.StatusSwitchingProtocols
 	}
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"holdfast/internal/wire"
 )
 
-// lasting is the context of a request that is carried out even if its client leaves. It has the values of the request,
-// and ends with the server.
+// detachedContext is the context of a request that must complete even if its client disconnects. It
+// has the values of the request context, but is cancelled only with the embedded server context.
 type detachedContext struct {
 	context.Context
 	request context.Context
@@ -18,12 +18,14 @@ type detachedContext struct {
 
 func (l detachedContext) Value(key any) any {
 	if value := l.Context.Value(key); value != nil {
-		return value // package context looks up its own values in this way, to find the context that ends another
+		return value // package context uses Value to find the parent that cancels a context
 	}
 	return l.request.Value(key)
 }
 
-// revokeIfUnread lets the grant to a request be revoked if the answer does not reach the client (rule 9).
+// revokeIfUndelivered arranges for the grant in x to be revoked if the response does not reach the
+// client (rule 9). If the client is already known to be disconnected, it revokes the grant and
+// aborts the request.
 func (h *Handler) revokeIfUndelivered(x *exchange, body *wire.Request) {
 	grant := delivery.Grant{UID: body.UID, Request: body.RequestID, Tokens: x.granted}
 	if !httpserver.RevokeIfUndelivered(x.request.Context(), h.revokeUndelivered, grant) {

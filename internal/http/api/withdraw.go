@@ -10,35 +10,38 @@ import (
 	"holdfast/internal/wire"
 )
 
-// headerRequest has the id by which a client may withdraw its lock request, in the canonical form of net/http.
+// headerRequest is the canonical name of the header that carries the withdrawal ID of a lock
+// request.
 const headerRequest = "Holdfast-Request"
 
-// callWithID is call for a lock request with an id. connected ends when the client disconnects.
+// callWithID is like call for a lock request that has a withdrawal ID. connected is cancelled when
+// the client disconnects.
 func (h *Handler) callWithID(connected context.Context, x *exchange, body *wire.Request) (err error) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(connected))
 	defer cancel(nil)
 	var grace time.Duration
 	if body.Wait > 0 && stream.WantsKeepPlace(x.request.Header) {
-		grace = h.options.GracePeriod // if the request is granted in that time, revokeIfUnread revokes the grant
+		grace = h.options.GracePeriod // revokeIfUndelivered revokes a grant made during this time
 	}
 	defer context.AfterFunc(connected, func() {
 		time.AfterFunc(grace, func() { cancel(withdrawal.ErrDisconnected) })
 	})()
 	withdraw := func() { cancel(withdrawal.ErrWithdrawn) }
-	request, err := h.requests.Begin(withdrawal.ID{UID: body.UID, Request: body.RequestID}, slices.Clone(body.Keys), withdraw) // the call completes the keys of the body
+	// The keys are cloned because the call normalizes body.Keys in place.
+	request, err := h.requests.Begin(withdrawal.ID{UID: body.UID, Request: body.RequestID}, slices.Clone(body.Keys), withdraw)
 	if err != nil {
 		return err
 	}
-	defer func() { // also after a panic
+	defer func() { // deferred so that it also runs after a panic
 		err = request.End(x.granted, err)
 		if err != nil && context.Cause(ctx) == error(withdrawal.ErrDisconnected) {
-			err = context.Canceled // there is no client to answer
+			err = context.Canceled // there is no client to respond to
 		}
 	}()
 	return h.call(ctx, x, body)
 }
 
-// withdraw is POST /withdraw.
+// withdraw handles POST /withdraw.
 func (h *Handler) withdraw(x *exchange) error {
 	text, err := h.readBody(x)
 	if err != nil {

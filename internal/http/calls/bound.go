@@ -14,8 +14,8 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// extendedAfter is the change of a hold's deadline that shows that its owner has
-// extended it through another server. A smaller change can be inaccuracy.
+// renewalThreshold is how far a hold's deadline must move to show that its owner has renewed it
+// through another server. A smaller change may be measurement error.
 const renewalThreshold = 50 * time.Millisecond
 
 type ownedToken struct {
@@ -23,38 +23,40 @@ type ownedToken struct {
 	token holdfast.Token
 }
 
-// boundHolds has the holds that are released after the end of a connection. A bound hold belongs to the connection that locked or
-// extended it last. A request that does not come over a stream unbinds it. So a client that reconnects within the grace period
-// keeps its holds by extending them.
+// boundHolds tracks the holds that must be released when their connection closes.
+//
+// A bound hold belongs to the stream that most recently locked or extended it, and a request that
+// does not arrive on a stream unbinds it. A client that reconnects within the grace period can
+// therefore keep its holds by extending them.
 type boundHolds struct {
 	service storeapi.Store
 	unlocks *unlockLog
 	grace   time.Duration
 	logger  *slog.Logger
-	count   atomic.Int64 // len(holds), to be read without the mutex
+	count   atomic.Int64 // len(holds), readable without locking mu
 
-	ctx    context.Context // ends with close
+	ctx    context.Context // cancelled by close
 	cancel context.CancelFunc
 
 	mu         sync.Mutex
-	holds      map[ownedToken]*Connection // each is in Connection.holds, too
+	holds      map[ownedToken]*Connection // each hold also appears in its Connection.holds
 	background sync.WaitGroup
 }
 
-// Connection is a connection to which holds may be bound. The zero value has no holds.
+// Connection represents a stream to which holds can be bound. The zero value is ready for use.
 type Connection struct {
-	// holds maps each bound hold to the earliest time at which it can expire. Like cleanAt, it is
+	// holds maps each bound hold to the earliest time at which it can expire. holds and pruneAt are
 	// guarded by boundHolds.mu.
 	holds   map[ownedToken]time.Time
-	pruneAt int // len(holds) above which expired holds are removed
+	pruneAt int // expired holds are pruned when len(holds) exceeds this value
 
-	id atomic.Uint64 // see identity
+	id atomic.Uint64 // assigned on first use by identity
 }
 
-// lastConnectionID is the highest ID of a Connection so far.
+// lastConnectionID is the most recently assigned Connection ID.
 var lastConnectionID atomic.Uint64
 
-// identity returns a number that no other Connection has, or zero if c is nil.
+// identity returns the unique ID of c, or zero if c is nil.
 func (c *Connection) identity() uint64 {
 	if c == nil {
 		return 0
@@ -71,8 +73,9 @@ func newBoundHolds(options Options, unlocks *unlockLog) *boundHolds {
 	return b
 }
 
-// renewed must be called when a call has granted or extended holds, which now last for at least
-// ttl. from is the connection of the call, or nil if it has none.
+// renewed updates the bindings after a call has granted or extended the holds named by tokens,
+// which now last for at least ttl. from is the stream that carried the call, or nil for a plain
+// HTTP request. bind reports whether the request asked for binding.
 func (b *boundHolds) renewed(from *Connection, bind bool, uid string, tokens []holdfast.Token, ttl time.Duration) {
 	if !bind && b.count.Load() == 0 {
 		return
@@ -101,14 +104,15 @@ func (b *boundHolds) renewed(from *Connection, bind bool, uid string, tokens []h
 	}
 }
 
-// clean removes expired holds from a connection. It is called each time the number of its holds has
-// doubled. It asks the store only about holds whose recorded deadline has passed: such a hold may
-// still exist, because it had a later deadline before it was bound, or was renewed elsewhere.
+// prune removes expired holds from c. It runs each time the number of holds has doubled.
+//
+// It queries the store only for holds whose recorded deadline has passed. Such a hold may still
+// exist, because it had a later deadline before it was bound or was renewed through another server.
 func (b *boundHolds) prune(c *Connection) {
 	for key, holds := range byKey(b.overdue(c)) {
 		left, err := b.remainingTTLs(key)
 		if err != nil {
-			break // until the next time
+			break // the next prune tries again
 		}
 		b.updateDeadlines(c, holds, left)
 	}
@@ -117,7 +121,7 @@ func (b *boundHolds) prune(c *Connection) {
 	c.pruneAt = 2 * len(c.holds)
 }
 
-// overdue returns the holds of a connection whose recorded deadline has passed.
+// overdue returns the holds of c whose recorded deadline has passed.
 func (b *boundHolds) overdue(c *Connection) []ownedToken {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -131,8 +135,8 @@ func (b *boundHolds) overdue(c *Connection) []ownedToken {
 	return holds
 }
 
-// updateDeadlines records the deadlines of holds from their remaining TTLs in left, and unbinds the
-// holds that left lacks. It ignores holds that are no longer bound to c.
+// updateDeadlines sets the deadlines of holds from the remaining TTLs in left, and unbinds the
+// holds that are missing from left. It ignores holds that are no longer bound to c.
 func (b *boundHolds) updateDeadlines(c *Connection, holds []ownedToken, left map[ownedToken]time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -149,7 +153,7 @@ func (b *boundHolds) updateDeadlines(c *Connection, holds []ownedToken, left map
 	}
 }
 
-// ended must be called when holds have ended.
+// forget unbinds holds that have been unlocked or lost.
 func (b *boundHolds) forget(uid string, tokens []holdfast.Token) {
 	if b.count.Load() == 0 {
 		return
@@ -163,15 +167,15 @@ func (b *boundHolds) forget(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// remove unbinds a hold. The caller has locked the mutex.
+// remove unbinds hold from c. The caller must hold b.mu.
 func (b *boundHolds) remove(c *Connection, hold ownedToken) {
 	delete(b.holds, hold)
 	delete(c.holds, hold)
 	b.count.Add(-1)
 }
 
-// Ended must be called when a connection and all its calls have ended. The holds that
-// are bound to it are released after the grace period.
+// ConnectionClosed schedules the holds that are bound to c for release after the grace period. It
+// must be called once the connection has closed and all its calls have returned.
 func (r *Runner) ConnectionClosed(c *Connection) {
 	b := r.bound
 	b.mu.Lock()
@@ -181,11 +185,13 @@ func (r *Runner) ConnectionClosed(c *Connection) {
 	}
 }
 
-// release releases the holds of a connection that has ended, after the grace period, except for those that their owner has
-// extended, even if through another server. If the store cannot be reached, it tries again after each further grace period: a
-// bound hold may have a long time to live.
+// release waits for the grace period and then releases the holds of the closed connection c. It
+// skips holds that their owner has renewed in the meantime, through any server.
+//
+// If the store is unreachable, release retries once per grace period instead of letting the holds
+// expire, because a bound hold may have a long TTL.
 func (b *boundHolds) release(c *Connection) {
-	deadlines := map[ownedToken]time.Time{} // as they were when releaseUnextended first saw the holds
+	deadlines := map[ownedToken]time.Time{} // the deadlines that the previous pass observed
 	warned := false
 	for {
 		err := b.releaseUnextended(c, deadlines)
@@ -199,8 +205,10 @@ func (b *boundHolds) release(c *Connection) {
 	}
 }
 
-// releaseUnextended compares the deadlines of the holds that are bound to an ended connection with earlier ones. It releases the
-// holds whose deadline has not moved, and unbinds those that were extended or have ended.
+// releaseUnextended makes one pass over the holds of the closed connection c, comparing the current
+// deadline of each with the one recorded in deadlines. It releases the holds whose deadline has not
+// moved, unbinds those that were renewed or no longer exist, and records the deadlines of the rest
+// for the next pass.
 func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]time.Time) error {
 	var done []ownedToken
 	unextended := map[string][]holdfast.Token{}
@@ -209,12 +217,12 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 		sent := time.Now()
 		ttls, err := b.remainingTTLs(key)
 		if err != nil {
-			return err // the owner may have extended it
+			return err // release nothing: the owner may have renewed the holds
 		}
 		received := time.Now()
 		for _, hold := range holds {
 			left, held := ttls[hold]
-			deadline := received.Add(left) // or earlier, by up to the time that the answer took
+			deadline := received.Add(left) // too late by at most the duration of the query
 			before, seen := deadlines[hold]
 			before = before.Add(renewalThreshold)
 			switch {
@@ -222,7 +230,7 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 				unextended[hold.uid] = append(unextended[hold.uid], hold.token)
 			case !held, seen && sent.Add(left).After(before):
 				done = append(done, hold)
-			default: // seen for the first time, or the answer took too long to tell
+			default: // first observation, or the query was too slow to be conclusive
 				deadlines[hold] = deadline
 			}
 		}
@@ -241,8 +249,9 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 	return nil
 }
 
-// unlockStillBound unlocks the tokens that are still bound to an ended connection, and returns them.
-// A concurrent relock either unbinds its hold first, or finds this unlock in the log.
+// unlockStillBound unlocks those tokens that are still bound to the closed connection c, and
+// returns them. A concurrent relock either unbinds its hold first or finds this unlock in the
+// unlockLog.
 func (b *boundHolds) unlockStillBound(c *Connection, uid string, tokens []holdfast.Token) ([]holdfast.Token, error) {
 	b.unlocks.begin(nil, uid, tokens)
 	defer b.unlocks.end(uid, tokens)
@@ -254,7 +263,7 @@ func (b *boundHolds) unlockStillBound(c *Connection, uid string, tokens []holdfa
 	return bound, err
 }
 
-// unbind removes holds from a connection, except for those that are bound to another one by now.
+// unbind removes holds from c. It skips holds that have since been bound to another connection.
 func (b *boundHolds) unbind(c *Connection, holds []ownedToken) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -265,8 +274,8 @@ func (b *boundHolds) unbind(c *Connection, holds []ownedToken) {
 	}
 }
 
-// stillBound returns the tokens that are still bound to an ended connection. The client
-// may have reconnected while the deadlines were being compared.
+// stillBound filters tokens in place, keeping those that are still bound to c. The client may have
+// reconnected and rebound some of them while their deadlines were being compared.
 func (b *boundHolds) stillBound(c *Connection, uid string, tokens []holdfast.Token) []holdfast.Token {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -282,7 +291,7 @@ func (b *boundHolds) holdsOf(c *Connection) []ownedToken {
 	return slices.Collect(maps.Keys(c.holds))
 }
 
-// byKey groups holds by their key, so that a key with many shared holds is read only once.
+// byKey groups holds by key, so that a key with many shared holds is read only once.
 func byKey(holds []ownedToken) map[string][]ownedToken {
 	groups := map[string][]ownedToken{}
 	for _, hold := range holds {
@@ -293,7 +302,7 @@ func byKey(holds []ownedToken) map[string][]ownedToken {
 
 // remainingTTLs returns the time until each current hold on key expires.
 func (b *boundHolds) remainingTTLs(key string) (map[ownedToken]time.Duration, error) {
-	state, err := b.service.GetLimited(b.ctx, key, 1) // the queue is not needed; 0 would return all of it
+	state, err := b.service.GetLimited(b.ctx, key, 1) // limit the unneeded waiters; 0 means all
 	if err != nil {
 		return nil, err
 	}
@@ -304,7 +313,7 @@ func (b *boundHolds) remainingTTLs(key string) (map[ownedToken]time.Duration, er
 	return left, nil
 }
 
-// close stops releasing holds. Those that are still bound expire.
+// close stops all pending releases. Holds that are still bound are left to expire.
 func (b *boundHolds) close() {
 	b.mu.Lock()
 	b.cancel()

@@ -1,6 +1,9 @@
-// Package calls carries out lock, unlock, extend and check, whether they come as requests of their own or on a stream, and writes
-// their answers in JSON. It keeps the limits on calls, and releases the holds that are bound to a connection after that has
-// ended.
+// Package calls executes lock, unlock, extend and check requests against a store, and encodes the
+// responses as JSON. Plain HTTP requests and WebSocket streams share this code.
+//
+// The package also enforces the limits on calls, releases the holds that are bound to a stream
+// after it closes (bound.go), and keeps a lock request from overtaking an earlier unlock of the
+// same hold (relock.go).
 package calls
 
 import (
@@ -17,45 +20,51 @@ import (
 	"holdfast/internal/wire"
 )
 
-// Options configure a Runner. All fields without a "nil" or "zero" are required.
+// Options configure a Runner. A field is required unless its comment describes the zero value.
 type Options struct {
-	// Trusted is the same service without access control, for what the server does by itself.
+	// Trusted is the store without access control. The Runner uses it for calls that it makes on
+	// its own behalf.
 	Trusted storeapi.Store
 
-	// NonBlocking says that the service answers every call at once, except for locks that are queued.
+	// NonBlocking indicates that the store completes every call without blocking, except for lock
+	// requests that have to wait in the queue.
 	NonBlocking bool
 
-	DefaultExp time.Duration // the time to live of holds if the request does not name one
-	BindGrace  time.Duration // how long after the end of its connection a bound hold is released
+	DefaultExp time.Duration // TTL for requests that do not specify one
+	BindGrace  time.Duration // delay between a disconnect and the release of its bound holds
 	Limits     Limits
 	Logger     *slog.Logger
 
-	// Arrivals returns the tracked connection on which the call of ctx has arrived, or nil. Only
-	// lock requests on tracked connections wait for earlier unlocks; see relock.go. Nil means that
-	// no connection is tracked.
+	// Arrivals returns the tracked connection that carried the request of ctx, or nil if that
+	// connection is not tracked. Only lock requests on tracked connections wait for earlier
+	// unlocks; see relock.go. If Arrivals is nil, no connection is tracked.
 	Arrivals func(ctx context.Context) *arrival.Conn
 
-	// Revoke revokes a grant that is not sent to the client. It is required only with Arrivals.
+	// Revoke revokes a grant that will not be sent to the client. It is required only if Arrivals
+	// is set.
 	Revoke func(uid string, tokens []holdfast.Token) storeapi.RevokeResult
 
-	// Stopping ends when the server stops. Locks that wait then fail with its cause, and streams end after their last answer.
+	// Stopping is cancelled when the server starts to shut down. Waiting lock requests then fail
+	// with its cause, and each stream closes after its last response.
 	Stopping context.Context
 }
 
-// Limits are what clients may use. Zero means no limit beyond those of package holdfast, which cannot be raised.
+// Limits restrict the calls of clients. A zero field sets no limit beyond the fixed limits in
+// package holdfast.
 type Limits struct {
-	Keys        int // keys in a request; at most holdfast.MaxKeys
-	Key         int // bytes in a key; at most holdfast.MaxKey
-	MaxInFlight int // calls at the same time, of all clients; see load
+	Keys        int // keys per request; at most holdfast.MaxKeys
+	Key         int // bytes per key; at most holdfast.MaxKey
+	MaxInFlight int // concurrent calls across all clients; see loadShedder
 
-	// Wait is the longest wait of a lock that is a request of its own, for proxies with a timeout. A longer wait ends with
-	// CodeLocked, and its queue position is reserved for a moment.
+	// Wait caps how long a lock request over plain HTTP waits, so that it returns before a proxy
+	// times out. A request that reaches the cap fails with CodeLocked, and its queue position is
+	// reserved for the grace period so that the client can retry.
 	Wait time.Duration
 }
 
-// Runner carries out calls. It is safe for concurrent use.
+// Runner executes calls against a store. It is safe for concurrent use.
 type Runner struct {
-	Options // of New; they must not be changed
+	Options // as passed to New; read-only
 
 	service  storeapi.Store
 	load     loadShedder
@@ -64,7 +73,7 @@ type Runner struct {
 	versions returnedVersions
 }
 
-// New returns a runner of calls to a service. The caller must call Close.
+// New returns a Runner that executes calls against service. The caller must call Close.
 func New(service storeapi.Store, options Options) *Runner {
 	r := &Runner{Options: options, service: service}
 	r.bound = newBoundHolds(options, &r.unlocks)
@@ -73,17 +82,18 @@ func New(service storeapi.Store, options Options) *Runner {
 	return r
 }
 
-// Close leaves the bound holds to expire.
+// Close stops releasing bound holds. Holds that are still bound are left to expire.
 func (r *Runner) Close() { r.bound.close() }
 
-// UnderWay returns the number of calls in flight, or 0 if they are not limited.
+// InFlight returns the number of calls in flight. Calls are counted only if Limits.MaxInFlight is
+// set; otherwise InFlight returns 0.
 func (r *Runner) InFlight() int { return int(r.load.inFlight.Load()) }
 
-// Bound returns the number of holds that are bound to connections.
+// BoundHolds returns the number of holds that are bound to connections.
 func (r *Runner) BoundHolds() int { return int(r.bound.count.Load()) }
 
-// UntilStop returns a context that also ends with stopping, for a request that may
-// wait. The caller must call the returned function at the end.
+// WithStop returns a copy of ctx that is also cancelled when stopping is, with the same cause. The
+// caller must call the returned function to release its resources.
 func WithStop(ctx, stopping context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	unhook := context.AfterFunc(stopping, func() { cancel(context.Cause(stopping)) })
@@ -93,24 +103,27 @@ func WithStop(ctx, stopping context.Context) (context.Context, func()) {
 	}
 }
 
-// Pending is a call that was not answered at once. Once it is answered, Finish is nil.
+// Pending is the continuation of a call that could not complete immediately. If Finish is nil, the
+// call is complete.
 type Pending struct {
-	// Finish appends the answer to out, or returns another Pending if the call has to wait again. It must be called.
+	// Finish continues the call. It either appends the response to out, or returns another Pending
+	// if the call has to wait again. If Finish is not nil, the caller must call it.
 	Finish func(ctx context.Context, out []byte) ([]byte, Pending, error)
 
-	// InOrder says that the service has accepted the call, and answers it soon, after the
-	// calls that it has accepted before. One goroutine can then wait for many answers.
+	// InOrder indicates that the store has accepted the call and will respond soon, after the calls
+	// that it accepted earlier. A single goroutine can therefore wait for many such calls.
 	InOrder bool
 
-	// Granted has the tokens of a lock that was answered with a grant.
+	// Granted holds the tokens of a completed lock request that was granted.
 	Granted []holdfast.Token
 }
 
-// Step is [Pending].Finish.
+// Step is the type of [Pending].Finish.
 type Step = func(ctx context.Context, out []byte) ([]byte, Pending, error)
 
-// Begin carries out the part of a call that does not wait for anything, for a goroutine that has further calls to begin. If
-// that is the whole call, it appends the answer to out. Otherwise it returns a Pending.
+// Begin executes the non-blocking part of a call that arrived on the stream from, so that the
+// stream's reader can continue with the next call. If the call completes, Begin appends the
+// response to out. Otherwise it returns a Pending for the rest.
 func (r *Runner) Begin(ctx context.Context, from *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
 	var pending Pending
 	if r.NonBlocking || startsWithoutBlocking(body) {
@@ -130,12 +143,14 @@ func (r *Runner) Begin(ctx context.Context, from *Connection, body *wire.Request
 	return out, pending, nil
 }
 
-// startable reports whether start leaves everything that takes long to a Pending, whatever the service is.
+// startsWithoutBlocking reports whether start defers all blocking work for body to a Pending, even
+// with a store that is not NonBlocking.
 func startsWithoutBlocking(body *wire.Request) bool {
 	return body.Op == wire.OpLock || body.Op == wire.OpUnlock && len(body.Rounded) == 0
 }
 
-// inTurn calls a finish in the order that [storeapi.Store.Arrange] keeps.
+// sequenced wraps do and all later steps of its call so that the store applies the call in arrival
+// order. in and end are the results of [storeapi.Store.Sequence].
 func sequenced(do Step, in func(context.Context) context.Context, end func()) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer func() {
@@ -149,8 +164,9 @@ func sequenced(do Step, in func(context.Context) context.Context, end func()) St
 	}
 }
 
-// Do carries out a call that is a request of its own, not on a stream, and appends its answer to out. It returns a Pending
-// for a lock that may wait in the queue; its Finish may return another one.
+// Do executes a call that arrived as a plain HTTP request, and appends the response to out. For a
+// lock request that may wait in the queue, Do can return a Pending instead, whose Finish may in
+// turn return another Pending.
 func (r *Runner) Do(ctx context.Context, body *wire.Request, out []byte) ([]byte, Pending, error) {
 	out, pending, err := r.start(ctx, nil, body, out)
 	for pending.InOrder || pending.Finish != nil && body.Wait == 0 {
@@ -159,12 +175,13 @@ func (r *Runner) Do(ctx context.Context, body *wire.Request, out []byte) ([]byte
 	return out, pending, err
 }
 
-// start carries out a call. What a lock or an unlock has to wait for is left to a Pending.
+// start admits a call and executes it. A lock or unlock that cannot complete immediately returns a
+// Pending; extend and check always run to completion.
 func (r *Runner) start(ctx context.Context, from *Connection, body *wire.Request, out []byte) (_ []byte, pending Pending, err error) {
 	if !r.load.tryAcquire(body.Op, body.Wait) {
 		return out, pending, wire.OverLimit("requests: too many are in flight; ask again")
 	}
-	defer r.releaseUnlessPending(&pending) // also after a panic
+	defer r.releaseUnlessPending(&pending) // deferred so that a panic does not leak the slot
 	switch body.Op {
 	case wire.OpLock:
 		return r.lock(ctx, from, body, out)
@@ -178,7 +195,7 @@ func (r *Runner) start(ctx context.Context, from *Connection, body *wire.Request
 	return out, pending, err
 }
 
-// endUnlessPending counts the end of a call, unless it is pending.
+// releaseUnlessPending frees the call's in-flight slot if the call is complete.
 func (r *Runner) releaseUnlessPending(pending *Pending) {
 	if pending.Finish == nil {
 		r.load.release()
@@ -212,7 +229,8 @@ func (r *Runner) lockRequest(body *wire.Request) (holdfast.LockRequest, error) {
 	return req, nil
 }
 
-// lockStarted answers a lock, or returns a Pending for its next step.
+// lockStarted handles the result of one step of a lock request. It appends the grant to out, or
+// returns a Pending for the next step.
 func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lock storeapi.Call[holdfast.Grant], err error) ([]byte, Pending, error) {
 	switch {
 	case err != nil:
@@ -246,7 +264,8 @@ func (r *Runner) lockStep(call lockCall, next func(context.Context) (storeapi.Ca
 	}
 }
 
-// wait waits for the grant until the server stops, and for no longer than Limits.Wait.
+// wait blocks until the queued request req is granted or fails. It gives up when the server stops,
+// and after Limits.Wait unless the request arrived on a stream.
 func (r *Runner) wait(
 	ctx context.Context, from *Connection, req holdfast.LockRequest, wait func(context.Context) (holdfast.Grant, error),
 ) (holdfast.Grant, error) {
@@ -262,7 +281,7 @@ func (r *Runner) wait(
 	limited, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	defer time.AfterFunc(limit, func() {
-		end(storeapi.ErrMayReconnect) // so that the queue position is reserved, as for a client whose server is gone
+		end(storeapi.ErrMayReconnect) // this cause makes the store reserve the queue position
 	}).Stop()
 	grant, err := wait(limited)
 	if errors.Is(err, storeapi.ErrMayReconnect) && context.Cause(ctx) != storeapi.ErrMayReconnect {
@@ -271,13 +290,14 @@ func (r *Runner) wait(
 	return grant, err
 }
 
-// conflicts returns the blockers of a request: the holds on its keys, and the waiters ahead of it, that conflict with it.
+// conflicts returns the blockers of req: the conflicting holds on its keys, and the conflicting
+// waiters ahead of it in the queue.
 func (r *Runner) conflicts(ctx context.Context, req holdfast.LockRequest) []holdfast.Blocker {
 	blockers := []holdfast.Blocker{}
 	for _, ask := range req.Keys {
 		lock, err := r.Trusted.Get(ctx, ask.Key)
 		if err != nil {
-			break // the answer is "locked" all the same
+			break // the blockers are informational; the response is still "locked"
 		}
 		shares := func(mode holdfast.Mode) bool {
 			return ask.Mode == holdfast.Shared && ask.Limit == 0 && mode == holdfast.Shared
@@ -329,7 +349,8 @@ func (r *Runner) unlock(ctx context.Context, from *Connection, body *wire.Reques
 	}}, nil
 }
 
-// lasting returns the context of an unlock, which is carried out once it has arrived: many clients close the connection at once.
+// detach returns a context for an unlock that is never cancelled. An unlock must take effect once
+// it has arrived, because many clients close the connection without waiting for the response.
 func detach(ctx context.Context) context.Context {
 	if ctx.Done() == nil {
 		return ctx
@@ -384,7 +405,8 @@ func (r *Runner) check(ctx context.Context, body *wire.Request, out []byte) ([]b
 	return wire.AppendChecked(out, locked), nil
 }
 
-// checkKeys refuses too many keys, and keys that are too long. A key that is named twice counts once.
+// checkKeys returns an error if a request has too many distinct keys, or a key that is too long.
+// count is the number of keys in the request, and key returns the i-th one.
 func (l *Limits) checkKeys(count int, key func(i int) string) error {
 	if l.Keys > 0 && count > l.Keys {
 		different := map[string]bool{}

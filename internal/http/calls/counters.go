@@ -8,11 +8,11 @@ import (
 	"holdfast/internal/wire"
 )
 
-// The outcomes of requests, in addition to the codes of refusals.
+// Values of the outcome label in metrics, in addition to the error codes.
 const (
 	OutcomeOK           = "ok"
-	OutcomeDisconnected = "gone"  // the client closed the connection, or the answer is incomplete
-	outcomeOther        = "other" // a code that this version does not know, from a leader of another version
+	OutcomeDisconnected = "gone"  // the client disconnected, or the response is incomplete
+	outcomeOther        = "other" // an unknown error code, from a leader that runs another version
 )
 
 var outcomes = []string{
@@ -24,13 +24,13 @@ var outcomes = []string{
 	string(holdfast.CodeUnavailable),
 }
 
-// The operations of requests, in addition to the values of operationId in openapi.yaml.
+// Values of the operation label in metrics, in addition to the operationIds in openapi.yaml.
 const (
-	operationWait = "lock_wait" // a lock with a wait: how long it takes depends on other owners
-	OperationNone = "none"      // refused before a route was found
+	operationWait = "lock_wait" // a lock request with a wait, whose latency depends on other owners
+	OperationNone = "none"      // a request that was rejected before it matched a route
 )
 
-// Operation returns the name of a call in metrics.
+// Operation returns the operation label of a call in metrics.
 func Operation(body *wire.Request) string {
 	if body.Op == wire.OpLock && body.Wait > 0 {
 		return operationWait
@@ -38,14 +38,15 @@ func Operation(body *wire.Request) string {
 	return body.Op.String()
 }
 
+// Counters records request latencies by operation and outcome. It is safe for concurrent use.
 type Counters struct{ stats.Outcomes }
 
-// NewCounters returns counters for these operations, and for the two above.
+// NewCounters returns Counters for the given operations, plus operationWait and OperationNone.
 func NewCounters(operations ...string) *Counters {
 	return &Counters{stats.NewOutcomes(append(operations, operationWait, OperationNone), outcomes)}
 }
 
-// Count counts a request. The counters must know its operation.
+// Count records a request and its latency. operation must be one that NewCounters registered.
 func (c *Counters) Count(operation, outcome string, took time.Duration) {
 	h, known := c.Outcomes[operation][outcome]
 	if !known {

@@ -7,13 +7,14 @@ import (
 	"holdfast"
 )
 
-// Failure logs an unexpected error of a request, and returns the refusal for the client. id is the id of the request, or empty.
+// LogFailure logs an unexpected error from a request, and returns the error to send to the client.
+// id is the request ID, and may be empty.
 func LogFailure(log *slog.Logger, id, method, path string, err error) *holdfast.Error {
 	log.Error("a request failed", "request_id", id, "method", method, "path", path, "error", err)
 	return internalError(err)
 }
 
-// Panicked does the same for a request that has panicked with value.
+// LogPanic is like LogFailure for a request that panicked with value. It also logs the stack.
 func LogPanic(log *slog.Logger, id, method, path string, value any) *holdfast.Error {
 	log.Error("a request panicked",
 		"request_id", id, "method", method, "path", path, "panic", value, "stack", string(debug.Stack()))

@@ -7,15 +7,19 @@ import (
 	"holdfast/internal/wire"
 )
 
-// load counts the calls in flight, including locks that wait. Near the limit it first refuses the calls that would take longest,
-// and last those that free resources: locks with a wait from three quarters of the limit on, other locks and checks from seven
-// eighths, unlocks and extensions only at the limit.
+// loadShedder counts the calls in flight, including waiting lock requests, and rejects calls under
+// overload. It sheds the slowest calls first, and the calls that keep or free locks last:
+//
+//   - lock requests with a wait at 75% of the limit;
+//   - other lock requests and checks at 87.5%;
+//   - unlocks and extensions at 100%.
 type loadShedder struct {
-	limit    int64 // zero for none
+	limit    int64 // zero means no limit
 	inFlight atomic.Int64
 }
 
-// begin counts a call if there is room for it, and reports whether there is. If so, end must be called after it.
+// tryAcquire takes an in-flight slot for a call, and reports whether one was available. If so, the
+// caller must call release when the call completes.
 func (l *loadShedder) tryAcquire(op wire.Op, wait time.Duration) bool {
 	if l.limit == 0 {
 		return true
@@ -30,7 +34,7 @@ func (l *loadShedder) tryAcquire(op wire.Op, wait time.Duration) bool {
 	for {
 		now := l.inFlight.Load()
 		if now >= room {
-			return false // refused calls never count, not even for a moment
+			return false // a rejected call never occupies a slot, even briefly
 		}
 		if l.inFlight.CompareAndSwap(now, now+1) {
 			return true

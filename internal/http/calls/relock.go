@@ -16,35 +16,36 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// An owner that locks a key that it already holds gets the same version (rule 4). Suppose that it
-// has sent an unlock, received no response, and locks again over another connection. If this relock
-// overtakes the unlock inside the server, the unlock ends the hold that the relock has confirmed.
+// A relock is a lock request for a key that its owner already holds. It returns the existing
+// version (rule 4). Suppose that an owner sends an unlock, receives no response, and locks the key
+// again over another connection. If the relock overtakes the unlock inside the server, the unlock
+// then releases the hold that the relock has just confirmed.
 //
-// So the response to a relock is withheld until every unlock that reached the server before it has
-// been applied. If one of them may have ended one of its holds, the lock request is applied again,
-// which puts it after the unlock. No unlock is ever dropped.
+// To prevent this, the response to a relock is withheld until every unlock that reached the server
+// before it has been applied. If one of those unlocks may have released one of its holds, the lock
+// request is applied again, which orders it after the unlock. No unlock is ever dropped.
 //
-// A grant of new holds needs none of this: no unlock can name a version that no client knows yet.
-// Versions only grow, so a grant is new if its versions are higher than all that this server had
-// returned when the request began.
+// A grant of new holds skips this check, because no unlock can name a version that no client knows
+// yet. Versions only increase, so a grant is new if its versions are higher than any that this
+// server had returned when the request started.
 
 // lockCall is a lock request in progress.
 type lockCall struct {
 	holdfast.LockRequest
-	from *Connection // nil unless the call came on a stream
+	from *Connection // nil unless the call arrived on a stream
 	bind bool
 
 	waitEnd  time.Time // when Wait runs out; zero if the request does not wait
-	returned uint64    // returnedVersions.highest when the call began
-	unlocks  uint64    // unlockLog.now when the call began
+	returned uint64    // returnedVersions.highest when the call started
+	unlocks  uint64    // unlockLog.now when the call started
 }
 
-// returnedVersions knows a bound on the versions that clients may have learned from this server or
-// from its previous process.
+// returnedVersions maintains an upper bound on the versions that clients may have received from
+// this server, including before its last restart.
 type returnedVersions struct {
 	started time.Time
 	newest  atomic.Uint64
-	current atomic.Bool // newest is the version of a hold that was granted after started
+	current atomic.Bool // set once newest covers a grant made after started
 }
 
 func (v *returnedVersions) highest() uint64 {
@@ -54,7 +55,7 @@ func (v *returnedVersions) highest() uint64 {
 	return v.newest.Load()
 }
 
-// add must be called before tokens are sent to a client.
+// add raises the bound to cover tokens. It must be called before they are sent to a client.
 func (v *returnedVersions) add(tokens []holdfast.Token) {
 	for _, token := range tokens {
 		newest := v.newest.Load()
@@ -64,29 +65,30 @@ func (v *returnedVersions) add(tokens []holdfast.Token) {
 	}
 }
 
-// unlockLog records recent unlocks in a fixed amount of memory. Holds share its slots by hash, so it
-// may report an unlock that did not happen, but it never misses one.
+// unlockLog records recent unlocks in a fixed amount of memory. Holds are hashed to slots, so a
+// lookup can return a false positive but never a false negative.
 type unlockLog struct {
-	clock atomic.Uint64 // advances when an unlock begins or ends
+	clock atomic.Uint64 // logical clock; advances when an unlock starts or finishes
 	slots [1 << 12]unlockSlot
 }
 
 type unlockSlot struct {
 	mu       sync.Mutex
 	inFlight int
-	ended    uint64 // the clock when an unlock last ended
+	ended    uint64 // clock value when an unlock last finished
 
-	// The unlock that began last.
+	// These fields describe the most recently started unlock.
 	began  uint64
 	name   latch.Name
-	stream uint64 // the ID of its Connection; zero if it has none
+	stream uint64 // ID of its Connection, or zero if it had none
 }
 
 func (l *unlockLog) now() uint64 { return l.clock.Load() }
 
 func (l *unlockLog) slot(name latch.Name) *unlockSlot { return &l.slots[name%latch.Name(len(l.slots))] }
 
-// begin must be called before an unlock is passed to the store, and end after it has returned.
+// begin records the start of an unlock. It must be called before the unlock is passed to the store,
+// and end must be called after the store returns.
 func (l *unlockLog) begin(from *Connection, uid string, tokens []holdfast.Token) {
 	now := l.clock.Add(1)
 	for _, token := range tokens {
@@ -110,9 +112,9 @@ func (l *unlockLog) end(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// overlaps reports whether an unlock of one of the holds of call may have taken effect since the
-// call began, and whether such an unlock may still be in flight. It ignores a hold that the client
-// has unlocked later on the same stream: that order is intended.
+// overlaps reports whether an unlock of one of call's holds may have taken effect since call
+// started, and whether such an unlock may still be in flight. It ignores an unlock that the client
+// sent after call on the same stream, because the client intended that order.
 func (l *unlockLog) overlaps(call *lockCall) (overlaps, inFlight bool) {
 	for _, ask := range call.Keys {
 		name := latch.NameOf(call.UID, ask.Key)
@@ -128,41 +130,41 @@ func (l *unlockLog) overlaps(call *lockCall) (overlaps, inFlight bool) {
 	return overlaps, inFlight
 }
 
-// mayBeRelock reports whether a client may have known one of the tokens before call began.
+// mayBeRelock reports whether a client may have known one of the tokens before call started.
 func (call *lockCall) mayBeRelock(tokens []holdfast.Token) bool {
 	return slices.ContainsFunc(tokens, func(token holdfast.Token) bool { return token.Version <= call.returned })
 }
 
-// confirmStep returns the last Step of a lock whose grant may be a relock.
+// confirmStep returns the final Step of a lock request whose grant may be a relock.
 func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, from *arrival.Conn) Step {
-	call.returned = 0 // the result of confirm needs no confirmation
+	call.returned = 0 // prevents the result of confirm from being confirmed again
 	return r.lockStep(call, func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
 		confirmed, err := r.confirm(ctx, &call, grant, from)
 		return storeapi.Call[holdfast.Grant]{Result: confirmed}, err
 	})
 }
 
-// confirm returns grant if no earlier unlock can end its holds, and the wait for that knowledge has
-// used little of their TTL. Otherwise it applies the lock request again, after these unlocks, and
-// returns the new result.
+// confirm waits until the unlocks that arrived before call have been handled. It returns grant if
+// none of them can have released its holds and the wait used little of their TTL. Otherwise it
+// applies the lock request again, after those unlocks, and returns the new result.
 func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Grant, from *arrival.Conn) (holdfast.Grant, error) {
 	granted := monotonic.Now()
-	latch.FromContext(ctx).Release() // the store would make the unlocks wait for this call
+	latch.FromContext(ctx).Release() // otherwise the store would make the unlocks wait for this call
 	r.learnVersions(ctx, grant.Tokens[0])
 	from.WaitAll()
 	overlaps, inFlight := r.unlocks.overlaps(call)
-	stale := time.Since(granted) > grant.Exp/10 // more than clients keep in reserve; the holds may have expired
+	stale := time.Since(granted) > grant.Exp/10 // exceeds the safety margin of the clients
 	if !overlaps && !stale {
 		return grant, nil
 	}
-	// After this wait, an unlock that is still in flight has at least its place in the store's order.
+	// After this wait, any unlock that is still in flight has at least been ordered by the store.
 	for pause := time.Millisecond; inFlight && pause < arrival.Patience && timing.Sleep(ctx, pause); pause *= 2 {
 		_, inFlight = r.unlocks.overlaps(call)
 	}
 	req := call.LockRequest
 	req.Wait = 0 // the request must not wait while it holds some keys of the first grant
 	again, err := r.service.Lock(ctx, req)
-	r.Revoke(call.UID, grant.Tokens) // spares the holds that the second grant contains
+	r.Revoke(call.UID, grant.Tokens) // keeps the holds that the second grant contains
 	req.Wait = time.Until(call.waitEnd).Truncate(time.Millisecond)
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked && req.Wait > 0 {
 		again, err = r.wait(ctx, call.from, req, func(ctx context.Context) (holdfast.Grant, error) { return r.service.Lock(ctx, req) })
@@ -173,8 +175,9 @@ func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Gra
 	return again, err
 }
 
-// learnVersions finds out whether a hold was granted after this server started. Until one was, any
-// grant may be a relock of a hold from before the start.
+// learnVersions marks r.versions as current if the hold named by token was granted after this
+// server started. Until the server has seen such a hold, it must treat every grant as a possible
+// relock of a hold from before the restart.
 func (r *Runner) learnVersions(ctx context.Context, token holdfast.Token) {
 	if r.versions.current.Load() {
 		return

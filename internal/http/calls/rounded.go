@@ -9,10 +9,13 @@ import (
 	"holdfast/internal/wire"
 )
 
-// checkRounded refuses a request with a version that its client has rounded, before the request changes anything. A version
-// that looks rounded may be real, since one in a hundred ends in 00: then its token names a present or past hold.
-// known reports whether it names a past one, and is called only if it names no present one. If the owner holds the key with another
-// version, that is the one it means, even if an earlier one was equal to the rounded one.
+// checkRounded rejects a request, before it has any effect, if the client appears to have rounded
+// one of its versions, for example by treating it as a floating-point number.
+//
+// A version that looks rounded may be genuine, since one in a hundred ends in 00. It is accepted if
+// it matches the owner's current hold on the key, or if the owner has no such hold and known
+// reports that it matches a past one. If the owner holds the key with a different version, the
+// client meant that version, even if an earlier hold happened to match the rounded value.
 func (r *Runner) checkRounded(
 	ctx context.Context, body *wire.Request, known func(ctx context.Context, uid string, token holdfast.Token) (bool, error),
 ) error {
@@ -38,14 +41,17 @@ func (r *Runner) checkRounded(
 	return nil
 }
 
-// wasUnlocked reports whether the uid has unlocked a token before. The call to the service also checks the rights of the caller.
+// wasUnlocked reports whether uid has already unlocked token. It goes through r.service, and so
+// also checks the caller's permissions.
 func (r *Runner) wasUnlocked(ctx context.Context, uid string, token holdfast.Token) (bool, error) {
 	var returned []holdfast.Token
 	_, err := r.service.Unlock(ctx, holdfast.UnlockRequest{UID: uid, Tokens: []holdfast.Token{token}, Returned: &returned})
 	return len(returned) > 0, err
 }
 
-// neverKnown is for an extension, to which past holds do not matter. The call to the service checks the rights of the caller.
+// authorizeExtend is the known function of checkRounded for extensions. It always returns false,
+// because a past hold cannot be extended. It calls r.service only to check the caller's
+// permissions.
 func (r *Runner) authorizeExtend(ctx context.Context, uid string, token holdfast.Token) (bool, error) {
 	_, err := r.service.Extend(ctx, holdfast.ExtendRequest{UID: uid, Tokens: []holdfast.Token{token}, Exp: time.Millisecond})
 	return false, err

@@ -12,23 +12,25 @@ import (
 )
 
 // A lock request may have to wait for the unlocks that arrived before it; see package calls.
-// Package arrival tracks input until the connection is read again. But net/http reads again before
-// a request has been handled, and over HTTP/2 even before its handler has started. The code in this
-// file pins the input during that time.
+// Package arrival considers input handled as soon as its connection is read again. But net/http
+// reads again before a request has been handled, and over HTTP/2 even before its handler has
+// started. The code in this file pins the input during that time, so that it still counts as
+// unhandled.
 
 // NewTracker returns a tracker for the listeners of a Server.
 func NewTracker() *arrival.Tracker {
-	return arrival.NewTracker(arrival.Options{Span: 1 << 20}) // more than the largest valid unlock
+	return arrival.NewTracker(arrival.Options{Span: 1 << 20}) // exceeds the largest valid unlock
 }
 
-// Arrivals returns the tracked connection of the request of ctx, or nil if it is not tracked.
+// Arrivals returns the connection that carried the request of ctx, or nil if that connection is not
+// tracked.
 func Arrivals(ctx context.Context) *arrival.Conn {
 	c, _ := ctx.Value(connKey{}).(net.Conn)
 	return arrival.Of(c)
 }
 
-// pinUnlock must be called first by the handler of each request. If r is an unlock, it returns a
-// pin that the caller must release when the request has been handled.
+// pinUnlock must be called at the start of handling every request. If r is an unlock, it returns a
+// pin that the caller must release once the request has been handled. Otherwise it returns nil.
 func pinUnlock(r *http.Request) *arrival.Pin {
 	c, ok := r.Context().Value(connKey{}).(*conn)
 	if !ok || c.arrivals == nil {
@@ -44,7 +46,7 @@ func pinUnlock(r *http.Request) *arrival.Pin {
 	return nil
 }
 
-// pinKey is the context key of the result of pinUnlock.
+// pinKey is the context key for the pin that pinUnlock returned.
 type pinKey struct{}
 
 // Dismiss declares that r will be rejected, so that no lock request waits for it. The handler must
@@ -56,7 +58,7 @@ func Dismiss(r *http.Request) (done func()) {
 		return func() {}
 	}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
-		c.unpinReadAhead() // the watch of the previous request may have read this one
+		c.unpinReadAhead() // the background read may have read this request ahead
 	}
 	arrivals := Arrivals(r.Context())
 	arrivals.Suspend()
@@ -66,27 +68,28 @@ func Dismiss(r *http.Request) (done func()) {
 // The layout of HTTP/2 frames (RFC 9113, section 4.1).
 const (
 	frameHeaderSize = 9
-	frameHeaders    = 0x1 // the type of the frame that opens a stream
+	frameHeaders    = 0x1 // type of the HEADERS frame, which opens a stream
 )
 
-// newStreams pins the input of an HTTP/2 connection while net/http has read the beginning of a
-// request whose handler has not started. net/http has no hook for that moment, so newStreams finds
-// the frames that open streams in the bytes that net/http reads.
+// newStreams pins the input of an HTTP/2 connection from the moment net/http reads the start of a
+// request until its handler starts. net/http has no hook for that moment, so newStreams scans the
+// incoming bytes for the frames that open streams.
 //
 // A request that net/http rejects itself never reaches a handler. Its pin is cancelled after
 // [arrival.Patience].
 type newStreams struct {
-	// Only the goroutine that reads uses these fields.
+	// These fields are used only by the reading goroutine.
 	header  []byte // the part of the current frame header that has been read
-	payload int    // the bytes of the current frame that have not been read
+	payload int    // unread bytes in the payload of the current frame
 	newest  uint32 // the highest stream ID so far
 
 	mu      sync.Mutex
 	pending int          // streams whose handlers have not started
-	pin     *arrival.Pin // of the oldest of them
+	pin     *arrival.Pin // pins the oldest pending stream
 }
 
-// scan must be called with all bytes after the connection preface, before net/http gets them.
+// scan looks for new streams in input. It must see every byte after the connection preface, before
+// net/http does.
 func (s *newStreams) scan(from *arrival.Conn, input []byte) {
 	for len(input) > 0 {
 		skipped := min(s.payload, len(input))
@@ -118,7 +121,8 @@ func (s *newStreams) opened(from *arrival.Conn) {
 	s.pending++
 }
 
-// started counts a handler that has started. If keep is set, it returns a pin for its request.
+// started records that a handler has started. If keep is true, it returns a pin for the handler's
+// request.
 func (s *newStreams) started(keep bool) *arrival.Pin {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +137,8 @@ func (s *newStreams) started(keep bool) *arrival.Pin {
 	return kept
 }
 
-// close must be called when the connection is closed. Handlers may still start after that.
+// close must be called when the connection is closed. It releases the pin after a delay, because
+// handlers may still start.
 func (s *newStreams) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

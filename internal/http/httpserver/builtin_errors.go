@@ -10,14 +10,17 @@ import (
 	"holdfast/internal/wire"
 )
 
-// A malformed request, or one with too large a header, never reaches a Handler: net/http refuses it by itself, in plain text. It
-// does so in one write to the connection, and conn replaces that text by JSON, like that of all other refusals.
+// A request that is malformed or has an oversized header never reaches a Handler: net/http rejects
+// it with a built-in plain-text response. It sends that response in a single write, which conn
+// replaces with JSON so that all error responses have the same format.
 
-// ownHeader is in every refusal that net/http writes by itself. An answer of a Handler has a Date as well.
+// builtinErrorHeader is the header block of net/http's built-in error responses. A response from a
+// Handler differs, because it also has a Date header.
 var builtinErrorHeader = []byte("\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n")
 
-// ownRefusal returns the status of p if p is a refusal by net/http itself, and zero otherwise. It compares the whole of p: a
-// later part of an answer can begin with any text that a client has put into a note.
+// builtinErrorStatus returns the status code of p if p is one of net/http's built-in error
+// responses, and zero otherwise. It matches all of p instead of a prefix, because a later write of
+// a long response can start with arbitrary text from a client's note.
 func builtinErrorStatus(p []byte) int {
 	const line = "HTTP/1.1 400 "
 	if len(p) < len(line) || string(p[:7]) != "HTTP/1." {
@@ -32,7 +35,8 @@ func builtinErrorStatus(p []byte) int {
 	switch body, own := bytes.CutPrefix(rest, builtinErrorHeader); {
 	case own && (bytes.Equal(body, reason) || string(body) == "Unsupported transfer encoding"):
 		return status
-	// net/http refuses an Expect header that it does not support without a body. No Handler answers with this status.
+	// net/http rejects an unsupported Expect header with an empty body. No Handler uses this
+	// status.
 	case string(reason) == "417 Expectation Failed" && bytes.Index(rest, endOfHeader) == len(rest)-len(endOfHeader):
 		return status
 	}

@@ -6,12 +6,15 @@ import (
 	"strings"
 )
 
-// A request may have both a Content-Length and a chunked body. A proxy may believe the length, and then what follows the last
-// chunk is part of the body for the proxy, and another request for this server (request smuggling). Such a connection must be
-// closed (RFC 9112, section 6.1). net/http removes the length, so it is looked up in what the client has sent.
+// A request can have both a Content-Length header and a chunked body. If a proxy trusts the length,
+// it treats the bytes after the last chunk as part of the body, while this server reads them as
+// another request (request smuggling). Such a connection must be closed (RFC 9112, section 6.1).
+// net/http removes the Content-Length header from these requests, so this file inspects the raw
+// bytes instead.
 
-// HasOnlyChunks reports whether the request of ctx, whose body is chunked, says so plainly and has no Content-Length. It must be called
-// before the body is read. In doubt it returns false.
+// IsUnambiguouslyChunked reports whether the chunked request of ctx has the exact header
+// "Transfer-Encoding: chunked" and no Content-Length. It returns false if it cannot tell. It must
+// be called before the body is read.
 func IsUnambiguouslyChunked(ctx context.Context, method string) bool {
 	c, ok := ctx.Value(connKey{}).(*conn)
 	if !ok {
@@ -20,6 +23,6 @@ func IsUnambiguouslyChunked(ctx context.Context, method string) bool {
 	header, _, complete := bytes.Cut(c.lastRead, endOfHeader)
 	lines := strings.ToLower(string(header)) + "\r\n"
 	return complete && bytes.HasPrefix(header, []byte(method+" ")) &&
-		strings.Contains(lines, "\r\ntransfer-encoding: chunked\r\n") && // written in any other way, a proxy may not know it
+		strings.Contains(lines, "\r\ntransfer-encoding: chunked\r\n") && // a proxy may miss other spellings
 		!strings.Contains(lines, "content-length")
 }

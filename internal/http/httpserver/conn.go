@@ -15,13 +15,13 @@ import (
 	"holdfast/internal/platform/hangup"
 )
 
-// WriteTimeout is how long a write may wait for a client that does not read, before
-// the connection is closed. It may take up to twice as long.
+// WriteTimeout is how long a write may block on a client that does not read before the connection
+// is closed. The actual limit is between one and two times this value.
 const WriteTimeout = 40 * time.Second
 
 type listener struct {
 	net.Listener
-	maxHeaderBytes int // the maximum size of the header of a request in bytes
+	maxHeaderBytes int // limit on the size of a request header
 	closing        *sync.WaitGroup
 }
 
@@ -33,45 +33,46 @@ func (l listener) Accept() (net.Conn, error) {
 	return &conn{Conn: accepted, maxHeaderBytes: l.maxHeaderBytes, closing: l.closing, arrivals: arrival.Of(accepted)}, nil
 }
 
-// conn is a connection of an HTTP server. It does five things for net/http:
+// conn wraps a client connection to add five things that net/http lacks:
 //
-//   - It notices a client that closes the connection while its request runs, even if
-//     the client has sent more data before; see watch.
+//   - It detects a client that disconnects while its request is running, even if the client has
+//     sent more data first; see backgroundRead.
 //   - It closes the connection of a client that does not read; see write.
-//   - It turns net/http's own refusals into JSON; see refusal.go.
-//   - It finds out whether the client has received an answer; see unread.go.
-//   - It tracks requests that have been read but not handled; see arrival.go.
+//   - It converts net/http's built-in error responses to JSON; see builtin_errors.go.
+//   - It determines whether the client has received a grant; see undelivered.go.
+//   - It tracks requests that have been read but not yet handled; see arrival.go.
 //
-// One goroutine at a time may read, and one may write. Code that hijacks the
-// connection, and sets write deadlines, must use the inner Conn.
+// At most one goroutine may read and one may write at a time. Code that hijacks the connection and
+// sets write deadlines must use the inner Conn.
 type conn struct {
 	net.Conn
 	hangup.Counter
 
-	maxHeaderBytes   int         // the maximum size of the header of a request in bytes
-	hasWriteDeadline bool        // a write deadline is set; it may have passed
-	hasReadDeadline  atomic.Bool // a read deadline is set
-	failed           atomic.Bool // the connection has failed: the client did not close it
-	readAhead        []byte      // data that watch has read, for the reads to come
-	lastRead         []byte      // what the last Read has returned, in the buffer of net/http; see chunked.go
-	http2            atomic.Bool // the client speaks HTTP/2
+	maxHeaderBytes   int         // limit on the size of a request header
+	hasWriteDeadline bool        // the deadline may already have passed
+	hasReadDeadline  atomic.Bool // false while net/http does its background read
+	failed           atomic.Bool // a read failed other than by EOF or a timeout
+	readAhead        []byte      // data buffered by backgroundRead for later reads
+	lastRead         []byte      // aliases net/http's buffer; see chunked.go
+	http2            atomic.Bool // the client uses HTTP/2
 
-	tlsState *tls.ConnectionState // of a connection that speaks HTTP/2 over TLS; otherwise nil
+	tlsState *tls.ConnectionState // set only for HTTP/2 over TLS
 
-	arrivals     *arrival.Conn               // nil if the connection is not tracked, and for the conn below TLS
-	readAheadPin atomic.Pointer[arrival.Pin] // of the data in ahead
+	arrivals     *arrival.Conn               // nil if not tracked, and for the conn below TLS
+	readAheadPin atomic.Pointer[arrival.Pin] // pins the data in readAhead
 	streams      newStreams
 
 	tracker grantTracker
-	closing *sync.WaitGroup // of Close; nil for the conn below TLS, which has no answers
+	closing *sync.WaitGroup // counts deferred closes; nil for the conn below TLS
 }
 
-// maxAhead limits the bytes that a connection reads ahead while its request runs.
+// maxReadAhead is the maximum number of bytes that a connection buffers while a request is running.
 const maxReadAhead = 16 << 10
 
-// Read reads what watch has read ahead, and then from the inner Conn.
+// Read returns the data that backgroundRead has buffered, and then reads from the inner Conn.
 func (c *conn) Read(p []byte) (int, error) {
-	if len(p) == 1 && !c.hasReadDeadline.Load() && !c.http2.Load() { // the background read: all others have a deadline, or more room
+	// Only net/http's background read asks for a single byte without a deadline.
+	if len(p) == 1 && !c.hasReadDeadline.Load() && !c.http2.Load() {
 		return c.backgroundRead(p)
 	}
 	if len(c.readAhead) > 0 {
@@ -86,12 +87,14 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// http2Preface begins the connection of a client that speaks HTTP/2 without TLS, such as Cloud Run with --use-http2, and Kubernetes for a
-// port with the protocol kubernetes.io/h2c. net/http reads it alone.
+// http2Preface is the first thing that an HTTP/2 client sends. net/http consumes it in a read of
+// its own. Besides clients with TLS, Cloud Run with --use-http2 and Kubernetes ports with the
+// protocol kubernetes.io/h2c use HTTP/2, unencrypted.
 const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-// noteRecent sets recent. If net/http needs several reads for a header, as for the first one of a connection, they follow each other
-// in its buffer.
+// recordRead sets c.lastRead, and detects HTTP/2. net/http may need several reads for one header,
+// for example for the first request on a connection. Those reads are adjacent in its buffer, and
+// recordRead joins them.
 func (c *conn) recordRead(read []byte) {
 	if n := len(c.lastRead); n < cap(c.lastRead) && len(read) > 0 && &c.lastRead[:n+1][n] == &read[0] {
 		read = c.lastRead[:n+len(read)]
@@ -102,9 +105,10 @@ func (c *conn) recordRead(read []byte) {
 	}
 }
 
-// watch is the read with which net/http notices, while a request runs, that the client has closed the connection. net/http reads
-// only one byte: if the client has sent anything after its request, such as the next one, a later close would go unnoticed. So
-// watch goes on reading, and keeps up to maxAhead bytes. net/http ends it with a deadline in the past.
+// backgroundRead implements the read that net/http uses to detect a disconnect while a request is
+// running. net/http reads only one byte, so it would miss the disconnect of a client that first
+// sends more data, such as its next request. backgroundRead therefore keeps reading, and buffers up
+// to maxReadAhead bytes. net/http interrupts it by setting a deadline in the past.
 func (c *conn) backgroundRead(p []byte) (int, error) {
 	if len(c.readAhead) == 0 {
 		c.unpinReadAhead()
@@ -127,10 +131,10 @@ func (c *conn) backgroundRead(p []byte) (int, error) {
 	return c.takeReadAhead(p), nil
 }
 
-// unpinAhead must be called when net/http has dealt with the data that watch has read.
+// unpinReadAhead must be called once net/http has handled the data that backgroundRead buffered.
 func (c *conn) unpinReadAhead() { c.readAheadPin.Swap(nil).Release() }
 
-// take moves data that was read ahead to p.
+// takeReadAhead moves buffered data to p, and returns the number of bytes moved.
 func (c *conn) takeReadAhead(p []byte) int {
 	n := copy(p, c.readAhead)
 	if c.readAhead = c.readAhead[n:]; len(c.readAhead) == 0 {
@@ -148,13 +152,14 @@ func (c *conn) read(p []byte) (int, error) {
 	return n, err
 }
 
-// SetReadDeadline sets the deadline of the running read, and of those to come.
+// SetReadDeadline sets the deadline for current and future reads.
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.hasReadDeadline.Store(!t.IsZero())
 	return c.Conn.SetReadDeadline(t)
 }
 
-// Write writes p. If p is a refusal by net/http itself, it writes that in JSON.
+// Write writes p. If p is one of net/http's built-in error responses, Write sends the JSON
+// equivalent instead.
 func (c *conn) Write(p []byte) (int, error) {
 	status := builtinErrorStatus(p)
 	if status == 0 {
@@ -166,9 +171,9 @@ func (c *conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// write writes p within WriteTimeout, so that a client that does not read cannot occupy a goroutine for ever. Setting a deadline
-// for each write would cost more than most writes. So the deadline of an earlier write stays, and when it has passed this write
-// gets a new one.
+// write writes p with a timeout, so that a client that does not read cannot block a goroutine
+// forever. Setting a deadline costs more than a typical write, so write reuses the previous
+// deadline, and retries once with a new one if it expires.
 func (c *conn) write(p []byte) (int, error) {
 	if !c.hasWriteDeadline {
 		if err := c.renewWriteDeadline(); err != nil {
@@ -199,16 +204,19 @@ func (c *conn) renewWriteDeadline() error {
 	return c.Conn.SetWriteDeadline(time.Now().Add(WriteTimeout))
 }
 
-// SetWriteDeadline does nothing: write sets the deadlines. net/http calls it after every request.
+// SetWriteDeadline does nothing, because write manages the deadlines. net/http calls it after every
+// request.
 func (c *conn) SetWriteDeadline(time.Time) error { return nil }
 
 // SetDeadline sets the read deadline only.
 func (c *conn) SetDeadline(t time.Time) error { return c.SetReadDeadline(t) }
 
-// CloseWrite closes the server's side of the connection. net/http does so after a refusal, to give the client time to read it.
+// CloseWrite shuts down the writing side of the connection. net/http calls it after an error
+// response, to give the client time to read that response.
 func (c *conn) CloseWrite() error { return CloseWrite(c.Conn) }
 
-// CloseWrite closes the server's side of a connection, if its type supports that.
+// CloseWrite shuts down the writing side of c. It returns errors.ErrUnsupported if c does not
+// support half-closing.
 func CloseWrite(c net.Conn) error {
 	half, ok := c.(interface{ CloseWrite() error })
 	if !ok {
@@ -226,8 +234,9 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// UntilLost returns a context that ends with ctx, the context of a request. Its cause is lost if the connection has failed, and
-// that of ctx if the client has closed it. The function releases the context.
+// WithFailureCause returns a context that is cancelled when the request context ctx is. Its cause
+// is lost if the connection failed, and the cause of ctx if the client closed it cleanly. The
+// caller must call the returned function to release the context's resources.
 func WithFailureCause(ctx context.Context, lost error) (context.Context, func()) {
 	c, ok := ctx.Value(connKey{}).(*conn)
 	if !ok {

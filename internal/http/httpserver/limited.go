@@ -12,16 +12,16 @@ import (
 	"holdfast/internal/wire"
 )
 
-// limitedListener counts connections. Those beyond the limits are accepted as well, but the server refuses most of their requests:
-// see serveWithinLimits.
+// limitedListener enforces the connection limits. It also accepts connections that exceed them, but
+// the server rejects most requests on those; see serveWithinLimits.
 type limitedListener struct {
 	net.Listener
 	server   *Server
 	overflow *overflowSet
-	logged   logs.Throttle // of refused connections
+	logged   logs.Throttle // throttles the warning about rejected connections
 }
 
-// limited wraps a listener if there is a limit on connections.
+// limited wraps l in a limitedListener if the server has connection limits.
 func (s *Server) limited(l net.Listener) net.Listener {
 	if s.connections == nil {
 		return l
@@ -44,12 +44,12 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	return l.overflow.add(accepted, exceeded), nil
 }
 
-// serveWithinLimits passes a request to the handler. It refuses those on a connection beyond the limits, except for health probes and
-// requests that extend or release holds.
+// serveWithinLimits passes a request to the handler. On a connection that exceeds the limits, it
+// rejects all requests except health probes, extensions and unlocks.
 func (s *Server) serveWithinLimits(w http.ResponseWriter, r *http.Request) {
 	c := overflowConnOf(r.Context())
 	if c != nil {
-		w.Header().Set("Connection", "close") // HTTP/2 ends the connection after this answer, too
+		w.Header().Set("Connection", "close") // this also closes an HTTP/2 connection
 	}
 	switch {
 	case c == nil || isProbe(r):
@@ -58,7 +58,8 @@ func (s *Server) serveWithinLimits(w http.ResponseWriter, r *http.Request) {
 		c.protect(extendOrUnlockTime)
 		s.handler.ServeHTTP(w, r)
 	default:
-		_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, DefaultHeaderBytes)) // otherwise curl does not read the answer
+		// Drain the body first, or curl will not read the response.
+		_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, DefaultHeaderBytes))
 		e := wire.OverLimit("connections: %s", c.exceeded)
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
@@ -68,21 +69,22 @@ func (s *Server) serveWithinLimits(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// isProbe reports whether a request is a health probe. HAProxy asks with OPTIONS by default.
+// isProbe reports whether r is a health probe. HAProxy uses OPTIONS by default.
 func isProbe(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions) &&
 		(r.URL.Path == "/healthz" || r.URL.Path == "/readyz")
 }
 
-// isAboutHolds reports whether a request extends or releases holds. It is answered, so that a full server costs no running job its lock.
+// isExtendOrUnlock reports whether r extends or releases holds. These requests are served even
+// above the limits, so that an overloaded server does not make running jobs lose their locks.
 func isExtendOrUnlock(r *http.Request) bool {
 	return r.Method == http.MethodPost && (r.URL.Path == "/extend" || r.URL.Path == "/unlock")
 }
 
-// limitedConn counts until it is closed.
+// limitedConn is a connection that counts toward a limit until it is closed.
 type limitedConn struct {
 	net.Conn
-	release func() // may be called more than once
+	release func() // idempotent
 }
 
 func (c *limitedConn) Close() error {
@@ -92,7 +94,8 @@ func (c *limitedConn) Close() error {
 
 func (c *limitedConn) CloseWrite() error { return CloseWrite(c.Conn) }
 
-// refusedConn returns the connection of the request of ctx if it is beyond the limits, and nil otherwise.
+// overflowConnOf returns the connection that carried the request of ctx if that connection exceeds
+// the limits, and nil otherwise.
 func overflowConnOf(ctx context.Context) *overflowConn {
 	for c := ctx.Value(connKey{}); c != nil; {
 		if r, ok := c.(*overflowConn); ok {

@@ -8,17 +8,18 @@ import (
 	"holdfast/internal/access/auth"
 )
 
-// Limiter limits how many connections are open, in all and from one address (see
-// auth.ClientNetwork). A nil Limiter allows any number.
+// Limiter limits the number of open connections, both in total and per client address (see
+// auth.ClientNetwork). It is safe for concurrent use. A nil Limiter allows any number.
 type Limiter struct {
-	maxTotal, maxPerAddress int // zero is no limit
+	maxTotal, maxPerAddress int // zero means no limit
 
 	mu         sync.Mutex
 	total      int
 	perAddress map[netip.Prefix]int
 }
 
-// NewLimiter returns a limiter; nil if there is nothing to limit. Zero is no limit.
+// NewLimiter returns a Limiter with the given limits, where zero means no limit. It returns nil if
+// both are zero.
 func NewLimiter(maxTotal, maxPerAddress int) *Limiter {
 	if maxTotal == 0 && maxPerAddress == 0 {
 		return nil
@@ -26,8 +27,9 @@ func NewLimiter(maxTotal, maxPerAddress int) *Limiter {
 	return &Limiter{maxTotal: maxTotal, maxPerAddress: maxPerAddress, perAddress: map[netip.Prefix]int{}}
 }
 
-// Enter counts a connection from an address, or says which limit it would exceed.
-// Leave must be called when the connection has ended.
+// Acquire counts a connection from the remote address from. On success, the caller must call
+// release when the connection closes. If the connection would exceed a limit, release is nil and
+// exceeded describes the limit.
 func (l *Limiter) Acquire(from string) (release func(), exceeded string) {
 	if l == nil {
 		return func() {}, ""
@@ -54,7 +56,8 @@ func (l *Limiter) Acquire(from string) (release func(), exceeded string) {
 	}), ""
 }
 
-// Enter counts a connection of another server in the limits of this one, as [Limiter.Enter] does.
+// AcquireConn counts a connection that was accepted elsewhere, such as on the Redis port, toward
+// the limits of s. See [Limiter.Acquire].
 func (s *Server) AcquireConn(from string) (release func(), exceeded string) {
 	return s.connections.Acquire(from)
 }

@@ -7,26 +7,26 @@ import (
 	"time"
 )
 
-// A server keeps at most maxRefusals connections open beyond its limits. It evicts one of them only
-// when a new connection needs the slot, and only after the connection has had the minimum time for
-// its current phase. Idle clients therefore make room quickly for health probes, while distant
-// clients have the time to renew their locks.
+// A server keeps up to maxOverflowConns connections open beyond its limits. It evicts one of them
+// only when a new connection needs the slot, and only after the connection has had the minimum time
+// for its current phase. Idle clients therefore make room quickly for health probes, while clients
+// with high latency still have time to renew their locks.
 const (
 	maxOverflowConns = 128
 
-	// refusalTime is the minimum time for a client to send its first bytes. These follow the TCP
-	// handshake immediately, however distant the client is.
+	// firstByteTime is the minimum time for a client to send its first bytes. They follow the TCP
+	// handshake immediately, regardless of latency.
 	firstByteTime = 100 * time.Millisecond
 
 	// handshakeTime is the minimum time, after the first bytes, to complete the TLS handshake or the
 	// request header.
 	handshakeTime = time.Second
 
-	// spareTime is the minimum time for a request that extends or releases holds.
+	// extendOrUnlockTime is the minimum time for a request that extends or releases holds.
 	extendOrUnlockTime = 5 * time.Second
 )
 
-// refusals is the set of open connections beyond the limits.
+// overflowSet is the set of open connections that exceed the limits.
 type overflowSet struct {
 	changed chan struct{} // wakes add after a removal or a change of protectedUntil
 
@@ -38,11 +38,11 @@ func newOverflowSet() *overflowSet {
 	return &overflowSet{changed: make(chan struct{}, 1)}
 }
 
-// refused is a connection beyond the limits.
+// overflowConn is a connection that exceeds the limits.
 type overflowConn struct {
 	limitedConn
 	set      *overflowSet
-	exceeded string // which limit it exceeds
+	exceeded string // describes the limit that the connection exceeds
 
 	firstRead      time.Time // when the first bytes arrived; only the reading goroutine uses it
 	protectedUntil time.Time // the connection is not evicted before this time; guarded by set.mu
@@ -60,7 +60,7 @@ func (r *overflowSet) add(c net.Conn, exceeded string) *overflowConn {
 	return added
 }
 
-// makeRoom returns when a slot is free.
+// makeRoom blocks until a slot is free, evicting a connection if necessary.
 func (r *overflowSet) makeRoom() {
 	for {
 		victim, wait := r.nextVictim()

@@ -1,5 +1,6 @@
-// Package httpserver accepts connections and reads HTTP requests from them, with or without TLS. It limits connections, headers
-// and time, refuses malformed HTTP in JSON, and shuts down gracefully. It knows no routes: a [Handler] answers the requests.
+// Package httpserver accepts connections and reads HTTP requests from them, with or without TLS. It
+// enforces connection limits, header limits and timeouts, rejects malformed requests with JSON
+// errors, and shuts down gracefully. Routing is left to a [Handler].
 package httpserver
 
 import (
@@ -19,53 +20,59 @@ import (
 )
 
 const (
-	// readTimeout is how long a client may take to send the header of a request, and the whole of it.
+	// readTimeout is the default of Limits.HeaderTimeout and Limits.RequestTimeout.
 	readTimeout = 10 * time.Second
 
-	// idleTimeout is how long a connection may carry no request.
+	// idleTimeout is how long a connection stays open between requests.
 	idleTimeout = 2 * time.Minute
 
-	// DefaultHeader is the default of Limits.Header.
+	// DefaultHeaderBytes is the default of Limits.HeaderBytes.
 	DefaultHeaderBytes = 64 << 10
 
-	// headerSlack is by how much net/http lets a header exceed MaxHeaderBytes.
+	// headerSlack is the number of bytes by which net/http lets a header exceed MaxHeaderBytes.
 	headerSlack = 4 << 10
 )
 
-// Limits limit the resources of a server that clients may use. Zero means no limit, unless a default is given.
+// Limits restrict the server resources that clients may use. A zero field selects the default, or
+// no limit if there is no default.
 type Limits struct {
-	Connections           int // open at the same time
-	ConnectionsPerAddress int // open at the same time from one address; see auth.ClientNetwork
+	Connections           int // open connections in total
+	ConnectionsPerAddress int // open connections per client address; see auth.ClientNetwork
 
-	HeaderBytes    int           // bytes in the header of a request; 64 KiB by default, more than 4 KiB in any case
-	HeaderTimeout  time.Duration // for a client to send the header, or to complete the TLS handshake; 10 s by default
-	RequestTimeout time.Duration // for a client to send the whole request; 10 s by default
+	HeaderBytes    int           // size of a request header; default 64 KiB, always above 4 KiB
+	HeaderTimeout  time.Duration // time to send the header or finish the TLS handshake; default 10 s
+	RequestTimeout time.Duration // time to send the whole request; default 10 s
 }
 
+// Handler is an http.Handler that takes part in the startup and shutdown of a Server.
 type Handler interface {
 	http.Handler
 
-	// Begin is called before the first request, with the address at which the server listens, and its TLS config or nil.
+	// Begin is called before the first request with the address that the server listens on and its
+	// TLS configuration, which is nil without TLS.
 	Begin(at net.Addr, secure *tls.Config)
 
-	// Stop ends the requests that wait. It may be called more than once.
+	// Stop is called when shutdown starts, and must make waiting requests return. It may be called
+	// more than once.
 	Stop()
 
-	// Finish waits for the connections that the handler has hijacked. When ctx ends
-	// first it closes them, and returns the error of ctx.
+	// Finish waits for the connections that the handler has hijacked to close. If ctx is done
+	// first, Finish closes them and returns ctx's error.
 	Finish(ctx context.Context) error
 }
 
+// Server serves a Handler over HTTP/1 and HTTP/2.
 type Server struct {
 	handler     Handler
 	http        *http.Server
 	connections *Limiter
 	limits      Limits
 	log         *slog.Logger
-	closing     sync.WaitGroup // connections whose clients may not have received an answer
+	closing     sync.WaitGroup // closed connections that are still being checked for undelivered grants
 }
 
-// New returns a server that Serve starts. A client may have at most maxStreams requests open on one connection of HTTP/2.
+// New returns a Server for handler; call Serve or ServeTLS to start it. maxStreams limits the
+// concurrent requests on one HTTP/2 connection.
 func New(handler Handler, limits Limits, maxStreams int, logger *slog.Logger) *Server {
 	limits.HeaderBytes = cmp.Or(limits.HeaderBytes, DefaultHeaderBytes)
 	limits.HeaderTimeout = cmp.Or(limits.HeaderTimeout, readTimeout)
@@ -78,16 +85,17 @@ func New(handler Handler, limits Limits, maxStreams int, logger *slog.Logger) *S
 		http: &http.Server{
 			ReadHeaderTimeout: limits.HeaderTimeout,
 			ReadTimeout:       limits.RequestTimeout,
-			WriteTimeout:      limits.RequestTimeout + WriteTimeout, // over HTTP/2; see conn.SetWriteDeadline
+			WriteTimeout:      limits.RequestTimeout + WriteTimeout, // HTTP/2 only; see conn.SetWriteDeadline
 			IdleTimeout:       idleTimeout,
 			MaxHeaderBytes:    max(1, limits.HeaderBytes-headerSlack),
 			ConnContext:       withConn,
 			ErrorLog:          errorLog(logger),
 			Protocols:         new(http.Protocols),
 
-			DisableGeneralOptionsHandler: true, // its answer is not JSON
+			DisableGeneralOptionsHandler: true, // its response is not JSON
 
-			// Each lock that waits occupies one. Beyond the 250 that net/http allows, even an extension would have to wait.
+			// Each waiting lock request occupies a stream. With net/http's default of 250 streams,
+			// waiting requests could block the renewals on the same connection.
 			HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 		},
 	}
@@ -98,7 +106,7 @@ func New(handler Handler, limits Limits, maxStreams int, logger *slog.Logger) *S
 	return s
 }
 
-// serveHTTP handles every request that net/http has read.
+// serveHTTP is the entry point for every request that net/http has parsed.
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	if pin := pinUnlock(r); pin != nil {
 		defer pin.Release()
@@ -110,20 +118,20 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	s.serveWithinLimits(w, r)
 }
 
-// errorLog is where net/http logs failed connections. Its lines are throttled: a
-// client can cause one with each connection that breaks the rules of HTTP/2.
+// errorLog returns the logger for net/http's connection errors. It is throttled, because a client
+// can cause a log line with every connection that violates the HTTP/2 protocol.
 func errorLog(logger *slog.Logger) *log.Logger {
 	return log.New(logs.ThrottleWriter(slog.NewLogLogger(logger.Handler(), slog.LevelWarn).Writer()), "", 0)
 }
 
-// Serve accepts connections from l until Shutdown is called, and then returns nil.
-// Requests may still be running at that moment: wait until Shutdown returns.
+// Serve accepts connections from l until Shutdown is called, and then returns nil. Requests may
+// still be running at that point, so the caller must also wait for Shutdown to return.
 func (s *Server) Serve(l net.Listener) error {
 	s.handler.Begin(l.Addr(), nil)
 	return s.serve(listener{s.limited(l), s.limits.HeaderBytes, &s.closing})
 }
 
-// serve accepts connections from l, which must be of type conn or secureConn.
+// serve runs the HTTP server on l, whose connections must be of type *conn or *tlsConn.
 func (s *Server) serve(l net.Listener) error {
 	err := s.http.Serve(l)
 	if errors.Is(err, http.ErrServerClosed) {
@@ -132,14 +140,16 @@ func (s *Server) serve(l net.Listener) error {
 	return err
 }
 
-// Shutdown stops the server gracefully: it accepts no more connections, ends the requests that wait, and lets the others finish.
-// When ctx ends first it closes their connections, and returns the error of ctx.
+// Shutdown stops the server gracefully. It stops accepting connections, interrupts waiting
+// requests, and lets the other requests finish. If ctx is done first, Shutdown closes their
+// connections and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.handler.Stop()
 	err := s.http.Shutdown(ctx)
 	if err != nil {
 		err = errors.Join(err, s.http.Close())
 	}
-	_ = timing.Await(ctx, &s.closing) // no longer: the process may be killed soon, and the store has to be closed before
+	// Do not wait beyond ctx: the process may be killed soon, and the store must be closed first.
+	_ = timing.Await(ctx, &s.closing)
 	return errors.Join(err, s.handler.Finish(ctx))
 }

@@ -17,17 +17,17 @@ import (
 	"holdfast/internal/wire"
 )
 
-// Protocols are the names in ALPN of the protocols that a server speaks over TLS.
+// Protocols lists the ALPN names of the protocols that a Server supports over TLS.
 var Protocols = []string{"h2", "http/1.1"}
 
-// ServeTLS is Serve over TLS, with HTTP/2. The config should offer Protocols.
+// ServeTLS is like Serve, but uses TLS. config should list Protocols in its NextProtos.
 func (s *Server) ServeTLS(l net.Listener, config *tls.Config) error {
 	s.handler.Begin(l.Addr(), config)
 	return s.serve(newTLSListener(s.limited(l), config, s))
 }
 
-// secureListener returns connections after their TLS handshake. If net/http did the
-// handshake, there could be no conn between TLS and HTTP/1.
+// tlsListener returns connections whose TLS handshake is complete. If net/http did the handshake
+// itself, there would be no way to insert a conn between TLS and HTTP.
 type tlsListener struct {
 	net.Listener
 	config *tls.Config
@@ -35,11 +35,11 @@ type tlsListener struct {
 
 	ready   chan net.Conn
 	failed  chan error
-	ctx     context.Context // ends with Close
+	ctx     context.Context // cancelled by Close
 	close   context.CancelFunc
 	running sync.WaitGroup
 
-	logged logs.Throttle // of failed handshakes
+	logged logs.Throttle // throttles the warning about failed handshakes
 }
 
 func newTLSListener(l net.Listener, config *tls.Config, server *Server) *tlsListener {
@@ -49,7 +49,8 @@ func newTLSListener(l net.Listener, config *tls.Config, server *Server) *tlsList
 	return s
 }
 
-// accept takes connections. Each has its handshake in its own goroutine, so that a slow client does not delay the others.
+// accept accepts connections until the listener is closed. Each handshake runs in its own
+// goroutine, so that a slow client does not delay the others.
 func (s *tlsListener) accept() {
 	for s.ctx.Err() == nil {
 		raw, err := s.Listener.Accept()
@@ -66,7 +67,7 @@ func (s *tlsListener) accept() {
 
 func (s *tlsListener) handshake(raw net.Conn) {
 	defer func() {
-		if value := recover(); value != nil { // net/http recovers the panics of later requests
+		if value := recover(); value != nil { // net/http cannot recover panics in this goroutine
 			s.server.log.Error("a TLS handshake panicked", "panic", value, "stack", string(debug.Stack()))
 			raw.Close()
 		}
@@ -90,11 +91,11 @@ func (s *tlsListener) handshake(raw net.Conn) {
 	}
 }
 
-// overTLS returns the connection from which net/http reads after the handshake.
+// overTLS wraps secured in the connection that is passed to net/http.
 //
-// net/http would read HTTP/2 directly from a *tls.Conn, so that no conn could see the frames. It
-// therefore gets a connection that looks unencrypted, on which it recognizes HTTP/2 by the preface.
-// serveHTTP restores the TLS state of the requests.
+// Given a *tls.Conn, net/http would read HTTP/2 from it directly, and no conn could see the frames.
+// For HTTP/2 it therefore gets a connection that looks unencrypted, on which it recognizes the
+// protocol by the preface. serveHTTP restores the TLS state of the requests.
 func (s *tlsListener) overTLS(secured *tls.Conn) net.Conn {
 	c := &tlsConn{secured: secured}
 	c.Conn, c.maxHeaderBytes, c.closing, c.arrivals = secured, s.server.limits.HeaderBytes, &s.server.closing, arrival.Of(secured)
@@ -106,8 +107,8 @@ func (s *tlsListener) overTLS(secured *tls.Conn) net.Conn {
 	return &c.conn
 }
 
-// handshakeFailed logs the error, at most once a second. A client that does not speak TLS gets an answer that says so: it is likely to
-// speak HTTP.
+// handshakeFailed logs err, at most once per second. A client that did not send TLS probably sent
+// plain HTTP, so it receives an HTTP error response that tells it to use https.
 func (s *tlsListener) handshakeFailed(raw net.Conn, err error) {
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
 		raw.SetWriteDeadline(time.Now().Add(time.Second))
@@ -118,7 +119,7 @@ func (s *tlsListener) handshakeFailed(raw net.Conn, err error) {
 	}
 }
 
-// Accept waits for the next connection with a complete handshake.
+// Accept waits for the next connection that has completed its handshake.
 func (s *tlsListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-s.ready:
@@ -130,7 +131,7 @@ func (s *tlsListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close accepts no more connections, and closes those that are still in their handshake.
+// Close stops accepting connections, and closes those whose handshake is in progress.
 func (s *tlsListener) Close() error {
 	err := s.Listener.Close()
 	s.close()
@@ -138,12 +139,13 @@ func (s *tlsListener) Close() error {
 	return err
 }
 
-// secureConn is a connection of HTTP/1 over TLS. There is one conn on each side of TLS: the outer one, embedded here, sees the
-// refusals of net/http in plain text; the inner one sets the write deadlines.
+// tlsConn is an HTTP/1 connection over TLS. There is a conn on each side of the TLS layer: the
+// embedded one sees net/http's built-in error responses before encryption, and the one below TLS
+// sets the write deadlines.
 type tlsConn struct {
 	conn
 	secured *tls.Conn
 }
 
-// ConnectionState is how net/http gets the client's certificate.
+// ConnectionState gives net/http access to the client's certificate.
 func (c *tlsConn) ConnectionState() tls.ConnectionState { return c.secured.ConnectionState() }

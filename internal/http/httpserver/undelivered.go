@@ -11,9 +11,12 @@ import (
 	"holdfast/internal/platform/hangup"
 )
 
-// RevokeIfUnread lets revoke be called if the answer to the request of ctx, which has a grant, does not reach the client. It
-// must be called before the answer is written. Over HTTP/2, where no client closes its sending side alone, it returns false
-// if the client has gone already; then revoke is not called.
+// RevokeIfUndelivered arranges for revoke to be called with grant if the response to the request of
+// ctx does not reach the client. It must be called before the response is written.
+//
+// Over HTTP/2, delivery is not tracked and revoke is never called. Instead, the function returns
+// false if the client has already disconnected, and the caller must revoke the grant. HTTP/2
+// clients never half-close, so a client that has closed its side is no longer reading.
 func RevokeIfUndelivered(ctx context.Context, revoke func(delivery.Grant), grant delivery.Grant) bool {
 	c, tracker := trackerOf(ctx)
 	if tracker != nil {
@@ -23,13 +26,15 @@ func RevokeIfUndelivered(ctx context.Context, revoke func(delivery.Grant), grant
 	return c == nil || ctx.Err() == nil && !hangup.Ended(c)
 }
 
-// HasEnded reports whether the client has closed its sending side after the request of ctx, over HTTP/1.
+// ClientHalfClosed reports whether the client has shut down its sending side after the request of
+// ctx. It always returns false over HTTP/2.
 func ClientHalfClosed(ctx context.Context) bool {
 	c, tracker := trackerOf(ctx)
 	return tracker != nil && hangup.Ended(c)
 }
 
-// unreadOf returns the connection of a request, and its unread answers, which are nil over HTTP/2.
+// trackerOf returns the connection that carried the request of ctx, and its grantTracker. The
+// tracker is nil over HTTP/2.
 func trackerOf(ctx context.Context) (net.Conn, *grantTracker) {
 	c, _ := ctx.Value(connKey{}).(net.Conn)
 	if one, ok := c.(*conn); ok && !one.http2.Load() {
@@ -38,16 +43,16 @@ func trackerOf(ctx context.Context) (net.Conn, *grantTracker) {
 	return c, nil
 }
 
-// unread has the answers with a grant that the client may not have received.
+// grantTracker records the grants on an HTTP/1 connection that the client may not have received.
 type grantTracker struct {
-	unsent atomic.Bool // the last of them has not been written
+	unsent atomic.Bool // the response with the latest grant has not been written yet
 
 	mu       sync.Mutex
 	grants   delivery.Ledger
 	revoke   func(delivery.Grant)
-	writing  bool // the last of them is being written
+	writing  bool // the response with the latest grant is being written
 	closed   bool // Close was called
-	settling bool // a goroutine finds out what was received, and then closes the connection
+	settling bool // a goroutine is checking what was delivered, and will close the socket
 }
 
 func (u *grantTracker) add(c net.Conn, revoke func(delivery.Grant), grant delivery.Grant) {
@@ -59,8 +64,9 @@ func (u *grantTracker) add(c net.Conn, revoke func(delivery.Grant), grant delive
 	u.unsent.Store(true)
 }
 
-// begin must be called before a write while an answer is unsent, and wrote after it. It returns false if the connection
-// has been closed: then its grants may have been revoked already, and the client must not read them.
+// beginWrite must be called before each write while u.unsent is set, and endWrite after it.
+// beginWrite returns false if the connection has been closed. The write must then be skipped,
+// because the grant may already have been revoked.
 func (u *grantTracker) beginWrite() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -68,7 +74,7 @@ func (u *grantTracker) beginWrite() bool {
 	return u.writing
 }
 
-// wrote ends a write that began with begin.
+// endWrite records the result of a write that beginWrite allowed.
 func (u *grantTracker) endWrite(c net.Conn, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -79,11 +85,13 @@ func (u *grantTracker) endWrite(c net.Conn, err error) {
 	}
 }
 
-// Close closes the connection. If the client has closed it before, and may not have received a grant, that happens a
-// moment later, when it is known whether it has.
+// Close closes the connection. If the client disconnected first and may have missed a grant, a
+// background goroutine determines what was delivered, revokes the other grants, and then closes the
+// socket.
 //
-// When the server shuts down, net/http closes idle connections, and the goroutine that serves one closes it again, perhaps
-// at the same time. Both calls return only once c.closing counts what is left to do.
+// During shutdown, net/http closes idle connections, and the goroutine that serves each one closes
+// it again, possibly concurrently. Neither call returns until any background work has been added to
+// c.closing.
 func (c *conn) Close() error {
 	c.arrivals.Suspend() // the socket may stay open for a while, but no further request is read
 	c.unpinReadAhead()
@@ -94,10 +102,11 @@ func (c *conn) Close() error {
 	again := u.closed
 	u.closed = true
 	switch {
-	case u.writing: // the goroutine that writes closes the connection, too
+	case u.writing: // the writing goroutine will call Close again
 	case again:
-		// An answer that comes only now is to a request that arrived while net/http closed the connection. Shutdown may have
-		// returned, so nothing may be left to c.closing.
+		// A grant that was added after the first Close belongs to a request that arrived while
+		// net/http was closing the connection. Revoke it synchronously, because Shutdown may
+		// already have stopped waiting for c.closing.
 		for _, grant := range u.grants.Undelivered(hangup.Sent(c)) {
 			u.revoke(grant)
 		}
@@ -121,7 +130,8 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// awaitEnd reads up to the end of file or the reset that has arrived: [hangup.Received] has to know which.
+// readUntilEOF discards input until it reaches the client's EOF or reset, because [hangup.Received]
+// needs to know which of the two occurred.
 func (c *conn) readUntilEOF() {
 	c.Conn.SetReadDeadline(time.Now().Add(hangup.ReceiptTime))
 	for buffer := make([]byte, 512); ; {

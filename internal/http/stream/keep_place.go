@@ -2,14 +2,17 @@ package stream
 
 import "net/http"
 
-// A proxy that reloads its configuration, as Caddy does, ends all streams at once, and the clients open others. A client
-// that asks for it keeps its queue positions in the meantime: its lock requests go on waiting, and the same request on another
-// stream shares the position. If a request is granted while the client is away, the grant is revoked at once, and the next
-// request is granted.
+// Some proxies, such as Caddy, close all streams when they reload their configuration, and the
+// clients then reconnect. A client can ask to keep its queue positions in the meantime. Its lock
+// requests then stay queued for the grace period, and an identical request on a new stream shares
+// the position. If a request is granted while its client is disconnected, the grant is revoked
+// immediately and the next waiter gets the lock.
 
-// HeaderKeepPlace is in the upgrade request, or in a lock request over HTTP, of a client that wants to keep its positions.
+// HeaderKeepPlace is the header with which a client asks to keep its queue positions across a
+// disconnect. It is sent with the upgrade request, or with a lock request over plain HTTP.
 const HeaderKeepPlace = "Holdfast-Keep-Place"
 
+// WantsKeepPlace reports whether header sets HeaderKeepPlace to "true".
 func WantsKeepPlace(header http.Header) bool {
 	value := header[HeaderKeepPlace]
 	return len(value) > 0 && value[0] == "true"

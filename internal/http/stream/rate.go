@@ -2,13 +2,14 @@ package stream
 
 import "time"
 
-// rateLimiter allows perSecond requests a second, and the same number at once after a pause.
+// rateLimiter is a token bucket that allows perSecond requests per second, with bursts of the same
+// size.
 type rateLimiter struct {
 	perSecond int
-	used      time.Time // the requests so far have used up the rate until then
+	used      time.Time // earlier requests have consumed the tokens up to this time
 }
 
-// allow reports whether one more request is allowed now, and counts it.
+// allow reports whether a request is allowed at the time now, and consumes a token if so.
 func (r *rateLimiter) allow(now time.Time) bool {
 	if second := now.Add(-time.Second); r.used.Before(second) {
 		r.used = second

@@ -13,16 +13,16 @@ import (
 	"holdfast/internal/wire"
 )
 
-// answers are the text of a JSON array without its closing bracket.
+// responseBatch accumulates encoded responses as a JSON array without its closing bracket.
 type responseBatch struct {
 	text   []byte
 	count  int
-	grants []delivery.Grant // in the answers
+	grants []delivery.Grant // the grants that the responses deliver
 }
 
 var batchPool = sync.Pool{New: func() any { return new(responseBatch) }}
 
-// next begins another answer, which the caller appends to text.
+// next starts a new response, which the caller then appends to a.text.
 func (a *responseBatch) next() {
 	if a.count == 0 {
 		a.text, a.grants = append(a.text[:0], '['), a.grants[:0]
@@ -32,7 +32,7 @@ func (a *responseBatch) next() {
 	a.count++
 }
 
-// undo removes the answer that next has begun.
+// undo reverts the last call of next.
 func (a *responseBatch) undo() {
 	a.text = a.text[:len(a.text)-1]
 	a.count--
@@ -43,7 +43,7 @@ func (a *responseBatch) addError(id uint64, e *holdfast.Error) {
 	a.text = wire.AppendErrorResponse(a.text, id, e)
 }
 
-// take moves all answers in others to a.
+// moveFrom appends all responses in others to a, and leaves others empty.
 func (a *responseBatch) moveFrom(others *responseBatch) {
 	if a.count == 0 {
 		*a, *others = *others, *a
@@ -57,7 +57,8 @@ func (a *responseBatch) moveFrom(others *responseBatch) {
 	others.count = 0
 }
 
-// message returns the text to send: a single answer, or an array.
+// message returns the batch as a WebSocket message: an object if it holds a single response, and an
+// array otherwise.
 func (a *responseBatch) message() []byte {
 	if a.count == 1 {
 		return a.text[1:]
@@ -65,9 +66,12 @@ func (a *responseBatch) message() []byte {
 	return append(a.text, ']')
 }
 
-// send sends the answers in a, and empties it. If another goroutine is writing, that goroutine
-// sends them, and send returns at once, unless too much is unsent. done has the ids of the
-// calls that the answers end; there are none if the reader has carried them out.
+// send queues the responses in a for writing, and empties a. If no other goroutine is writing, send
+// writes them itself. Otherwise it leaves them to that goroutine, and blocks only while more than
+// maxUnsent bytes are queued.
+//
+// done lists the IDs to remove from s.calls. It is empty for calls that the reader completed
+// itself.
 func (s *Stream) send(a *responseBatch, done ...uint64) {
 	if a.count == 0 {
 		return
@@ -91,7 +95,9 @@ func (s *Stream) send(a *responseBatch, done ...uint64) {
 		return
 	}
 	s.writing = true
-	if len(done) > 0 || len(s.calls) > 0 { // a call that the reader has answered may end the wait of another
+	// More responses may be about to follow: even a call that the reader completed can unblock a
+	// waiting one.
+	if len(done) > 0 || len(s.calls) > 0 {
 		s.collect()
 	}
 	s.write()
@@ -99,8 +105,9 @@ func (s *Stream) send(a *responseBatch, done ...uint64) {
 	s.changed.Broadcast()
 }
 
-// collect lets other goroutines run, until they add no more answers. A message with
-// many answers costs little more than one with a single answer.
+// collect yields to other goroutines for as long as they add responses, because one message with
+// many responses costs little more than a message with one. The caller must hold s.mu, which
+// collect releases temporarily.
 func (s *Stream) collect() {
 	const enough = 8
 	for range enough {
@@ -114,7 +121,8 @@ func (s *Stream) collect() {
 	}
 }
 
-// write writes until nothing is unsent.
+// write writes messages until s.unsent is empty. The caller must hold s.mu, which write releases
+// during I/O.
 func (s *Stream) write() {
 	for s.unsent.count > 0 && !s.closed {
 		sending := s.unsent
@@ -123,7 +131,7 @@ func (s *Stream) write() {
 		s.mu.Unlock()
 		message := sending.message()
 		conn := s.socket.NetConn()
-		end := hangup.Sent(conn) + uint64(len(message)) // or a little later: frames and TLS add some bytes
+		end := hangup.Sent(conn) + uint64(len(message)) // a lower bound: framing and TLS add some bytes
 		err := s.socket.WriteMessage(websocket.TextMessage, message)
 		s.mu.Lock()
 		if err != nil {
@@ -136,11 +144,11 @@ func (s *Stream) write() {
 			s.ledger.Prune(conn)
 		}
 		if s.unsent.count == 0 && cap(sending.text) <= maxReusedBuffer {
-			s.unsent = responseBatch{text: sending.text[:0], grants: sending.grants[:0]} // to use their memory again
+			s.unsent = responseBatch{text: sending.text[:0], grants: sending.grants[:0]} // reuse the buffers
 		}
 		if err != nil {
 			s.closed = true
-			s.socket.SetReadDeadline(time.Unix(1, 0)) // ends the reader, which closes the connection
+			s.socket.SetReadDeadline(time.Unix(1, 0)) // stops the reader, which closes the connection
 		}
 	}
 }

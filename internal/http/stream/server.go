@@ -11,36 +11,42 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
+// Options configure a Server.
 type Options struct {
 	Calls    *calls.Runner
 	Counters *calls.Counters
 
-	// Lost is the cause with which the contexts of calls end when their connection ends; nil means withdrawal.ErrDisconnected.
+	// DisconnectCause is the cause with which the contexts of lock requests are cancelled when
+	// their connection closes. If nil, withdrawal.ErrDisconnected is used.
 	DisconnectCause error
 
-	// Undelivered revokes a grant whose answer did not reach the client.
+	// RevokeUndelivered revokes a grant whose response did not reach the client.
 	RevokeUndelivered func(delivery.Grant)
 
-	// Requests has the lock requests that clients can withdraw. Nil means that requests come from another node: they cannot be
-	// named, and a grant whose answer was sent counts as delivered.
+	// Requests registers the lock requests that clients can withdraw. It is nil if the requests are
+	// forwarded by other nodes. In that case they cannot have withdrawal IDs, and a grant counts as
+	// delivered once its response has been written.
 	Requests *withdrawal.Registry
 
-	// GracePeriod is how long a client that asks for it may be away and keep its queue positions.
+	// GracePeriod is how long a disconnected client keeps its queue positions if it sent
+	// HeaderKeepPlace.
 	GracePeriod time.Duration
 
-	MaxMessage        int // bytes in a message from the client
-	RequestsPerSecond int // on one connection, see rateLimiter; zero for no limit
+	MaxMessage        int // maximum size of an incoming message in bytes
+	RequestsPerSecond int // rate limit per connection; zero means no limit
 }
 
-// Server keeps track of the connections of GET /stream: they are hijacked, and so net/http does not.
+// Server tracks the open streams. Their connections are hijacked, so net/http no longer tracks
+// them.
 type Server struct {
 	options Options
 
 	mu      sync.Mutex
 	open    map[*Stream]struct{}
-	running sync.WaitGroup // one for each of them
+	running sync.WaitGroup // counts the streams in open
 }
 
+// New returns a Server with the given options.
 func New(options Options) *Server {
 	if options.DisconnectCause == nil {
 		options.DisconnectCause = withdrawal.ErrDisconnected
@@ -48,7 +54,7 @@ func New(options Options) *Server {
 	return &Server{options: options, open: map[*Stream]struct{}{}}
 }
 
-// Run serves the connection until it has ended, and all its calls.
+// Run serves the stream until its connection has closed and all its calls have completed.
 func (s *Stream) Run() {
 	srv := s.server
 	srv.mu.Lock()
@@ -64,15 +70,19 @@ func (s *Stream) Run() {
 	s.run()
 }
 
+// Count returns the number of open streams.
 func (srv *Server) Count() int {
 	srv.mu.Lock()
 	defer srv.mu.Unlock()
 	return len(srv.open)
 }
 
-// Wait returns when no connection is open. When ctx ends first it closes them, and returns the error of ctx.
+// Wait blocks until no stream is open. If ctx is done first, Wait closes the remaining streams and
+// returns ctx's error.
 func (srv *Server) Wait(ctx context.Context) error {
-	if srv.Count() == 0 { // the mutex orders this after the beginning of each connection, as a WaitGroup demands
+	// Count locks the mutex, which orders this call after each running.Add, as sync.WaitGroup
+	// requires.
+	if srv.Count() == 0 {
 		return nil
 	}
 	err := timing.Await(ctx, &srv.running)

@@ -1,5 +1,5 @@
-// Package stream serves GET /stream: a WebSocket on which one connection carries
-// any number of calls. docs/stream.md describes its messages.
+// Package stream serves GET /stream, a WebSocket that multiplexes any number of calls over one
+// connection. docs/stream.md describes the protocol.
 package stream
 
 import (
@@ -27,91 +27,97 @@ import (
 )
 
 const (
-	// MaxUnderWay limits the requests in flight on one connection.
+	// MaxInFlight is the maximum number of requests in flight on one connection.
 	MaxInFlight = 4096
 
-	// maxUnsent limits the bytes of answers that are queued for writing. Beyond that, calls wait before they add their answers.
+	// maxUnsent limits the bytes queued for writing. Above it, calls block before adding their
+	// responses.
 	maxUnsent = 1 << 20
 
-	// While the reader carries out the requests of one message, it sends the answers to the first half of them if they have more
-	// than minBatch bytes, some ten answers: the client can process them while the server makes the others. So messages become
-	// longer with the load, in both directions.
+	// Halfway through a message, the reader flushes its responses if they exceed minBatch bytes
+	// (about ten responses). The client can then process the first half while the server works on
+	// the second. As a result, messages grow with the load in both directions.
 	minBatch = 1 << 10
 
-	// maxBatch is the size of answers in bytes from which on they are sent in any case.
+	// maxBatch is the size in bytes above which the reader always flushes its responses.
 	maxBatch = 32 << 10
 
-	// keptBuffer is the largest buffer that is kept for the next message.
+	// maxReusedBuffer is the capacity of the largest buffer that is reused for the next message.
 	maxReusedBuffer = 64 << 10
 
-	// keptCalls is the largest slice of requests that is kept for the next message, by its capacity.
+	// maxReusedCalls is the capacity of the largest slice of requests that is reused for the next
+	// message.
 	maxReusedCalls = 512
 
-	// closeTimeout is how long a client may take to close its side.
+	// closeTimeout is how long the server waits for a client to close its side of the connection.
 	closeTimeout = time.Second
 )
 
-// Headers in the answer to the upgrade.
+// Headers in the response to the upgrade request.
 const (
-	headerMaxMessage = "Holdfast-Max-Message" // the maximum size in bytes of a message to the server
-	headerFields     = "Holdfast-Fields"      // the fields of requests that servers up to 7561f031 refuse, separated by commas
+	headerMaxMessage = "Holdfast-Max-Message" // maximum size of a message to the server, in bytes
+	headerFields     = "Holdfast-Fields"      // comma-separated request fields that servers up to 7561f031 reject
 )
 
-// upgrader uses small buffers: read copies a message into one that grows, and idle connections share the write buffers.
+// upgrader can use small buffers, because read copies each message into a growable buffer and idle
+// connections return their write buffers to the pool.
 var upgrader = websocket.Upgrader{
 	ReadBufferSize:  8 << 10,
 	WriteBufferSize: 16 << 10,
 	WriteBufferPool: new(sync.Pool),
-	CheckOrigin:     func(*http.Request) bool { return true }, // package api has checked it
+	CheckOrigin:     func(*http.Request) bool { return true }, // already checked by package api
 	Error:           func(http.ResponseWriter, *http.Request, int, error) {},
 }
 
-// Stream is one connection of GET /stream.
+// Stream is a WebSocket connection to /stream.
 //
-// The goroutine of the HTTP request reads messages, the reader. It begins each call, and
-// leaves to workers what the service does not answer at once; see work.go.
+// The goroutine of the HTTP request, called the reader, reads messages and starts each call. It
+// hands the calls that the store cannot complete immediately to workers; see worker.go.
 //
-// There is no goroutine for writing, which would have to be woken for each answer. The
-// first goroutine with an answer writes, and continues while others add theirs; see send.
+// There is no dedicated writer goroutine, because waking it for every response would be slow.
+// Instead, the first goroutine with a response becomes the writer, and keeps writing while others
+// queue theirs; see send.
 type Stream struct {
 	server      *Server
-	id          string // of the request that opened it; empty if it has none
+	id          string // request ID of the upgrade request, if any
 	socket      *websocket.Conn
-	ctx         context.Context // of locks; ends with the connection
-	detachedCtx context.Context // of other calls, which are carried out even if the client has disconnected
+	ctx         context.Context // for lock requests; cancelled on disconnect
+	detachedCtx context.Context // for other calls, which complete even after a disconnect
 	cancelCtx   context.CancelCauseFunc
 
-	received atomic.Uint64 // messages and pongs
-	batch    responseBatch // of the reader
-	accepted *[]job        // the calls of the current message that the service has accepted; nil if there are none
+	received atomic.Uint64 // number of messages and pongs received
+	batch    responseBatch // the reader's responses
+	accepted *[]job        // the current message's calls that the store has accepted, or nil
 
-	jobs chan *[]job  // to idle workers; nil ends one
+	jobs chan *[]job  // hands jobs to idle workers; nil stops a worker
 	idle atomic.Int32 // the number of idle workers
 
 	mu      sync.Mutex
-	changed sync.Cond                          // there is room in unsent, or a call or a write has ended
-	calls   map[uint64]context.CancelCauseFunc // in flight, by id; nil for one that cannot be cancelled yet
+	changed sync.Cond                          // signals room in unsent, or a finished call or write
+	calls   map[uint64]context.CancelCauseFunc // in-flight calls by ID; nil if not yet cancellable
 	unsent  responseBatch
-	writing bool            // a goroutine writes unsent
-	reading bool            // the reader carries out a message
-	closing bool            // no call may begin
-	closed  bool            // nothing can be written
-	ledger  delivery.Ledger // the grants that the client may not know of
+	writing bool            // a goroutine is writing unsent
+	reading bool            // the reader is processing a message
+	closing bool            // no new calls may start
+	closed  bool            // nothing more can be written
+	ledger  delivery.Ledger // grants that the client may not have received
 
-	heartbeat    *time.Timer // calls checkAlive
-	lastReceived uint64      // received, when checkAlive was last called
-	pinged       bool        // it has sent a ping then
+	heartbeat    *time.Timer // runs checkAlive
+	lastReceived uint64      // value of received at the last checkAlive
+	pinged       bool        // the last checkAlive sent a ping
 
 	bound calls.Connection
 
-	keepPositions bool // see places.go
+	keepPositions bool // see keep_place.go
 
-	// Closed is called when the connection has ended, perhaps some time before its calls. It may be called twice.
+	// OnClose is called when the connection has closed, which may be before its calls complete. It
+	// must be idempotent.
 	OnClose func()
 }
 
-// Upgrade turns the connection of a request into a WebSocket. The answer gets the header. After a websocket.HandshakeError the
-// connection still belongs to net/http, and the request can be answered.
+// Upgrade upgrades the connection of r to a WebSocket, and includes header in the response. If the
+// error is a websocket.HandshakeError, net/http still owns the connection and the caller can write
+// an error response.
 func (srv *Server) Upgrade(w http.ResponseWriter, r *http.Request, header http.Header, requestID string) (*Stream, error) {
 	header[headerMaxMessage] = []string{strconv.Itoa(srv.options.MaxMessage)}
 	if srv.options.Requests != nil {
@@ -119,7 +125,8 @@ func (srv *Server) Upgrade(w http.ResponseWriter, r *http.Request, header http.H
 	}
 	var socket *websocket.Conn
 	var err error
-	fips140.WithoutEnforcement(func() { socket, err = upgrader.Upgrade(w, r, header) }) // a WebSocket begins with a SHA-1, which is no secret
+	// The WebSocket handshake requires SHA-1, but does not rely on it for security.
+	fips140.WithoutEnforcement(func() { socket, err = upgrader.Upgrade(w, r, header) })
 	if err != nil {
 		return nil, err
 	}
@@ -162,8 +169,8 @@ func (s *Stream) run() {
 	s.server.options.Calls.ConnectionClosed(&s.bound)
 }
 
-// drain reads the rest of a message that is too large. Closing the connection with unread data would reset it, and the client
-// might not get the close frame with status 1009 that the socket has sent.
+// drain discards the rest of an oversized message. Closing the connection with unread data would
+// reset it, and the client might then miss the close frame with status 1009.
 func (s *Stream) drain() {
 	conn := s.socket.NetConn()
 	if httpserver.CloseWrite(conn) != nil {
@@ -181,13 +188,14 @@ func (s *Stream) close() {
 	s.socket.Close()
 }
 
-// checkAlive sends a ping when nothing has been received for wire.HeartbeatEvery, and
-// closes the connection when there is no answer for as long again.
+// checkAlive sends a ping if nothing has been received for wire.HeartbeatEvery, and closes the
+// connection if the client stays silent for another such interval.
 func (s *Stream) checkAlive() {
 	s.endIdleWorkers()
 	received := s.received.Load()
 	s.mu.Lock()
-	// A ping cannot be sent during a write. If the client does not read that, the write deadline closes the connection.
+	// A ping cannot be sent during a write, so a write does not count as silence. If the client is
+	// not reading, the write deadline closes the connection.
 	silent, pinged, closed := received == s.lastReceived && !s.writing, s.pinged, s.closed
 	s.lastReceived, s.pinged = received, silent
 	s.mu.Unlock()
@@ -203,8 +211,8 @@ func (s *Stream) checkAlive() {
 	s.heartbeat.Reset(wire.HeartbeatInterval)
 }
 
-// shutDown closes the connection gracefully: after the last answer, and with a close
-// frame that tells the client to go to another server.
+// shutDown closes the connection gracefully. It waits for the last response, and then sends a close
+// frame that tells the client to switch to another server.
 func (s *Stream) shutDown() {
 	s.mu.Lock()
 	s.closing = true
@@ -217,7 +225,7 @@ func (s *Stream) shutDown() {
 	s.socket.SetReadDeadline(time.Now().Add(closeTimeout))
 }
 
-// read carries out messages until the connection ends, and returns the error that ended it.
+// read processes messages until the connection fails or closes, and returns the read error.
 func (s *Stream) read() error {
 	var message bytes.Buffer
 	var requests []wire.Call
@@ -267,8 +275,11 @@ func (s *Stream) setReading(reading bool) {
 	}
 }
 
-// begin starts a request that has arrived at the given time, or refuses it. What the service does not answer at once is left to a
-// worker. Only the reader begins calls, so that what it finds out here stays true until it does.
+// begin starts or rejects a request that arrived at the given time. If the store cannot complete
+// the call immediately, begin hands it to a worker.
+//
+// Only the reader starts calls, so no other call can take the ID or the last free slot after begin
+// has checked them.
 func (s *Stream) begin(call *wire.Call, arrived time.Time) {
 	if call.Err == nil && call.Op == wire.OpCancel {
 		s.cancel(call.ID)
@@ -281,12 +292,13 @@ func (s *Stream) begin(call *wire.Call, arrived time.Time) {
 	s.mu.Unlock()
 	switch {
 	case taken:
-		// With its own id, the client would take the refusal for the answer to the request in flight.
+		// Respond with ID 0, or the client would mistake this error for the response to the request
+		// in flight.
 		s.reject(0, &call.Request, holdfast.Invalid("id: %d is that of a request that is in flight", call.ID))
 	case call.Err != nil:
 		s.reject(call.ID, &call.Request, call.Err.(*holdfast.Error))
 	case ends:
-		// The client sees the connection end.
+		// No response is needed: the client will see the connection close.
 	case full:
 		s.reject(call.ID, &call.Request, wire.OverLimit("too many requests are in flight on this connection"))
 	default:
@@ -296,7 +308,7 @@ func (s *Stream) begin(call *wire.Call, arrived time.Time) {
 	}
 }
 
-// refuse refuses a request before it has begun.
+// reject adds an error response for a request that was never started, and counts it in the metrics.
 func (s *Stream) reject(id uint64, call *wire.Request, e *holdfast.Error) {
 	operation := calls.OperationNone
 	if call.Op != 0 {
@@ -306,7 +318,7 @@ func (s *Stream) reject(id uint64, call *wire.Request, e *holdfast.Error) {
 	s.batch.addError(id, e)
 }
 
-// cancel cancels a request, unless it has been answered.
+// cancel cancels the request with the given ID if it is still in flight.
 func (s *Stream) cancel(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -314,7 +326,7 @@ func (s *Stream) cancel(id uint64) {
 	case cancel != nil:
 		cancel(withdrawal.ErrWithdrawn)
 	case inFlight:
-		s.calls[id] = func(error) {} // see acceptedContext
+		s.calls[id] = func(error) {} // marks the call as cancelled; see acceptedContext
 	}
 }
 
@@ -325,7 +337,9 @@ func (s *Stream) contextOf(call *wire.Request) context.Context {
 	return s.detachedCtx
 }
 
-// answer begins a call, or finishes a pending one. It adds the answer to a, or gives the call if it is still pending.
+// respond runs one step of a call: its start, or before.Finish if that is set. If the call
+// completes, respond adds the response to a and records the metrics. Otherwise it returns the
+// Pending for the next step.
 func (s *Stream) respond(ctx context.Context, began time.Time, call *wire.Request, before calls.Pending, a *responseBatch) (pending calls.Pending) {
 	a.next()
 	begin := len(a.text)
@@ -349,25 +363,28 @@ func (s *Stream) respond(ctx context.Context, began time.Time, call *wire.Reques
 	return pending
 }
 
-// idOf returns the id of a call for the log: that of its trace, or else that of the request which opened the stream.
+// logID returns the ID under which a call is logged: its trace ID if it has one, and otherwise the
+// ID of the upgrade request.
 func (s *Stream) logID(call *wire.Request) string {
 	return cmp.Or(wire.TraceID(call.TraceParent), s.id)
 }
 
-// refusal turns the error of a request into a refusal, and returns its outcome for the counters.
+// errorResponse converts the error of a call to the error for the client, and returns the outcome
+// label for the metrics.
 func (s *Stream) errorResponse(ctx context.Context, call *wire.Request, err error) (e *holdfast.Error, outcome string) {
 	e, ok := errors.AsType[*holdfast.Error](err)
 	switch {
 	case ok && context.Cause(ctx) != s.server.options.DisconnectCause:
 	case ctx.Err() != nil:
-		return holdfast.Unavailable(err, "the connection has ended"), calls.OutcomeDisconnected // it cannot be delivered
+		return holdfast.Unavailable(err, "the connection has ended"), calls.OutcomeDisconnected // never delivered
 	default:
 		e = calls.LogFailure(s.server.options.Calls.Logger, s.logID(call), "stream", call.Op.String(), err)
 	}
 	return e, string(e.Code)
 }
 
-// do is answer without the counters. It turns a panic into a refusal.
+// do runs one step of a call for respond, and appends the successful response to out. It converts a
+// panic to an error.
 func (s *Stream) do(ctx context.Context, call *wire.Request, before calls.Pending, out []byte) (_ []byte, pending calls.Pending, err error) {
 	defer func() {
 		if value := recover(); value != nil {

@@ -7,7 +7,8 @@ import (
 	"holdfast/internal/platform/hangup"
 )
 
-// revokeUnread revokes the grants that have not arrived, when the connection has ended.
+// revokeUndelivered revokes the grants that did not reach the client before the connection closed.
+// received is the number of bytes that did reach it.
 func (s *Stream) revokeUndelivered(received uint64) {
 	s.mu.Lock()
 	grants := s.ledger.Undelivered(received)
@@ -17,10 +18,11 @@ func (s *Stream) revokeUndelivered(received uint64) {
 	}
 }
 
-// finalReceipt closes the connection, and returns how many bytes have arrived.
+// closeAndCountReceived closes the connection, and returns the number of bytes that the client
+// received. It skips the check and returns 0 if no grant depends on the result.
 func (s *Stream) closeAndCountReceived() uint64 {
 	defer s.socket.Close()
-	defer time.AfterFunc(hangup.ReceiptTime, func() { s.socket.Close() }).Stop() // ends a write, too
+	defer time.AfterFunc(hangup.ReceiptTime, func() { s.socket.Close() }).Stop() // interrupts a blocked write
 	s.mu.Lock()
 	s.closed = true
 	s.changed.Broadcast()
@@ -36,7 +38,8 @@ func (s *Stream) closeAndCountReceived() uint64 {
 	return hangup.Received(s.socket.NetConn())
 }
 
-// awaitChange waits until a request has been granted or all calls have ended. It returns false in the second case.
+// awaitGrantOrIdle blocks until there is a grant to revoke or all calls have completed. It reports
+// whether any calls are still in flight.
 func (s *Stream) awaitGrantOrIdle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

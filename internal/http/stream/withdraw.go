@@ -11,10 +11,10 @@ import (
 	"holdfast/internal/wire"
 )
 
-// A client may give a lock request an id, by which it can be withdrawn over HTTP, also after the stream has ended; see
-// package withdrawal. All other requests bypass the functions in this file.
+// A client can give a lock request a withdrawal ID, and use it to withdraw the request over HTTP
+// even after the stream has closed; see package withdrawal. This file registers such requests.
 
-// beginCall begins a call, as [calls.Runner.Begin] does.
+// beginCall wraps [calls.Runner.Begin], and first registers the call if it has a withdrawal ID.
 func (s *Stream) beginCall(ctx context.Context, call *wire.Request, out []byte) ([]byte, calls.Pending, error) {
 	if call.RequestID == 0 {
 		return s.server.options.Calls.Begin(ctx, &s.bound, call, out)
@@ -32,20 +32,20 @@ func (s *Stream) beginCall(ctx context.Context, call *wire.Request, out []byte) 
 	})
 }
 
-// namedCall is a lock request with an id.
+// withdrawableCall is a lock request with a withdrawal ID.
 type withdrawableCall struct {
 	stream *Stream
 	callID uint64
 	fast   withdrawal.FastRequest
-	queued *withdrawal.Request // in place of brief, once the call has to wait
+	queued *withdrawal.Request // replaces fast once the call has to wait
 }
 
-// errPanicked is the error of a call whose outcome is unknown, since it has panicked.
+// errPanicked marks the outcome of a call as unknown after a panic.
 var errPanicked = errors.New("the call has panicked")
 
-// run carries out a step of the call, and ends the request after the last one.
+// run executes one step of the call. After the last step, it reports the result to the registry.
 func (n withdrawableCall) run(ctx context.Context, out []byte, do calls.Step) (_ []byte, pending calls.Pending, err error) {
-	err = errPanicked // until do returns
+	err = errPanicked // overwritten unless do panics
 	defer func() {
 		switch {
 		case pending.Finish != nil:
@@ -59,15 +59,16 @@ func (n withdrawableCall) run(ctx context.Context, out []byte, do calls.Step) (_
 	return do(ctx, out)
 }
 
-// follow lets run carry out the next step, too.
+// wrapNextStep wraps pending.Finish so that the next step also goes through run. If that step may
+// wait in the queue, it moves the request off the registry's fast path.
 func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
 	if n.queued == nil {
-		n.fast.Keys = slices.Clone(n.fast.Keys) // the reader uses those of the call again
+		n.fast.Keys = slices.Clone(n.fast.Keys) // the reader reuses the original slice
 	}
 	if n.queued == nil && !pending.InOrder {
 		n.stream.mu.Lock()
 		if _, inFlight := n.stream.calls[n.callID]; !inFlight {
-			n.stream.calls[n.callID] = nil // from here on, cancel finds it
+			n.stream.calls[n.callID] = nil // makes the call visible to cancel
 		}
 		n.stream.mu.Unlock()
 		n.queued = n.stream.server.options.Requests.Promote(&n.fast, func() { n.stream.cancel(n.callID) })

@@ -11,23 +11,24 @@ import (
 	"holdfast/internal/wire"
 )
 
-// job is a call that the reader has begun, and a worker finishes.
+// job is a call that the reader has started and a worker must finish.
 type job struct {
-	ctx     context.Context         // nil for one that the service has accepted; see acceptedContext
-	cancel  context.CancelCauseFunc // nil if the client cannot cancel it
+	ctx     context.Context         // nil if the store has accepted the call; see acceptedContext
+	cancel  context.CancelCauseFunc // nil if the client cannot cancel the call
 	began   time.Time
 	call    wire.Request
 	pending calls.Pending
 }
 
-// maxIdle limits the idle workers of one connection.
+// maxIdle is the maximum number of idle workers per connection.
 const maxIdle = 256
 
-// jobLists has used lists for the accepted calls of a message.
+// jobListPool recycles the slices that hold the accepted calls of a message.
 var jobListPool = sync.Pool{New: func() any { return new([]job) }}
 
-// finishLater leaves a pending call to a worker. One worker waits for all calls of a message that the service has accepted:
-// waking one for each would take longer than everything else. Any other call may take long, and has its own worker.
+// finishLater hands a pending call to a worker. All calls of one message that the store has
+// accepted share a worker, because waking a goroutine for each would dominate their cost. Any other
+// call may block for a long time, and gets its own worker.
 func (s *Stream) finishLater(began time.Time, call *wire.Request, pending calls.Pending) {
 	if !pending.InOrder {
 		s.dispatchAlone(job{began: began, call: *call, pending: pending})
@@ -42,7 +43,7 @@ func (s *Stream) finishLater(began time.Time, call *wire.Request, pending calls.
 	*s.accepted = append(*s.accepted, job{began: began, call: *call, pending: pending})
 }
 
-// dispatchAccepted gives the accepted calls of a message to a worker.
+// dispatchAccepted hands the accepted calls of the current message to a worker.
 func (s *Stream) dispatchAccepted() {
 	if s.accepted != nil {
 		s.dispatch(s.accepted)
@@ -50,7 +51,8 @@ func (s *Stream) dispatchAccepted() {
 	}
 }
 
-// dispatchAlone passes a call to its own worker. The client may have cancelled it already.
+// dispatchAlone hands j to its own worker. If the client has already cancelled the call, the worker
+// receives it with a cancelled context.
 func (s *Stream) dispatchAlone(j job) {
 	j.ctx = s.contextOf(&j.call)
 	if j.call.Op == wire.OpLock {
@@ -65,8 +67,8 @@ func (s *Stream) dispatchAlone(j job) {
 	s.dispatch(&[]job{j})
 }
 
-// dispatch gives calls to an idle worker, or to a new one. Workers are kept, since the stack of a
-// new goroutine has to grow first, which takes as long as most calls.
+// dispatch hands jobs to an idle worker, or starts a new one. Workers are reused, because growing
+// the stack of a new goroutine takes about as long as a typical call.
 func (s *Stream) dispatch(jobs *[]job) {
 	select {
 	case s.jobs <- jobs:
@@ -78,7 +80,7 @@ func (s *Stream) dispatch(jobs *[]job) {
 func (s *Stream) endIdleWorkers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for !s.closed { // once it is set, the channel may be closed
+	for !s.closed { // once closed is set, s.jobs may be closed
 		select {
 		case s.jobs <- nil:
 		default:
@@ -87,7 +89,8 @@ func (s *Stream) endIdleWorkers() {
 	}
 }
 
-// work finishes calls until the connection ends, endIdleWorkers is called, or there are enough idle workers.
+// work is the loop of a worker. It finishes jobs until the stream closes, endIdleWorkers stops it,
+// or maxIdle other workers are idle.
 func (s *Stream) work(jobs *[]job) {
 	for jobs != nil {
 		s.finish(jobs)
@@ -98,12 +101,13 @@ func (s *Stream) work(jobs *[]job) {
 	}
 }
 
-// finish finishes calls, and sends their answers.
+// finish completes the calls in jobs and sends their responses.
 func (s *Stream) finish(jobs *[]job) {
 	a := batchPool.Get().(*responseBatch)
 	done := make([]uint64, 0, 16)
 	accepted := &acceptedContext{Context: s.ctx, stream: s}
-	for i := range slices.Backward(*jobs) { // the service answers in order: after the last answer, the others are there
+	// The store responds in order. Wait for the last call first, so that the others do not block.
+	for i := range slices.Backward(*jobs) {
 		j := &(*jobs)[i]
 		ctx := j.ctx
 		if ctx == nil {
@@ -111,14 +115,14 @@ func (s *Stream) finish(jobs *[]job) {
 			ctx = accepted
 		}
 		if i > 0 && ctx.Err() != nil {
-			s.dispatch(&[]job{*j}) // its grant is revoked, which takes a while
+			s.dispatch(&[]job{*j}) // revoking its grant may block
 			continue
 		}
 		pending := s.respond(ctx, j.began, &j.call, j.pending, a)
 		for pending.Finish != nil && j.ctx != nil {
 			pending = s.respond(ctx, j.began, &j.call, pending, a)
 		}
-		if pending.Finish != nil { // a lock that is queued
+		if pending.Finish != nil { // the lock request was queued
 			s.dispatchAlone(job{began: j.began, call: j.call, pending: pending})
 			continue
 		}
@@ -141,8 +145,10 @@ func (s *Stream) finish(jobs *[]job) {
 	}
 }
 
-// acceptedContext is the context of a call that the service has accepted. It ends with the connection, or when the client cancels
-// the call. The latter shows in Err only, not in Done: a context that can be cancelled would cost more than the call.
+// acceptedContext is the context of a call that the store has accepted. It is cancelled when the
+// connection closes or the client cancels the call. Cancellation by the client is visible only
+// through Err, not Done, because creating a cancellable context would cost more than the call
+// itself.
 type acceptedContext struct {
 	context.Context
 	stream *Stream

@@ -10,16 +10,18 @@ import (
 	"holdfast/internal/wire"
 )
 
-// answerTime is how long a withdrawal waits for the answers of other servers.
+// broadcastTimeout is how long a withdrawal waits for the responses of the other servers.
 const broadcastTimeout = time.Second
 
-// Everywhere withdraws requests at all servers of a service.
+// Broadcaster withdraws requests on all servers of a service.
 type Broadcaster struct {
 	local *Registry
-	store storeapi.Store // carries messages to the others
+	store storeapi.Store // delivers messages to the other servers
 }
 
-// Share lets the servers of a service withdraw each other's requests. store is nil while the server starts, and no request arrives.
+// NewBroadcaster returns a Broadcaster for the registry local, and subscribes it to the withdrawals
+// of other servers. store may be nil while the server is starting, in which case Withdraw must not
+// be called.
 func NewBroadcaster(local *Registry, store storeapi.Store) *Broadcaster {
 	e := &Broadcaster{local: local, store: store}
 	if store != nil {
@@ -28,31 +30,36 @@ func NewBroadcaster(local *Registry, store storeapi.Store) *Broadcaster {
 	return e
 }
 
-// Withdrawal withdraws a request, if it asks only for keys within the scope.
+// Withdrawal identifies the lock request to withdraw. It applies only if all keys of that request
+// are within Scope.
 type Withdrawal struct {
 	UID     string         `json:"uid"`
 	Request string         `json:"request"`
 	Scope   storeapi.Scope `json:"scope,omitempty"`
 }
 
-// at carries out the withdrawal at one server.
+// applyTo executes the withdrawal on the registry r; see [Registry.Withdraw].
 func (w Withdrawal) applyTo(ctx context.Context, r *Registry) (undone, uncertain bool) {
 	id, err := wire.ReadRequestID("request", w.Request)
 	if err != nil {
-		return false, false // no request can have this id
+		return false, false // no request can have a malformed ID
 	}
 	return r.Withdraw(ctx, ID{w.UID, id}, w.Scope)
 }
 
-// announcement is a withdrawal as the other servers receive it. They answer whether such a request was withdrawn, and has left
-// nothing. A second message asks whether one may have left something: a client may have sent a request to several servers.
+// announcement is the message that carries a withdrawal to the other servers.
+//
+// A broadcast returns only whether any server responded with true, so each withdrawal is sent
+// twice. The first message asks whether the request was withdrawn without leaving a hold. The
+// second asks whether it may have left one. Both can be true, because a client may have sent the
+// same request to several servers.
 type announcement struct {
 	Withdrawal
-	Uncertain bool `json:"uncertain,omitempty"` // this is the second message; servers up to 7561f031 take it for the first
+	Uncertain bool `json:"uncertain,omitempty"` // marks the second message; servers up to 7561f031 ignore it
 }
 
-// Withdraw withdraws the requests with an id at all servers, as [Registry.Withdraw] does at one. It reports whether there were
-// any, and all of them have left nothing.
+// Withdraw executes w on all servers; see [Registry.Withdraw]. It returns true if at least one
+// matching request was found and none of them can have left a hold.
 func (e *Broadcaster) Withdraw(ctx context.Context, w Withdrawal) (withdrawn bool) {
 	var undoneElsewhere, uncertainElsewhere bool
 	var asked sync.WaitGroup
@@ -63,18 +70,18 @@ func (e *Broadcaster) Withdraw(ctx context.Context, w Withdrawal) (withdrawn boo
 	return (undone || undoneElsewhere) && !uncertain && !uncertainElsewhere
 }
 
-// ask sends a message to the other servers, and reports whether one of them has answered true.
+// broadcast sends a to the other servers, and reports whether any of them responded with true.
 func (e *Broadcaster) broadcast(ctx context.Context, a announcement) bool {
 	message, err := json.Marshal(a)
 	if err != nil {
-		panic(err) // the type can always be marshalled
+		panic(err) // unreachable: announcement has only plain fields
 	}
 	ctx, cancel := context.WithTimeout(ctx, broadcastTimeout)
 	defer cancel()
 	return e.store.Announce(ctx, message)
 }
 
-// receive carries out a withdrawal that another server has received.
+// receive handles a withdrawal that another server has broadcast.
 func (e *Broadcaster) receive(ctx context.Context, message []byte) bool {
 	var a announcement
 	if json.Unmarshal(message, &a) != nil {

@@ -12,50 +12,55 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// Most lock requests are answered at once, and next to none of them is withdrawn. So that names cost them nearly nothing, they
-// have no record while they are in flight, and their grants are kept as text, without an index. A withdrawal searches that.
+// Most lock requests complete immediately, and almost none of those are withdrawn. The fast path
+// makes withdrawal IDs nearly free for them. Such a request only increments a counter while it is
+// in flight, and its grant is appended to an unindexed buffer, which a withdrawal has to scan.
 
 const (
-	// slots is the number of counters for the brief requests in flight. Requests share a counter if the hash of their ids has the
-	// same low bits. A withdrawal then waits for others, too.
+	// slots is the number of counters for the fast requests in flight. Requests whose ID hashes
+	// have the same low bits share a counter, so a withdrawal may also wait for unrelated requests.
 	slots = 4096
 
-	// maxBrief is the maximum size of the grants in bytes, and chunkSize that of the chunks in which they are kept. More would not
-	// fit into the cache of the processor.
+	// maxFastGrantBytes limits the total size of the buffered grants, so that they fit in the CPU
+	// cache. The buffer is allocated in chunks of chunkSize bytes.
 	maxFastGrantBytes, chunkSize = 1 << 20, 128 << 10
 
-	// A grant begins with the hash of its id and its size. Each of its tokens begins with the version and the length of the key.
+	// An encoded grant starts with its ID hash and its total size. Each token in it starts with the
+	// version and the length of the key.
 	grantHeader, tokenHeader = 8 + 4, 8 + 4
 )
 
-// briefRequests has the BeginBrief requests in flight, and their grants.
+// fastPath holds the state of the requests started with BeginFast: in-flight counts and recent
+// grants.
 type fastPath struct {
 	inFlight [slots]atomic.Int32
 
-	chunks []chunk // the oldest first; guarded by the mutex of the registry
+	chunks []chunk // oldest first; guarded by Registry.mu
 }
 
-// chunk has grants one after the other.
+// chunk is a sequence of encoded grants.
 type chunk struct {
 	data     []byte
-	filledAt time.Time // when the next one has begun
+	filledAt time.Time // when the next chunk was started
 }
 
 var seed = maphash.MakeSeed()
 
-// hashOf returns a hash that no other id is likely to have in the lifetime of a process.
+// hashOf returns a hash of id that is unlikely to collide with another during the lifetime of the
+// process.
 func hashOf(id ID) uint64 {
 	return maphash.String(seed, id.UID) ^ uint64(id.Request)
 }
 
-// Brief is a request that is likely to be answered at once.
+// FastRequest is a lock request on the fast path, which is expected to complete without waiting.
 type FastRequest struct {
 	ID
 	Keys []holdfast.Ask
 	hash uint64
 }
 
-// BeginBrief is Begin for such a request. The caller must call EndBrief, or Queue if it has to wait after all.
+// BeginFast is like Begin, but registers the request on the fast path. If it succeeds, the caller
+// must call EndFast when the request completes, or Promote if the request has to wait.
 func (r *Registry) BeginFast(id ID, keys []holdfast.Ask) (FastRequest, error) {
 	if r.withdrawn.Load() > 0 && r.wasWithdrawn(id, keys) {
 		return FastRequest{}, ErrWithdrawn
@@ -77,7 +82,7 @@ func (r *Registry) wasWithdrawn(id ID, keys []holdfast.Ask) bool {
 	return true
 }
 
-// EndBrief is [Request.End] for such a request.
+// EndFast is like [Request.End] for a request on the fast path.
 func (r *Registry) EndFast(b *FastRequest, tokens []holdfast.Token, err error) error {
 	defer r.fast.inFlight[b.hash%slots].Add(-1)
 	r.mu.Lock()
@@ -85,7 +90,9 @@ func (r *Registry) EndFast(b *FastRequest, tokens []holdfast.Token, err error) e
 	if len(r.records) > 0 {
 		rec = r.records[b.ID]
 	}
-	if rec == nil && (err == nil || storeapi.HadNoEffect(err) && holdfast.ErrorCode(err) != holdfast.CodeCancelled) { // a withdrawal may ask for that
+	// A cancelled request, or one with an unknown outcome, needs a record: a withdrawal may ask
+	// what became of it.
+	if rec == nil && (err == nil || storeapi.HadNoEffect(err) && holdfast.ErrorCode(err) != holdfast.CodeCancelled) {
 		if err == nil {
 			r.fast.add(b.hash, tokens)
 		}
@@ -97,8 +104,8 @@ func (r *Registry) EndFast(b *FastRequest, tokens []holdfast.Token, err error) e
 	return request.End(tokens, err)
 }
 
-// Queue registers a request of BeginBrief that has to wait. It is [Registry.Begin], but withdraws the request at once if that was
-// withdrawn in the meantime.
+// Promote moves b off the fast path because it has to wait, and registers it as [Registry.Begin]
+// does. If the request has been withdrawn since BeginFast, Promote calls withdraw immediately.
 func (r *Registry) Promote(b *FastRequest, withdraw func()) *Request {
 	defer r.fast.inFlight[b.hash%slots].Add(-1)
 	r.mu.Lock()
@@ -111,7 +118,8 @@ func (r *Registry) Promote(b *FastRequest, withdraw func()) *Request {
 	return r.begin(rec, b.Keys, withdraw)
 }
 
-// awaitBrief waits for brief requests with an id that may be in flight, and reports whether they have ended.
+// awaitFastRequests waits until no fast request with the given id can be in flight. It returns
+// false if ctx is done first.
 func (r *Registry) awaitFastRequests(ctx context.Context, id ID) bool {
 	inFlight := &r.fast.inFlight[hashOf(id)%slots]
 	for pause := time.Millisecond; inFlight.Load() > 0; pause = min(2*pause, 50*time.Millisecond) {
@@ -122,7 +130,7 @@ func (r *Registry) awaitFastRequests(ctx context.Context, id ID) bool {
 	return true
 }
 
-// find moves the grants to brief requests with an id into a record. The caller must hold the mutex.
+// claimFastGrants moves the buffered grants with rec's ID into rec. The caller must hold r.mu.
 func (r *Registry) claimFastGrants(rec *record) {
 	hash := hashOf(rec.id)
 	for _, c := range r.fast.chunks {
@@ -130,14 +138,14 @@ func (r *Registry) claimFastGrants(rec *record) {
 			size := binary.LittleEndian.Uint32(text[8:])
 			if binary.LittleEndian.Uint64(text) == hash {
 				rec.grants = append(rec.grants, decodeTokens(text[grantHeader:size]))
-				binary.LittleEndian.PutUint64(text, ^hash) // each grant is found once
+				binary.LittleEndian.PutUint64(text, ^hash) // so that the grant is not claimed twice
 			}
 			text = text[size:]
 		}
 	}
 }
 
-// tokensIn returns the tokens of a grant that add has written.
+// decodeTokens decodes the tokens of a grant that add has encoded.
 func decodeTokens(text []byte) (tokens []holdfast.Token) {
 	for len(text) > 0 {
 		end := tokenHeader + binary.LittleEndian.Uint32(text[8:])
@@ -147,7 +155,8 @@ func decodeTokens(text []byte) (tokens []holdfast.Token) {
 	return tokens
 }
 
-// add remembers a grant for at least a minute, or until there are maxBrief bytes of newer ones.
+// add buffers a grant. The grant is kept for at least the retention period, unless about
+// maxFastGrantBytes of newer grants displace it first.
 func (b *fastPath) add(hash uint64, tokens []holdfast.Token) {
 	size := grantHeader
 	for i := range tokens {
@@ -167,7 +176,8 @@ func (b *fastPath) add(hash uint64, tokens []holdfast.Token) {
 	last.data = text
 }
 
-// beginChunk begins a chunk with room for size bytes: the oldest one, if that is not needed any more.
+// beginChunk appends a chunk with room for size bytes. It recycles the oldest chunk if that chunk
+// has expired or the buffer is full.
 func (b *fastPath) beginChunk(size int) {
 	next, now := chunk{}, time.Now()
 	if n := len(b.chunks); n > 0 {

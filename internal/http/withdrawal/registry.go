@@ -1,12 +1,14 @@
-// Package withdrawal withdraws lock requests by ids that their clients have chosen. A client that gives up closes its
-// connection, but behind a proxy the server may not notice that. Without a withdrawal the request would stay queued, and
-// its grant would reach no client.
+// Package withdrawal lets a client withdraw a lock request by an ID that it has chosen. A client
+// that abandons a request normally closes its connection, but a server behind a proxy may not
+// notice. Without a withdrawal, the request would stay queued, and its grant would reach no client.
 //
-// Each server has a [Registry] of the requests with an id that it has received. A proxy may send a withdrawal to another
-// server than the request, so servers pass withdrawals on to each other; see [storeapi.Store.Announce].
+// Each server keeps a [Registry] of the requests with an ID that it has received. A proxy may route
+// a withdrawal and its request to different servers, so a [Broadcaster] sends every withdrawal to
+// all of them.
 //
-// Not all requests that their clients give up come here: a call on the stream can be cancelled without an id, and a store revokes a
-// grant itself if the context of its request has ended before the answer.
+// Two kinds of abandoned requests need no withdrawal ID. A call on a stream can be cancelled on
+// that stream, and a store revokes a grant by itself if the request's context is cancelled before
+// the grant is returned.
 package withdrawal
 
 import (
@@ -25,63 +27,69 @@ import (
 )
 
 const (
-	// remembered is how long a registry remembers withdrawals and grants.
+	// retention is how long a Registry remembers withdrawals and grants.
 	retention = time.Minute
 
-	// maxRemembered is the maximum size of their records in bytes. If they need more, the oldest are removed earlier.
+	// maxRetainedBytes limits the total size of the idle records. Above it, the oldest are evicted
+	// early.
 	maxRetainedBytes = 16 << 20
 
-	// recordSize is the size of a record without its texts, and tokenSize that of a token without its key.
+	// recordSize and tokenSize estimate the memory used by a record and a token, excluding their
+	// strings.
 	recordSize, tokenSize = 400, 24
 )
 
-// ErrWithdrawn is the answer to a request that was withdrawn, and has left nothing.
+// ErrWithdrawn is the error for a request that was withdrawn and has left no hold.
 var ErrWithdrawn = &holdfast.Error{Code: holdfast.CodeCancelled, Message: "the request was withdrawn"}
 
-// ErrDisconnected is the cause with which the context of a request with an id should end when its client disconnects. Unlike
-// context.Canceled, it says whether the request may have left something: see [holdfast.Error.OutcomeUnknown].
+// ErrDisconnected is the cause with which to cancel a withdrawable request when its client
+// disconnects. Unlike context.Canceled, it lets the store report whether the request may have left
+// a hold; see [holdfast.Error.OutcomeUnknown].
 var ErrDisconnected = &holdfast.Error{Code: holdfast.CodeCancelled, Message: "the client has disconnected"}
 
-// ID identifies a request. Different owners may use the same id.
+// ID identifies a request. Request IDs are scoped to their owner, so different owners may use the
+// same one.
 type ID struct {
 	UID     string
 	Request wire.RequestID
 }
 
-// Revoke revokes a grant after it was answered; see [storeapi.Store.Revoke].
+// Revoke revokes a grant that the store has already returned; see [storeapi.Store.Revoke].
 type Revoke = func(uid string, tokens []holdfast.Token) storeapi.RevokeResult
 
-// Registry has the requests in flight that have an id. For a minute, it also remembers the grants to earlier requests, and the
-// ids that were withdrawn. It is safe for concurrent use.
+// Registry tracks the in-flight lock requests that have an ID. It also remembers completed grants
+// and withdrawn IDs for a minute. It is safe for concurrent use.
 type Registry struct {
 	revoke Revoke
 	fast   fastPath
 
-	withdrawn atomic.Int32 // the number of records that are withdrawn
+	withdrawn atomic.Int32 // number of records marked as withdrawn
 
 	mu      sync.Mutex
 	records map[ID]*record
-	idle    list.List // the records without requests in flight, which expire, the oldest first
-	size    int       // of the records in past, in bytes
+	idle    list.List // records with no request in flight, in order of expiry
+	size    int       // estimated size of the idle records in bytes
 }
 
-// record has the requests with one id. There may be several, since a client may repeat a request before it is answered.
+// record holds the state of all requests with one ID. There can be several, because a client may
+// retry before it receives a response.
 type record struct {
 	id       ID
-	inFlight []*Request         // also those whose grants are being revoked
-	grants   [][]holdfast.Token // of requests that were answered, each until it is revoked
+	inFlight []*Request         // includes revocations in progress
+	grants   [][]holdfast.Token // grants of completed requests that have not been revoked
 
-	undone    bool // a request was withdrawn, or its answer was lost, and it has left nothing
-	uncertain bool // a request may have left something
+	undone    bool // a request was withdrawn or undelivered, and left no hold
+	uncertain bool // a request may have left a hold
 
 	withdrawn bool
-	scope     storeapi.Scope // of the withdrawal
+	scope     storeapi.Scope // keys that the withdrawal may affect
 
-	element *list.Element // in Registry.past; nil while a request is in flight
+	element *list.Element // position in Registry.idle; nil while a request is in flight
 	expires time.Time
 	size    int
 }
 
+// Request is a registered lock request in flight. Its owner must call End exactly once.
 type Request struct {
 	registry *Registry
 	record   *record
@@ -90,11 +98,13 @@ type Request struct {
 	ended    chan struct{}
 }
 
+// New returns an empty Registry that uses revoke to revoke the grants of withdrawn requests.
 func New(revoke Revoke) *Registry {
 	return &Registry{revoke: revoke, records: map[ID]*record{}}
 }
 
-// record returns the record of an id. The caller must hold the mutex, and call update.
+// record returns the record for id, creating it if necessary. The caller must hold r.mu, and must
+// call update afterwards.
 func (r *Registry) record(id ID) *record {
 	r.evict(time.Now())
 	rec := r.records[id]
@@ -105,8 +115,11 @@ func (r *Registry) record(id ID) *record {
 	return rec
 }
 
-// Begin registers a request. It returns ErrWithdrawn if the id was withdrawn before. Otherwise the caller must call End. A
-// withdrawal calls withdraw, which has to end the request soon. It must not call the registry, and may be called twice.
+// Begin registers a lock request for keys. It returns ErrWithdrawn if id has already been
+// withdrawn. Otherwise the caller must call End when the request completes.
+//
+// If the request is withdrawn later, the Registry calls withdraw, which must make the request
+// complete promptly. withdraw must be idempotent and must not call the Registry.
 func (r *Registry) Begin(id ID, keys []holdfast.Ask, withdraw func()) (*Request, error) {
 	b, err := r.BeginFast(id, keys)
 	if err != nil {
@@ -121,8 +134,9 @@ func (r *Registry) begin(rec *record, keys []holdfast.Ask, withdraw func()) *Req
 	return q
 }
 
-// End records that a request has ended, with a grant or an error, and returns the error to answer. If the request was
-// withdrawn, End has revoked the grant, and the answer is ErrWithdrawn, perhaps with an unknown outcome.
+// End records the result of the request, and returns the error to send to the client. If the
+// request was withdrawn, End revokes any grant and returns ErrWithdrawn, marked as an unknown
+// outcome if a hold may remain.
 func (q *Request) End(tokens []holdfast.Token, err error) error {
 	r, rec := q.registry, q.record
 	r.mu.Lock()
@@ -145,28 +159,34 @@ func (q *Request) End(tokens []holdfast.Token, err error) error {
 		rec.grants = append(rec.grants, tokens)
 	}
 	rec.uncertain = rec.uncertain || !granted && !storeapi.HadNoEffect(err)
-	rec.undone = rec.undone || holdfast.ErrorCode(err) == holdfast.CodeCancelled && storeapi.HadNoEffect(err) // there was no answer
+	// A request that was cancelled without effect counts as undone, because its client got no
+	// response.
+	rec.undone = rec.undone || holdfast.ErrorCode(err) == holdfast.CodeCancelled && storeapi.HadNoEffect(err)
 	q.remove()
 	return err
 }
 
-// end records that the request was undone. certain says that it has left nothing. The caller must hold the mutex.
+// end records that the request was undone and removes it. certain reports whether it is known to
+// have left no hold. The caller must hold Registry.mu.
 func (q *Request) end(certain bool) {
 	rec := q.record
 	rec.undone, rec.uncertain = rec.undone || certain, rec.uncertain || !certain
 	q.remove()
 }
 
-// remove removes the request from those in flight. The caller must hold the mutex.
+// remove deletes q from the requests in flight, and wakes the withdrawals that wait for it. The
+// caller must hold Registry.mu.
 func (q *Request) remove() {
 	q.record.inFlight = slices.DeleteFunc(q.record.inFlight, func(other *Request) bool { return other == q })
 	q.registry.update(q.record)
 	close(q.ended)
 }
 
-// Withdraw withdraws the requests with an id that ask only for keys within the scope: those in flight, those that were answered
-// within the last minute, and those that arrive within the next one. undone reports that one of them has left nothing, and
-// uncertain that one of them may have left something.
+// Withdraw withdraws all requests with the given id whose keys are within scope. It covers requests
+// in flight, requests granted in the last minute, and requests that arrive in the next minute.
+//
+// undone reports whether some such request is known to have left no hold. uncertain reports whether
+// some such request may have left one.
 func (r *Registry) Withdraw(ctx context.Context, id ID, scope storeapi.Scope) (undone, uncertain bool) {
 	r.mu.Lock()
 	r.update(r.markWithdrawn(id, scope))
@@ -206,8 +226,8 @@ func (r *Registry) Withdraw(ctx context.Context, id ID, scope storeapi.Scope) (u
 	return rec.undone, rec.uncertain || len(rec.grants) > 0
 }
 
-// markWithdrawn lets the requests with an id end that arrive or are answered from now on. The caller must hold the mutex, and call
-// update.
+// markWithdrawn marks id as withdrawn, so that matching requests fail when they arrive or complete.
+// The caller must hold r.mu, and must call update afterwards.
 func (r *Registry) markWithdrawn(id ID, scope storeapi.Scope) *record {
 	rec := r.record(id)
 	if !rec.withdrawn {
@@ -217,8 +237,11 @@ func (r *Registry) markWithdrawn(id ID, scope storeapi.Scope) *record {
 	return rec
 }
 
-// beginRevocation returns a function that revokes a grant. Until that is done, it counts as a request in flight, so that other
-// withdrawals wait for it. The caller must hold the mutex, and have removed the grant from the record.
+// beginRevocation returns a function that revokes the grant of tokens. Until that function returns,
+// the revocation counts as a request in flight, so that concurrent withdrawals wait for it.
+//
+// The caller must hold r.mu and must have removed the grant from rec. It must release r.mu before
+// calling the returned function.
 func (r *Registry) beginRevocation(rec *record, tokens []holdfast.Token) (revoke func()) {
 	keys := lists.Map(tokens, func(t holdfast.Token) holdfast.Ask { return holdfast.Ask{Key: t.Key} })
 	q := r.begin(rec, keys, func() {})
@@ -230,7 +253,8 @@ func (r *Registry) beginRevocation(rec *record, tokens []holdfast.Token) (revoke
 	}
 }
 
-// Undelivered revokes a grant whose answer did not reach the client, unless a withdrawal has done so.
+// RevokeUndelivered revokes a grant whose response did not reach the client, unless a withdrawal
+// has already revoked it.
 func (r *Registry) RevokeUndelivered(g delivery.Grant) {
 	if g.Request == 0 {
 		r.revoke(g.UID, g.Tokens)
@@ -244,7 +268,7 @@ func (r *Registry) RevokeUndelivered(g delivery.Grant) {
 		r.mu.Unlock()
 		return
 	}
-	if i >= 0 { // otherwise the grant is older than a minute
+	if i >= 0 { // otherwise the grant has already been evicted
 		rec.grants = slices.Delete(rec.grants, i, i+1)
 	}
 	revoke := r.beginRevocation(rec, g.Tokens)
@@ -253,8 +277,8 @@ func (r *Registry) RevokeUndelivered(g delivery.Grant) {
 	revoke()
 }
 
-// update must be called after a change of a record. It keeps a record with requests in flight, removes a record with nothing to
-// remember, and lets all others expire. The caller must hold the mutex.
+// update must be called after every change to rec. A record with requests in flight is kept, an
+// empty record is deleted, and any other record is scheduled to expire. The caller must hold r.mu.
 func (r *Registry) update(rec *record) {
 	if rec.element != nil {
 		r.idle.Remove(rec.element)
@@ -282,8 +306,8 @@ func (r *Registry) update(rec *record) {
 	r.size += rec.size
 }
 
-// forget removes the records that have expired, and further ones, the oldest first, while they are too large together. The
-// caller must hold the mutex.
+// evict removes the expired records, and then the oldest idle records until their total size is
+// within maxRetainedBytes. The caller must hold r.mu.
 func (r *Registry) evict(now time.Time) {
 	for first := r.idle.Front(); first != nil; first = r.idle.Front() {
 		rec := first.Value.(*record)
