@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// deleteData deletes the data directory of a node that does not run.
+// deleteData deletes the data directory of a stopped node.
 func (p *process) deleteData() {
 	p.t.Helper()
 	if err := os.RemoveAll(p.args[slices.Index(p.args, "--data-dir")+1]); err != nil {

@@ -20,10 +20,11 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// These tests run the nodes of deploy/kubernetes and deploy/compose.yaml with their settings, as processes on this
-// machine instead of containers.
+// These tests run the nodes of deploy/kubernetes and deploy/compose.yaml with their real settings,
+// but as local processes instead of containers.
 
-// containers are the nodes of a cluster. Their data directories and the files in secrets outlast them.
+// containers simulates the containers of a cluster. Data directories and secret files survive
+// restarts.
 type containers struct {
 	t       *testing.T
 	dir     string
@@ -39,7 +40,7 @@ type container struct {
 	log logtest.Log
 }
 
-// newContainers takes the names of the nodes and their hosts.
+// newContainers returns a stopped cluster. The hosts map gives the host name of each node.
 func newContainers(t *testing.T, hosts map[string]string) *containers {
 	c := &containers{t: t, dir: t.TempDir(), names: slices.Sorted(maps.Keys(hosts)), ports: map[string]string{}}
 	var servers []string
@@ -54,7 +55,7 @@ func newContainers(t *testing.T, hosts map[string]string) *containers {
 	return c
 }
 
-// here translates a setting for this machine.
+// here rewrites the value of a container setting so that it works on this machine.
 func (c *containers) here(name, value string) string {
 	for there, here := range c.ports {
 		value = strings.ReplaceAll(value, "/"+there, "/"+here)
@@ -66,7 +67,7 @@ func (c *containers) here(name, value string) string {
 	return strings.ReplaceAll(value, "/data", filepath.Join(c.dir, name))
 }
 
-// start starts all nodes. environment has that of each.
+// start starts all nodes, each with the variables that environment returns for its name.
 func (c *containers) start(args []string, environment func(name string) map[string]string) {
 	c.t.Helper()
 	for _, name := range c.names {
@@ -91,7 +92,7 @@ func (c *containers) start(args []string, environment func(name string) map[stri
 	}
 }
 
-// stop ends all nodes.
+// stop stops all nodes.
 func (c *containers) stop() {
 	for _, running := range c.running {
 		running.Process.Signal(syscall.SIGTERM)
@@ -122,7 +123,7 @@ func (c *containers) until(what string, condition func() bool) {
 	}
 }
 
-// awaitCluster waits until the nodes are one cluster.
+// awaitCluster waits until all nodes have formed one cluster.
 func (c *containers) awaitCluster() {
 	c.t.Helper()
 	c.until("the nodes are one cluster", func() bool {
@@ -131,7 +132,8 @@ func (c *containers) awaitCluster() {
 	})
 }
 
-// kustomize returns the objects of a directory, or one below deploy/kubernetes, by kind and name.
+// kustomize builds dir, which may be relative to deploy/kubernetes, and returns its objects keyed
+// by kind and name.
 func kustomize(t *testing.T, dir string) map[string]object {
 	t.Helper()
 	path := dir
@@ -158,7 +160,7 @@ func newPods(t *testing.T) pods {
 	return pods{newContainers(t, hosts)}
 }
 
-// apply replaces all pods by those of a directory.
+// apply replaces all pods with those that dir defines.
 func (p pods) apply(dir string) {
 	p.t.Helper()
 	p.stop()

@@ -21,7 +21,7 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// These tests compare the files in deploy/ with the program: commands, flags, variables, ports and paths.
+// These tests check the commands, flags, variables, ports and paths in deploy/ against the binary.
 
 func deployFile(t *testing.T, path ...string) string {
 	t.Helper()
@@ -32,8 +32,8 @@ func deployFile(t *testing.T, path ...string) string {
 	return string(text)
 }
 
-// parseCommand parses a command line and an environment as the program does. Every variable must be one of
-// the program.
+// parseCommand parses args and environment as the binary would. It fails the test on an unknown
+// variable.
 func parseCommand(t *testing.T, args []string, environment map[string]string) commandLine {
 	t.Helper()
 	var cli commandLine
@@ -58,7 +58,7 @@ func parseCommand(t *testing.T, args []string, environment map[string]string) co
 	return cli
 }
 
-// checkProbe checks that a server answers the path of a probe.
+// checkProbe checks that a server responds to the probe at path.
 func checkProbe(t *testing.T, path string) {
 	t.Helper()
 	store := memory.New()
@@ -70,7 +70,7 @@ func checkProbe(t *testing.T, path string) {
 	}
 }
 
-// image has the instructions of the last stage of the Dockerfile.
+// image holds the instructions of the Dockerfile's last stage.
 type image struct {
 	from                     []string // of all stages
 	user, entrypoint, health string
@@ -125,7 +125,7 @@ func readDockerfile(t *testing.T) image {
 	return i
 }
 
-// execForm reads a command without a shell: the image has none.
+// execForm parses a command in exec form, which is required because the image has no shell.
 func execForm(t *testing.T, text string) (args []string) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(text), &args); err != nil || len(args) == 0 {

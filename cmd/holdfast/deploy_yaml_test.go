@@ -79,7 +79,8 @@ func TestCompose(t *testing.T) {
 	}
 }
 
-// joinTarget returns the client through which a node joins a cluster; nil if it starts one.
+// joinTarget returns the client through which a node joins a cluster, or nil if the node creates
+// one.
 func joinTarget(t *testing.T, server *serve.Command, url string) *client.Client {
 	t.Helper()
 	node, err := server.Node(t.Context(), url, slog.New(slog.DiscardHandler))
@@ -107,7 +108,7 @@ func checkNode(t *testing.T, server *serve.Command, host string, others []string
 	}
 }
 
-// object has the fields of Kubernetes objects that the tests use.
+// object holds the Kubernetes object fields that the tests use.
 type object struct {
 	Kind     string
 	Metadata struct {
@@ -183,7 +184,7 @@ type probe struct {
 	HTTPGet struct{ Path, Port string } `yaml:"httpGet"`
 }
 
-// UnmarshalYAML reads a container with the names that Kubernetes gives probes.
+// UnmarshalYAML decodes a container, including its probes under their Kubernetes field names.
 func (c *podContainer) UnmarshalYAML(node *yaml.Node) error {
 	type plain podContainer
 	if err := node.Decode((*plain)(c)); err != nil {
@@ -198,8 +199,8 @@ func (c *podContainer) UnmarshalYAML(node *yaml.Node) error {
 	return err
 }
 
-// environment returns the environment of the container in a pod. Kubernetes replaces only variables that are above a
-// value in the list.
+// environment returns the container's environment in pod. As in Kubernetes, a value can refer only
+// to variables defined earlier in the list.
 func (c *podContainer) environment(pod string) map[string]string {
 	environment := map[string]string{}
 	for _, e := range c.Env {
@@ -215,7 +216,7 @@ func (c *podContainer) environment(pod string) map[string]string {
 	return environment
 }
 
-// objects returns the objects of the nodes as they are in the files, by kind and name.
+// objects returns the objects in the manifest files, without kustomization, keyed by kind and name.
 func objects(t *testing.T) map[string]object {
 	t.Helper()
 	var kustomization struct{ Resources []string }

@@ -44,7 +44,8 @@ var (
 	}, "|"))
 )
 
-// command replaces the versions and the token in a command of the page by those of the output.
+// command replaces the fencing tokens and the access token in a documented command with those from
+// the actual output.
 func (a *answers) command(text string) string {
 	if a.token != "" {
 		text = strings.ReplaceAll(text, "hf_…", a.token)
@@ -124,7 +125,7 @@ var (
 	aFigure  = regexp.MustCompile(` +\(?\d+(?:\.\d+)?\b`)
 )
 
-// measured replaces all numbers in the output of a command that measures.
+// measured masks all numbers in the output of a benchmark command.
 func measured(command, answer string) string {
 	if !aMeasure.MatchString(command) {
 		return answer
@@ -139,7 +140,7 @@ func visibleText(text string) string {
 	return strings.TrimRight(notText.ReplaceAllString(text, ""), "\n")
 }
 
-// kindOf returns the name of the alternative of varies that was found.
+// kindOf returns the name of the subexpression of varies that matched.
 func kindOf(found []int) string {
 	for i, name := range varies.SubexpNames() {
 		if i > 0 && found[2*i] >= 0 {
@@ -149,7 +150,7 @@ func kindOf(found []int) string {
 	return ""
 }
 
-// checkNumber compares a version or an exp of the page with that in the output.
+// checkNumber compares a documented fencing token or TTL with the actual value.
 func (a *answers) checkNumber(shown, came string) error {
 	if len(shown) < 16 {
 		most, _ := strconv.Atoi(shown)

@@ -11,10 +11,10 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// These tests check that everything exists that the documentation names: commands and flags of the program,
-// targets of the Makefile, tests, benchmarks and files. cmd/holdfast/internal/metrics checks the metrics.
+// These tests check that every command, flag, Makefile target, test, benchmark and file that the
+// documentation mentions exists. Metric names are checked in cmd/holdfast/internal/metrics.
 
-// allPages returns the pages of the documentation and those elsewhere.
+// allPages returns the pages of the manual and the repository's other Markdown files.
 func allPages(t *testing.T) []*page {
 	t.Helper()
 	pages := docsPages(t)
@@ -110,7 +110,7 @@ func readFile(t *testing.T, path string) string {
 	return string(text)
 }
 
-// testsOf returns the text of all files with tests, by their directory.
+// testsOf returns the source of all test files, keyed by directory.
 func testsOf(t *testing.T) map[string]string {
 	t.Helper()
 	tests := map[string]string{}
@@ -136,7 +136,7 @@ func testsOf(t *testing.T) map[string]string {
 	return tests
 }
 
-// lookup has everything that the documentation can name.
+// lookup indexes everything that the documentation can refer to.
 type lookup struct {
 	root     *kong.Node
 	makefile string
@@ -152,10 +152,11 @@ var (
 	testFunc       = regexp.MustCompile(`\nfunc ((?:Test|Fuzz|Benchmark|Example)\w*)\(`)
 )
 
-// flagsOfGoTest are the flags of go test in the documentation, and that of datadriven.
+// flagsOfGoTest lists the go test flags that the documentation uses, including the one that
+// datadriven adds.
 var flagsOfGoTest = []string{"short", "v", "race", "count", "timeout", "benchtime", "benchmem", "failfast", "args", "rewrite"}
 
-// fault says what a piece of text names that does not exist; "" if everything exists.
+// fault describes a name in piece that does not exist, or returns "" if all names exist.
 func (l *lookup) fault(piece string) string {
 	if call := callOfHoldfast.FindStringSubmatch(piece); call != nil {
 		return l.holdfast(call[1])

@@ -7,16 +7,7 @@ import (
 	"strings"
 )
 
-// A page is the code blocks of one file of the documentation, with the comments about them.
-//
-// In a block, fenced or indented, a line that begins with "$ " is a command, "> " continues it, and the
-// following lines are its output. Comments, which readers do not see, have instructions for the test:
-//
-//	<!-- run: COMMANDS -->            run these commands, which the page does not show
-//	<!-- in another terminal -->      run the next block in the background; see terminal
-//	<!-- file: NAME -->               the next block is a file in the directory of the page
-//	<!-- shorter: B for A -->         in the next block, replace A by B
-//	<!-- usage -->                    the next block has the syntax of commands; see docs_usage_test.go
+// A page holds the code blocks of one Markdown file and the HTML comments that annotate them.
 type page struct {
 	path   string
 	blocks []*block
@@ -52,7 +43,7 @@ func readPage(path string) (*page, error) {
 	return p, nil
 }
 
-// parsePage finds the blocks of a page. Its errors begin with a line number.
+// parsePage extracts the blocks from text. Errors start with a line number.
 func parsePage(text string) (*page, error) {
 	p := &page{}
 	lines := strings.Split(text, "\n")
@@ -116,7 +107,7 @@ func parsePage(text string) (*page, error) {
 	return p, nil
 }
 
-// isSession reports whether the block has commands.
+// isSession reports whether the block contains shell commands.
 func (b *block) isSession() bool {
 	for _, line := range b.text {
 		if strings.HasPrefix(line, "$ ") {
@@ -126,7 +117,7 @@ func (b *block) isSession() bool {
 	return false
 }
 
-// isStream reports whether the block has messages of /stream.
+// isStream reports whether the block contains /stream messages.
 func (b *block) isStream() bool { return strings.HasPrefix(b.text[0], sent) }
 
 const (
@@ -138,7 +129,7 @@ const (
 // variables.
 var looksLikeCommand = regexp.MustCompile(`^\s*([A-Z_]+=\S* )*(sudo )?((\S*/)?holdfast|\.?/?(bin|script)/\S+|curl|go|make|npm|npx|node|python3|cd|export|source|docker|kubectl|systemctl|sh|bash|redis-cli|redis-server|git|apt-get|openssl) \S`)
 
-// fault says why the block cannot be tested; "" if it can.
+// fault explains why the block cannot be tested, or returns "" if it can.
 func (b *block) fault() string {
 	if b.hidden || b.usage || b.file != "" {
 		return ""
@@ -169,7 +160,7 @@ func (b *block) fault() string {
 	return ""
 }
 
-// runs reports whether commands of the page run the program.
+// runs reports whether any command on the page invokes program.
 func (p *page) runs(program string) bool {
 	for _, b := range p.blocks {
 		if !b.hidden && !b.isSession() {

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// docsPages returns the pages whose commands are run: the documentation, and those beside the code.
+// docsPages returns the pages whose commands are executed: the manual and the Markdown files next
+// to the code.
 func docsPages(t *testing.T) []*page {
 	t.Helper()
 	paths, err := filepath.Glob("../../docs/*.md")
@@ -115,8 +116,8 @@ func hasHeading(t *testing.T, path, at string) bool {
 	return false
 }
 
-// containsLines reports whether the source has these lines in a row, all indented by the same number of tabs
-// more.
+// containsLines reports whether source contains lines consecutively, allowing for uniform extra
+// indentation.
 func containsLines(source string, lines []string) bool {
 	for deeper := range 4 {
 		var text strings.Builder

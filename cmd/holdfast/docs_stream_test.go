@@ -10,8 +10,9 @@ import (
 	"github.com/gorilla/websocket"
 )
 
-// runStream runs a block with messages of /stream: it sends those after "→ ", and compares the answers with
-// those after "← ". Answers may arrive in any order, and several in an array, so they are compared by id.
+// runStream runs a block of /stream messages. It sends the lines marked "→ " and compares the
+// responses with the lines marked "← ". Responses may be reordered or batched, so they are matched
+// by id.
 func (s *shell) runStream(b *block) {
 	s.t.Helper()
 	conn, _, err := websocket.DefaultDialer.Dial("ws://"+s.withFreePorts("localhost:3000")+"/stream", nil)
@@ -52,7 +53,7 @@ func (s *shell) runStream(b *block) {
 	}
 }
 
-// byID returns the answers in a message, which is an answer or an array of answers.
+// byID indexes by id the response, or array of responses, in message.
 func (s *shell) byID(message []byte) map[int]string {
 	s.t.Helper()
 	list := []json.RawMessage{message}

@@ -24,13 +24,14 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// longPages are those whose commands start many servers, or measure.
+// longPages lists the pages that start many servers or run benchmarks.
 var longPages = []string{
 	"docs/benchmarks.md", "docs/cluster.md", "docs/install.md", "docs/late-writers.md", "docs/recipes.md", "docs/redis.md", "docs/redis-clients.md", "docs/security.md",
 	"docs/three-machines.md", "internal/bench/README.md", "internal/test/README.md",
 }
 
-// programs are those that pages run and a machine may lack, with their Debian packages. Node has a rule of its own.
+// programs lists the optional programs that pages run, with their Debian packages. Node.js is
+// checked separately.
 var programs = []struct{ command, debian string }{{"curl", "curl"}, {"python3", "python3"}, {"redis-cli", "redis-server"}}
 
 // TestDocumentedCommands runs the commands of the documentation with the program, and compares their output.
@@ -82,7 +83,7 @@ func TestDocumentedCommands(t *testing.T) {
 	}
 }
 
-// shell carries out the commands of one page.
+// shell executes the commands of one page.
 type shell struct {
 	t       *testing.T
 	path    string
@@ -97,13 +98,14 @@ type shell struct {
 	terminals []terminal
 }
 
-// terminal is a command in the background. Its output goes to a file, and is compared at the end.
+// terminal is a background command. Its output goes to a file and is compared when the page ends.
 type terminal struct {
 	step
 	file string
 }
 
-// newShell starts a shell for a page. It has a terminal, so that the output is that for people.
+// newShell starts a shell for the page at path. It runs on a terminal, so commands print their
+// human-readable output.
 func newShell(t *testing.T, path string) *shell {
 	t.Helper()
 	s := &shell{t: t, path: path, dir: t.TempDir(), answers: answers{versions: map[string]string{}}, ports: map[string]string{}}
@@ -152,10 +154,10 @@ func newShell(t *testing.T, path string) *shell {
 	return s
 }
 
-// goEnvironment has the variables for commands that build from $SOURCE, the root of
-// this repository: the caches of go, since HOME is another directory. The flags
-// save the time for vet, which make check runs, and for debug information.
-// CGO_ENABLED is that of the program, so that go reuses its compiled packages.
+// goEnvironment returns the variables for commands that build from $SOURCE, the repository root. It
+// names the Go caches explicitly because HOME is a different directory. It disables vet, which
+// "make check" covers, and debug information to save time. CGO_ENABLED matches the test binary so
+// that compiled packages are reused.
 var goEnvironment = sync.OnceValue(func() []string {
 	source, err := filepath.Abs("../..")
 	if err != nil {
@@ -180,7 +182,7 @@ var goEnvironment = sync.OnceValue(func() []string {
 	return environment
 })
 
-// openTerminal opens a terminal that does not change the output.
+// openTerminal opens a pseudo-terminal with output processing disabled.
 func openTerminal(t *testing.T) (ours, theirs *os.File) {
 	t.Helper()
 	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
@@ -237,7 +239,8 @@ func (s *shell) writeFile(b *block) {
 	}
 }
 
-// newNode reports whether Node has WebSocket. Node 20 needs the flag, and Node 22 accepts it.
+// newNode reports whether Node.js supports WebSocket. Node 20 needs the flag, and Node 22 accepts
+// it.
 var newNode = sync.OnceValue(func() bool {
 	has, err := exec.Command("node", "--experimental-websocket", "-p", "typeof WebSocket").Output()
 	return err == nil && string(has) == "function\n"
@@ -283,7 +286,7 @@ const endOfAnswer = "\x04end of answer\x04\n"
 // builds matches commands that may have to compile everything.
 var builds = regexp.MustCompile(`^(?:\{ )?(?:make|go|npm|script/\S+) `)
 
-// downloads matches the messages of go on a machine that has not built anything before.
+// downloads matches the lines that the go command prints when its module cache is empty.
 var downloads = regexp.MustCompile(`(?m)^go: downloading .*\n`)
 
 // run runs a command, and returns its output.
@@ -327,7 +330,7 @@ func (s *shell) untilWithin(within time.Duration, line int, done func() bool, me
 	}
 }
 
-// end compares the output of the commands in the background, and ends them.
+// end checks the output of the background commands and stops them.
 func (s *shell) end() {
 	s.t.Helper()
 	for _, term := range s.terminals {
@@ -343,7 +346,7 @@ func (s *shell) end() {
 	s.run(0, endAll)
 }
 
-// endAll ends all commands in the background, the servers last, so that the clients can unlock.
+// endAll stops all background commands. Servers stop last, so that clients can release their locks.
 const endAll = `for job in $(jobs -p); do
 	case " $servers " in *" $job "*) ;; *) kill $job; wait $job ;; esac
 done 2>/dev/null

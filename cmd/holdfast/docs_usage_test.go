@@ -12,15 +12,15 @@ import (
 	"holdfast/cmd/holdfast/internal/settings"
 )
 
-// The blocks marked `<!-- usage -->` have the syntax of commands:
+// Blocks marked `<!-- usage -->` give the syntax of commands:
 //
 //	holdfast lock [--uid UID] [-w DURATION] KEY…
 //
-// The tests compare them with the program: each flag and argument exists under this name, and is optional if
-// it is in brackets. A value that is not in capitals is an example. Flags that a line does not have must be
-// named elsewhere in its section.
+// The tests check them against the parser: each flag and argument must exist, and must be optional
+// exactly if it is in brackets. A lowercase value is an example. A flag that the usage line omits
+// must be mentioned elsewhere in its section.
 
-// program is the model of the command line.
+// program returns the root of the parser's command tree.
 func program(t *testing.T) *kong.Node {
 	t.Helper()
 	parser, err := settings.NewParser(&commandLine{}, settings.NewSources(func(string) string { return "" }, "none"))
@@ -101,7 +101,7 @@ func sectionsOf(t *testing.T, path string) []section {
 	return sections
 }
 
-// flagsOf are the flags of a command and of those above it.
+// flagsOf returns the flags of node, including inherited ones.
 func flagsOf(node *kong.Node) (flags []*kong.Flag) {
 	for _, group := range node.AllFlags(true) {
 		flags = append(flags, group...)
@@ -133,8 +133,8 @@ func command(root *kong.Node, words []string) (node *kong.Node, rest []string) {
 
 var usageToken = regexp.MustCompile(`[\[\]|]|[^\s\[\]|]+`)
 
-// readUsage reads a line of a usage block. It returns its command and the names of its flags, or what is wrong
-// with it.
+// readUsage parses a line of a usage block. It returns the command and the flags that the line
+// mentions, or a description of the error.
 func readUsage(root *kong.Node, line string) (node *kong.Node, named map[string]bool, fault string) {
 	words, ok := strings.CutPrefix(line, "holdfast ")
 	if !ok {

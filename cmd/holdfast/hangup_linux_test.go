@@ -44,7 +44,7 @@ func startLogging(t testing.TB, in *os.File, program string, args ...string) *lo
 	return s
 }
 
-// await reads the log until each of the texts was in a line.
+// await reads the log until each of texts has appeared.
 func (s *loggingServer) await(texts ...string) {
 	s.t.Helper()
 	found := make(chan bool, 1)

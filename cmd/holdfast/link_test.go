@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// link is a proxy in front of the port on which a node listens for the others. The first line of a
-// connection has the id of the node that opened it.
+// link is a proxy in front of a node's peer port. It identifies the connecting node by the ID in
+// the first line of each connection.
 type link struct {
 	listener net.Listener
 	to       string // where the node listens
@@ -50,7 +50,7 @@ func newLink(t testing.TB, to string) *link {
 
 func (l *link) address() string { return l.listener.Addr().String() }
 
-// setCut closes the connections from a node and refuses new ones, or accepts them again.
+// setCut blocks or unblocks the node from. Blocking also closes its existing connections.
 func (l *link) setCut(from string, cut bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

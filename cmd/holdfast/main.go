@@ -1,4 +1,5 @@
-// Command holdfast is the lock service with its tools: the server, and commands for users and operators.
+// Command holdfast runs the Holdfast lock server and provides its command-line client and
+// administration tools.
 package main
 
 import (
@@ -20,8 +21,9 @@ import (
 	"holdfast/cmd/holdfast/internal/settings"
 )
 
-// commandLine has a field for each command. kong calls their methods: Validate after it has read the
-// flags, Run for the command itself, and Help for the text between the usage line and the flags.
+// commandLine declares one field per subcommand. The kong parser calls up to three methods on each:
+// Validate after parsing the flags, Run to execute the command, and Help for the description that
+// follows the usage line.
 type commandLine struct {
 	Serve   serve.Command    `cmd:"" help:"Start the lock service."`
 	Run     run.Command      `cmd:"" help:"Run a command while holding keys."`
@@ -60,7 +62,8 @@ func main() {
 		if message := exit.OneLine(err); message != "" {
 			fmt.Fprintln(os.Stderr, "holdfast:", message)
 		}
-		// After Ctrl-C, a shell script continues with its next command unless this one was ended by the signal.
+		// A shell script stops on Ctrl-C only if its current command was killed by SIGINT, so
+		// re-raise the signal instead of exiting with a status.
 		if by, ok := errors.AsType[exit.Signal](err); ok && syscall.Signal(by) == syscall.SIGINT {
 			exit.WithSignal(syscall.SIGINT)
 		}
@@ -75,7 +78,7 @@ func execute(args []string) error {
 	if err != nil {
 		return err
 	}
-	args = withCommand(args)
+	args = expandAliases(args)
 	command, err := parser.Parse(args)
 	if err != nil {
 		return settings.Explain(cli.Run.Explain(err))
@@ -83,7 +86,7 @@ func execute(args []string) error {
 	if err := settings.RejectSecrets(command); err != nil {
 		return err
 	}
-	if err := restoreWords(cli, args); err != nil {
+	if err := restoreRawArgs(cli, args); err != nil {
 		return err
 	}
 	err = command.Run()
@@ -93,8 +96,8 @@ func execute(args []string) error {
 	return err
 }
 
-// withCommand translates --version and help, which many programs have.
-func withCommand(args []string) []string {
+// expandAliases rewrites "--version" to "version" and "help COMMAND" to "COMMAND --help".
+func expandAliases(args []string) []string {
 	switch {
 	case len(args) == 1 && args[0] == "--version":
 		return []string{"version"}
@@ -104,9 +107,10 @@ func withCommand(args []string) []string {
 	return args
 }
 
-// restoreWords undoes a change of the parser: it replaces bytes that are not valid UTF-8. The command of holdfast run or fence
-// gets its words unchanged, since file names may have such bytes. In all other words they are an error.
-func restoreWords(cli *commandLine, args []string) error {
+// restoreRawArgs copies the original bytes of args into the child command of "holdfast run" or
+// "holdfast fence". The parser replaces invalid UTF-8, but file names may contain it. Invalid UTF-8
+// in any other argument is a usage error.
+func restoreRawArgs(cli *commandLine, args []string) error {
 	command := cli.Run.Command
 	if len(command) == 0 {
 		command = cli.Fence.Command

@@ -26,14 +26,14 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// testTimeout limits the time for anything that should happen at once.
+// testTimeout bounds the wait for anything that should happen immediately.
 const testTimeout = time.Minute
 
 func TestMain(m *testing.M) {
 	testscript.Main(withPrograms{m}, nil)
 }
 
-// withPrograms are the tests, with the programs that they run in $PATH.
+// withPrograms runs the tests with the programs that they need in $PATH.
 type withPrograms struct{ *testing.M }
 
 // Run builds the programs and runs the tests.
@@ -153,18 +153,18 @@ type server struct {
 	log   []string    // the lines that were received
 }
 
-// running has the servers of a script. The embedded one is that which the commands refer to.
+// running holds the servers of a script. Script commands refer to the embedded one.
 type running struct {
 	*server
 	named map[string]*server
 }
 
-// runningKey is the key of a script's running in the values of testscript.
+// runningKey is the key under which testscript stores a script's running value.
 type runningKey struct{}
 
 func runningOf(ts *testscript.TestScript) *running { return ts.Value(runningKey{}).(*running) }
 
-// next returns the next line from stderr, and false after the last.
+// next returns the next line of the server's stderr, or false at EOF.
 func (s *server) next(ts *testscript.TestScript) (string, bool) {
 	select {
 	case line, ok := <-s.lines:

@@ -20,8 +20,8 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// process is a node of a cluster as users run it: `holdfast serve` in a
-// process of its own, with a link in front of its port for other nodes.
+// process is a cluster node running as a separate "holdfast serve" process, with a link in front of
+// its peer port.
 type process struct {
 	t    testing.TB
 	id   string
@@ -137,7 +137,7 @@ func (c *nodes) clientOf(p *process) *client.Client {
 	return locks
 }
 
-// awaitAll waits until every node knows a leader, and all nodes as voters.
+// awaitAll waits until every node knows the leader and sees all nodes as voters.
 func (c *nodes) awaitAll() {
 	c.t.Helper()
 	for _, p := range c.all {
@@ -157,7 +157,7 @@ func (c *nodes) awaitAll() {
 	}
 }
 
-// leader returns the node that leads, and the others.
+// leader returns the leader and the followers.
 func (c *nodes) leader() (leader *process, others []*process) {
 	c.t.Helper()
 	locks := c.client(0, client.Options{})
@@ -195,8 +195,8 @@ func (c *nodes) isolate(p *process, cut bool) {
 	}
 }
 
-// load is a number of owners that lock and unlock in a loop: each a common key, of which it checks that no
-// other owner holds it, and a key of its own.
+// load is a set of owners that lock and unlock in a loop. Each locks its own key and a common key,
+// and checks that it is the common key's only holder.
 type load struct {
 	t       *testing.T
 	stop    context.CancelFunc

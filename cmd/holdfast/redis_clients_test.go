@@ -86,7 +86,8 @@ func (c *nodes) awaitRedis(address string) {
 	})
 }
 
-// expectNoLocks fails if a client has left a lock behind. A signal for other clients may stay for a second.
+// expectNoLocks fails the test if a client has left a lock behind. Keys that only notify other
+// clients may linger for a second.
 func (c *nodes) expectNoLocks() {
 	c.t.Helper()
 	locks := c.client(0, client.Options{})
@@ -168,7 +169,8 @@ func (p *redisPrograms) check(t *testing.T, server, other string) {
 	})
 }
 
-// race runs the races for some seconds, and calls disturb again and again in the meantime.
+// race runs the competing programs for the given number of seconds, calling disturb repeatedly
+// meanwhile.
 func (p *redisPrograms) race(t *testing.T, seconds int, servers []string, disturb func()) {
 	t.Helper()
 	dir := t.TempDir()
@@ -201,13 +203,13 @@ func (p *redisPrograms) race(t *testing.T, seconds int, servers []string, distur
 	}
 }
 
-// racer is a program of a race.
+// racer is one competing program.
 type racer struct {
 	*exec.Cmd
 	said strings.Builder
 }
 
-// result waits for the program to end, and returns how often it had the lock.
+// result waits for the program to exit and returns how many times it acquired the lock.
 func (r *racer) result(t *testing.T) (counted int) {
 	t.Helper()
 	err := r.Wait()

@@ -84,14 +84,14 @@ func TestScriptIsCarriedOutAsAWholeWhileLeadersAreKilled(t *testing.T) {
 	}
 }
 
-// redisConn is a connection of a Redis client, which connects again after a failure.
+// redisConn is a Redis client connection that reconnects after a failure.
 type redisConn struct {
 	address string
 	conn    net.Conn
 	answers *bufio.Reader
 }
 
-// do sends a command, and returns the first line of the answer; empty without one.
+// do sends a command and returns the first line of the reply, or "" if there is no reply.
 func (c *redisConn) do(words ...string) string {
 	if c.conn == nil {
 		conn, err := net.Dial("tcp", c.address)

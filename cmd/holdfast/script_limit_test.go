@@ -15,10 +15,12 @@ import (
 // scriptLimit is the time that a script may take. The longest takes about half a minute.
 const scriptLimit = 5 * testTimeout
 
-// limitScript kills what a script has started, once it takes longer than the limit. So it fails, and its log says where
-// it was. A script that has failed waits for the output of its processes: 5 s later they are killed, too.
+// limitScript kills a script's processes once it exceeds scriptLimit, so that it fails with a log
+// that shows where it hung. A script that has already failed waits for its processes' output, so
+// they are killed after 5 s.
 //
-// It knows them by their environment in /proc. Where that is missing, such a script ends with the time limit of go test.
+// Processes are identified by their environment in /proc. Without /proc, a hung script runs until
+// go test times out.
 func limitScript(env *testscript.Env) {
 	work := []byte("WORK=" + env.WorkDir + "\x00")
 	limit := time.NewTimer(scriptLimit)
@@ -40,7 +42,7 @@ func limitScript(env *testscript.Env) {
 	}()
 }
 
-// killWith kills all processes that have the variable in their environment.
+// killWith kills every process whose environment contains variable.
 func killWith(variable []byte) {
 	files, _ := filepath.Glob("/proc/[0-9]*/environ")
 	for _, file := range files {

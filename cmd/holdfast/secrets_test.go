@@ -32,7 +32,8 @@ type invocation struct {
 	dotenv string
 }
 
-// output returns what the binary prints. A server is stopped when it logs that it has started or waits.
+// output runs the binary and returns its output. A server is stopped as soon as it logs that it has
+// started or is waiting.
 func (in invocation) output(t *testing.T) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)

@@ -15,8 +15,8 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// supervisor has a socket as systemd makes it, for a unit with NotifyAccess=main: it is told which process has sent a message,
-// and ignores those of others.
+// supervisor emulates the systemd socket of a unit with NotifyAccess=main. It learns the sender of
+// each message and ignores those from other processes.
 type supervisor struct {
 	t *testing.T
 	*net.UnixConn

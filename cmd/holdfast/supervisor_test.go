@@ -10,7 +10,7 @@ import (
 // supervisorSocket is the socket of a script's supervisor.
 type supervisorSocket struct{ *net.UnixConn }
 
-// supervisorKey is the key of a script's supervisorSocket in the values of testscript.
+// supervisorKey is the key under which testscript stores a script's supervisorSocket.
 type supervisorKey struct{}
 
 func supervise(ts *testscript.TestScript, neg bool, args []string) {

@@ -7,7 +7,8 @@ import (
 	"runtime/debug"
 )
 
-// version is set by the build with -ldflags "-X main.version=v1.2.3". Otherwise the go command sets the version.
+// version can be set at build time with -ldflags "-X main.version=v1.2.3". If it is empty, the
+// module version recorded by the go command is used.
 var version string
 
 // buildVersion returns the version of this binary, or "devel" if it is unknown.
@@ -16,7 +17,7 @@ func buildVersion() string {
 	if info, ok := debug.ReadBuildInfo(); ok && known == "" {
 		module := info.Main
 		if module.Replace != nil {
-			module = *module.Replace // it has the commit; see docs/install.md
+			module = *module.Replace // the replacement records the commit; see docs/install.md
 		}
 		if module.Version != "(devel)" {
 			known = module.Version

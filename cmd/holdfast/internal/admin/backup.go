@@ -1,4 +1,4 @@
-// Package admin has the commands for operators: backups, certificates, the auth file and the health of a server.
+// Package admin implements the operator commands: backup, restore, cert, token and health.
 package admin
 
 import (
@@ -20,6 +20,7 @@ import (
 	locktable "holdfast/internal/locks/table"
 )
 
+// Backup implements "holdfast backup".
 type Backup struct {
 	connect.Flags
 	Reason  string            `placeholder:"TEXT" xor:"server" help:"Reason, for the audit log of the server."`
@@ -37,7 +38,7 @@ data directory from it. Use --data-dir for the last remaining node when a
 majority of its cluster is lost for good.`
 }
 
-// Run copies the backup to stdout, and checks it at the same time.
+// Run streams the backup to stdout and validates it along the way.
 func (c *Backup) Run() error {
 	if output.StdoutIsTerminal() {
 		return exit.UsageError("a backup is binary: redirect it with holdfast backup > FILE")
@@ -46,23 +47,24 @@ func (c *Backup) Run() error {
 		return raftstore.BackupDir(string(c.DataDir), os.Stdout)
 	}
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
-		// Decode the backup while it is copied.
+		// Decode a copy of the stream to detect a truncated or corrupt backup.
 		read, write := io.Pipe()
-		looked := make(chan error, 1)
+		decoded := make(chan error, 1)
 		go func() {
 			_, err := locktable.ReadSnapshot(read)
 			read.CloseWithError(err)
-			looked <- err
+			decoded <- err
 		}()
 		err := locks.Backup(ctx, io.MultiWriter(os.Stdout, write), c.Reason)
 		write.Close()
-		if broken := <-looked; err == nil && broken != nil {
-			return fmt.Errorf("the backup is incomplete or damaged: %w", broken)
+		if decodeErr := <-decoded; err == nil && decodeErr != nil {
+			return fmt.Errorf("the backup is incomplete or damaged: %w", decodeErr)
 		}
 		return err
 	})
 }
 
+// Restore implements "holdfast restore".
 type Restore struct {
 	File    string            `arg:"" help:"Backup to restore; - for standard input."`
 	DataDir settings.NonEmpty `required:"" placeholder:"DIR" help:"Data directory to create."`
@@ -88,7 +90,7 @@ func (c *Restore) Run() error {
 		}
 		defer file.Close()
 	}
-	in, err := unpacked(file)
+	in, err := decompress(file)
 	if err != nil {
 		return err
 	}

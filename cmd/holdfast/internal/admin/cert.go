@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/access/certs"
 )
 
+// Cert implements "holdfast cert" and its subcommands.
 type Cert struct {
 	CA     certCACommand     `cmd:"" name:"ca" help:"Make a certificate authority, which signs the others."`
 	Server certServerCommand `cmd:"" help:"Make a certificate for a server."`
@@ -21,25 +22,26 @@ type Cert struct {
 	Peer   certPeerCommand   `cmd:"" help:"Make a certificate for connections between nodes of a cluster."`
 }
 
-// authorityName is the name of the files of a certificate authority.
-const authorityName = "ca"
+// caName is the base name of the CA's certificate and key files.
+const caName = "ca"
 
-// certDir is a directory of certificates and their keys.
+// certDir holds the flags that all cert subcommands share.
 type certDir struct {
 	Dir  string `default:"certs" placeholder:"DIR" help:"Directory for certificates and keys. (default ${default})"`
 	Days int    `placeholder:"N" help:"Days for which it is valid. (default 365; of an authority 3650)"`
 }
 
-// life returns the validity of a certificate; days is the default.
-func (d *certDir) life(days int) (time.Duration, error) {
+// validity returns the validity period from --days. The days argument is the default.
+func (d *certDir) validity(days int) (time.Duration, error) {
 	if d.Days < 0 || d.Days > 36500 {
 		return 0, exit.UsageError("--days: must be from 1 to 36500")
 	}
 	return time.Duration(cmp.Or(d.Days, days)) * 24 * time.Hour, nil
 }
 
-// keep writes a certificate and its key to new files. It never replaces a file.
-func (d *certDir) keep(name string, pair certs.Pair) error {
+// save writes pair to new files with the base name name, and prints their paths. It never
+// overwrites a file.
+func (d *certDir) save(name string, pair certs.Pair) error {
 	if err := os.MkdirAll(d.Dir, 0o700); err != nil {
 		return err
 	}
@@ -59,7 +61,7 @@ func (d *certDir) paths(name string) (cert, key string) {
 	return filepath.Join(d.Dir, name+".pem"), filepath.Join(d.Dir, name+"-key.pem")
 }
 
-// writeNew writes a file that must not exist.
+// writeNew writes text to a new file at path. It fails if the file exists.
 func writeNew(path string, text []byte, mode fs.FileMode) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
@@ -72,19 +74,19 @@ func writeNew(path string, text []byte, mode fs.FileMode) error {
 	return errors.Join(err, file.Close())
 }
 
-// sign makes a certificate signed by the authority in the directory.
+// sign creates a certificate, signs it with the CA in the directory, and saves it as name.
 func (d *certDir) sign(kind certs.Kind, name string, hosts []string) error {
-	if name == "" || name == authorityName || strings.ContainsAny(name, `/\`) {
+	if name == "" || name == caName || strings.ContainsAny(name, `/\`) {
 		return exit.UsageError(fmt.Sprintf("%q cannot be a file name", name))
 	}
-	life, err := d.life(365)
+	validity, err := d.validity(365)
 	if err != nil {
 		return err
 	}
-	cert, key := d.paths(authorityName)
-	var authority certs.Pair
-	if authority.Cert, err = os.ReadFile(cert); err == nil {
-		authority.Key, err = os.ReadFile(key)
+	cert, key := d.paths(caName)
+	var ca certs.Pair
+	if ca.Cert, err = os.ReadFile(cert); err == nil {
+		ca.Key, err = os.ReadFile(key)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("no certificate authority in %s: make one with holdfast cert ca --dir %s", d.Dir, d.Dir)
@@ -92,11 +94,11 @@ func (d *certDir) sign(kind certs.Kind, name string, hosts []string) error {
 	if err != nil {
 		return err
 	}
-	pair, err := authority.New(kind, name, hosts, time.Now(), life)
+	pair, err := ca.New(kind, name, hosts, time.Now(), validity)
 	if err != nil {
 		return err
 	}
-	return d.keep(name, pair)
+	return d.save(name, pair)
 }
 
 type certCACommand struct{ certDir }
@@ -108,15 +110,15 @@ authority, in another directory.`
 }
 
 func (c *certCACommand) Run() error {
-	life, err := c.life(3650)
+	validity, err := c.validity(3650)
 	if err != nil {
 		return err
 	}
-	pair, err := certs.NewCA("holdfast authority", time.Now(), life)
+	pair, err := certs.NewCA("holdfast authority", time.Now(), validity)
 	if err != nil {
 		return err
 	}
-	return c.keep(authorityName, pair)
+	return c.save(caName, pair)
 }
 
 type certServerCommand struct {

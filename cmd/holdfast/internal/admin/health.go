@@ -22,9 +22,11 @@ import (
 	"holdfast/internal/wire"
 )
 
-// HealthTimeout limits the time for an answer. Container runtimes kill the check after a few seconds.
+// HealthTimeout is how long a health check waits for the response. It is short because container
+// runtimes kill the check after a few seconds.
 const HealthTimeout = 2 * time.Second
 
+// Health implements "holdfast health".
 type Health struct {
 	Port   settings.Port `short:"p" default:"3000" placeholder:"PORT" variable:"PORT" help:"Port of the server. (default ${default})"`
 	Host   settings.Host `short:"H" default:"localhost" placeholder:"HOST" variable:"HOST" help:"Name or address that it listens on. (default ${default})"`
@@ -59,7 +61,7 @@ func (c *Health) Run() error {
 	if err != nil {
 		return exit.UsageError(fmt.Sprintf("--server: %v", err))
 	}
-	client, asked, err := c.client()
+	client, certRequested, err := c.client()
 	if err != nil {
 		return err
 	}
@@ -70,17 +72,19 @@ func (c *Health) Run() error {
 	if err == nil {
 		defer response.Body.Close()
 		if response.StatusCode == http.StatusBadRequest && c.Server == "" && c.TLSCert == "" {
-			// The port speaks TLS, which only the environment of the server says.
+			// A 400 suggests that the server uses TLS but TLS_CERT is not set in this environment.
+			// Retry over TLS.
 			overTLS := *c
 			overTLS.TLSCert = "of the server"
 			return overTLS.Run()
 		}
-		err = healthy(response, wantStatus)
-	} else if asked.Load() && ctx.Err() == nil {
-		// The connection may break before the alert with this reason arrives.
+		err = checkHealthResponse(response, wantStatus)
+	} else if certRequested.Load() && ctx.Err() == nil {
+		// The server requested a client certificate. Report that as the cause, because the
+		// connection may be reset before its TLS alert arrives.
 		err = fmt.Errorf("%s: certificate required, and holdfast health has none: see --live", at)
 		if c.Live {
-			err = nil // a process that asks for a certificate is alive
+			err = nil // the server got as far as the handshake, so it is alive
 		}
 	}
 	if proxy, _ := http.ProxyFromEnvironment(request); err != nil && c.Server != "" && proxy != nil {
@@ -93,27 +97,28 @@ func (c *Health) Run() error {
 	return err
 }
 
-// healthy returns an error unless the answer is that of a lock service with this
-// status. Other services on the port may answer every path with 200.
-func healthy(response *http.Response, status string) error {
+// checkHealthResponse returns an error unless response comes from a Holdfast server and reports
+// status. It checks the body because an unrelated service on the port may return 200 for every
+// path.
+func checkHealthResponse(response *http.Response, status string) error {
 	body, err := io.ReadAll(io.LimitReader(response.Body, 1<<16))
 	if err != nil {
 		return err
 	}
-	var answer struct{ Status string }
-	refusal := wire.ReadError(body)
+	var result struct{ Status string }
+	serverErr := wire.ReadError(body)
 	switch {
-	case response.StatusCode == http.StatusOK && json.Unmarshal(body, &answer) == nil && answer.Status == status:
+	case response.StatusCode == http.StatusOK && json.Unmarshal(body, &result) == nil && result.Status == status:
 		return nil
-	case response.StatusCode == http.StatusOK || refusal.Cause != nil:
+	case response.StatusCode == http.StatusOK || serverErr.Cause != nil:
 		return fmt.Errorf("the answer of %s, status %d, is not that of a lock service", response.Request.URL, response.StatusCode)
 	default:
-		why, _ := strings.CutPrefix(refusal.Message, "not ready: ")
+		why, _ := strings.CutPrefix(serverErr.Message, "not ready: ")
 		return errors.New(why)
 	}
 }
 
-// URL returns the URL of the server. If it listens on all addresses, that is localhost.
+// URL returns the URL of the server to check. A wildcard listen address is replaced with localhost.
 func (c *Health) URL() string {
 	if c.Server != "" {
 		return c.Server
@@ -129,22 +134,25 @@ func (c *Health) URL() string {
 	return scheme + net.JoinHostPort(name, strconv.Itoa(int(c.Port)))
 }
 
-// client returns the HTTP client, which trusts the authorities in HOLDFAST_CA. asked reports whether the server has asked for a client
-// certificate. The client does not verify the certificate of a server on this machine, since that
-// is for the names that other machines use. The request has no secrets.
-func (c *Health) client() (client *http.Client, asked *atomic.Bool, _ error) {
-	asked = new(atomic.Bool)
+// client returns the HTTP client for the check, and a flag that is set when the server requests a
+// client certificate.
+//
+// With --server, the client trusts the CAs in HOLDFAST_CA, or else the system's. Without it, the
+// client skips verification: the local server's certificate is issued for the names that other
+// machines use, and the request contains no secrets.
+func (c *Health) client() (client *http.Client, certRequested *atomic.Bool, _ error) {
+	certRequested = new(atomic.Bool)
 	config := new(tls.Config)
 	if authorities := clientenv.Get(clientenv.CA); c.Server != "" && authorities != "" {
 		trusting, err := certs.Client(certs.Files{CA: authorities})
 		if err != nil {
-			return nil, nil, exit.UsageError(clientenv.CA + ": " + settings.Unreadable(err).Error())
+			return nil, nil, exit.UsageError(clientenv.CA + ": " + settings.AddPermissionHint(err).Error())
 		}
 		config = trusting
 	}
 	config.InsecureSkipVerify = c.Server == ""
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		asked.Store(true)
+		certRequested.Store(true)
 		return new(tls.Certificate), nil
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
@@ -152,5 +160,5 @@ func (c *Health) client() (client *http.Client, asked *atomic.Bool, _ error) {
 	if c.Server == "" {
 		transport.Proxy = nil
 	}
-	return &http.Client{Transport: transport}, asked, nil
+	return &http.Client{Transport: transport}, certRequested, nil
 }

@@ -18,28 +18,30 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
+// Token implements "holdfast token" and its subcommands.
 type Token struct {
 	New    tokenNewCommand    `cmd:"" help:"Make a token, add it to the file, and print it."`
 	Ls     tokenLsCommand     `cmd:"" help:"List the entries of the file and their rights."`
 	Revoke tokenRevokeCommand `cmd:"" help:"Remove an entry from the file."`
 }
 
-// authFile has the flag of the commands for the auth file.
+// authFile holds the flag that all token subcommands share.
 type authFile struct {
 	AuthFile settings.NonEmpty `required:"" placeholder:"FILE" variable:"AUTH_FILE" help:"Auth file, as for holdfast serve --auth-file."`
 }
 
 func (a *authFile) read() (*auth.File, error) { return settings.ReadAuthFile(string(a.AuthFile)) }
 
-// edit replaces the file atomically. The new file is written next to the old one under a fixed name, which excludes a second
-// edit. It keeps the owner of the file, since the service must be able to read a file that root edits.
+// edit applies change to the auth file and replaces the file atomically. The temporary file has a
+// fixed name, so it also acts as a lock against concurrent edits. The file keeps its owner, so that
+// the server can still read it after root has edited it.
 func (a *authFile) edit(change func(*auth.File) error) (err error) {
 	path := string(a.AuthFile)
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target
 	}
 	newPath := path + ".new"
-	next, err := createAlone(newPath)
+	next, err := createExclusive(newPath)
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("--auth-file: %s exists: another command is editing the file; if none is, remove it", newPath)
 	}
@@ -55,7 +57,7 @@ func (a *authFile) edit(change func(*auth.File) error) (err error) {
 	file, mode := new(auth.File), fs.FileMode(0o600)
 	if info, err := os.Stat(path); err == nil {
 		mode = info.Mode().Perm()
-		if err := giveTo(next, info); err != nil {
+		if err := copyOwner(next, info); err != nil {
 			return fmt.Errorf("--auth-file: cannot keep the owner of the file: %w", err)
 		}
 		if file, err = a.read(); err != nil {
@@ -77,23 +79,25 @@ func (a *authFile) edit(change func(*auth.File) error) (err error) {
 	return err
 }
 
-// editTime is how long to wait for another command that edits the file.
-const editTime = 5 * time.Second
+// editTimeout is how long to wait for a concurrent edit to finish.
+const editTimeout = 5 * time.Second
 
-// createAlone creates a file. If it exists, it waits until another process has removed or renamed it.
-func createAlone(path string) (*os.File, error) {
+// createExclusive creates the file at path. If the file exists, it waits up to editTimeout for
+// another process to remove or rename it.
+func createExclusive(path string) (*os.File, error) {
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if !errors.Is(err, fs.ErrExist) || time.Since(began) > editTime {
+		if !errors.Is(err, fs.ErrExist) || time.Since(began) > editTimeout {
 			return file, err
 		}
 	}
 }
 
-// grant is a right on the command line: PREFIX=VERB,VERB….
+// grant is a set of permissions in its command-line form, PREFIX=VERB,VERB….
 type grant auth.Grant
 
-// UnmarshalText parses a right. The verbs follow the last =, since a key may contain =. A prefix without verbs is an exception.
+// UnmarshalText parses a grant. It splits at the last "=", because the prefix may contain that
+// character too. A prefix with no permissions denies access to its keys.
 func (g *grant) UnmarshalText(text []byte) error {
 	at := strings.LastIndexByte(string(text), '=')
 	if at < 0 {
@@ -125,7 +129,7 @@ server applies the change within a second.
 Without --grant, nothing is allowed.`
 }
 
-// Run adds an entry to the file, and creates the file if necessary.
+// Run adds an entry to the auth file, creating the file if necessary.
 func (c *tokenNewCommand) Run() error {
 	e := auth.Entry{Name: c.Name, Certificate: string(c.Certificate), UID: string(c.UID)}
 	for _, g := range c.Grant {
@@ -145,7 +149,7 @@ func (c *tokenNewCommand) Run() error {
 		return err
 	}
 	if _, err := fmt.Println(token); err != nil {
-		// The token is lost: remove its entry, so that the name is free again.
+		// The user never saw the token. Remove its entry so that the name can be reused.
 		return errors.Join(err, c.edit(func(file *auth.File) error { file.Remove(c.Name); return nil }))
 	}
 	return nil

@@ -7,5 +7,5 @@ import (
 	"os"
 )
 
-// giveTo does nothing on systems where a file inherits its access rights from its directory.
-func giveTo(*os.File, fs.FileInfo) error { return nil }
+// copyOwner does nothing on systems where a file inherits its permissions from its directory.
+func copyOwner(*os.File, fs.FileInfo) error { return nil }

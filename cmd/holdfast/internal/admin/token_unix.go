@@ -8,14 +8,14 @@ import (
 	"syscall"
 )
 
-// giveTo changes the owner of a file to that of another one.
-func giveTo(file *os.File, owned fs.FileInfo) error {
+// copyOwner gives file the same owner and group as original.
+func copyOwner(file *os.File, original fs.FileInfo) error {
 	info, err := file.Stat()
 	if err != nil {
 		return err
 	}
-	is, owner := info.Sys().(*syscall.Stat_t), owned.Sys().(*syscall.Stat_t)
-	if is.Uid == owner.Uid && is.Gid == owner.Gid {
+	current, owner := info.Sys().(*syscall.Stat_t), original.Sys().(*syscall.Stat_t)
+	if current.Uid == owner.Uid && current.Gid == owner.Gid {
 		return nil
 	}
 	return file.Chown(int(owner.Uid), int(owner.Gid))

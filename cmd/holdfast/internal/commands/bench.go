@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/bench"
 )
 
+// Bench implements "holdfast bench".
 type Bench struct {
 	connect.Flags
 	bench.Load
@@ -57,7 +58,8 @@ func (c *Bench) Run() error {
 	}
 	var result bench.Result
 	err = c.Call(func(ctx context.Context, locks *client.Client) error {
-		// This request fails once, instead of once for each client.
+		// Validate the request and the connection up front, so that an error is reported once
+		// instead of once per client.
 		probe := holdfast.LockRequest{UID: "bench", Keys: asks, Exp: c.Exp, Wait: c.Wait}
 		if _, err := probe.Normal(); err != nil {
 			return err
@@ -104,7 +106,7 @@ func (c *Bench) measure(ctx context.Context, ask holdfast.Ask) (bench.Result, er
 	return result, err
 }
 
-// benchOwner locks and unlocks through a client.
+// benchOwner implements bench.Owner on top of a Holdfast client.
 type benchOwner struct {
 	locks  *client.Client
 	req    holdfast.LockRequest

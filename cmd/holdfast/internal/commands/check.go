@@ -11,6 +11,7 @@ import (
 	"holdfast/internal/wire"
 )
 
+// Check implements "holdfast check".
 type Check struct {
 	connect.JSONFlags
 	Key []string `arg:"" complete:"@key" help:"Key to check."`
@@ -31,7 +32,7 @@ func (c *Check) Run() error {
 		}
 		switch {
 		case c.JSON:
-			_ = output.PrintJSON(wire.AppendChecked(nil, locked)) // the exit status also has the answer
+			_ = output.PrintJSON(wire.AppendChecked(nil, locked)) // the exit status also carries the result
 		case locked:
 			fmt.Println("locked")
 		default:

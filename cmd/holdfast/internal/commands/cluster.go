@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/wire"
 )
 
+// Cluster implements "holdfast cluster" and its subcommands.
 type Cluster struct {
 	Show     clusterShowCommand     `cmd:"" default:"withargs" help:"Show the nodes. This is the default."`
 	Remove   clusterRemoveCommand   `cmd:"" help:"Remove a node from the cluster; it stops."`
@@ -39,7 +40,7 @@ func (c *clusterShowCommand) Run() error {
 		}
 		t := output.NewTable("NODE", "ROLE", "LAG", "PEER", "API")
 		for _, node := range cluster.Nodes {
-			t.Row(node.ID, string(node.Role), lagOf(t, &node), node.Peer, node.API)
+			t.Row(node.ID, string(node.Role), formatLag(t, &node), node.Peer, node.API)
 		}
 		err = t.Flush()
 		if cluster.Problem != "" {
@@ -49,8 +50,8 @@ func (c *clusterShowCommand) Run() error {
 	})
 }
 
-// lagOf returns the cell for the lag of a node, which is not known while the node is away.
-func lagOf(t *output.Table, node *holdfast.Node) string {
+// formatLag formats the replication lag of node, which is unknown while the node is unreachable.
+func formatLag(t *output.Table, node *holdfast.Node) string {
 	if node.Role == holdfast.RoleAway {
 		return t.None()
 	}

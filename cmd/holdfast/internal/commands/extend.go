@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/wire"
 )
 
+// Extend implements "holdfast extend".
 type Extend struct {
 	connect.JSONFlags
 	UID   string           `name:"uid" required:"" placeholder:"UID" help:"Owner of the holds."`
@@ -45,7 +46,7 @@ func (c *Extend) Run() error {
 		switch {
 		case len(extension.Lost) > 0:
 			return notHeld(c.UID, settings.Token(extension.Lost[0]))
-		case len(extension.Tokens) == 0: // without tokens, the server reports no lost holds
+		case len(extension.Tokens) == 0: // a request without lock tokens never reports lost holds
 			return exit.With(exit.Lost, fmt.Sprintf("%q holds nothing, or not any more", c.UID))
 		}
 		return nil

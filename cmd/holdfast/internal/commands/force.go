@@ -15,6 +15,7 @@ import (
 	"holdfast/internal/wire"
 )
 
+// Force implements "holdfast force".
 type Force struct {
 	connect.JSONFlags
 	Reason settings.NonEmpty `required:"" placeholder:"TEXT" help:"Reason, for the audit log."`

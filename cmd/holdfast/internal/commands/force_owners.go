@@ -15,8 +15,9 @@ import (
 	"holdfast/cmd/holdfast/internal/output"
 )
 
-// releaseOwners releases the holds of all owners whose names begin with UIDPrefix, except holds that were extended after they were
-// listed. It first names the holds, and on a terminal asks. It continues after an error, and names each remaining hold.
+// releaseOwners force-releases the holds of every owner whose uid starts with c.UIDPrefix, except
+// holds that are renewed after being listed. It prints the holds first and, on a terminal, asks for
+// confirmation. It continues after errors and reports each hold that it did not release.
 func (c *Force) releaseOwners(ctx context.Context, locks *client.Client) (released []holdfast.Released, err error) {
 	holds, err := c.holdsOfOwners(ctx, locks)
 	if err != nil {
@@ -44,7 +45,7 @@ func (c *Force) releaseOwners(ctx context.Context, locks *client.Client) (releas
 		}
 		reason := ""
 		if problem == nil {
-			reason, problem = whyItStays(ctx, locks, hold)
+			reason, problem = whyNotReleased(ctx, locks, hold)
 		}
 		if problem != nil {
 			reason = problem.Error()
@@ -55,7 +56,7 @@ func (c *Force) releaseOwners(ctx context.Context, locks *client.Client) (releas
 	return released, err
 }
 
-// announce prints to stderr what will be released: the names of other processes may begin with the same text.
+// announce lists holds on stderr, so that the user notices if the prefix matches unintended owners.
 func (c *Force) announce(holds []holdfast.ForceRequest, among string) {
 	owners := map[string]bool{}
 	for _, hold := range holds {
@@ -74,18 +75,19 @@ func count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// confirm asks the user whether to go on, and fails unless the answer is yes.
+// confirm prompts on stderr and reads a line from in. It returns an error unless the user types y
+// or yes.
 func confirm(ctx context.Context, in io.Reader) error {
 	fmt.Fprint(os.Stderr, "Release them? [y/N] ")
-	answer := make(chan string, 1)
-	go func() { // a signal ends the command while it reads
+	input := make(chan string, 1)
+	go func() { // read in the background so that a signal can interrupt the prompt
 		line, _ := bufio.NewReader(in).ReadString('\n')
-		answer <- strings.ToLower(strings.TrimSpace(line))
+		input <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case text := <-answer:
+	case text := <-input:
 		if text == "y" || text == "yes" {
 			return nil
 		}
@@ -93,8 +95,8 @@ func confirm(ctx context.Context, in io.Reader) error {
 	}
 }
 
-// whyItStays returns the reason why a request has released nothing.
-func whyItStays(ctx context.Context, locks *client.Client, hold holdfast.ForceRequest) (string, error) {
+// whyNotReleased explains why the force request hold released nothing.
+func whyNotReleased(ctx context.Context, locks *client.Client, hold holdfast.ForceRequest) (string, error) {
 	lock, err := locks.GetLimited(ctx, hold.Key, 1)
 	if err != nil {
 		return "", err
@@ -105,7 +107,7 @@ func whyItStays(ctx context.Context, locks *client.Client, hold holdfast.ForceRe
 	return "the hold has ended", nil
 }
 
-// holdsOfOwners returns a request for each hold of these owners.
+// holdsOfOwners returns a force request for each hold whose uid starts with c.UIDPrefix.
 func (c *Force) holdsOfOwners(ctx context.Context, locks *client.Client) (holds []holdfast.ForceRequest, err error) {
 	found, err := listAll(ctx, locks, holdfast.ListRequest{Search: string(c.UIDPrefix), Waiters: 1})
 	for _, lock := range found {

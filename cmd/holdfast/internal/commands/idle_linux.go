@@ -7,10 +7,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// useIdleTime lets all other processes go first. This is a property of each thread, and the threads that it starts inherit it.
-func useIdleTime() {
+// useIdlePriority gives this process the lowest CPU priority, SCHED_IDLE. The policy is set per
+// thread, and new threads inherit it.
+func useIdlePriority() {
 	idle := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_IDLE}
-	for range 2 { // a thread may start another one in the meantime
+	for range 2 { // the second pass catches threads started during the first
 		threads, _ := os.ReadDir("/proc/self/task")
 		for _, thread := range threads {
 			if id, err := strconv.Atoi(thread.Name()); err == nil {

@@ -19,7 +19,7 @@ func TestAllThreadsUseIdleTime(t *testing.T) {
 		}
 		return
 	}
-	useIdleTime()
+	useIdlePriority()
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil || len(threads) < 2 {
 		t.Fatalf("got %d threads, %v", len(threads), err)

@@ -2,5 +2,5 @@
 
 package commands
 
-// useIdleTime does nothing where a process cannot ask for that.
-func useIdleTime() {}
+// useIdlePriority does nothing, because SCHED_IDLE is specific to Linux.
+func useIdlePriority() {}

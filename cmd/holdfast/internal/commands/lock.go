@@ -1,4 +1,4 @@
-// Package commands has the commands that send a request about locks to a server.
+// Package commands implements the client commands that acquire, release and inspect locks.
 package commands
 
 import (
@@ -20,6 +20,7 @@ import (
 	"holdfast/internal/wire"
 )
 
+// Lock implements "holdfast lock".
 type Lock struct {
 	connect.JSONFlags
 	connect.LockFlags
@@ -42,10 +43,10 @@ func (c *Lock) Run() error {
 	}
 	own := c.UID == ""
 	if own {
-		c.UID = settings.NonEmpty(connect.NewUID()) // without the process ID, since the process ends before the hold
+		c.UID = settings.NonEmpty(connect.NewUID()) // no PID, because the hold outlives this process
 		fmt.Fprintln(os.Stderr, "uid", c.UID)
 	}
-	signal.Ignore(syscall.SIGPIPE) // if a token cannot be printed, its key is unlocked
+	signal.Ignore(syscall.SIGPIPE) // survive a closed stdout, so that the keys can be released below
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		req := holdfast.LockRequest{
 			UID: string(c.UID), Keys: asks, Exp: time.Duration(c.Exp), Wait: c.Wait, Note: c.Note, Within: connect.OuterOwners(),
@@ -59,19 +60,19 @@ func (c *Lock) Run() error {
 		} else {
 			err = printTokens(grant.Tokens)
 		}
-		if err != nil && own { // an owner with --uid can repeat the request, and may have held the keys before
+		if err != nil && own { // with --uid, the owner can retry, and may have held the keys already
 			_, left := locks.Unlock(ctx, holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens})
 			err = errors.Join(err, left)
 		}
 		if err == nil && c.Exp == 0 {
-			fmt.Fprintf(os.Stderr, "holdfast: locked for %s; extend it or use --exp\n", lifetimeText(grant.Exp))
+			fmt.Fprintf(os.Stderr, "holdfast: locked for %s; extend it or use --exp\n", formatTTL(grant.Exp))
 		}
 		return err
 	})
 }
 
-// lifetimeText formats the time to live of a hold, without the milliseconds that the request took.
-func lifetimeText(exp time.Duration) string {
+// formatTTL formats the remaining TTL of a new hold, rounded to hide the request's latency.
+func formatTTL(exp time.Duration) string {
 	if exp <= time.Minute {
 		return strconv.FormatFloat(math.Ceil(exp.Seconds()*10)/10, 'f', -1, 64) + " s"
 	}

@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/wire"
 )
 
+// List implements "holdfast ls".
 type List struct {
 	connect.JSONFlags
 	UID    settings.NonEmpty `name:"uid" placeholder:"UID" help:"Only keys that this uid holds or waits for."`
@@ -37,7 +38,8 @@ and times are in milliseconds. The columns: key, held or waits, uid, version (0 
 it waits), mode, limit (0 for none), time to live, time since the grant or the
 request, note, heard, due (negative if late; 0 if the server does not know it).`
 
-// Run lists the keys. It sorts them itself, since for any order but that by key, a server returns only the first page.
+// Run lists the keys. It sorts them locally, because the server paginates only results that are
+// ordered by key.
 func (c *List) Run() error {
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		all, err := listAll(ctx, locks, holdfast.ListRequest{Prefix: c.Prefix, UID: string(c.UID), Waited: c.Waited, Search: string(c.Search)})
@@ -52,7 +54,7 @@ func (c *List) Run() error {
 	})
 }
 
-// listAll returns the locks of all pages.
+// listAll follows pagination and returns every lock that matches req.
 func listAll(ctx context.Context, locks *client.Client, req holdfast.ListRequest) (all []holdfast.Lock, err error) {
 	req.Limit = holdfast.MaxPage
 	for more := true; more; more = req.After != "" {
@@ -83,7 +85,7 @@ func printLocks(locks []holdfast.Lock) error {
 			case h.Due < 0:
 				due = t.Duration(0)
 			}
-			t.Row(withLast(t, h.Note, heard, due, lock.Key, state, h.UID, strconv.FormatUint(h.Version, 10), h.Mode.String(),
+			t.Row(appendTrailingCells(t, h.Note, heard, due, lock.Key, state, h.UID, strconv.FormatUint(h.Version, 10), h.Mode.String(),
 				t.Limit(h.Limit), t.Duration(h.Exp), t.Duration(h.SinceGrant()))...)
 		}
 		for _, w := range lock.Waiters {
@@ -91,7 +93,7 @@ func printLocks(locks []holdfast.Lock) error {
 			if waited := w.SinceRequest(); waited > 0 {
 				since = t.Duration(waited)
 			}
-			t.Row(withLast(t, w.Note, t.None(), t.None(), lock.Key, "waits", w.UID, t.None(), w.Mode.String(), t.Limit(w.Limit), t.None(), since)...)
+			t.Row(appendTrailingCells(t, w.Note, t.None(), t.None(), lock.Key, "waits", w.UID, t.None(), w.Mode.String(), t.Limit(w.Limit), t.None(), since)...)
 		}
 		if t.Human && lock.QueueLength > 0 {
 			t.Row(lock.Key, "waits", fmt.Sprintf("and %d more", lock.QueueLength-len(lock.Waiters)))
@@ -100,15 +102,18 @@ func printLocks(locks []holdfast.Lock) error {
 	return t.Flush()
 }
 
-// withLast appends the last cells of a row. For scripts, new columns come last.
-func withLast(t *output.Table, note, heard, due string, cells ...string) []string {
+// appendTrailingCells appends the note, heard and due columns to cells. On a terminal the note
+// comes last. In piped output it comes first of the three, so that its column number stays stable
+// for scripts.
+func appendTrailingCells(t *output.Table, note, heard, due string, cells ...string) []string {
 	if t.Human {
 		return append(cells, heard, due, note)
 	}
 	return append(cells, note, heard, due)
 }
 
-// lateBy returns how late the sign of life of an owner is, or 0 if that is less than the way to the server may take.
+// lateBy returns how overdue the renewal of h is. It returns 0 for less than a second, which
+// network latency could explain.
 func lateBy(h holdfast.Holder) time.Duration {
 	if -h.Due < time.Second {
 		return 0

@@ -8,37 +8,39 @@ import (
 	"time"
 )
 
-// moment is a time in the past that a user has entered: an exact time, or a whole second, minute (such as 02:10) or day.
+// moment is a past time as the user entered it. It is either an exact instant or a span that starts
+// at Time: a whole second, a minute (such as 02:10) or a day.
 type moment struct {
 	time.Time
-	long  time.Duration // zero for an exact time
-	daily bool          // the user has not entered a date
-	ago   bool          // the user has entered the time since then
+	span  time.Duration // length of the span; zero for an exact instant
+	daily bool          // entered without a date
+	ago   bool          // entered as a duration, such as 90m
 
-	// twice says that the clocks of this time zone were turned back that night, and have shown the time twice. The moment then lasts
-	// from the first one to the second.
+	// twice is true if the local time occurred twice because daylight saving time ended. The span
+	// then covers both occurrences.
 	twice bool
 }
 
-// UnmarshalText reads a time, by the clock and the time zone of this machine.
+// UnmarshalText parses text relative to this machine's clock and time zone.
 func (m *moment) UnmarshalText(text []byte) error {
-	read, err := readMoment(string(text), time.Now())
+	read, err := parseMoment(string(text), time.Now())
 	*m = read
 	return err
 }
 
-// last returns the last millisecond of the moment.
-func (m moment) last() time.Time { return m.Add(max(0, m.long-time.Millisecond)) }
+// last returns the last millisecond of the span.
+func (m moment) last() time.Time { return m.Add(max(0, m.span-time.Millisecond)) }
 
 type layout struct {
 	text string
-	long time.Duration
+	span time.Duration
 }
 
 var clockLayouts = []layout{{"15:04", time.Minute}, {"15:04:05", time.Second}}
 
-// datedLayouts returns the formats for a time with a date: those of people, date, ls, journalctl, PostgreSQL, nginx, Go and git, without
-// the day of the week. when.js of the web page reads the same; testdata/times.json of package ui has test cases for both.
+// datedLayouts returns the accepted layouts that include a date, without the day of the week. They
+// cover handwritten times and the output of date, ls, journalctl, PostgreSQL, nginx, Go and git.
+// The web UI's when.js accepts the same layouts, and testdata/times.json in package ui tests both.
 func datedLayouts() (all []layout) {
 	for _, date := range []struct{ before, after string }{
 		{"2006-01-02 ", ""}, {"2006-01-02T", ""}, {"2006/01/02 ", ""}, {"02/Jan/2006:", ""}, {"2 Jan 2006 ", ""},
@@ -46,9 +48,9 @@ func datedLayouts() (all []layout) {
 	} {
 		for _, clock := range append([]layout{{"03:04:05 PM", time.Second}}, clockLayouts...) {
 			for _, zone := range []string{"", "Z07:00", "-0700", "-07", " Z07:00", " -0700", " -07", " -0700 MST", " MST"} {
-				all = append(all, layout{date.before + clock.text + zone + date.after, clock.long})
+				all = append(all, layout{date.before + clock.text + zone + date.after, clock.span})
 				if date.after != "" {
-					all = append(all, layout{date.before + clock.text + date.after + zone, clock.long})
+					all = append(all, layout{date.before + clock.text + date.after + zone, clock.span})
 				}
 			}
 		}
@@ -56,23 +58,24 @@ func datedLayouts() (all []layout) {
 	return all
 }
 
-// dayOfWeek is what some programs print before a date.
+// dayOfWeek matches the weekday that some programs print before a date.
 var dayOfWeek = regexp.MustCompile(`^(Mon|Tue|Wed|Thu|Fri|Sat|Sun),? +`)
 
-// readMoment parses a time in the formats of people and of other programs. A duration means that long ago.
-func readMoment(text string, now time.Time) (moment, error) {
-	text = strings.Trim(text, " \t[]") // nginx prints brackets
-	if ago, ok := readAgo(text); ok {
+// parseMoment parses text as a time of day, a date, a timestamp in one of datedLayouts, or a
+// duration before now.
+func parseMoment(text string, now time.Time) (moment, error) {
+	text = strings.Trim(text, " \t[]") // nginx encloses timestamps in brackets
+	if ago, ok := parseAgo(text); ok {
 		return moment{Time: now.Add(-ago), ago: true}, nil
 	}
 	if exact, err := time.Parse(time.RFC3339, text); err == nil {
-		return past(moment{Time: exact}, text, now)
+		return requirePast(moment{Time: exact}, text, now)
 	}
-	if m, ok := readClock(text, now); ok {
-		return past(m, text, now)
+	if m, ok := parseClock(text, now); ok {
+		return requirePast(m, text, now)
 	}
 	if day, err := time.ParseInLocation(time.DateOnly, text, now.Location()); err == nil {
-		return past(local(day, 24*time.Hour), text, now)
+		return requirePast(localMoment(day, 24*time.Hour), text, now)
 	}
 	dated := strings.Replace(dayOfWeek.ReplaceAllString(text, ""), " GMT", " UTC", 1)
 	for _, known := range datedLayouts() {
@@ -84,19 +87,19 @@ func readMoment(text string, now time.Time) (moment, error) {
 		if name, offset := t.Zone(); hasName && !hasOffset && offset == 0 && name != "UTC" && t.Location() != now.Location() {
 			return moment{}, fmt.Errorf("the time zone %s is not known here: write an offset, such as +01:00, in its place", name)
 		}
-		m := moment{Time: t, long: known.long}
-		if !strings.Contains(known.text, "2006") { // as in syslog
+		m := moment{Time: t, span: known.span}
+		if !strings.Contains(known.text, "2006") { // no year, as in syslog
 			m = m.lastBefore(now)
 		} else if !hasOffset && !hasName {
-			m = local(t, known.long)
+			m = localMoment(t, known.span)
 		}
-		return past(m, text, now)
+		return requirePast(m, text, now)
 	}
 	return moment{}, fmt.Errorf("must be a time such as 02:10, \"yesterday 02:10\", \"2026-12-21 02:10\" or 90m (that long ago), not %q", text)
 }
 
-// readAgo parses a duration, which may have days.
-func readAgo(text string) (time.Duration, bool) {
+// parseAgo parses a non-negative duration such as "90m", "1d12h" or "2h ago".
+func parseAgo(text string) (time.Duration, bool) {
 	text = strings.TrimSuffix(text, " ago")
 	if days, rest, found := strings.Cut(text, "d"); found {
 		n, err := strconv.ParseUint(days, 10, 16)
@@ -109,8 +112,9 @@ func readAgo(text string) (time.Duration, bool) {
 	return ago, err == nil && ago >= 0
 }
 
-// readClock parses a time without a date.
-func readClock(text string, now time.Time) (moment, bool) {
+// parseClock parses a time of day, optionally preceded by "today" or "yesterday". A bare time means
+// its most recent occurrence.
+func parseClock(text string, now time.Time) (moment, bool) {
 	day, clock, named := strings.Cut(text, " ")
 	if !named {
 		day, clock = "", text
@@ -124,7 +128,7 @@ func readClock(text string, now time.Time) (moment, bool) {
 			continue
 		}
 		year, month, date := now.Date()
-		m := moment{Time: t, long: known.long, daily: !named}
+		m := moment{Time: t, span: known.span, daily: !named}
 		today := m.on(year, month, date)
 		if day == "yesterday" || day == "" && today.After(now) {
 			return m.on(year, month, date-1), true
@@ -134,17 +138,18 @@ func readClock(text string, now time.Time) (moment, bool) {
 	return moment{}, false
 }
 
-// lastBefore returns the last time before now with this month, day and time of day.
+// lastBefore returns the most recent occurrence of m's month, day and time that is not after now.
 func (m moment) lastBefore(now time.Time) moment {
 	for year := now.In(m.Location()).Year(); ; year-- {
-		if last := m.on(year, m.Month(), m.Day()); !last.After(now) && last.Day() == m.Day() { // February 29 is not there each year
+		if last := m.on(year, m.Month(), m.Day()); !last.After(now) && last.Day() == m.Day() { // February 29 needs a leap year
 			return last
 		}
 	}
 }
 
-// local returns the moment of a local time. [time.Date] returns one of the two times if the clocks were turned back.
-func local(t time.Time, long time.Duration) moment {
+// localMoment returns the moment of the given span that starts at the local time t. If t occurred
+// twice, [time.Date] picked just one occurrence, so the result is widened to cover both.
+func localMoment(t time.Time, span time.Duration) moment {
 	first, second := t, t
 	for _, turned := range []time.Duration{30 * time.Minute, time.Hour, 2 * time.Hour} {
 		if before := t.Add(-turned); before.Format(time.DateTime) == t.Format(time.DateTime) {
@@ -154,19 +159,20 @@ func local(t time.Time, long time.Duration) moment {
 			second = after
 		}
 	}
-	if long == 24*time.Hour { // a day may have 23 or 25 hours
-		long = t.AddDate(0, 0, 1).Sub(t)
+	if span == 24*time.Hour { // a day may have 23 or 25 hours
+		span = t.AddDate(0, 0, 1).Sub(t)
 	}
-	return moment{Time: first, long: second.Sub(first) + long, twice: first != second}
+	return moment{Time: first, span: second.Sub(first) + span, twice: first != second}
 }
 
-// after returns the first such time after from, if m has no date. After a day or a duration, it returns m if that is later: up to
-// 03:00 from three days ago means the last 03:00.
+// after resolves m as the end of a range that starts at from. If m has no date, the result is its
+// first occurrence after from. If from is a whole day or a duration, m keeps its most recent
+// occurrence where that is later: "--from 3d --to 03:00" ends at the last 03:00.
 func (m moment) after(from moment) moment {
 	if !m.daily {
 		return m
 	}
-	isDay := from.long >= 23*time.Hour
+	isDay := from.span >= 23*time.Hour
 	if !from.ago && !isDay {
 		year, month, date := from.In(m.Location()).Date()
 		m = m.on(year, month, date)
@@ -178,15 +184,15 @@ func (m moment) after(from moment) moment {
 	return m
 }
 
-// on returns the same time of another day.
+// on returns the same time of day on the given date.
 func (m moment) on(year int, month time.Month, date int) moment {
-	long := m.long % (30 * time.Minute) // without the time by which the clocks were turned back
-	other := local(time.Date(year, month, date, m.Hour(), m.Minute(), m.Second(), 0, m.Location()), long)
+	span := m.span % (30 * time.Minute) // remove any widening for daylight saving time
+	other := localMoment(time.Date(year, month, date, m.Hour(), m.Minute(), m.Second(), 0, m.Location()), span)
 	other.daily = m.daily
 	return other
 }
 
-func past(m moment, text string, now time.Time) (moment, error) {
+func requirePast(m moment, text string, now time.Time) (moment, error) {
 	if m.After(now) {
 		return moment{}, fmt.Errorf("%s is in the future", text)
 	}

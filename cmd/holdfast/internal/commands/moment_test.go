@@ -29,9 +29,9 @@ func TestMoment(t *testing.T) {
 		}
 		for text, want := range test.Times {
 			got := ""
-			if m, err := readMoment(text, test.Now.In(zone)); err == nil {
+			if m, err := parseMoment(text, test.Now.In(zone)); err == nil {
 				const seconds = "2006-01-02T15:04:05"
-				got = m.UTC().Format(seconds) + " to " + m.Add(max(0, m.long-time.Second)).UTC().Format(seconds)
+				got = m.UTC().Format(seconds) + " to " + m.Add(max(0, m.span-time.Second)).UTC().Format(seconds)
 			}
 			if got != want {
 				t.Errorf("%s: %q: got %q, want %q", test.Zone, text, got, want)
@@ -44,12 +44,12 @@ func TestMoment(t *testing.T) {
 func TestMomentOfTheCommandLine(t *testing.T) {
 	now := time.Date(2026, 12, 21, 9, 30, 15, 0, time.FixedZone("CET", 3600))
 	for text, long := range map[string]time.Duration{"2026-12-01": 24 * time.Hour, "2026-12-01T02:10:00Z": 0, "2026-12-01T02:10:00.123+01:00": 0, "0s": 0} {
-		if m, err := readMoment(text, now); err != nil || m.long != long {
-			t.Errorf("%s: got %v for %v, %v", text, m, m.long, err)
+		if m, err := parseMoment(text, now); err != nil || m.span != long {
+			t.Errorf("%s: got %v for %v, %v", text, m, m.span, err)
 		}
 	}
 	for _, text := range []string{"2027-01-01", "2026-12-21 09:31", "2026-12-21T09:31:00+01:00", "yesterday", "1x", "01/02/2026"} {
-		if m, err := readMoment(text, now); err == nil {
+		if m, err := parseMoment(text, now); err == nil {
 			t.Errorf("%q is accepted as %v", text, m)
 		}
 	}
@@ -72,7 +72,7 @@ func TestMomentThatWasThereTwice(t *testing.T) {
 			if now.Hour() < 3 && text == "2026-10-25 03:30" {
 				continue
 			}
-			m, err := readMoment(text, now)
+			m, err := parseMoment(text, now)
 			got := fmt.Sprint(m.UTC().Format(time.TimeOnly), " ", m.last().UTC().Format(time.TimeOnly), " ", m.twice)
 			if err != nil || got != want {
 				t.Errorf("%s, asked at %v: got %s, %v, want %s", text, now, got, err, want)
@@ -94,11 +94,11 @@ func TestSecondMomentFollowsTheFirst(t *testing.T) {
 		{"2026-12-10", "03:00", "2026-12-21 03:00"},
 		{"3d", "03:00", "2026-12-21 03:00"},
 	} {
-		from, err := readMoment(test[0], now)
+		from, err := parseMoment(test[0], now)
 		if err != nil {
 			t.Fatal(err)
 		}
-		to, err := readMoment(test[1], now)
+		to, err := parseMoment(test[1], now)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,11 +7,12 @@ import (
 	"holdfast/client"
 )
 
-// amongListed ends a sentence that says that nothing matches, if the server may have hidden keys.
+// amongListed is appended to a "nothing matches" message if the server may have hidden keys.
 const amongListed = " among the keys that you may list"
 
-// mayHideKeys reports whether the server leaves keys out of its lists, since the caller may not list them. Only callers with the verb
-// admin, or with list on every key, may count. One with admin alone may list no key at all, so mayHideKeys also asks for one.
+// mayHideKeys reports whether the server may be omitting keys that the caller lacks permission to
+// list. A count request succeeds only with the admin permission or with list on every key. Because
+// admin alone allows no listing, mayHideKeys also tries to read one key.
 func mayHideKeys(ctx context.Context, locks *client.Client) bool {
 	_, err := locks.Count(ctx)
 	if holdfast.ErrorCode(err) != holdfast.CodeForbidden {

@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
+// Status implements "holdfast status".
 type Status struct{ connect.JSONFlags }
 
 func (Status) Help() string {
@@ -29,7 +30,8 @@ If none is ready, the exit status is 69. Of several servers, it also says which
 are ready, and whether they are separate, so that they share no locks.`
 }
 
-// status is the state of a server. Fields are nil if the caller may not see them, or if the server does not have them.
+// status is the state of a server, as printed by --json. A field is nil if the caller lacks
+// permission to read it or the server does not provide it.
 type status struct {
 	Version string            `json:"version,omitempty"`
 	Ready   bool              `json:"ready"`
@@ -38,11 +40,11 @@ type status struct {
 	Waiters *int              `json:"waiters,omitempty"`
 	Oldest  *oldestWaiter     `json:"oldest_waiter,omitempty"`
 	Cluster *holdfast.Cluster `json:"cluster,omitempty"`
-	Servers []serverStatus    `json:"servers,omitempty"` // if there are several
+	Servers []serverStatus    `json:"servers,omitempty"` // set only if several servers are configured
 
-	single bool // the server is not a node of a cluster
+	single bool // the server is not a cluster node
 
-	noVersion, noCluster, noCount, noOldest string // why they are missing
+	noVersion, noCluster, noCount, noOldest string // text to print in place of a missing field
 }
 
 const (
@@ -50,8 +52,8 @@ const (
 	unknown = "unknown"
 )
 
-// reason says why an answer is missing.
-func reason(err error) string {
+// missingReason returns the text to print for a field whose request failed with err.
+func missingReason(err error) string {
 	if code := holdfast.ErrorCode(err); code == holdfast.CodeForbidden || code == holdfast.CodeUnauthenticated {
 		return hidden
 	}
@@ -62,16 +64,16 @@ func reason(err error) string {
 type oldestWaiter struct {
 	Key    string `json:"key"`
 	UID    string `json:"uid"`
-	Waited int64  `json:"waited"` // ms
+	Waited int64  `json:"waited"` // in milliseconds
 	Note   string `json:"note,omitempty"`
 }
 
 func (c *Status) Run() error {
-	c.Patience = 0 // a server that is not ready answers with the reason at once
+	c.Patience = 0 // do not retry, because "not ready" is a result to report
 	return c.Flags.Call(func(ctx context.Context, locks *client.Client) error {
 		s, notReady := readStatus(ctx, locks)
-		s.Servers = askEach(ctx, c.Flags)
-		warnOfSeparate(s.Servers)
+		s.Servers = probeServers(ctx, c.Flags)
+		warnIfSeparate(s.Servers)
 		if refusal := holdfast.ErrorCode(notReady); notReady != nil && refusal != holdfast.CodeUnavailable {
 			return notReady
 		}
@@ -88,7 +90,7 @@ func (c *Status) Run() error {
 	})
 }
 
-// readStatus reads everything that the caller may see.
+// readStatus collects every part of the status that the caller has permission to read.
 func readStatus(ctx context.Context, locks *client.Client) (s status, notReady error) {
 	notReady = locks.Ready(ctx)
 	s.Ready = notReady == nil
@@ -99,10 +101,10 @@ func readStatus(ctx context.Context, locks *client.Client) (s status, notReady e
 	if err == nil {
 		s.Cluster = &cluster
 	}
-	s.single, s.noCluster = holdfast.ErrorCode(err) == holdfast.CodeNotFound, reason(err)
+	s.single, s.noCluster = holdfast.ErrorCode(err) == holdfast.CodeNotFound, missingReason(err)
 	var metrics bytes.Buffer
 	err = locks.Metrics(ctx, &metrics)
-	s.Version, s.noVersion = versionIn(metrics.Bytes()), reason(err)
+	s.Version, s.noVersion = versionIn(metrics.Bytes()), missingReason(err)
 	if notReady != nil {
 		return s, notReady
 	}
@@ -110,11 +112,11 @@ func readStatus(ctx context.Context, locks *client.Client) (s status, notReady e
 	if err == nil {
 		s.Holds, s.Waiters = &count.Holds, &count.Waiters
 	} else {
-		s.noCount, s.noOldest = reason(err), reason(err)
+		s.noCount, s.noOldest = missingReason(err), missingReason(err)
 	}
 	if s.Waiters == nil || *s.Waiters > 0 {
 		if s.Oldest, err = findOldest(ctx, locks); err != nil {
-			s.noOldest = reason(err)
+			s.noOldest = missingReason(err)
 		}
 	}
 	return s, nil
@@ -129,8 +131,8 @@ func versionIn(metrics []byte) string {
 	return ""
 }
 
-// findOldest returns the request that has waited longest, which is the first one in its queue. It
-// returns nil if no request waits.
+// findOldest returns the request that has waited longest, or nil if there are no waiters. Only the
+// head of each queue needs to be examined.
 func findOldest(ctx context.Context, locks *client.Client) (oldest *oldestWaiter, err error) {
 	waited, err := listAll(ctx, locks, holdfast.ListRequest{Waited: true, Waiters: 1})
 	for _, lock := range waited {
@@ -144,7 +146,7 @@ func findOldest(ctx context.Context, locks *client.Client) (oldest *oldestWaiter
 	return oldest, err
 }
 
-// text returns the status in a line for each fact, for people.
+// text formats the status for display, one field per line.
 func (s *status) text() string {
 	version, ready, holds, oldest, nodes := cmp.Or(s.Version, s.noVersion), "yes", s.noCount, cmp.Or(s.noOldest, "none"), s.noCluster
 	if !s.Ready {
@@ -155,7 +157,7 @@ func (s *status) text() string {
 	}
 	if o := s.Oldest; o != nil {
 		oldest = fmt.Sprintf("%s waits for %s", output.Printable(o.UID), output.Printable(o.Key))
-		if o.Waited > 0 { // otherwise it is not known
+		if o.Waited > 0 { // zero means unknown
 			oldest += " since " + output.Since(time.Duration(o.Waited)*time.Millisecond)
 		}
 	}

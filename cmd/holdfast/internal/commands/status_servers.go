@@ -14,26 +14,27 @@ import (
 
 type serverStatus struct {
 	Server  string `json:"server"`
-	Service string `json:"service,omitempty"` // the name of its service, if it tells
+	Service string `json:"service,omitempty"` // the service name, if the server reports one
 	Ready   bool   `json:"ready"`
 	Problem string `json:"problem,omitempty"` // why it is not ready
 }
 
-// askTimeout limits how long a server may take to answer.
-const askTimeout = 5 * time.Second
+// probeTimeout is how long to wait for each server's response.
+const probeTimeout = 5 * time.Second
 
-// askEach asks each server in flags for its state, once. It returns nil for a single server.
-func askEach(ctx context.Context, flags connect.Flags) []serverStatus {
+// probeServers queries each server in flags once, concurrently. It returns nil if only one server
+// is configured.
+func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 	servers := flags.Servers()
 	if len(servers) == 1 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	states := make([]serverStatus, len(servers))
-	var asking sync.WaitGroup
+	var probes sync.WaitGroup
 	for i, server := range servers {
-		asking.Go(func() {
+		probes.Go(func() {
 			one := flags
 			one.Server, one.Patience = []string{server}, 0
 			states[i] = serverStatus{Server: server, Service: one.ServiceName(ctx, server)}
@@ -47,12 +48,13 @@ func askEach(ctx context.Context, flags connect.Flags) []serverStatus {
 			}
 		})
 	}
-	asking.Wait()
+	probes.Wait()
 	return states
 }
 
-// separate returns the first server, and one that belongs to another service; "" if there is none.
-func separate(servers []serverStatus) (one, other string) {
+// findSeparate returns two servers that report different service names, or empty strings if there
+// are no such servers.
+func findSeparate(servers []serverStatus) (one, other string) {
 	var first serverStatus
 	for _, s := range servers {
 		switch {
@@ -66,9 +68,10 @@ func separate(servers []serverStatus) (one, other string) {
 	return "", ""
 }
 
-// warnOfSeparate warns if the servers are not of one service.
-func warnOfSeparate(servers []serverStatus) {
-	if one, other := separate(servers); other != "" {
+// warnIfSeparate prints a warning if the servers belong to different services and so share no
+// locks.
+func warnIfSeparate(servers []serverStatus) {
+	if one, other := findSeparate(servers); other != "" {
 		say("%s and %s are separate, and share no locks: use servers of one cluster, or of one Redis with one prefix", output.Printable(one), output.Printable(other))
 	}
 }

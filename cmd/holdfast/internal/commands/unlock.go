@@ -15,6 +15,7 @@ import (
 	"holdfast/internal/wire"
 )
 
+// Unlock implements "holdfast unlock".
 type Unlock struct {
 	connect.JSONFlags
 	UID   string           `name:"uid" required:"" placeholder:"UID" help:"Owner of the holds."`
@@ -40,13 +41,13 @@ func (c *Unlock) Run() error {
 		if err != nil {
 			return err
 		}
-		return c.refused(keys)
+		return c.checkAllReleased(keys)
 	})
 }
 
-// refused returns the error for the first token that has released no hold; nil if all have. The
-// server answers with keys, so of two tokens for the same key it is unknown which had a hold.
-func (c *Unlock) refused(unlocked []string) error {
+// checkAllReleased returns an error for the first lock token that released nothing. The response
+// lists only keys, so if two tokens name the same key, the error cannot say which one matched.
+func (c *Unlock) checkAllReleased(unlocked []string) error {
 	of := map[string]settings.Token{}
 	for _, t := range c.Token {
 		if !slices.Contains(unlocked, t.Key) {

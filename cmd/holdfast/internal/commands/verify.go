@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/locks/verify"
 )
 
+// Verify implements "holdfast verify".
 type Verify struct {
 	connect.Flags
 	Filtered bool     `help:"The files have only the events of some keys, since they were saved with a prefix or with a token for some keys."`
@@ -44,9 +45,9 @@ func (c *Verify) Run() error {
 		return c.Call(c.checkServer)
 	}
 	stream := verify.StreamChecker{Filtered: c.Filtered, Prefix: c.Prefix}
-	files := inOrder(c.File)
+	files := sortByFirstEvent(c.File)
 	for i, name := range files {
-		mayBeEmpty := i < len(files)-1 // as the newest file is after a rotation: inOrder puts it first
+		mayBeEmpty := i < len(files)-1 // a freshly rotated log is empty, and sortByFirstEvent puts it first
 		if err := readEvents(&stream, name, mayBeEmpty); err != nil {
 			return err
 		}
@@ -63,16 +64,17 @@ func (c *Verify) checkServer(ctx context.Context, locks *client.Client) error {
 			return err
 		}
 		if past.Add(page); req.After == "" && page.Next != "" {
-			useIdleTime()
+			useIdlePriority()
 		}
 		req.After = page.Next
 	}
 	return c.print(past.Report(), "holds")
 }
 
-// inOrder sorts files by their first events: a shell puts events.log, the newest, before
-// events.log.1. It needs regular files, since it reads them twice.
-func inOrder(names []string) []string {
+// sortByFirstEvent orders names by the ID of each file's first event, because a shell glob lists
+// events.log, the newest, before events.log.1. Sorting reads each file an extra time, so names is
+// returned unchanged unless all are regular files.
+func sortByFirstEvent(names []string) []string {
 	first := map[string]uint64{}
 	for _, name := range names {
 		if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
@@ -106,7 +108,7 @@ func readEvents(stream *verify.StreamChecker, name string, mayBeEmpty bool) erro
 	return nil
 }
 
-// print prints the result. The error has the exit status for it.
+// print prints r and returns an error that carries the matching exit status.
 func (c *Verify) print(r verify.Report, what string) error {
 	var err error
 	if c.JSON {
@@ -124,9 +126,9 @@ func (c *Verify) print(r verify.Report, what string) error {
 		}
 		return nil
 	case 1:
-		return exit.With(exit.Broken, "a rule was broken")
+		return exit.With(exit.Violation, "a rule was broken")
 	default:
-		return exit.With(exit.Broken, fmt.Sprintf("rules were broken %d times", broken))
+		return exit.With(exit.Violation, fmt.Sprintf("rules were broken %d times", broken))
 	}
 }
 

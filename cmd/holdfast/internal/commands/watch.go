@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/wire"
 )
 
+// Watch implements "holdfast watch".
 type Watch struct {
 	connect.Flags
 	Prefix string            `complete:"@key" placeholder:"PREFIX" help:"Only keys with this prefix."`
@@ -32,7 +33,7 @@ where it stopped; gap says that events are missing. It runs until it is
 interrupted, or ends with status 69 when no server is available for --patience.`
 }
 
-// Run prints events until a signal ends it.
+// Run prints events until it is interrupted by a signal.
 func (c *Watch) Run() error {
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		events, err := locks.Watch(ctx, holdfast.WatchRequest{Prefix: c.Prefix, UID: string(c.UID), After: c.After})
@@ -56,7 +57,7 @@ func (c *Watch) print(e holdfast.Event) error {
 		_, err := fmt.Printf("%s\n", wire.AppendEventLine(nil, e))
 		return err
 	}
-	if e.Time.IsZero() { // a gap
+	if e.Time.IsZero() { // gap events carry no time
 		e.Time = time.Now()
 	}
 	_, err := fmt.Fprintln(os.Stdout, e.Time.Local().Format("15:04:05.000"), eventLine(e))
@@ -71,21 +72,21 @@ func eventLine(e holdfast.Event) string {
 	if e.Version != 0 {
 		key = settings.Token{Key: e.Key, Version: e.Version}.String()
 	}
-	said := []string{fmt.Sprintf("%-10s", e.Type), output.Printable(key), output.Printable(e.UID)}
+	parts := []string{fmt.Sprintf("%-10s", e.Type), output.Printable(key), output.Printable(e.UID)}
 	if e.Mode == holdfast.Shared {
-		said = append(said, "shared")
+		parts = append(parts, "shared")
 	}
 	if e.Limit != 0 {
-		said = append(said, "limit "+strconv.Itoa(e.Limit))
+		parts = append(parts, "limit "+strconv.Itoa(e.Limit))
 	}
 	if e.Exp != 0 {
-		said = append(said, "for "+output.Rounded(e.Exp))
+		parts = append(parts, "for "+output.Rounded(e.Exp))
 	}
 	if e.Note != "" {
-		said = append(said, strconv.Quote(e.Note))
+		parts = append(parts, strconv.Quote(e.Note))
 	}
 	if e.Reason != "" {
-		said = append(said, "because "+strconv.Quote(e.Reason))
+		parts = append(parts, "because "+strconv.Quote(e.Reason))
 	}
-	return strings.Join(said, "  ")
+	return strings.Join(parts, "  ")
 }

@@ -15,8 +15,9 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// Complete prints the candidates for the last word of a command line, for the scripts of [Command]: one per line, followed by a
-// tab and a help text. If there are none, the shells complete file names.
+// Complete is the hidden command that the scripts printed by [Command] call. It prints the
+// candidates for the last word of a command line, one per line, each followed by a tab and a
+// description. If it prints nothing, the shell completes file names.
 type Complete struct {
 	Word []string `arg:"" optional:"" passthrough:"" help:"Words of the command line, without the name of the program."`
 }
@@ -25,13 +26,14 @@ func (c *Complete) Run(ctx *kong.Context) error {
 	if len(c.Word) > 0 && c.Word[0] == "--" {
 		c.Word = c.Word[1:]
 	}
-	for _, found := range complete(ctx.Model.Node, c.Word, keysOf) {
+	for _, found := range complete(ctx.Model.Node, c.Word, fetchKeys) {
 		fmt.Printf("%s\t%s\n", found.word, found.help)
 	}
 	return nil
 }
 
-// completeTag lists the values of a flag or an argument. completeKeys stands for keys of the server:
+// completeTag is the struct tag that lists the possible values of a flag or argument. The special
+// value completeKeys completes lock keys from the server.
 //
 //	Keys Keys `complete:"own,shared"`
 const (
@@ -41,92 +43,94 @@ const (
 
 type candidate struct{ word, help string }
 
-// line is the state of the parser after some words of a command line.
-type line struct {
-	node    *kong.Node  // the command
-	args    int         // number of its arguments
-	flag    *kong.Value // flag whose value is the next word; nil if there is none
-	noFlags bool        // after --
-	foreign bool        // the remaining words are arguments of another program
-	servers []string    // values of --server
+// parseState is the state of the parser partway through a command line.
+type parseState struct {
+	node           *kong.Node  // the selected command
+	args           int         // number of positional arguments read
+	flag           *kong.Value // flag that is waiting for its value, or nil
+	noFlags        bool        // true after "--"
+	inChildCommand bool        // true if the remaining words belong to a child command
+	servers        []string    // values of --server
 }
 
-// complete returns the candidates for the last word. keys lists keys of the servers.
+// complete returns the candidates for the last element of words. It calls keys to fetch the lock
+// keys that start with a prefix.
 func complete(root *kong.Node, words []string, keys func(servers []string, prefix string) []string) []candidate {
 	if len(words) == 0 {
 		words = []string{""}
 	}
-	at := line{node: root}
+	state := parseState{node: root}
 	last := len(words) - 1
 	for _, word := range words[:last] {
-		at.read(word)
+		state.read(word)
 	}
 	word, before := words[last], ""
-	if word == "=" && at.flag != nil {
+	if word == "=" && state.flag != nil {
 		word = "" // bash splits --flag=value into three words
 	}
-	if name, value, ok := strings.Cut(word, "="); ok && at.flag == nil && !at.noFlags && strings.HasPrefix(name, "--") {
-		at.read(name)
+	if name, value, ok := strings.Cut(word, "="); ok && state.flag == nil && !state.noFlags && strings.HasPrefix(name, "--") {
+		state.read(name)
 		before, word = name+"=", value
 	}
-	found := slices.DeleteFunc(at.candidates(word, keys), func(c candidate) bool { return !strings.HasPrefix(c.word, word) })
+	found := slices.DeleteFunc(state.candidates(word, keys), func(c candidate) bool { return !strings.HasPrefix(c.word, word) })
 	return lists.Map(found, func(c candidate) candidate { return candidate{before + c.word, c.help} })
 }
 
-func (at *line) read(word string) {
+func (state *parseState) read(word string) {
 	switch {
-	case at.foreign:
-	case at.flag != nil && word == "=":
-	case at.flag != nil:
-		at.value(word)
-	case !at.noFlags && word == "--":
-		at.noFlags = true
-		at.foreign = at.passthrough()
-	case !at.noFlags && strings.HasPrefix(word, "-"):
+	case state.inChildCommand:
+	case state.flag != nil && word == "=":
+	case state.flag != nil:
+		state.value(word)
+	case !state.noFlags && word == "--":
+		state.noFlags = true
+		state.inChildCommand = state.passthrough()
+	case !state.noFlags && strings.HasPrefix(word, "-"):
 		name, value, has := strings.Cut(word, "=")
-		flag := at.flagNamed(name)
+		flag := state.flagNamed(name)
 		if flag == nil || flag.IsBool() {
 			return
 		}
-		at.flag = flag.Value
+		state.flag = flag.Value
 		if has {
-			at.value(value)
+			state.value(value)
 		}
 	default:
-		i := slices.IndexFunc(at.node.Children, func(n *kong.Node) bool { return n.Name == word })
+		i := slices.IndexFunc(state.node.Children, func(n *kong.Node) bool { return n.Name == word })
 		if i >= 0 {
-			at.node, at.args = at.node.Children[i], 0
+			state.node, state.args = state.node.Children[i], 0
 			return
 		}
-		at.foreign = at.passthrough()
-		at.args++
+		state.inChildCommand = state.passthrough()
+		state.args++
 	}
 }
 
-func (at *line) value(word string) {
-	if at.flag.Name == "server" {
-		at.servers = append(at.servers, strings.Split(word, ",")...)
+func (state *parseState) value(word string) {
+	if state.flag.Name == "server" {
+		state.servers = append(state.servers, strings.Split(word, ",")...)
 	}
-	at.flag = nil
+	state.flag = nil
 }
 
-// passthrough reports whether the next argument is the first word of another program's command line.
-func (at *line) passthrough() bool {
-	arg := at.arg()
+// passthrough reports whether the next argument starts the command line of a child command.
+func (state *parseState) passthrough() bool {
+	arg := state.arg()
 	return arg != nil && arg.Passthrough
 }
 
-// arg returns the next argument; the last one may be repeated.
-func (at *line) arg() *kong.Positional {
-	n := len(at.node.Positional)
-	if n == 0 || at.args >= n && !at.node.Positional[n-1].IsSlice() {
+// arg returns the next positional argument, or nil if there is none. A final slice argument repeats
+// indefinitely.
+func (state *parseState) arg() *kong.Positional {
+	n := len(state.node.Positional)
+	if n == 0 || state.args >= n && !state.node.Positional[n-1].IsSlice() {
 		return nil
 	}
-	return at.node.Positional[min(at.args, n-1)]
+	return state.node.Positional[min(state.args, n-1)]
 }
 
-func (at *line) flagNamed(name string) *kong.Flag {
-	for _, flag := range slices.Concat(at.node.AllFlags(false)...) {
+func (state *parseState) flagNamed(name string) *kong.Flag {
+	for _, flag := range slices.Concat(state.node.AllFlags(false)...) {
 		if name == "--"+flag.Name || flag.Short != 0 && name == "-"+string(flag.Short) {
 			return flag
 		}
@@ -134,62 +138,63 @@ func (at *line) flagNamed(name string) *kong.Flag {
 	return nil
 }
 
-// candidates returns all candidates for the next word. Only keys are filtered by the prefix word.
-func (at *line) candidates(word string, keys func([]string, string) []string) []candidate {
+// candidates returns all candidates for the next word. Only lock keys are filtered by the prefix
+// word; the caller filters the rest.
+func (state *parseState) candidates(word string, keys func([]string, string) []string) []candidate {
 	switch {
-	case at.foreign:
+	case state.inChildCommand:
 		return nil
-	case at.flag != nil:
-		return at.values(at.flag, word, keys)
-	case !at.noFlags && strings.HasPrefix(word, "-"):
-		return lists.Map(slices.Concat(at.node.AllFlags(true)...), func(flag *kong.Flag) candidate {
+	case state.flag != nil:
+		return state.values(state.flag, word, keys)
+	case !state.noFlags && strings.HasPrefix(word, "-"):
+		return lists.Map(slices.Concat(state.node.AllFlags(true)...), func(flag *kong.Flag) candidate {
 			return candidate{"--" + flag.Name, flag.Help}
 		})
 	}
 	var found []candidate
-	for _, child := range at.node.Children {
+	for _, child := range state.node.Children {
 		if !child.Hidden {
 			found = append(found, candidate{child.Name, child.Help})
 		}
 	}
-	if arg := at.arg(); arg != nil {
-		found = append(found, at.values(arg, word, keys)...)
+	if arg := state.arg(); arg != nil {
+		found = append(found, state.values(arg, word, keys)...)
 	}
 	return found
 }
 
 // values returns the possible values of a flag or an argument.
-func (at *line) values(of *kong.Value, word string, keys func([]string, string) []string) []candidate {
+func (state *parseState) values(of *kong.Value, word string, keys func([]string, string) []string) []candidate {
 	known := of.Tag.Get(completeTag)
 	values := append(of.EnumSlice(), strings.Split(known, ",")...)
 	if known == completeKeys {
-		values = keys(at.servers, word)
+		values = keys(state.servers, word)
 	}
 	values = slices.DeleteFunc(values, func(value string) bool { return value == "" })
 	return lists.Map(values, func(value string) candidate { return candidate{word: value} })
 }
 
 const (
-	// completeWithin limits the time for the answer of a server.
-	completeWithin = 500 * time.Millisecond
+	// completionTimeout is how long to wait for the server's list of keys.
+	completionTimeout = 500 * time.Millisecond
 
 	maxCompletions = 100
 )
 
-// harmless matches keys that need no quotes in a shell.
-var harmless = regexp.MustCompile(`^[\w./@%+-]+$`)
+// shellSafe matches keys that need no quoting in a shell.
+var shellSafe = regexp.MustCompile(`^[\w./@%+-]+$`)
 
-// keysOf returns keys with this prefix that are held or waited for.
-func keysOf(servers []string, prefix string) []string {
-	asking := connect.Flags{Server: servers}
-	locks, err := asking.Client()
+// fetchKeys returns the held or awaited keys that start with prefix and need no quoting.
+func fetchKeys(servers []string, prefix string) []string {
+	flags := connect.Flags{Server: servers}
+	locks, err := flags.Client()
 	if err != nil {
 		return nil
 	}
 	defer locks.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), completeWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
 	page, _ := locks.List(ctx, holdfast.ListRequest{Prefix: prefix, Limit: maxCompletions}) // completion must not print errors
 	keys := lists.Map(page.Locks, func(lock holdfast.Lock) string { return lock.Key })
-	return slices.DeleteFunc(keys, func(key string) bool { return !harmless.MatchString(key) })
+	return slices.DeleteFunc(keys, func(key string) bool { return !shellSafe.MatchString(key) })
 }

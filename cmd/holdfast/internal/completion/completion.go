@@ -1,4 +1,4 @@
-// Package completion completes command lines in bash, zsh and fish.
+// Package completion implements shell completion for bash, zsh and fish.
 package completion
 
 import (
@@ -7,11 +7,13 @@ import (
 	"os"
 )
 
+// Command implements "holdfast completion".
 type Command struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
 }
 
-// The scripts pass the output of `holdfast complete` to their shell.
+// completionScripts holds one script per shell. Each passes the output of "holdfast complete" to
+// its shell.
 //
 //go:embed completion
 var completionScripts embed.FS

@@ -14,7 +14,8 @@ import (
 	"holdfast/internal/access/clientenv"
 )
 
-// ExitError returns the error of a server with its exit status. If the keys are locked, the message names their holders.
+// ExitError converts a server error to an error that carries the matching exit status. If the keys
+// were locked, it queries locks for details about their holders.
 func ExitError(ctx context.Context, locks *client.Client, err error) error {
 	e, ok := errors.AsType[*holdfast.Error](err)
 	if !ok {
@@ -30,13 +31,13 @@ func ExitError(ctx context.Context, locks *client.Client, err error) error {
 	case holdfast.CodeUnavailable:
 		return exit.With(exit.Unavailable, "no server can serve: "+e.Message)
 	case holdfast.CodeUnauthenticated:
-		return exit.With(exit.Refused, e.Message+" ("+clientenv.Token+", --token)")
+		return exit.With(exit.Rejected, e.Message+" ("+clientenv.Token+", --token)")
 	default:
-		return exit.With(exit.Refused, e.Message)
+		return exit.With(exit.Rejected, e.Message)
 	}
 }
 
-// Message returns the message of an error without its code.
+// Message returns the message of err without the error code.
 func Message(err error) string {
 	if e, ok := errors.AsType[*holdfast.Error](err); ok {
 		return e.Message
@@ -44,20 +45,20 @@ func Message(err error) string {
 	return exit.OneLine(err)
 }
 
-// shownBlockers is the maximum number of blockers in a message.
-const shownBlockers = 3
+// maxBlockersShown is the maximum number of blockers that one message names.
+const maxBlockersShown = 3
 
-// describeBlockers says which owners hold the keys, since when, and their notes.
+// describeBlockers formats the blockers of e, each with its owner, grant time and note.
 func describeBlockers(ctx context.Context, locks *client.Client, e *holdfast.Error) string {
 	if len(e.Blockers) == 0 {
 		return e.Message
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // for details only
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the grant times are optional
 	defer cancel()
-	var who []string
+	var parts []string
 	for i, blocker := range e.Blockers {
-		if i == shownBlockers {
-			who = append(who, fmt.Sprintf("and %d more", len(e.Blockers)-i))
+		if i == maxBlockersShown {
+			parts = append(parts, fmt.Sprintf("and %d more", len(e.Blockers)-i))
 			break
 		}
 		held := time.Duration(-1)
@@ -68,22 +69,23 @@ func describeBlockers(ctx context.Context, locks *client.Client, e *holdfast.Err
 				}
 			}
 		}
-		who = append(who, DescribeBlocker(blocker, held))
+		parts = append(parts, DescribeBlocker(blocker, held))
 	}
-	return strings.Join(who, "; ")
+	return strings.Join(parts, "; ")
 }
 
-// DescribeBlocker says which owner blocks a key. A negative held means unknown.
+// DescribeBlocker formats b for a message. The held argument is how long b has held the key, or
+// negative if that is unknown.
 func DescribeBlocker(b holdfast.Blocker, held time.Duration) string {
-	said := fmt.Sprintf("key %q is held by %q", b.Key, b.UID)
+	text := fmt.Sprintf("key %q is held by %q", b.Key, b.UID)
 	if b.Waiting {
-		said = fmt.Sprintf("%q waits for key %q ahead of you", b.UID, b.Key)
+		text = fmt.Sprintf("%q waits for key %q ahead of you", b.UID, b.Key)
 	}
 	if held >= 0 {
-		said += " since " + output.Since(held)
+		text += " since " + output.Since(held)
 	}
 	if b.Note != "" {
-		said += fmt.Sprintf(": %q", b.Note)
+		text += fmt.Sprintf(": %q", b.Note)
 	}
-	return said
+	return text
 }

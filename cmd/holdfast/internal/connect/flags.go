@@ -1,5 +1,5 @@
-// Package connect has the common parts of the commands that send requests to a server: flags, the
-// client, and the errors for refusals.
+// Package connect provides what all client commands share: the connection flags, client
+// construction, and the mapping from server errors to exit statuses.
 package connect
 
 import (
@@ -22,8 +22,8 @@ import (
 	"holdfast/internal/wire"
 )
 
-// Flags are the flags of all commands that send requests to a server. These
-// commands do not read .env: they run in directories of other programs.
+// Flags holds the connection flags of every command that sends requests to a server. These commands
+// do not read .env, because they often run in the directory of another application.
 type Flags struct {
 	Token      string        `placeholder:"TOKEN" help:"Token that identifies you to the server. Prefer the variable: other users of this machine can see flags. [HOLDFAST_TOKEN]"`
 	CA         string        `name:"ca" placeholder:"FILE" help:"Certificate authority (PEM) of the servers. (default: those that this machine trusts) [HOLDFAST_CA]"`
@@ -33,7 +33,8 @@ type Flags struct {
 	Patience   time.Duration `default:"5s" placeholder:"DURATION" help:"How long to retry while no server is available. (default ${default})"`
 }
 
-// Servers returns the URLs of the servers: from the flag, the variable, or the default of the client.
+// Servers returns the server URLs from --server, from HOLDFAST_SERVER, or the default, in that
+// order of precedence.
 func (a *Flags) Servers() []string {
 	if len(a.Server) > 0 {
 		return a.Server
@@ -41,10 +42,11 @@ func (a *Flags) Servers() []string {
 	return clientenv.Split(cmp.Or(clientenv.Get(clientenv.Server), client.DefaultServer))
 }
 
-// serverList is a list of URLs. An empty URL is an error, since it would select the default server instead of the intended one.
+// serverList is a list of server URLs. An empty URL is rejected, because it would silently select
+// the default server.
 type serverList []string
 
-// UnmarshalText adds URLs that are separated by commas.
+// UnmarshalText appends the comma-separated URLs in text.
 func (s *serverList) UnmarshalText(text []byte) error {
 	for _, server := range clientenv.Split(string(text)) {
 		if server == "" {
@@ -55,20 +57,23 @@ func (s *serverList) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// token returns the token of the caller; "" if there is none.
+// token returns the access token, or "" if none is configured.
 func (a *Flags) token() string {
 	return cmp.Or(clientenv.Unquote(a.Token), clientenv.Get(clientenv.Token))
 }
 
+// Client returns a client configured from the flags. The caller must close it.
 func (a *Flags) Client() (*client.Client, error) { return a.ClientWith(client.Options{}) }
 
+// ClientWith is like [Flags.Client], but starts from options. It overwrites their Token, TLS and
+// Patience fields.
 func (a *Flags) ClientWith(options client.Options) (*client.Client, error) {
 	secure, err := a.tls()
 	if err != nil {
 		return nil, err
 	}
 	options.Token, options.TLS = a.token(), secure
-	options.Patience = cmp.Or(a.Patience, -1) // with 0, ask each server once
+	options.Patience = cmp.Or(a.Patience, -1) // --patience 0 tries each server once
 	locks, err := options.New(a.Servers()...)
 	if err != nil {
 		return nil, exit.UsageError(err.Error())
@@ -76,7 +81,7 @@ func (a *Flags) ClientWith(options client.Options) (*client.Client, error) {
 	return locks, nil
 }
 
-// tls returns the TLS configuration for the servers; nil for the default.
+// tls returns the client TLS configuration, or nil to use the default.
 func (a *Flags) tls() (*tls.Config, error) {
 	secure, err := certs.Client(certs.Files{
 		CA:   cmp.Or(a.CA, clientenv.Get(clientenv.CA)),
@@ -89,8 +94,8 @@ func (a *Flags) tls() (*tls.Config, error) {
 	return secure, nil
 }
 
-// Call runs work with a client, and returns its error with the exit status for it.
-// SIGINT and SIGTERM cancel the context of work; a second signal ends the process.
+// Call runs work with a new client and converts its error with [ExitError]. The first SIGINT or
+// SIGTERM cancels the context passed to work, and a second one terminates the process.
 func (a *Flags) Call(work func(ctx context.Context, locks *client.Client) error) error {
 	locks, err := a.Client()
 	if err != nil {
@@ -104,7 +109,7 @@ func (a *Flags) Call(work func(ctx context.Context, locks *client.Client) error)
 	go func() {
 		select {
 		case s := <-signals:
-			signal.Stop(signals) // writing to stdout can block and ignores ctx
+			signal.Stop(signals) // a blocked write to stdout ignores ctx, so allow a second signal
 			cancel(exit.Signal(s.(syscall.Signal)))
 		case <-ctx.Done():
 		}
@@ -112,18 +117,18 @@ func (a *Flags) Call(work func(ctx context.Context, locks *client.Client) error)
 	return ExitError(ctx, locks, work(ctx, locks))
 }
 
-// JSONFlags are the flags of commands that print an answer.
+// JSONFlags adds --json to the connection flags, for commands that print a response.
 type JSONFlags struct {
 	Flags
 	JSON bool `name:"json" help:"Print the answer of the server as JSON, also an error."`
 }
 
-// Call is [Flags.Call]; with --json it prints the error of a server as JSON.
+// Call is like [Flags.Call], but with --json it also prints a server error to stdout as JSON.
 func (s *JSONFlags) Call(work func(ctx context.Context, locks *client.Client) error) error {
 	return s.Flags.Call(func(ctx context.Context, locks *client.Client) error {
 		err := work(ctx, locks)
 		if e, ok := errors.AsType[*holdfast.Error](err); ok && s.JSON {
-			_ = output.PrintJSON(wire.AppendError(nil, e)) // stderr also has the error
+			_ = output.PrintJSON(wire.AppendError(nil, e)) // the error is also printed to stderr
 		}
 		return err
 	})

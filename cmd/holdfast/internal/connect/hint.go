@@ -10,35 +10,37 @@ import (
 	"holdfast/internal/access/clientenv"
 )
 
-// Hint adds a hint to the error of a command: what may be wrong with the URL of the server, or how to name another one.
+// Hint appends a suggestion to err if the server URL may be wrong: either what looks unusual about
+// the URL, or how to select another server.
 func (a *Flags) Hint(err error) error {
 	if err == nil {
 		return nil
 	}
 	message, status := err.Error(), exit.Status(err)
-	silent := status == exit.Unavailable && strings.Contains(message, " does not answer: ")
-	misdirected := status == exit.Refused && strings.HasPrefix(message, "path: ")
-	if !silent && !misdirected {
+	unreachable := status == exit.Unavailable && strings.Contains(message, " does not answer: ")
+	misdirected := status == exit.Rejected && strings.HasPrefix(message, "path: ")
+	if !unreachable && !misdirected {
 		return err
 	}
-	asks := strings.HasSuffix(message, " (holdfast serve)?") // the client does, if connections are refused
+	endsWithQuestion := strings.HasSuffix(message, " (holdfast serve)?") // the client adds this if the connection is refused
 	separator := "; "
-	if asks {
+	if endsWithQuestion {
 		separator = " "
 	}
 	for _, server := range a.Servers() {
-		if hint := urlHint(server, silent); hint != "" {
+		if hint := urlHint(server, unreachable); hint != "" {
 			return exit.With(status, message+separator+hint)
 		}
 	}
-	if silent && asks {
+	if unreachable && endsWithQuestion {
 		return exit.With(status, message+" --server or "+clientenv.Server+" names another one")
 	}
 	return err
 }
 
-// urlHint says what is unusual about the URL of a server; "" if nothing is. Behind a proxy, such a URL can be correct.
-func urlHint(server string, silent bool) string {
+// urlHint describes a likely mistake in the server URL, or returns "" if it finds none. It is only
+// a hint, because such a URL can be correct behind a proxy.
+func urlHint(server string, unreachable bool) string {
 	if !strings.Contains(server, "://") {
 		server = "http://" + server
 	}
@@ -46,14 +48,14 @@ func urlHint(server string, silent bool) string {
 	switch {
 	case err != nil:
 		return ""
-	case silent && u.Port() == "":
+	case unreachable && u.Port() == "":
 		port := "80"
 		if u.Scheme == "https" {
 			port = "443"
 		}
 		standard, _ := url.Parse(client.DefaultServer)
 		return fmt.Sprintf("%s has no port, which means %s; a server has %s unless configured", u.Host, port, standard.Port())
-	case !silent && strings.Trim(u.Path, "/") != "":
+	case !unreachable && strings.Trim(u.Path, "/") != "":
 		return fmt.Sprintf("leave out %s in the URL of the server, unless a proxy needs it", u.Path)
 	}
 	return ""

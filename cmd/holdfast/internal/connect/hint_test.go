@@ -11,7 +11,7 @@ func TestHintNamesWhatMayBeWrongWithTheURL(t *testing.T) {
 	refused := exit.With(exit.Unavailable, "no server can serve: localhost:3000 does not answer: connection refused; is it running there (holdfast serve)?")
 	noTLS := exit.With(exit.Unavailable, "no server can serve: localhost:3000 does not answer: it speaks no TLS; is it at http://?")
 	reset := exit.With(exit.Unavailable, "no server can serve: localhost does not answer: connection reset by peer")
-	nothing := exit.With(exit.Refused, "path: there is nothing here")
+	nothing := exit.With(exit.Rejected, "path: there is nothing here")
 	for _, test := range []struct {
 		server string
 		err    error

@@ -8,6 +8,7 @@ import (
 	"holdfast/cmd/holdfast/internal/settings"
 )
 
+// LockFlags holds the flags that "holdfast lock" and "holdfast run" share.
 type LockFlags struct {
 	Shared bool                 `help:"Lock the keys as shared, together with other shared holds."`
 	Limit  settings.HolderLimit `placeholder:"N" help:"With --shared: at most N owners hold a key."`
@@ -15,16 +16,18 @@ type LockFlags struct {
 	Note   string               `placeholder:"TEXT" help:"Purpose of the hold; other owners that wait for the keys see it."`
 }
 
-// AfterApply makes the note one that servers accept.
+// AfterApply is a kong hook that truncates the note to the length that servers accept.
 func (w *LockFlags) AfterApply() error {
 	w.Note = ShortNote(w.Note)
 	return nil
 }
 
-// FailedNote begins the note of a hold whose job has failed. The exit status follows, then the note of the job, if any.
+// FailedNote is the prefix of the note that records a failed job. It is followed by the exit status
+// and then by the job's own note, if any.
 const FailedNote = "failed with status "
 
-// ShortNote shortens a note that is too long for the servers, such as the message of a commit: it is only for people.
+// ShortNote returns note as valid UTF-8, truncated to [holdfast.MaxNote] bytes. Notes are
+// informational, so a long one, such as a commit message, should not fail the request.
 func ShortNote(note string) string {
 	const more = "…"
 	if note = strings.ToValidUTF8(note, "\uFFFD"); len(note) > holdfast.MaxNote {
@@ -33,6 +36,7 @@ func ShortNote(note string) string {
 	return note
 }
 
+// Asks returns the request entries for keys, with the mode and limit from the flags.
 func (w *LockFlags) Asks(keys []string) ([]holdfast.Ask, error) {
 	asks := holdfast.Keys(keys...)
 	if w.Limit > 0 && !w.Shared {

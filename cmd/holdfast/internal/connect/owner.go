@@ -9,15 +9,16 @@ import (
 	"holdfast"
 )
 
-// The environment variables with which holdfast run passes the owner of the keys to its command.
+// Environment variables through which "holdfast run" passes the lock owner to its command.
 const (
 	EnvUID    = "HOLDFAST_UID"
-	EnvWithin = "HOLDFAST_WITHIN" // this owner and those of outer runs, one per line, the innermost first
+	EnvWithin = "HOLDFAST_WITHIN" // the uids of all enclosing runs, one per line, innermost first
 )
 
-// OuterOwners returns the owners of the holds of all holdfast runs within which this process runs, the innermost first.
+// OuterOwners returns the uids of all "holdfast run" processes that enclose this process, innermost
+// first.
 func OuterOwners() (owners []string) {
-	// A run up to 3fbb833 sets only the first variable, and passes the other one on unchanged.
+	// Releases up to 3fbb833 set only EnvUID and pass EnvWithin through unchanged, so read both.
 	for _, uid := range append([]string{os.Getenv(EnvUID)}, strings.Split(os.Getenv(EnvWithin), "\n")...) {
 		if holdfast.ValidUID(uid) == nil && !slices.Contains(owners, uid) && len(owners) < holdfast.MaxWithin {
 			owners = append(owners, uid)
@@ -26,7 +27,8 @@ func OuterOwners() (owners []string) {
 	return owners
 }
 
-// NewUID returns a unique uid that shows the host, and the parts if there are any.
+// NewUID returns a unique uid made of the host name, parts and a random suffix, separated by
+// slashes.
 func NewUID(parts ...string) string {
 	host, err := os.Hostname()
 	if err != nil || holdfast.ValidUID(host) != nil {

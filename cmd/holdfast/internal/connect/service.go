@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// ServiceName asks a server for the name of its service. It returns "" if the server does not answer, or is of 6b439c89.
+// ServiceName returns the service name that server reports. It returns "" if the server does not
+// respond or runs release 6b439c89, which reports none.
 func (a *Flags) ServiceName(ctx context.Context, server string) string {
 	if !strings.Contains(server, "://") {
 		server = "http://" + server
@@ -19,12 +20,13 @@ func (a *Flags) ServiceName(ctx context.Context, server string) string {
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig, transport.DisableKeepAlives = secure, true
-	header, _ := AskAlive(ctx, &http.Client{Transport: transport}, server, "")
+	header, _ := ProbeLiveness(ctx, &http.Client{Transport: transport}, server, "")
 	return header.Get("Holdfast-Service")
 }
 
-// AskAlive asks a server whether it is alive, and returns the header of the answer. The request has this id, unless it is empty.
-func AskAlive(ctx context.Context, client *http.Client, server, id string) (http.Header, error) {
+// ProbeLiveness requests /healthz from server and returns the response header. If id is not empty,
+// it is sent as X-Request-Id.
+func ProbeLiveness(ctx context.Context, client *http.Client, server, id string) (http.Header, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(server, "/")+"/healthz", nil)

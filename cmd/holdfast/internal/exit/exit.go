@@ -1,4 +1,4 @@
-// Package exit has the errors with which commands fail, and the exit status of each.
+// Package exit defines the exit statuses of the holdfast command and the errors that carry them.
 package exit
 
 import (
@@ -12,29 +12,30 @@ import (
 	"holdfast/internal/access/secret"
 )
 
-// Exit statuses. docs/cli.md lists those of each command. Unavailable to Done
-// follow sysexits.h as closely as it allows; the last three are a shell's.
+// Exit statuses. docs/cli.md lists the statuses of each command. Unavailable through Done follow
+// sysexits.h where possible, and the last three follow the shell's conventions.
 const (
 	Failed        = 1   // the command failed
 	Usage         = 2   // invalid flags, arguments or settings
 	Unavailable   = 69  // no server is available
-	Refused       = 70  // a server refused the request, for a reason without a separate status
-	NotAcquired   = 75  // other owners hold a key, or waiting would deadlock
-	Lost          = 76  // the hold has expired, or a token names no hold
-	Done          = 77  // with --done, the job is already done; test programs use it for a skipped test
-	Broken        = 78  // verify: a rule was broken
-	Incomplete    = 79  // verify: most of the events could not be checked
-	NotExecutable = 126 // the command to run exists, but cannot be executed
-	NotFound      = 127 // the command to run does not exist
-	SignalBase    = 128 // plus the number of the signal
+	Rejected      = 70  // the server rejected the request, and no more specific status applies
+	NotAcquired   = 75  // another owner holds a key, or waiting would deadlock
+	Lost          = 76  // the hold expired, or a lock token matches no hold
+	Done          = 77  // the job is already done (--done); test harnesses read 77 as "skipped"
+	Violation     = 78  // verify found a violation
+	Incomplete    = 79  // verify could not check most of the events
+	NotExecutable = 126 // the child command exists but cannot be executed
+	NotFound      = 127 // the child command does not exist
+	SignalBase    = 128 // added to the number of a fatal signal
 )
 
-// UsageError is an error that the user can correct with other flags, variables or lines in .env.
+// UsageError is an error that the user can fix by changing flags, variables or .env. Its exit
+// status is [Usage].
 type UsageError string
 
 func (e UsageError) Error() string { return string(e) }
 
-// Error is an error with its own exit status. If the message is empty, nothing is printed.
+// Error is an error with an explicit exit status. If the message is empty, nothing is printed.
 type Error struct {
 	status  int
 	message string
@@ -42,14 +43,16 @@ type Error struct {
 
 func (e *Error) Error() string { return e.message }
 
-// With returns an error with its own exit status. If the message is empty, nothing is printed.
+// With returns an [Error] with the given exit status and message.
 func With(status int, message string) error { return &Error{status, message} }
 
-// Signal is the error of a process or a command that a signal has ended. Nothing is printed.
+// Signal reports that this process or its child command was terminated by a signal. Its message is
+// empty, so nothing is printed.
 type Signal syscall.Signal
 
 func (Signal) Error() string { return "" }
 
+// Status returns the exit status for err, which must not be nil.
 func Status(err error) int {
 	if exit, ok := errors.AsType[*Error](err); ok {
 		return exit.status
@@ -65,17 +68,17 @@ func Status(err error) int {
 	return Failed
 }
 
-// kongMissingValue is kong's message for a flag at the end of the command line that lacks its value.
+// kongMissingValue is kong's message for a final flag that lacks its value.
 const kongMissingValue = `expected value value but got "EOL" (<EOL>)`
 
-// OneLine returns the message of an error on a single line, even if it contains a value with line breaks.
-// It removes secrets, since the message may quote any argument or variable.
+// OneLine returns the message of err as a single line. It redacts secrets, because the message may
+// quote any argument or variable.
 func OneLine(err error) string {
 	message := strings.ReplaceAll(err.Error(), kongMissingValue, "needs a value")
 	if status := Status(err); status != NotAcquired && status != Lost && status != Done {
-		message = secret.Redact(message) // these three quote lock keys, which may look like base64
+		message = secret.Redact(message) // the excluded errors quote lock keys, which can look like secrets
 	}
-	message = strings.TrimPrefix(message, context.Canceled.Error()+": ") // the client adds it to the cause, such as a Signal
-	message = strings.TrimPrefix(message, ": ")                          // a Signal before it has no text
+	message = strings.TrimPrefix(message, context.Canceled.Error()+": ") // added by the client before the cause
+	message = strings.TrimPrefix(message, ": ")                          // left by a Signal, which has no text
 	return strings.Join(strings.FieldsFunc(message, func(r rune) bool { return r == '\n' || r == '\r' }), " ")
 }

@@ -4,5 +4,5 @@ package exit
 
 import "syscall"
 
-// WithSignal does nothing on systems where a signal cannot end a process.
+// WithSignal does nothing on systems without Unix signals.
 func WithSignal(syscall.Signal) {}

@@ -8,11 +8,12 @@ import (
 	"time"
 )
 
-// WithSignal ends this process by a signal, unless the signal was ignored when the process started.
+// WithSignal terminates this process with signal s. It returns if s was already ignored when the
+// process started.
 func WithSignal(s syscall.Signal) {
 	signal.Reset(s)
 	if signal.Ignored(s) || syscall.Kill(syscall.Getpid(), s) != nil {
 		return
 	}
-	time.Sleep(time.Second) // the runtime delivers the signal in another thread
+	time.Sleep(time.Second) // wait for the signal, which is delivered on another thread
 }

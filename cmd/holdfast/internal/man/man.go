@@ -1,4 +1,4 @@
-// Package man writes the manual pages of the program from the help texts of its commands.
+// Package man generates man pages from the help texts of the commands.
 package man
 
 import (
@@ -13,7 +13,8 @@ import (
 	"holdfast/cmd/holdfast/internal/settings"
 )
 
-// Command writes a page for the program and one for each of its commands. Packages and make install call it.
+// Command writes one man page for holdfast and one for each subcommand. Package builds and "make
+// install" run it.
 type Command struct {
 	Dir string `arg:"" help:"Directory for the pages."`
 }
@@ -27,12 +28,12 @@ func (c *Command) Run(ctx *kong.Context) error {
 	return nil
 }
 
-// pages returns the text of each page by its name, such as holdfast-lock.
+// pages returns the text of every page, keyed by page name, such as holdfast-lock.
 func pages(root *kong.Node) map[string]string {
 	commands := root.Leaves(true)
 	all := map[string]string{}
 	for _, command := range commands {
-		all[nameOf(command)] = commandPage(command)
+		all[pageName(command)] = commandPage(command)
 	}
 
 	p := newPage(root.Name, "distributed lock service")
@@ -40,18 +41,19 @@ func pages(root *kong.Node) map[string]string {
 	p.section("DESCRIPTION", root.Help)
 	p.WriteString(".SH COMMANDS\n")
 	for _, command := range commands {
-		fmt.Fprintf(p, ".TP\n.BR %s (1)\n%s\n", escape(nameOf(command)), escape(command.Help))
+		fmt.Fprintf(p, ".TP\n.BR %s (1)\n%s\n", escape(pageName(command)), escape(command.Help))
 	}
 	all[root.Name] = p.String()
 	return all
 }
 
-// nameOf returns the name of the page of a command. With it, `man holdfast lock` finds holdfast-lock.
-func nameOf(command *kong.Node) string {
+// pageName returns the name of the page for command. The hyphenated form lets "man holdfast lock"
+// find holdfast-lock.
+func pageName(command *kong.Node) string {
 	return strings.ReplaceAll(fullPath(command), " ", "-")
 }
 
-// fullPath returns the words that call a command, without its arguments.
+// fullPath returns the words that invoke command, such as "holdfast token new".
 func fullPath(command *kong.Node) string {
 	if command.Parent == nil {
 		return command.Name
@@ -60,7 +62,7 @@ func fullPath(command *kong.Node) string {
 }
 
 func commandPage(command *kong.Node) string {
-	p := newPage(nameOf(command), strings.TrimSuffix(command.Help, "."))
+	p := newPage(pageName(command), strings.TrimSuffix(command.Help, "."))
 	arguments := strings.TrimPrefix(command.Summary(), strings.TrimPrefix(fullPath(command), "holdfast "))
 	fmt.Fprintf(p, ".SH SYNOPSIS\n.B %s\n%s\n", escape(fullPath(command)), escape(strings.TrimSpace(arguments)))
 	p.section("DESCRIPTION", command.Help+"\n\n"+command.Detail)
@@ -83,7 +85,7 @@ func commandPage(command *kong.Node) string {
 	return p.String()
 }
 
-// page is a manual page in the format of man(7).
+// page builds a manual page in man(7) format.
 type page struct{ strings.Builder }
 
 func newPage(name, summary string) *page {
@@ -93,7 +95,8 @@ func newPage(name, summary string) *page {
 	return p
 }
 
-// section writes paragraphs. Indented paragraphs are examples, which keep their line breaks.
+// section writes a section with the paragraphs of text. Indented paragraphs are examples and keep
+// their line breaks.
 func (p *page) section(title, text string) {
 	fmt.Fprintf(p, ".SH %s\n", title)
 	for i, paragraph := range strings.Split(strings.TrimSpace(text), "\n\n") {
@@ -124,8 +127,8 @@ func (p *page) option(flag *kong.Flag) {
 	p.WriteString("\n")
 }
 
-// escape escapes text for man(7), in which a line that begins with a dot or an apostrophe is a
-// macro, and a bare - is a hyphen, which cannot be copied into a shell.
+// escape escapes text for man(7). In that format, a line that starts with a dot or an apostrophe is
+// a macro, and a bare "-" renders as a typographic hyphen that cannot be pasted into a shell.
 func escape(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `'`, `\(aq`).Replace(text)
 	return strings.TrimPrefix(strings.ReplaceAll("\n"+text, "\n.", "\n\\&."), "\n")

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Since formats the time that was `ago` before now, for people.
+// Since formats the time that lies ago in the past, as in "2026-03-01 02:10:00 (5m0s ago)".
 func Since(ago time.Duration) string {
 	return time.Now().Add(-ago).Format(time.DateTime) + " (" + Rounded(ago) + " ago)"
 }
 
-// Rounded formats a duration without insignificant digits, for people.
+// Rounded formats d for display, with less precision for longer durations.
 func Rounded(d time.Duration) string {
 	switch {
 	case d < time.Second:
@@ -23,7 +23,7 @@ func Rounded(d time.Duration) string {
 	}
 }
 
-// PrintJSON prints a JSON document as one line.
+// PrintJSON prints body, a single-line JSON document, followed by one newline.
 func PrintJSON(body []byte) error {
 	_, err := fmt.Printf("%s\n", bytes.TrimSpace(body))
 	return err

@@ -1,4 +1,5 @@
-// Package output prints the answers of commands: for people on a terminal, and otherwise for scripts.
+// Package output formats command results: human-readable on a terminal, and machine-readable
+// otherwise.
 package output
 
 import (
@@ -13,15 +14,17 @@ import (
 	"unicode"
 )
 
-// Table prints rows to stdout: with a heading and aligned columns on a terminal, separated by tabs otherwise.
+// Table prints rows to stdout. On a terminal it prints a heading and aligns the columns. Otherwise
+// it omits the heading and separates the columns with tabs.
 type Table struct {
-	Human bool // stdout is a terminal
+	Human bool // true if stdout is a terminal
 	out   interface {
 		io.Writer
 		Flush() error
 	}
 }
 
+// NewTable returns a table with the given column headings. The caller must call [Table.Flush].
 func NewTable(heading ...string) *Table {
 	if !StdoutIsTerminal() {
 		return &Table{out: bufio.NewWriter(os.Stdout)}
@@ -31,8 +34,8 @@ func NewTable(heading ...string) *Table {
 	return t
 }
 
-// Row adds a row. It quotes cells with unprintable characters, and on a terminal also cells that
-// begin or end with a space, which would be invisible.
+// Row adds a row. Cells that contain unprintable characters are quoted. On a terminal, cells with
+// leading or trailing spaces are quoted too, because the spaces would be invisible.
 func (t *Table) Row(cells ...string) {
 	for i, cell := range cells {
 		cells[i] = Printable(cell)
@@ -43,17 +46,18 @@ func (t *Table) Row(cells ...string) {
 	fmt.Fprintln(t.out, strings.Join(cells, "\t"))
 }
 
+// Flush writes the buffered rows to stdout.
 func (t *Table) Flush() error { return t.out.Flush() }
 
-// Printable quotes text with characters that could break the line or control the terminal, or are
-// invisible: otherwise two different keys could look equal.
+// Printable returns text unchanged, or quoted if it contains control or invisible characters. Such
+// characters could break the line, control the terminal, or make two different keys look the same.
 func Printable(text string) string {
 	if !strings.ContainsFunc(text, invisible) {
 		return text
 	}
 	var quoted strings.Builder
 	for _, r := range strconv.Quote(text) {
-		if invisible(r) { // strconv considers it printable
+		if invisible(r) { // strconv.Quote left it unescaped
 			quoted.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
 		} else {
 			quoted.WriteRune(r)
@@ -68,7 +72,7 @@ func invisible(r rune) bool {
 		unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
 }
 
-// None returns the cell for a missing value, such as the version of a waiter.
+// None returns the placeholder for a missing value, such as the fencing token of a waiter.
 func (t *Table) None() string {
 	if t.Human {
 		return "-"
@@ -76,7 +80,7 @@ func (t *Table) None() string {
 	return "0"
 }
 
-// Limit returns the cell for a limit on the holders of a key; 0 is none.
+// Limit formats the holder limit n of a shared key. Zero means no limit.
 func (t *Table) Limit(n int) string {
 	if n == 0 {
 		return t.None()
@@ -84,7 +88,7 @@ func (t *Table) Limit(n int) string {
 	return strconv.Itoa(n)
 }
 
-// Duration returns the cell for a duration; for scripts, in milliseconds.
+// Duration formats d: rounded on a terminal, and as milliseconds otherwise.
 func (t *Table) Duration(d time.Duration) string {
 	if t.Human {
 		return Rounded(d)

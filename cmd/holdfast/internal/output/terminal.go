@@ -2,7 +2,8 @@ package output
 
 import "os"
 
-// IsTerminal reports whether a file is a terminal: any character device except /dev/null.
+// IsTerminal reports whether file is a terminal. It treats any character device other than
+// /dev/null as one.
 func IsTerminal(file *os.File) bool {
 	info, err := file.Stat()
 	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
@@ -12,4 +13,5 @@ func IsTerminal(file *os.File) bool {
 	return err != nil || !os.SameFile(info, null)
 }
 
+// StdoutIsTerminal reports whether stdout is a terminal.
 func StdoutIsTerminal() bool { return IsTerminal(os.Stdout) }

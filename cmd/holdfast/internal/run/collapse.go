@@ -13,12 +13,14 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// With --collapse, one run works, one waits, and all others exit. The run that waits for KEY holds KEY/next, and releases it
-// before its command starts. So a run that finds KEY/next locked can exit: a command will start later, and do the work of both.
+// With --collapse, one run executes, one waits, and all others exit. The run that is waiting for
+// KEY holds KEY/next and releases it just before its command starts. A run that finds KEY/next
+// locked can therefore exit: the waiting run's command has not started yet and will cover the work
+// of both.
 
 func (c *Command) nextKey() string { return c.Key[0] + "/next" }
 
-func (c *Command) validCollapse() error {
+func (c *Command) validateCollapse() error {
 	switch {
 	case !c.Collapse:
 		return nil
@@ -35,7 +37,8 @@ func (c *Command) validCollapse() error {
 	return nil
 }
 
-// acquireCollapsed is acquire with --collapse. It fails with status 77 if another run waits already.
+// acquireCollapsed is like acquire, but implements --collapse. It fails with exit status 77 if
+// another run is already waiting.
 func (c *Command) acquireCollapsed(ctx context.Context, locks *client.Client) (*client.Held, error) {
 	next, err := locks.Hold(ctx, holdfast.Keys(c.nextKey()), client.Wait(0), client.Exp(c.Exp), client.Note(c.Note))
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked {
@@ -49,23 +52,23 @@ func (c *Command) acquireCollapsed(ctx context.Context, locks *client.Client) (*
 		c.unlock(next)
 		return nil, err
 	}
-	if err := letNextWait(ctx, next, held); err != nil {
+	if err := releaseNext(ctx, next, held); err != nil {
 		c.unlock(held)
 		return nil, err
 	}
 	return held, nil
 }
 
-// letNextWait releases KEY/next. The command must not start before a server has confirmed that:
-// otherwise nothing would do the work of a run that finds KEY/next locked, and exits.
-func letNextWait(ctx context.Context, next, held *client.Held) error {
+// releaseNext releases KEY/next, retrying until a server confirms it. The command must not start
+// before then, or a later run could find KEY/next locked and exit with nobody left to do its work.
+func releaseNext(ctx context.Context, next, held *client.Held) error {
 	for {
 		err := unlockWithin(ctx, next)
 		if err == nil {
 			return nil
 		}
 		select {
-		case <-time.After(regainPause):
+		case <-time.After(retryInterval):
 		case <-held.Context().Done():
 			return exit.With(exit.Lost, "the hold was lost before the command was run: "+exit.OneLine(errors.Join(held.Err(), err)))
 		case <-ctx.Done():

@@ -18,8 +18,8 @@ import (
 
 // tracker finds the processes of a job.
 type tracker struct {
-	// inherited has the descendants that this process had before it started the command, such as
-	// the tee in "holdfast run … > >(tee log)". They are not part of the job.
+	// inherited is the set of descendants that this process had before it started the command, such
+	// as the tee in "holdfast run … > >(tee log)". They are not part of the job.
 	inherited map[processID]bool
 }
 
@@ -60,8 +60,8 @@ func (t *tracker) roots() ([]*process, error) {
 	}), nil
 }
 
-// roots returns the process trees of the job, or nil if they cannot be listed. Callers then reach
-// only the process group. g.mu must be held.
+// roots returns the process trees of the job. It returns nil if they cannot be listed, in which
+// case callers can signal only the process group. g.mu must be held.
 func (g *group) roots() []*process {
 	if g.tracker == nil {
 		return nil
@@ -73,8 +73,9 @@ func (g *group) roots() []*process {
 	return roots
 }
 
-// signalJob sends s once to every process of the job. A nested holdfast run forwards the signal to
-// its own job, which is therefore skipped: many programs abort their cleanup at a second signal.
+// signalJob sends s once to every process of the job. It skips the descendants of a nested
+// "holdfast run", which forwards the signal itself, because many programs abort their cleanup on a
+// second signal.
 func (g *group) signalJob(s syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -86,7 +87,7 @@ func (g *group) signalJob(s syscall.Signal) {
 		case s == syscall.SIGTERM:
 			p.signal(syscall.SIGCONT, signaledGroup)
 			g.signaled[p.processID] = s
-		case !p.running || p.ignores(s): // it still needs SIGTERM if the command exits
+		case !p.running || p.ignores(s): // not recorded, so it gets SIGTERM if the command exits
 		case g.signaled[p.processID] != syscall.SIGTERM:
 			g.signaled[p.processID] = s
 		}
@@ -97,15 +98,15 @@ func (g *group) signalJob(s syscall.Signal) {
 	}
 }
 
-// killJob sends SIGKILL to every process of the job. A process that is forked meanwhile may be
-// missed, so the caller must call it again until the job has exited.
+// killJob sends SIGKILL to every process of the job. It can miss a process that is forked
+// concurrently, so the caller must repeat the call until the job has exited.
 func (g *group) killJob() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.killedAt.IsZero() {
 		g.killedAt = time.Now()
 	}
-	g.killGroup(syscall.SIGKILL, nil) // before the slower search for other processes
+	g.killGroup(syscall.SIGKILL, nil) // do this before the slower scan for other processes
 	roots := g.roots()
 	g.killGroup(syscall.SIGKILL, roots)
 	walk(roots, func(p *process) bool {
@@ -114,10 +115,10 @@ func (g *group) killJob() {
 	})
 }
 
-// terminateOrphans sends SIGTERM to the processes that outlive the command, unless they are
-// already shutting down: they have received SIGTERM, or the signal cause, which ended the command.
-// The children of a process that is shutting down may be part of its cleanup, so they are only
-// signaled once they are orphans themselves.
+// terminateOrphans sends SIGTERM to the processes that outlive the command. It skips those that are
+// already shutting down because they received SIGTERM or cause, the signal that ended the command.
+// The children of such a process may be part of its cleanup, so they are signaled only once they
+// become orphans themselves.
 func (g *group) terminateOrphans(cause syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -143,8 +144,8 @@ func (g *group) terminateOrphans(cause syscall.Signal) {
 
 // jobExited reports whether all processes of the job have exited. The command must have exited.
 func (g *group) jobExited() bool {
-	// zombieDelay is how long after SIGKILL a process group is assumed to contain only zombies
-	// whose parents do not reap them.
+	// zombieDelay is the time after SIGKILL at which any remaining members of the process group are
+	// assumed to be unreaped zombies.
 	const zombieDelay = 200 * time.Millisecond
 
 	g.mu.Lock()
@@ -172,7 +173,7 @@ func (g *group) survivedKillFor(d time.Duration) bool {
 	return !g.killedAt.IsZero() && time.Since(g.killedAt) >= d
 }
 
-// describeJob names the first processes of the job, for a message.
+// describeJob returns the names and PIDs of the job's first few processes, for use in a message.
 func (g *group) describeJob() string {
 	const maxNamed = 5
 
@@ -222,8 +223,8 @@ func (g *group) freeze() {
 	defer g.mu.Unlock()
 	g.killGroup(syscall.SIGSTOP, nil)
 	seen := map[processID]bool{}
-	// A process may fork before it stops, so search until no new process appears. The limit is
-	// for processes of other users, which cannot be stopped, and may keep forking.
+	// A process may fork before it stops, so rescan until no new process appears. The scans are
+	// limited because another user's processes cannot be stopped and may keep forking.
 	const maxSearches = 20
 	for range maxSearches {
 		before := len(g.frozen)
@@ -251,7 +252,7 @@ func (g *group) resume() {
 	g.frozen = nil
 	g.signalMembers(syscall.SIGCONT)
 	select {
-	case <-g.stopped: // this stop is over
+	case <-g.stopped: // discard a stop report that is now stale
 	default:
 	}
 }

@@ -225,7 +225,7 @@ func TestCommandThatWentOnHasOneHold(t *testing.T) {
 		server.GoAway()
 		<-before.Context().Done()
 		server.ComeBack()
-		held, err := m.regain(t.Context(), m.locks)
+		held, err := m.reacquire(t.Context(), m.locks)
 		if err != nil {
 			t.Fatal(err)
 		}

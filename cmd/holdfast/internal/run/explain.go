@@ -11,8 +11,8 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// Explain adds a hint to an error of the parser, if the command line looks like one for flock,
-// etcdctl or a shell. c has the flags that the parser has already read.
+// Explain adds a hint to a parse error if the command line follows the syntax of flock, etcdctl or
+// a shell. It relies on the fields of c that the parser filled in before it failed.
 func (c *Command) Explain(err error) error {
 	parse, ok := errors.AsType[*kong.ParseError](err)
 	if !ok || parse.Context == nil || parse.Context.Selected() == nil || !slices.Contains([]string{"run", "fence"}, parse.Context.Selected().Name) {
@@ -29,7 +29,8 @@ func (c *Command) Explain(err error) error {
 	return err
 }
 
-// didYouMeanShell returns a hint if the name of the command is a command line for a shell; otherwise "".
+// didYouMeanShell returns a hint to use "sh -c" if name looks like a shell command line, and ""
+// otherwise.
 func didYouMeanShell(name string) string {
 	if !strings.ContainsAny(name, " ;&|<>$") {
 		return ""

@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/platform/durable"
 )
 
-// Run runs the command in place of this process.
+// Run checks and records the fencing token, and then replaces this process with the command.
 func (c *Fence) Run() error {
 	if len(c.Command) > 0 && c.Command[0] == "--" {
 		c.Command = c.Command[1:]
@@ -69,7 +69,7 @@ func (c *Fence) version() (uint64, error) {
 	return version, nil
 }
 
-// readVersion returns the newest version that has used a file; 0 if there is none.
+// readVersion returns the highest fencing token recorded at path, or 0 if the file does not exist.
 func readVersion(path string) (uint64, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -85,7 +85,8 @@ func readVersion(path string) (uint64, error) {
 	return version, nil
 }
 
-// writeVersion replaces the version in a file. A power cut leaves the old or the new one. The caller has locked it.
+// writeVersion atomically and durably replaces the fencing token recorded at path. The caller must
+// hold the file lock.
 func writeVersion(path string, version uint64) error {
 	next := path + ".new"
 	file, err := os.Create(next)
@@ -102,7 +103,8 @@ func writeVersion(path string, version uint64) error {
 	return durable.SyncDir(filepath.Dir(path))
 }
 
-// lockFile creates a file if it does not exist, and waits for the lock on it.
+// lockFile opens the file at path, creating it if necessary, and blocks until it holds an exclusive
+// flock on it.
 func lockFile(path string) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o666)
 	if err != nil {
@@ -114,8 +116,8 @@ func lockFile(path string) (*os.File, error) {
 	return file, nil
 }
 
-// execLocked replaces this process with a command. The command inherits the lock, so that
-// the lock lasts until the command has ended, even if it is killed.
+// execLocked replaces this process with the command at path. The command inherits lock, so the
+// kernel releases the lock when the command exits, even if it is killed.
 func execLocked(lock *os.File, path string, args []string) error {
 	if _, err := unix.FcntlInt(lock.Fd(), unix.F_SETFD, 0); err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Package run has the commands that run another command: holdfast run holds keys while it runs, and holdfast fence refuses an
-// outdated owner of a file.
+// Package run implements the commands that wrap a child command: "holdfast run", which holds locks
+// while the child runs, and "holdfast fence", which protects a file from a stale lock owner.
 package run
 
 import (
@@ -9,6 +9,7 @@ import (
 	"holdfast/cmd/holdfast/internal/settings"
 )
 
+// Command implements "holdfast run".
 type Command struct {
 	connect.Flags
 	connect.LockFlags
@@ -30,9 +31,9 @@ type Command struct {
 	Local            bool                 `help:"Lock without a server, among the runs of this user that have the same /tmp: the kernel keeps the lock until the command has ended."`
 	ConflictExitCode settings.ExitCode    `short:"E" default:"75" placeholder:"CODE" help:"The exit status if the keys are not acquired, or where it would be 77, with --done or --collapse. (default ${default}, and 77 for these)"`
 
-	owner  string // --uid, or a unique one
-	slot   int    // with --slots, the granted number
-	outage string // with --keep-going, why the command starts without its keys; empty if it has them
+	owner  string // the value of --uid, or a generated uid
+	slot   int    // with --slots, the slot number that was granted
+	outage string // with --keep-going, why the command starts without the lock, or ""
 }
 
 func (Command) Help() string {
@@ -59,7 +60,8 @@ or lock within the command which holds are outside of it, so that a deadlock is
 refused.`
 }
 
-// Fence runs a command that uses a file, unless a newer owner has used the file.
+// Fence implements "holdfast fence". It runs a command that uses a file, unless an owner with a
+// higher fencing token has already used that file.
 type Fence struct {
 	Version string   `placeholder:"VERSION" help:"The version of the owner. (default: $HOLDFAST_VERSION, which holdfast run sets)"`
 	File    string   `arg:"" help:"The file that the command uses. Its newest version is kept beside it, in FILE.version."`

@@ -2,8 +2,8 @@ package run
 
 import "syscall"
 
-// ownGroup starts a command in its own process group. If this process is killed,
-// the kernel kills the command, which would run without supervision.
+// ownGroup returns attributes that start a command in its own process group. They also make the
+// kernel kill the command if this process dies, so that it never runs unsupervised.
 func ownGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

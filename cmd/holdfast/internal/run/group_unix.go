@@ -16,33 +16,37 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// group is a command in its own process group, with its descendants; see descendants_unix.go.
+// group is a command running in its own process group, together with its descendants; see
+// descendants_unix.go.
 //
-// The group gets the terminal only when it needs it, since other commands of a pipeline may also need it. If the command is
-// stopped because it reads from the terminal or changes it, relayStop hands the terminal over and continues it.
+// The group becomes the terminal's foreground group only on demand, because other commands in a
+// pipeline may need the terminal too. When the kernel stops the command for accessing the terminal,
+// relayStop hands the terminal over and resumes it.
 type group struct {
-	pid      int // of the command, and of the group
+	pid      int // PID of the command, which is also the process group ID
 	ended    chan syscall.WaitStatus
-	stopped  chan syscall.Signal // receives the signal with which the terminal has stopped the group
-	reaped   chan struct{}       // receives after a child of this process has exited
+	stopped  chan syscall.Signal // receives the job-control signal that stopped the group
+	reaped   chan struct{}       // receives when a child of this process has been reaped
 	ttin     chan os.Signal      // receives SIGTTIN for this process; nil if it is not caught
-	terminal *os.File            // nil if there is none
-	tracker  *tracker            // nil if only the process group can be reached
+	terminal *os.File            // the controlling terminal, or nil
+	tracker  *tracker            // nil if descendants cannot be tracked
 
 	// mu is held while children are reaped or signaled. The kernel does not reuse the PID of a
 	// child before it is reaped, so no signal reaches an unrelated process.
 	mu              sync.Mutex
 	commandReaped   bool
-	groupEmpty      bool                         // the ID of the group may have been reused
+	groupEmpty      bool                         // the group is gone, so its ID may have been reused
 	groupTerminated bool                         // the whole group has received SIGTERM
-	signaled        map[processID]syscall.Signal // the signal that each process was asked to exit with
-	frozen          []*process                   // stopped by freeze
+	signaled        map[processID]syscall.Signal // the termination signal sent to each process
+	frozen          []*process                   // processes stopped by freeze
 	killedAt        time.Time                    // when the job first received SIGKILL
 }
 
-// startGroup runs the command at path with this process's standard files.
+// startGroup starts the command at path in a new process group. The command inherits this process's
+// stdin, stdout and stderr.
 func startGroup(path string, args, env []string) (*group, error) {
-	// On Linux the kernel kills the command when the thread that started it ends. A locked thread ends with the process.
+	// On Linux, Pdeathsig fires when the thread that started the command exits. Locking the thread
+	// keeps it alive as long as this goroutine.
 	runtime.LockOSThread()
 	g := &group{
 		ended:    make(chan syscall.WaitStatus, 1),
@@ -110,11 +114,11 @@ func (g *group) reap() (hasChildren bool) {
 	}
 }
 
-// reportStop passes a stop of the command to relayStop. After the command has exited, the orphans
-// in its process group take its place. g.mu must be held.
+// reportStop forwards a stop of the command to relayStop. Once the command has exited, it forwards
+// the stops of orphans in the command's process group instead. g.mu must be held.
 func (g *group) reportStop(pid int, how syscall.Signal) {
 	if how == syscall.SIGSTOP {
-		return // the program that stopped it will continue it
+		return // whoever sent SIGSTOP is responsible for resuming it
 	}
 	if g.commandReaped {
 		pgid, err := syscall.Getpgid(pid)
@@ -170,7 +174,7 @@ func (g *group) signalMembers(s syscall.Signal) {
 	g.killGroup(s, roots)
 }
 
-// signalCommand sends a signal to the command alone.
+// signalCommand sends s to the command only, not to its descendants.
 func (g *group) signalCommand(s syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -179,11 +183,12 @@ func (g *group) signalCommand(s syscall.Signal) {
 	}
 }
 
-// relayStop handles a stopped command as a shell does. If the terminal stopped it, either the command gets the terminal, or this
-// process stops too, so that the shell notices. The command continues when this process does, if may returns true.
-func (g *group) relayStop(how syscall.Signal, may func() bool) {
+// relayStop handles a command that was stopped by the job-control signal how, as a shell would. It
+// either gives the command the terminal, or stops this process too so that the parent shell
+// notices. When this process resumes, it resumes the command if mayResume returns true.
+func (g *group) relayStop(how syscall.Signal, mayResume func() bool) {
 	if g.terminal == nil {
-		return // the program that stopped it will continue it
+		return // without a terminal, the sender is responsible for resuming it
 	}
 	switch how {
 	case syscall.SIGTTIN, syscall.SIGTTOU:
@@ -204,32 +209,33 @@ func (g *group) relayStop(how syscall.Signal, may func() bool) {
 	default:
 		return
 	}
-	if may() { // otherwise the command is about to be ended
+	if mayResume() { // otherwise the command is about to be terminated
 		g.resume()
 	}
 }
 
-// relayTTIN handles SIGTTIN for this process. The kernel sends it to the whole process group when
-// another member, such as a pager, reads from the terminal in the background. The job stops together
-// with this process, and continues with it if may returns true.
-func (g *group) relayTTIN(may func() bool) {
+// relayTTIN handles a SIGTTIN sent to this process. The kernel sends it to the whole process group
+// when another member, such as a pager, reads from the terminal while in the background. The job
+// stops together with this process, and resumes with it if mayResume returns true.
+func (g *group) relayTTIN(mayResume func() bool) {
 	if g.terminal == nil {
-		g.signalGroup(syscall.SIGTTIN) // like SIGTSTP; this process keeps renewing the lock
+		g.signalGroup(syscall.SIGTTIN) // as with SIGTSTP, this process keeps renewing the lock
 		return
 	}
 	if !g.inBackground() {
-		return // the reader has been given the terminal since
+		return // the reader has received the terminal in the meantime
 	}
 	g.freeze()
-	if g.inBackground() { // freezing takes time
+	if g.inBackground() { // check again, because freezing takes time
 		g.suspend(os.Getpid())
 	}
-	if may() {
+	if mayResume() {
 		g.resume()
 	}
 }
 
-// suspend calls [suspend], and discards a SIGTTIN that has arrived before this process continued.
+// suspend calls the suspend function and then discards any SIGTTIN that arrived before this process
+// resumed.
 func (g *group) suspend(target int) {
 	suspend(target)
 	select {
@@ -238,7 +244,7 @@ func (g *group) suspend(target int) {
 	}
 }
 
-// inBackground reports whether another process group than that of this process has the terminal.
+// inBackground reports whether this process is outside the terminal's foreground process group.
 func (g *group) inBackground() bool { return g.foreground() != syscall.Getpgrp() }
 
 // reclaimUnusedTerminal takes the terminal back once the command's process group is empty, so that
@@ -249,21 +255,22 @@ func (g *group) reclaimUnusedTerminal() {
 	}
 }
 
-// handOver gives the terminal to the group, if this process has it.
+// handOver makes the command's group the foreground process group, if this process is in the
+// foreground.
 func (g *group) handOver() {
 	if g.foreground() == syscall.Getpgrp() {
 		_ = unix.IoctlSetPointerInt(int(g.terminal.Fd()), unix.TIOCSPGRP, g.pid)
 	}
 }
 
-// restoreTerminal takes the terminal back from the group.
+// restoreTerminal returns this process to the foreground, if the command's group is there.
 func (g *group) restoreTerminal() {
 	if g.terminal != nil && g.foreground() == g.pid {
 		_ = unix.IoctlSetPointerInt(int(g.terminal.Fd()), unix.TIOCSPGRP, syscall.Getpgrp())
 	}
 }
 
-// foreground returns the process group that has the terminal.
+// foreground returns the ID of the terminal's foreground process group, or 0 on error.
 func (g *group) foreground() int {
 	pgrp, err := unix.IoctlGetInt(int(g.terminal.Fd()), unix.TIOCGPGRP)
 	if err != nil {
@@ -275,18 +282,18 @@ func (g *group) foreground() int {
 // ownProcessGroup is the target of suspend that stands for all processes in this process's group.
 const ownProcessGroup = 0
 
-// suspend stops target, which is this process or ownProcessGroup, as Ctrl-Z does, and returns when
-// this process continues. It uses SIGTTIN, because Go does not restore the default action of a
-// caught SIGTSTP. If no shell could continue the process, the kernel does not stop it.
+// suspend stops target as Ctrl-Z would, and returns when this process resumes. The target is either
+// this process's PID or ownProcessGroup. It uses SIGTTIN because Go cannot restore the default
+// action of a caught SIGTSTP. If no shell could resume the process, the kernel does not stop it.
 func suspend(target int) {
 	const delivered = 100 * time.Millisecond
-	goesOn := make(chan os.Signal, 1)
-	signal.Notify(goesOn, syscall.SIGCONT)
-	defer signal.Stop(goesOn)
+	resumed := make(chan os.Signal, 1)
+	signal.Notify(resumed, syscall.SIGCONT)
+	defer signal.Stop(resumed)
 	withDefaultTTIN(func() {
 		_ = syscall.Kill(target, syscall.SIGTTIN)
 		select {
-		case <-goesOn:
+		case <-resumed:
 		case <-time.After(delivered):
 		}
 	})

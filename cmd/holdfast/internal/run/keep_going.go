@@ -16,26 +16,27 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// With --keep-going, a command continues while no server answers, or starts without its keys. This
-// process then repeats its lock request until a server answers. If the server grants the keys, the
-// command continues under the new hold. If another owner has them, this process ends the command.
+// With --keep-going, the command starts or keeps running without the lock while no server is
+// reachable. This process retries its lock request until a server responds. If the lock is granted,
+// the command continues under the new hold. If another owner holds it, the command is terminated.
 
 const (
-	regainPause = time.Second            // between two attempts to lock the keys again
-	sayTimeout  = 100 * time.Millisecond // writing to stderr can block
+	retryInterval = time.Second            // delay between retries
+	printTimeout  = 100 * time.Millisecond // a write to stderr can block
 )
 
-type acquired struct {
+type acquireResult struct {
 	held *client.Held
 	err  error
 }
 
-// isOutage reports whether a request has failed because no server can serve.
+// isOutage reports whether err means that no server was available.
 func isOutage(err error) bool { return holdfast.ErrorCode(err) == holdfast.CodeUnavailable }
 
-// acquireOrGoOn is acquire with --keep-going. If no server answers the first request, it returns no hold,
-// and sets c.outage. In a later outage it fails, since the owner for which this one waits may still work.
-func (c *Command) acquireOrGoOn(ctx context.Context, locks *client.Client) (*client.Held, error) {
+// acquireOrKeepGoing is like acquire, but implements --keep-going. If no server responds to the
+// first request, it sets c.outage and returns a nil hold. An outage that starts while it is waiting
+// in the queue is an error, because the current holder may still be running.
+func (c *Command) acquireOrKeepGoing(ctx context.Context, locks *client.Client) (*client.Held, error) {
 	held, err := c.lock(ctx, locks, client.Wait(0))
 	switch {
 	case isOutage(err):
@@ -47,76 +48,79 @@ func (c *Command) acquireOrGoOn(ctx context.Context, locks *client.Client) (*cli
 	return held, err
 }
 
-// regain locks the keys again as the same owner, as soon as a server answers. It fails if another owner has them.
-func (c *Command) regain(ctx context.Context, locks *client.Client) (*client.Held, error) {
+// reacquire retries the lock request, with the same uid, until a server responds. It fails if
+// another owner holds the keys.
+func (c *Command) reacquire(ctx context.Context, locks *client.Client) (*client.Held, error) {
 	for {
 		held, err := c.lock(ctx, locks, client.Wait(0))
 		if err == nil || holdfast.ErrorCode(err) == holdfast.CodeLocked {
 			return held, err
 		}
-		if !timing.Sleep(ctx, regainPause) {
+		if !timing.Sleep(ctx, retryInterval) {
 			return nil, context.Cause(ctx)
 		}
 	}
 }
 
-// mayGoOn reports whether the command may continue although the hold is about to expire, or has expired.
-func (g *guard) mayGoOn() bool {
+// mayKeepGoing reports whether --keep-going allows the command to continue although the hold has
+// expired or is about to.
+func (g *supervisor) mayKeepGoing() bool {
 	err := g.held.Err()
-	return g.regain != nil && !g.lost && (err == nil || errors.Is(err, client.ErrNotExtended))
+	return g.reacquire != nil && !g.lost && (err == nil || errors.Is(err, client.ErrNotExtended))
 }
 
-// goOn lets the command run without the keys until a server answers.
-func (g *guard) goOn(ctx context.Context, why string) {
-	g.say("the command runs without the lock: " + why)
-	g.away, g.regained = true, make(chan acquired, 1)
-	go func(answer chan<- acquired) {
-		held, err := g.regain(ctx)
-		answer <- acquired{held, err}
-	}(g.regained)
+// startOutage lets the command run without the lock, and starts reacquiring it in the background.
+func (g *supervisor) startOutage(ctx context.Context, why string) {
+	g.printMessage("the command runs without the lock: " + why)
+	g.withoutHold, g.reacquired = true, make(chan acquireResult, 1)
+	go func(result chan<- acquireResult) {
+		held, err := g.reacquire(ctx)
+		result <- acquireResult{held, err}
+	}(g.reacquired)
 }
 
-// answered ends the outage.
-func (g *guard) answered(r acquired) {
-	g.away, g.regained = false, nil
+// endOutage handles the result of reacquiring the lock. It terminates the command if the attempt
+// failed.
+func (g *supervisor) endOutage(r acquireResult) {
+	g.withoutHold, g.reacquired = false, nil
 	if r.err != nil {
-		g.refusal = r.err
-		g.end(graceOf(g.exp))
+		g.reacquireErr = r.err
+		g.terminate(graceAfterExpiry(g.exp))
 		return
 	}
 	before := g.held
 	g.held = r.held
 	switch {
 	case before != nil && slices.Equal(before.Tokens(), r.held.Tokens()):
-		g.say("the command has the lock again")
+		g.printMessage("the command has the lock again")
 	case before != nil:
-		g.say("the command has the lock again; another owner may have had it in the meantime")
+		g.printMessage("the command has the lock again; another owner may have had it in the meantime")
 	default:
-		g.say("the command has the lock")
+		g.printMessage("the command has the lock")
 	}
 }
 
-// say prints a message. If stderr is blocked, it returns after sayTimeout.
-func (g *guard) say(message string) {
-	said := make(chan struct{})
+// printMessage prints message to stderr. If the write blocks, it returns after printTimeout.
+func (g *supervisor) printMessage(message string) {
+	printed := make(chan struct{})
 	go func() {
-		defer close(said)
+		defer close(printed)
 		fmt.Fprintln(os.Stderr, "holdfast:", message)
 	}()
 	select {
-	case <-said:
-	case <-time.After(sayTimeout):
+	case <-printed:
+	case <-time.After(printTimeout):
 	}
 }
 
-// settle releases the keys after a command that has ended during an outage, or without its hold. If that
-// is not possible, they expire.
-func (g *guard) settle() {
+// releaseBestEffort tries briefly to release the keys after the command has exited during an outage
+// or after losing its hold. If it fails, the keys expire on their own.
+func (g *supervisor) releaseBestEffort() {
 	ctx, cancel := context.WithTimeout(context.Background(), unlockLostTimeout)
 	defer cancel()
-	if g.regained != nil {
+	if g.reacquired != nil {
 		select {
-		case r := <-g.regained:
+		case r := <-g.reacquired:
 			if r.held != nil {
 				g.held = r.held
 			}

@@ -34,11 +34,11 @@ func TestKeysThatAreTooLongForAVariableAreRefused(t *testing.T) {
 		return command.Run()
 	}
 	asks := holdfast.Keys(keys...)
-	if err := keysFit(append(asks, asks[0])); err != nil || starts() != nil {
+	if err := checkKeysLength(append(asks, asks[0])); err != nil || starts() != nil {
 		t.Errorf("at the limit: got %v; the command starts: %v", err, starts())
 	}
 	keys[0] += "x"
-	if err := keysFit(holdfast.Keys(keys...)); err == nil || starts() == nil {
+	if err := checkKeysLength(holdfast.Keys(keys...)); err == nil || starts() == nil {
 		t.Errorf("beyond the limit: got %v; the command starts: %v", err, starts())
 	}
 }

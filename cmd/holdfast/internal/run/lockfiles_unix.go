@@ -25,26 +25,27 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// lockFiles is the beginning of the name of the directory for lock files; the ID of the user follows. The name does not depend on
-// TMPDIR, XDG_RUNTIME_DIR or HOME, which often differ between a terminal, cron and the shell of an editor.
-const lockFiles = "/tmp/holdfast-"
+// lockDirPrefix, followed by the user ID, is the directory for lock files. It deliberately ignores
+// TMPDIR, XDG_RUNTIME_DIR and HOME, which often differ between a terminal, cron and an editor's
+// shell.
+const lockDirPrefix = "/tmp/holdfast-"
 
-// outerFiles is the environment variable with the names of the lock files that outer runs have locked.
-const outerFiles = "HOLDFAST_LOCAL"
+// envOuterFiles is the environment variable that lists the lock files held by enclosing runs.
+const envOuterFiles = "HOLDFAST_LOCAL"
 
 func outerFileNames() []string {
-	return strings.FieldsFunc(os.Getenv(outerFiles), func(r rune) bool { return r == ':' })
+	return strings.FieldsFunc(os.Getenv(envOuterFiles), func(r rune) bool { return r == ':' })
 }
 
-// lockFileOfKey is the file whose lock represents a key. This program never removes it.
-type lockFileOfKey struct {
+// keyFile is the lock file for one key. Holdfast never deletes these files.
+type keyFile struct {
 	key  string
-	name string // unique also on file systems that ignore case
+	name string // a hash of the key, so it is unique on case-insensitive file systems too
 	path string
 	file *os.File
 }
 
-// localHolder is the content of a lock file during an exclusive lock.
+// localHolder is the JSON content of a lock file while it is locked exclusively.
 type localHolder struct {
 	Process int       `json:"process"`
 	Command string    `json:"command"`
@@ -52,33 +53,35 @@ type localHolder struct {
 	Since   time.Time `json:"since"`
 }
 
-// openLockFiles returns the files for some keys, and their directory, which it locks as shared: systemd-tmpfiles removes old
-// files, even locked ones, but leaves a locked directory alone. The files are in the same order in all processes, so that
-// these cannot deadlock.
-func openLockFiles(keys []string) ([]*lockFileOfKey, *os.File, error) {
-	dir := lockFiles + strconv.Itoa(os.Getuid())
-	var files []*lockFileOfKey
+// openLockFiles returns the lock files for keys, not yet locked, and their directory. The files are
+// sorted, so that all processes lock them in the same order and cannot deadlock.
+//
+// It takes a shared lock on the directory, because systemd-tmpfiles deletes old files even if they
+// are locked, but skips a locked directory.
+func openLockFiles(keys []string) ([]*keyFile, *os.File, error) {
+	dir := lockDirPrefix + strconv.Itoa(os.Getuid())
+	var files []*keyFile
 	for _, key := range keys {
 		if err := holdfast.ValidKey(key); err != nil {
 			return nil, nil, exit.UsageError("--key: " + connect.Message(err))
 		}
 		sum := sha256.Sum256([]byte(key))
 		name := hex.EncodeToString(sum[:16])
-		files = append(files, &lockFileOfKey{key: key, name: name, path: filepath.Join(dir, name)})
+		files = append(files, &keyFile{key: key, name: name, path: filepath.Join(dir, name)})
 	}
-	slices.SortFunc(files, func(a, b *lockFileOfKey) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(files, func(a, b *keyFile) int { return strings.Compare(a.name, b.name) })
 	locked, err := lockPath(dir, unix.LOCK_SH, func() (*os.File, error) {
-		if err := ownDirectory(dir); err != nil {
+		if err := ensurePrivateDir(dir); err != nil {
 			return nil, err
 		}
 		return os.Open(dir)
 	})
-	return slices.CompactFunc(files, func(a, b *lockFileOfKey) bool { return a.name == b.name }), locked, err
+	return slices.CompactFunc(files, func(a, b *keyFile) bool { return a.name == b.name }), locked, err
 }
 
-// ownDirectory creates a directory that only this user can use. It checks the owner, since all
-// users can write to the parent, and another one may have created the directory.
-func ownDirectory(dir string) error {
+// ensurePrivateDir creates dir if necessary, and verifies that only the current user can access it.
+// The parent is world-writable, so another user could have created dir first.
+func ensurePrivateDir(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -92,14 +95,14 @@ func ownDirectory(dir string) error {
 	return nil
 }
 
-// lock locks the file as flock does, and lets the command inherit it.
-func (f *lockFileOfKey) lock(how int) (err error) {
+// lock locks the file with the flock operation how, and makes it inheritable by the command.
+func (f *keyFile) lock(how int) (err error) {
 	f.file, err = lockPath(f.path, how, func() (*os.File, error) { return os.OpenFile(f.path, os.O_RDWR|os.O_CREATE, 0o600) })
 	return err
 }
 
-// lockPath opens and locks what is at a path, and lets the command inherit it. If it was removed while this process waited, it
-// opens the path again.
+// lockPath opens path by calling open, locks it with the flock operation how, and makes it
+// inheritable by the command. If the file was deleted while lockPath was waiting, it starts over.
 func lockPath(path string, how int, open func() (*os.File, error)) (*os.File, error) {
 	for {
 		file, err := open()
@@ -124,15 +127,15 @@ func lockPath(path string, how int, open func() (*os.File, error)) (*os.File, er
 	}
 }
 
-// unlock ends the lock, also for processes that have inherited the file.
-func (f *lockFileOfKey) unlock() {
+// unlock releases the lock, even for processes that inherited the file.
+func (f *keyFile) unlock() {
 	_ = f.write(nil)
 	_ = unix.Flock(int(f.file.Fd()), unix.LOCK_UN)
 	f.file.Close()
 }
 
-// write stores the holder; nil if there is none, or more than one.
-func (f *lockFileOfKey) write(holder *localHolder) error {
+// write replaces the content of the file with holder. A nil holder empties the file.
+func (f *keyFile) write(holder *localHolder) error {
 	if err := f.file.Truncate(0); err != nil || holder == nil {
 		return err
 	}
@@ -144,8 +147,8 @@ func (f *lockFileOfKey) write(holder *localHolder) error {
 	return err
 }
 
-// read returns the holder, if the file names one.
-func (f *lockFileOfKey) read() (holder localHolder, known bool) {
+// read returns the holder recorded in the file, if there is one.
+func (f *keyFile) read() (holder localHolder, known bool) {
 	file, err := os.Open(f.path)
 	if err != nil {
 		return holder, false
@@ -155,7 +158,7 @@ func (f *lockFileOfKey) read() (holder localHolder, known bool) {
 	return holder, err == nil && json.Unmarshal(text, &holder) == nil
 }
 
-// flock is the system call. A signal to this process does not interrupt it.
+// flock calls flock(2), retrying on EINTR.
 func flock(file *os.File, how int) error {
 	for {
 		if err := unix.Flock(int(file.Fd()), how); !errors.Is(err, unix.EINTR) {

@@ -6,7 +6,7 @@ import (
 	"holdfast/internal/locks/pathlock"
 )
 
-// tree checks --path, and returns its keys.
+// tree validates --path and returns the hierarchical lock that it describes.
 func (c *Command) tree() (pathlock.Lock, error) {
 	if len(c.Key) != 1 || c.Shared || c.Limit != 0 || c.UID != "" {
 		return pathlock.Lock{}, exit.UsageError("--path: needs a single --key, and neither --shared, --limit nor --uid")
@@ -21,11 +21,11 @@ func (c *Command) tree() (pathlock.Lock, error) {
 	return tree, nil
 }
 
-// note returns the purpose of the hold. With --path, it begins with the paths.
+// note returns the note for the hold. With --path, the note starts with the paths.
 func (c *Command) note() string {
 	if len(c.Path) == 0 {
 		return c.Note
 	}
-	tree, _ := c.tree() // valid returns the error
+	tree, _ := c.tree() // validate has already checked this
 	return connect.ShortNote(tree.Note(c.Note))
 }

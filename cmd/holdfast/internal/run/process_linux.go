@@ -25,7 +25,7 @@ func becomeSubreaper() error {
 	return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 }
 
-// listProcesses returns a snapshot of all processes that this process may see.
+// listProcesses returns a snapshot of all processes that are visible to this process.
 func listProcesses() ([]*process, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {

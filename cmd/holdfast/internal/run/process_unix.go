@@ -27,7 +27,7 @@ type process struct {
 
 func (p *process) ignores(s syscall.Signal) bool { return p.ignored&(1<<(s-1)) != 0 }
 
-// noGroup is the argument of process.signal that excludes no process group.
+// noGroup is a process group ID that matches no group.
 const noGroup = -1
 
 // signal sends s to the process, unless it has exited or is now a member of exceptGroup. It

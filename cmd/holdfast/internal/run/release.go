@@ -15,16 +15,18 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// outlives is how much longer than --at-least a hold may last, if this process then need not wait.
-const outlives = time.Second
+// atLeastSlack is how far a hold may outlast --at-least before this process stays alive to release
+// it on time.
+const atLeastSlack = time.Second
 
-// release unlocks the keys after the command has ended, but not before rest has
-// passed. It reports whether the hold was lost while the command ran.
+// release releases the keys after the command has exited, but keeps them locked for the duration
+// rest, which is what remains of --at-least. It reports whether the hold was lost while the command
+// ran.
 //
-// If possible, it lets the hold expire: the last extension is for rest. An extension never shortens
-// the time to live, so a hold that would last longer must be unlocked after rest. After a signal it
-// is not unlocked: the keys are then free at most --exp later.
-func (c *Command) release(locks *client.Client, g *guard, rest time.Duration) (lost bool) {
+// Where possible, it renews the hold with a TTL of rest and lets it expire, so that this process
+// can exit. A renewal never shortens a TTL, so if the hold would last longer, release sleeps for
+// rest and then unlocks. A signal skips that step, and the keys expire within --exp.
+func (c *Command) release(locks *client.Client, g *supervisor, rest time.Duration) (lost bool) {
 	if rest <= 0 {
 		c.unlock(g.held)
 		return errors.Is(g.held.Err(), client.ErrEnded)
@@ -33,7 +35,7 @@ func (c *Command) release(locks *client.Client, g *guard, rest time.Duration) (l
 	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)
 	defer cancel()
 	if c.Bind {
-		locks.Close() // a call without the stream unbinds the hold, which would otherwise end soon after this process
+		locks.Close() // renewing without the stream unbinds the hold, so that it outlives this process
 	}
 	tokens := g.held.Tokens()
 	extension, err := locks.Extend(ctx, holdfast.ExtendRequest{UID: g.held.UID(), Tokens: tokens, Exp: rest})
@@ -41,9 +43,9 @@ func (c *Command) release(locks *client.Client, g *guard, rest time.Duration) (l
 	case err != nil:
 		fmt.Fprintf(os.Stderr, "holdfast: the keys may be free before %v have passed: they could not be extended: %s\n", c.AtLeast, connect.Message(err))
 	case len(extension.Tokens) < len(tokens):
-		c.unlock(g.held) // with the remaining time
+		c.unlock(g.held) // part of the hold is lost, so release the rest
 		return true
-	case extension.Exp > rest+outlives && !g.interrupted:
+	case extension.Exp > rest+atLeastSlack && !g.interrupted:
 		pause, interrupt := context.WithCancel(context.Background())
 		defer interrupt()
 		if untilDone(g.signals, interrupt, func() { timing.Sleep(pause, time.Until(end)) }) == nil {

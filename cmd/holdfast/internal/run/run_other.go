@@ -7,8 +7,8 @@ import (
 	"runtime"
 )
 
-// Run fails on systems without process groups.
+// Run returns an error, because "holdfast run" requires Unix process groups.
 func (Command) Run() error { return errors.New("run: not available on " + runtime.GOOS) }
 
-// Run fails on systems without flock and exec.
+// Run returns an error, because "holdfast fence" requires flock and exec.
 func (Fence) Run() error { return errors.New("fence: not available on " + runtime.GOOS) }

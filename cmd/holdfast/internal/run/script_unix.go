@@ -14,45 +14,48 @@ import (
 	"syscall"
 )
 
-// startFile starts the file at path. The system refuses a script whose first line names no interpreter: /bin/sh then runs it, as
-// POSIX demands of execvp, with which flock, timeout and env start commands.
+// startFile calls start to execute the file at path. If the kernel rejects the file as a script
+// without a "#!" line, startFile retries with /bin/sh. POSIX requires this of execvp, so flock,
+// timeout and env behave the same way.
 func startFile(path string, args []string, start func(path string, args []string) error) error {
 	err := start(path, args)
-	if !errors.Is(err, syscall.ENOEXEC) || !isScript(beginningOf(path)) {
+	if !errors.Is(err, syscall.ENOEXEC) || !isScript(readHead(path)) {
 		return err
 	}
 	if withShell := start("/bin/sh", append([]string{"sh", path}, args[1:]...)); !errors.Is(withShell, fs.ErrNotExist) {
 		return withShell
 	}
-	return err // an image may have no shell
+	return err // a container image may have no shell
 }
 
-// isScript reports whether /bin/sh can run a file with this beginning: a text without a line for another interpreter.
-func isScript(beginning []byte) bool {
-	return !bytes.ContainsRune(beginning, 0) && !bytes.HasPrefix(bytes.TrimPrefix(beginning, byteOrderMark), []byte("#!"))
+// isScript reports whether a file that starts with head can be passed to /bin/sh: it must be text,
+// and must not name an interpreter.
+func isScript(head []byte) bool {
+	return !bytes.ContainsRune(head, 0) && !bytes.HasPrefix(bytes.TrimPrefix(head, byteOrderMark), []byte("#!"))
 }
 
 var byteOrderMark = []byte("\ufeff")
 
-// beginningOf returns the beginning of a file, or a zero byte if the file cannot be read: /bin/sh could not read it either.
-func beginningOf(path string) []byte {
+// readHead returns the first bytes of the file at path. If the file cannot be opened, it returns a
+// NUL byte so that isScript rejects it.
+func readHead(path string) []byte {
 	file, err := os.Open(path)
 	if err != nil {
 		return []byte{0}
 	}
 	defer file.Close()
-	beginning, _ := io.ReadAll(io.LimitReader(file, 256))
-	return beginning
+	head, _ := io.ReadAll(io.LimitReader(file, 256))
+	return head
 }
 
-// firstLineHint says what is wrong with the first line of a script that cannot be executed; "" if nothing is. The system reports
-// such an error as if the script did not exist, or had the wrong format.
+// firstLineHint diagnoses the "#!" line of the script name, or returns "" if it finds no problem.
+// The kernel reports a bad "#!" line misleadingly, as a missing file or a wrong executable format.
 func firstLineHint(name string) string {
 	path, err := exec.LookPath(name)
 	if err != nil {
 		return ""
 	}
-	line, _, _ := strings.Cut(string(beginningOf(path)), "\n")
+	line, _, _ := strings.Cut(string(readHead(path)), "\n")
 	interpreter, isScript := strings.CutPrefix(line, "#!")
 	switch {
 	case strings.HasPrefix(line, string(byteOrderMark)+"#!"):

@@ -9,24 +9,26 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// A job is interrupted if it is signaled, loses its lock, or its command exits as after a signal or
-// a timeout. A shell then exits immediately, while the programs that it started may keep working.
-// So the guard shuts down the whole job, and keeps the lock until its last process has exited.
+// A job counts as interrupted if it is signaled, if it loses its lock, or if its command exits with
+// a status that indicates a signal or a timeout. An interrupted shell exits immediately, but the
+// programs it started may keep running. The supervisor therefore shuts down the whole job and keeps
+// the lock until the last process has exited.
 
 const (
 	// timedOut is the exit status of timeout(1) when the time limit has passed.
 	timedOut = 124
 
-	// During a shutdown, the guard looks for new orphans after a tenth of the time that the
-	// shutdown has lasted, within these limits. The kernel does not report adoptions.
+	// The kernel does not report adopted orphans, so the supervisor polls for them during a
+	// shutdown. The interval is a tenth of the time elapsed, clamped to these limits.
 	minPoll = 10 * time.Millisecond
 	maxPoll = 250 * time.Millisecond
 
-	// reportShutdownAfter is when the guard prints which processes it is waiting for.
+	// reportShutdownAfter is the delay before the supervisor prints which processes it is waiting
+	// for.
 	reportShutdownAfter = 2 * time.Second
 
-	// abandonAfter is how long the guard waits for processes that survive SIGKILL after the lock is
-	// lost, such as those of another user. The wait no longer protects anything then.
+	// abandonAfter is how long the supervisor waits for processes that survive SIGKILL, such as
+	// another user's, once the lock is lost. Waiting longer would protect nothing.
 	abandonAfter = 2 * time.Second
 )
 
@@ -47,9 +49,10 @@ func exitCode(status syscall.WaitStatus) int {
 }
 
 // commandExited records the status of the command, and starts the shutdown of an interrupted job.
-func (g *guard) commandExited(status syscall.WaitStatus) {
+func (g *supervisor) commandExited(status syscall.WaitStatus) {
 	g.status = &status
-	// A supervisor may signal this process and the command together, and the command may be faster.
+	// A service manager may signal this process and the command together, and the command may exit
+	// first.
 	for len(g.signals) > 0 {
 		g.forward((<-g.signals).(syscall.Signal))
 	}
@@ -57,10 +60,11 @@ func (g *guard) commandExited(status syscall.WaitStatus) {
 	code := exitCode(status)
 	interrupted := g.interrupted || code == timedOut || code > exit.SignalBase
 	if !g.lost && !g.mayRun() {
-		// Asking the servers can take long, and the rest of the job must not run meanwhile.
+		// Checking with the server can be slow, so skip it if other processes of the job are still
+		// running.
 		stillRunning := interrupted && !g.group.jobExited()
 		if stillRunning || !g.stillHeld() {
-			g.over()
+			g.holdExpired()
 		}
 	}
 	if !interrupted && !g.lost {
@@ -74,7 +78,7 @@ func (g *guard) commandExited(status syscall.WaitStatus) {
 
 // finished reports whether the lock may be released. After a normal exit of the command, that is
 // immediately, so that a job can start a daemon.
-func (g *guard) finished() bool {
+func (g *supervisor) finished() bool {
 	if g.status == nil {
 		return false
 	}
@@ -82,7 +86,7 @@ func (g *guard) finished() bool {
 		return true
 	}
 	if g.lost && g.group.survivedKillFor(abandonAfter) {
-		g.say("cannot kill " + g.group.describeJob())
+		g.printMessage("cannot kill " + g.group.describeJob())
 		return true
 	}
 	return false
@@ -90,7 +94,7 @@ func (g *guard) finished() bool {
 
 // continueShutdown signals the processes that remain after the command, and schedules the next
 // check.
-func (g *guard) continueShutdown() {
+func (g *supervisor) continueShutdown() {
 	if g.killing {
 		g.group.killJob()
 	} else {
@@ -101,6 +105,6 @@ func (g *guard) continueShutdown() {
 	g.shutdown.poll = time.After(min(max(minPoll, elapsed/10), maxPoll))
 	if elapsed >= reportShutdownAfter && !g.shutdown.reported {
 		g.shutdown.reported = true
-		g.say("the command has exited; waiting for " + g.group.describeJob())
+		g.printMessage("the command has exited; waiting for " + g.group.describeJob())
 	}
 }

@@ -7,10 +7,12 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// namedSlots is the maximum number of slots whose holders are read while the command waits.
-const namedSlots = 16
+// maxReportedSlots is the maximum number of slots whose holders are looked up for progress
+// messages.
+const maxReportedSlots = 16
 
-// slotAsks checks --slots, and returns the keys for which the command may wait: the seat, then the first numbers.
+// slotAsks validates --slots and returns the keys that the command may have to wait for: the
+// semaphore key, followed by the keys of the first few slots.
 func (c *Command) slotAsks() ([]holdfast.Ask, error) {
 	switch {
 	case len(c.Key) != 1 || c.Shared || c.Limit != 0:
@@ -19,7 +21,7 @@ func (c *Command) slotAsks() ([]holdfast.Ask, error) {
 		return nil, exit.UsageError("--slots: does not go with --done or --keep-going")
 	}
 	asks := []holdfast.Ask{{Key: c.Key[0], Mode: holdfast.Shared, Limit: int(c.Slots)}}
-	for number := range min(int(c.Slots), namedSlots) {
+	for number := range min(int(c.Slots), maxReportedSlots) {
 		asks = append(asks, holdfast.Ask{Key: fmt.Sprintf("%s/%d", c.Key[0], number)})
 	}
 	return asks, nil

@@ -27,8 +27,8 @@ func TestWaitForASlotNamesTheHolderOfTheNumber(t *testing.T) {
 		}
 		go locks.Slot(t.Context(), "gpu", 1, client.UID("me"), client.Wait(time.Minute))
 		time.Sleep(time.Second)
-		w := &waiting{client: func() (*client.Client, error) { return server.Client(), nil }, asks: asks, uid: "me"}
-		if said, _ := w.look(t.Context()); said.Key != "gpu/0" || said.UID != "admin" {
+		w := &waitReporter{client: func() (*client.Client, error) { return server.Client(), nil }, asks: asks, uid: "me"}
+		if said, _ := w.findBlocker(t.Context()); said.Key != "gpu/0" || said.UID != "admin" {
 			t.Errorf("named %+v, want the admin's hold on gpu/0", said)
 		}
 		time.Sleep(time.Minute)

@@ -38,8 +38,8 @@ func withDefaultTTIN(stop func()) {
 	}
 }
 
-// sigaction has room for the kernel's struct sigaction on every architecture. Its zero value is
-// the default action.
+// sigaction is large enough for the kernel's struct sigaction on every architecture. Its zero value
+// selects the default action.
 type sigaction [8]uint64
 
 func setSigaction(s syscall.Signal, action, previous *sigaction) error {

@@ -17,73 +17,78 @@ import (
 )
 
 const (
-	// reportAfter is how long to wait in the queue before printing the blocker, and outageAfter before printing that no server
-	// answers: that is longer than the default of --patience, after which the error says it.
+	// reportAfter is how long a request waits before its blocker is printed. outageAfter is how
+	// long it waits before an outage is printed. It exceeds the default --patience, so that a
+	// request that is about to fail does not report the outage twice.
 	reportAfter = time.Second
 	outageAfter = 10 * time.Second
 
-	// The holder is read again after minLook, and later after a tenth of the time that the request
-	// has waited, so that a long wait prints few lines if the holder often changes.
-	minLook = 2 * time.Second
-	looks   = 10
+	// The blocker is polled at an interval of the elapsed time divided by pollDivisor, but at least
+	// minPollInterval. A long wait thus prints few lines even if the holder changes often.
+	minPollInterval = 2 * time.Second
+	pollDivisor     = 10
 
-	// repeatAfter is when a line is repeated: some CI systems end a job that prints nothing for ten minutes.
+	// repeatAfter is the interval at which an unchanged message is printed again. Some CI systems
+	// kill a job that prints nothing for ten minutes.
 	repeatAfter = 5 * time.Minute
 
-	// maxAhead is the number of waiters that are read to find this request in the queue.
+	// maxAhead is the number of waiters that are fetched to find this request's queue position.
 	maxAhead = 1000
 )
 
-// waiting finds out what a request waits for.
-type waiting struct {
-	client func() (*client.Client, error) // a new one without patience, which sees an outage at once
+// waitReporter finds out what a lock request is waiting for.
+type waitReporter struct {
+	client func() (*client.Client, error) // returns a new client that does not retry
 	asks   []holdfast.Ask
 	uid    string
 	began  time.Time
 }
 
-// reportWait prints what a request for some keys waits for; see [reportWait].
+// reportWait prints progress messages while a request for asks is waiting, unless --quiet is set.
+// See the reportWait function for the result.
 func (c *Command) reportWait(ctx context.Context, asks []holdfast.Ask) (stop func(locked bool)) {
 	if c.Quiet {
 		return func(bool) {}
 	}
 	servers := c.Flags
 	servers.Patience = 0
-	return (&waiting{servers.Client, asks, c.owner, time.Now()}).report(ctx)
+	return (&waitReporter{servers.Client, asks, c.owner, time.Now()}).report(ctx)
 }
 
-// report prints what the request waits for. It prints at once if the holder is the holdfast run that
-// started this process, since both could wait for each other.
-func (w *waiting) report(ctx context.Context) (stop func(locked bool)) {
+// report starts printing progress messages. If an enclosing run holds one of the keys, the first
+// message is printed immediately, because the two runs may be deadlocked.
+func (w *waitReporter) report(ctx context.Context) (stop func(locked bool)) {
 	after := reportAfter
 	if _, keys := outerRun(); slices.ContainsFunc(w.asks, func(a holdfast.Ask) bool { return slices.Contains(keys, a.Key) }) {
 		after = 0
 	}
-	return reportWait(ctx, after, w.look)
+	return reportWait(ctx, after, w.findBlocker)
 }
 
-// reportWait calls look after a wait of this length, and then repeatedly. It prints the text of each new
-// blocker, again after repeatAfter, and finally that the keys are locked. Without a blocker, look returns an empty text.
+// reportWait calls lookup after the delay after, and then periodically. It prints the text that
+// lookup returns whenever the blocker changes or repeatAfter has passed. If nothing blocks the
+// request, lookup must return an empty text.
 //
-// The returned function stops it. Writing to stderr can block, but does not delay the command.
-func reportWait(ctx context.Context, after time.Duration, look func(context.Context) (holdfast.Blocker, string)) (stop func(locked bool)) {
+// The returned function stops the reporting. If locked is true and a blocker was printed, it also
+// prints how long the wait took. It waits at most reportAfter for a blocked stderr.
+func reportWait(ctx context.Context, after time.Duration, lookup func(context.Context) (holdfast.Blocker, string)) (stop func(locked bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended, done := make(chan bool, 1), make(chan struct{})
 	go func() {
 		defer close(done)
-		began, said, saidAt := time.Now(), holdfast.Blocker{}, time.Time{}
+		began, last, lastAt := time.Now(), holdfast.Blocker{}, time.Time{}
 		timer := time.NewTimer(after)
 		defer timer.Stop()
 		for {
 			select {
 			case <-timer.C:
-				if blocker, text := look(ctx); text != "" && (blocker != said || time.Since(saidAt) >= repeatAfter) {
-					said, saidAt = blocker, time.Now()
+				if blocker, text := lookup(ctx); text != "" && (blocker != last || time.Since(lastAt) >= repeatAfter) {
+					last, lastAt = blocker, time.Now()
 					fmt.Fprintln(os.Stderr, "holdfast:", text)
 				}
-				timer.Reset(min(max(minLook, time.Since(began)/looks), repeatAfter))
+				timer.Reset(min(max(minPollInterval, time.Since(began)/pollDivisor), repeatAfter))
 			case locked := <-ended:
-				if locked && said.UID != "" {
+				if locked && last.UID != "" {
 					fmt.Fprintf(os.Stderr, "holdfast: locked after %s\n", output.Rounded(time.Since(began)))
 				}
 				return
@@ -100,11 +105,12 @@ func reportWait(ctx context.Context, after time.Duration, look func(context.Cont
 	}
 }
 
-// look returns the holder of the first key that another owner holds, or that no server answers.
-func (w *waiting) look(ctx context.Context) (holdfast.Blocker, string) {
+// findBlocker returns the holder of the first key that another owner holds, and a message about it.
+// During an outage it returns a placeholder blocker.
+func (w *waitReporter) findBlocker(ctx context.Context) (holdfast.Blocker, string) {
 	locks, err := w.client()
 	if err != nil {
-		return holdfast.Blocker{}, "" // the request fails, too
+		return holdfast.Blocker{}, "" // the lock request reports the same error
 	}
 	defer locks.Close()
 	for _, ask := range w.asks {
@@ -118,23 +124,24 @@ func (w *waiting) look(ctx context.Context) (holdfast.Blocker, string) {
 		holder := lock.Holders[0]
 		blocker := holdfast.Blocker{Key: ask.Key, UID: holder.UID, Version: holder.Version, Note: holder.Note}
 		if outer, _ := outerRun(); holder.UID != outer {
-			return blocker, "waiting: " + connect.DescribeBlocker(blocker, holder.SinceGrant()) + w.ahead(lock)
+			return blocker, "waiting: " + connect.DescribeBlocker(blocker, holder.SinceGrant()) + w.queuePosition(lock)
 		}
-		if !sharesWith(ask, lock.Holders) {
+		if !canShare(ask, lock.Holders) {
 			return blocker, fmt.Sprintf("waiting for the holdfast run that started this process: it holds key %q until its command ends", ask.Key)
 		}
 	}
 	return holdfast.Blocker{}, ""
 }
 
-// sharesWith reports whether a request for a key can share it with its holders.
-func sharesWith(ask holdfast.Ask, holders []holdfast.Holder) bool {
+// canShare reports whether ask could be granted alongside holders.
+func canShare(ask holdfast.Ask, holders []holdfast.Holder) bool {
 	full := ask.Limit > 0 && len(holders) >= ask.Limit
 	return holders[0].Mode == holdfast.Shared && ask.Mode == holdfast.Shared && !full
 }
 
-// ahead says how many requests are before this one in the queue of a key.
-func (w *waiting) ahead(lock holdfast.Lock) string {
+// queuePosition returns a message suffix that says how many requests are ahead of this one, or ""
+// if none are.
+func (w *waitReporter) queuePosition(lock holdfast.Lock) string {
 	switch n := slices.IndexFunc(lock.Waiters, func(other holdfast.Waiter) bool { return other.UID == w.uid }); {
 	case n == 1:
 		return "; 1 request is ahead"
@@ -146,7 +153,8 @@ func (w *waiting) ahead(lock holdfast.Lock) string {
 	return ""
 }
 
-// outerRun returns the owner and the keys of the holdfast run that started this process, if there is one.
+// outerRun returns the uid and keys of the enclosing "holdfast run", or zero values if there is
+// none.
 func outerRun() (uid string, keys []string) {
 	if uid = os.Getenv(connect.EnvUID); uid != "" {
 		keys = strings.Split(os.Getenv(envKeys), "\n")

@@ -4,5 +4,5 @@ package serve
 
 import "syscall"
 
-// acceptWithData does nothing: see accept_linux.go.
-func acceptWithData(_, _ string, _ syscall.RawConn) error { return nil }
+// deferAccept does nothing, because TCP_DEFER_ACCEPT is specific to Linux.
+func deferAccept(_, _ string, _ syscall.RawConn) error { return nil }

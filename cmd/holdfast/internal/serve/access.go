@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/platform/reload"
 )
 
-// accessSettings configure TLS and authentication.
+// accessSettings holds the flags for TLS and authentication.
 type accessSettings struct {
 	TLSCert       settings.NonEmpty `group:"access" name:"tls-cert" placeholder:"FILE" variable:"TLS_CERT" help:"Certificate (PEM) with its intermediate certificates. With it, the service accepts only TLS. Changed files are reloaded."`
 	TLSKey        settings.NonEmpty `group:"access" name:"tls-key" placeholder:"FILE" variable:"TLS_KEY" help:"Private key (PEM) of the certificate."`
@@ -26,19 +26,19 @@ type accessSettings struct {
 	Insecure bool              `group:"access" variable:"INSECURE" help:"Accept other machines without authentication."`
 }
 
-// keyring returns the access rights from the auth file, and reloads the file until ctx ends.
-// Without a file, it returns nil: every client may do everything.
+// keyring loads the auth file and reloads it on changes until ctx is done. It returns nil if no
+// auth file is configured, in which case every client has full access.
 func (c *Command) keyring(ctx context.Context, log *slog.Logger) (*auth.Keyring, error) {
 	if c.AuthFile == "" {
 		return nil, nil
 	}
 	path := string(c.AuthFile)
-	files := watch(log, path)
+	files := watchFiles(log, path)
 	file, err := settings.ReadAuthFile(path)
 	if err != nil {
 		return nil, exit.UsageError(err.Error())
 	}
-	warnIfClosed(log, file)
+	warnIfNoEntries(log, file)
 	ring := auth.NewKeyring(file)
 	go files.Watch(ctx, func() error {
 		file, err := settings.ReadAuthFile(path)
@@ -47,7 +47,7 @@ func (c *Command) keyring(ctx context.Context, log *slog.Logger) (*auth.Keyring,
 		}
 		ring.Replace(file)
 		log.Info("the auth file was reloaded", "tokens", len(file.Entries))
-		warnIfClosed(log, file)
+		warnIfNoEntries(log, file)
 		return nil
 	}, func(err error) {
 		log.Error("the changed auth file is invalid; the previous one stays in use", "error", err)
@@ -55,14 +55,14 @@ func (c *Command) keyring(ctx context.Context, log *slog.Logger) (*auth.Keyring,
 	return ring, nil
 }
 
-// warnIfClosed logs a warning for an auth file without entries, such as {} or null.
-func warnIfClosed(log *slog.Logger, file *auth.File) {
+// warnIfNoEntries logs a warning if file has no entries, as when it contains only {} or null.
+func warnIfNoEntries(log *slog.Logger, file *auth.File) {
 	if len(file.Entries) == 0 {
 		log.Warn("the auth file has no tokens", "effect", "all requests about locks are refused")
 	}
 }
 
-// clientAuth says whether clients need a certificate.
+// clientAuth specifies whether clients must present a certificate.
 type clientAuth string
 
 const (
@@ -74,7 +74,8 @@ func (a *clientAuth) UnmarshalText(text []byte) error {
 	return readWord(a, text, "required", "optional")
 }
 
-// tls returns the TLS configuration, and reloads its files until ctx ends. It is nil if the service uses plain HTTP.
+// tls returns the server's TLS configuration and reloads its files on changes until ctx is done. It
+// returns nil if the server uses plain HTTP.
 func (c *Command) tls(ctx context.Context, log *slog.Logger) (*tls.Config, error) {
 	files := certs.Files{Cert: string(c.TLSCert), Key: string(c.TLSKey), CA: string(c.TLSClientCA)}
 	switch {
@@ -94,17 +95,18 @@ func (c *Command) tls(ctx context.Context, log *slog.Logger) (*tls.Config, error
 	case c.TLSClientAuth == certOptional:
 		auth = tls.VerifyClientCertIfGiven
 	}
-	seen := watch(log, files.Names()...)
+	seen := watchFiles(log, files.Names()...)
 	source, err := certs.OpenServer(files, auth, httpserver.Protocols...)
 	if err != nil {
-		return nil, exit.UsageError("--tls-cert, --tls-key, --tls-client-ca: " + settings.Unreadable(err).Error())
+		return nil, exit.UsageError("--tls-cert, --tls-key, --tls-client-ca: " + settings.AddPermissionHint(err).Error())
 	}
-	follow(ctx, log, "certificates", seen, source)
+	reloadOnChange(ctx, log, "certificates", seen, source)
 	return source.Server(), nil
 }
 
-// follow reloads a source when its files change, until ctx ends. The files must be observed before the source reads them.
-func follow(ctx context.Context, log *slog.Logger, what string, files *reload.Files, source *certs.Source) {
+// reloadOnChange reloads source whenever files change, until ctx is done. The caller must create
+// files before source first reads them, so that no change is missed.
+func reloadOnChange(ctx context.Context, log *slog.Logger, what string, files *reload.Files, source *certs.Source) {
 	go files.Watch(ctx, func() error {
 		if err := source.Reload(); err != nil {
 			return err
@@ -123,7 +125,7 @@ func (c *Command) scheme() string {
 	return "http://"
 }
 
-// serveOn serves on a listener, over TLS if secure is not nil.
+// serveOn runs server on listener, using TLS if secure is not nil.
 func serveOn(server *httpserver.Server, listener net.Listener, secure *tls.Config) error {
 	if secure != nil {
 		return server.ServeTLS(listener, secure)
@@ -131,27 +133,27 @@ func serveOn(server *httpserver.Server, listener net.Listener, secure *tls.Confi
 	return server.Serve(listener)
 }
 
-// exposed reports whether other machines can connect to the address without authentication.
-func (c *Command) exposed(at net.Addr) bool {
+// exposed reports whether other machines can connect to addr without authenticating.
+func (c *Command) exposed(addr net.Addr) bool {
 	certified := c.TLSClientCA != "" && c.TLSClientAuth == certRequired
-	return c.AuthFile == "" && !certified && !certs.IsLoopbackAddr(at)
+	return c.AuthFile == "" && !certified && !certs.IsLoopbackAddr(addr)
 }
 
-// checkExposure returns an error if other machines can connect to an address without
-// authentication, unless --insecure allows it. The error names the setting with the address.
-func (c *Command) checkExposure(at net.Addr, setting, value string) error {
-	if !c.exposed(at) || c.Insecure {
+// checkExposure returns an error if addr is exposed and --insecure is not set. The error quotes
+// setting and value, which configured the address.
+func (c *Command) checkExposure(addr net.Addr, setting, value string) error {
+	if !c.exposed(addr) || c.Insecure {
 		return nil
 	}
 	return exit.UsageError(fmt.Sprintf("%s: other machines can connect to %s without authentication: "+
 		"set --auth-file (AUTH_FILE), or --insecure (INSECURE=true) to let every client do everything", setting, value))
 }
 
-func (c *Command) warn(log *slog.Logger, at net.Addr) {
+func (c *Command) warnIfUnprotected(log *slog.Logger, addr net.Addr) {
 	switch {
-	case c.exposed(at):
-		log.Warn("insecure: every client that reaches this address may do everything", "address", at.String())
-	case c.TLSCert == "" && !certs.IsLoopbackAddr(at):
-		log.Warn("access tokens are sent unencrypted: set --tls-cert and --tls-key, unless a proxy adds TLS", "address", at.String())
+	case c.exposed(addr):
+		log.Warn("insecure: every client that reaches this address may do everything", "address", addr.String())
+	case c.TLSCert == "" && !certs.IsLoopbackAddr(addr):
+		log.Warn("access tokens are sent unencrypted: set --tls-cert and --tls-key, unless a proxy adds TLS", "address", addr.String())
 	}
 }

@@ -13,11 +13,14 @@ import (
 
 var errTerminalClosed = errors.New("the terminal was closed (SIGHUP)")
 
-// onHangup returns a context that ends with ctx, or when the terminal of the service is closed. Without a terminal, SIGHUP only has
-// files read again, as logrotate and administrators expect: see watch. It never ends the process at once, not even while the service
-// stops: a shell may forward the signal that the service has already received from the system.
+// onHangup handles SIGHUP and returns a context derived from ctx. If the server has a controlling
+// terminal, SIGHUP means that the terminal was closed, and it cancels the context. Otherwise SIGHUP
+// only reloads files (see watchFiles), as logrotate and administrators expect.
+//
+// SIGHUP never kills the process outright, even during shutdown, because a shell may forward a
+// signal that the kernel has already delivered.
 func onHangup(ctx context.Context, log *slog.Logger) context.Context {
-	if signal.Ignored(syscall.SIGHUP) { // nohup
+	if signal.Ignored(syscall.SIGHUP) { // started by nohup
 		return ctx
 	}
 	ctx, stop := context.WithCancelCause(ctx)
@@ -46,8 +49,9 @@ func hasTerminal() bool {
 	return true
 }
 
-// watch records the current state of files, which SIGHUP has read again. It must be called before they are read.
-func watch(log *slog.Logger, names ...string) *reload.Files {
+// watchFiles records the current state of the named files and arranges for SIGHUP to trigger their
+// reload. It must be called before the files are first read.
+func watchFiles(log *slog.Logger, names ...string) *reload.Files {
 	files := reload.Stat(names...)
 	for _, name := range files.MountedAlone() {
 		log.Info("this file is mounted alone, so the server will not notice if it is replaced on the host: mount its directory", "file", name)

@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// fileID returns the device and the inode of a file, as JOURNAL_STREAM has them.
+// fileID returns the device and inode numbers of file in the format of JOURNAL_STREAM.
 func fileID(file *os.File) string {
 	info, err := file.Stat()
 	if err != nil {

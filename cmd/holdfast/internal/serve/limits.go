@@ -16,7 +16,8 @@ import (
 	locktable "holdfast/internal/locks/table"
 )
 
-// limitSettings are the limits. Zero is no limit, or the default in the help.
+// limitSettings holds the flags for resource limits. A zero value selects the default stated in the
+// help text, or no limit if none is stated.
 type limitSettings struct {
 	MaxHolds         settings.Count `group:"limits" placeholder:"N" variable:"MAX_HOLDS" help:"Holds and awaited keys of all owners."`
 	MaxHoldsPerUID   settings.Count `group:"limits" name:"max-holds-per-uid" placeholder:"N" variable:"MAX_HOLDS_PER_UID" help:"Holds and awaited keys of one uid."`
@@ -46,10 +47,11 @@ func (l *limitSettings) storeLimits() locktable.Limits {
 	}
 }
 
-// minHistory is the minimum size of a history, in bytes.
+// minHistory is the smallest allowed history size, in bytes.
 const minHistory = 64 << 10
 
-// historyBytes returns the size of the history for the options of the stores, which is negative to disable it.
+// historyBytes returns the history size in the form that the stores expect, where a negative value
+// disables the history.
 func (l *limitSettings) historyBytes() int {
 	if l.MaxHistory == 0 {
 		return -1
@@ -60,7 +62,7 @@ func (l *limitSettings) historyBytes() int {
 func (l *limitSettings) apiLimits() (api.Limits, error) {
 	limits := api.Limits{
 		Server: httpserver.Limits{
-			Connections: cmp.Or(int(l.MaxConnections), connectionsWithin(openFiles())), ConnectionsPerAddress: int(l.MaxConnectionsPerAddress),
+			Connections: cmp.Or(int(l.MaxConnections), defaultMaxConnections(openFileLimit())), ConnectionsPerAddress: int(l.MaxConnectionsPerAddress),
 			HeaderBytes: int(l.MaxHeader), HeaderTimeout: l.HeaderTimeout, RequestTimeout: l.RequestTimeout,
 		},
 		Calls: calls.Limits{Keys: int(l.MaxKeys), Key: int(l.MaxKeyLength), MaxInFlight: int(l.MaxUnderWay), Wait: l.MaxWait},
@@ -90,9 +92,9 @@ func (l *limitSettings) apiLimits() (api.Limits, error) {
 	return limits, exit.UsageError(problem)
 }
 
-// connectionsWithin returns the limit on connections for a limit on open files; zero
-// is no limit. It reserves files for the store and for connections between nodes.
-func connectionsWithin(files uint64) int {
+// defaultMaxConnections derives the connection limit from files, the limit on open files. It
+// reserves descriptors for the store and for peer connections. A result of zero means no limit.
+func defaultMaxConnections(files uint64) int {
 	const reserved = 256
 	if files > math.MaxInt32 {
 		return 0
@@ -100,5 +102,5 @@ func connectionsWithin(files uint64) int {
 	return int(files - min(reserved, files/2))
 }
 
-// minHeader is the lowest limit on headers, which proxies and browsers need.
+// minHeader is the smallest allowed header limit, in bytes. Proxies and browsers need this much.
 const minHeader = 8 << 10

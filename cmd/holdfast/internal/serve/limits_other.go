@@ -4,5 +4,5 @@ package serve
 
 import "math"
 
-// openFiles returns the limit on open files, which is unknown on this system.
-func openFiles() uint64 { return math.MaxUint64 }
+// openFileLimit reports no limit, because the limit is unknown on this system.
+func openFileLimit() uint64 { return math.MaxUint64 }

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// openFiles returns the limit on open files, connections included. Go has already raised it to the hard limit.
-func openFiles() uint64 {
+// openFileLimit returns the limit on open file descriptors. The Go runtime has already raised it to
+// the hard limit.
+func openFileLimit() uint64 {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
 		return math.MaxUint64

@@ -32,7 +32,8 @@ type nodeSettings struct {
 	ElectionTimeout time.Duration     `group:"cluster" usedby:"disk" default:"500ms" placeholder:"DURATION" variable:"ELECTION_TIMEOUT" help:"How long a node waits for a message of its leader before it starts an election. (default ${default})"`
 }
 
-// peerSettings secure the connections between nodes, and authenticate a node that joins.
+// peerSettings holds the flags that secure connections between nodes and authenticate a joining
+// node.
 type peerSettings struct {
 	PeerCert     settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"PEER_CERT" help:"Certificate (PEM) for connections between nodes; holdfast cert peer makes one. Changed files are reloaded."`
 	PeerKey      settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"PEER_KEY" help:"Private key (PEM) of --peer-cert."`
@@ -44,19 +45,20 @@ type peerSettings struct {
 	JoinKey      settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"JOIN_KEY" help:"Private key (PEM) of --join-cert."`
 }
 
-// peerTLS returns the TLS configuration for connections between nodes, and reloads its files until ctx ends. It is nil without
-// TLS, which is allowed on this machine only, or with --peer-insecure.
+// peerTLS returns a function that provides the current TLS configuration for peer connections, and
+// reloads its files on changes until ctx is done. It returns nil if peer TLS is not configured,
+// which is allowed only on loopback or with --peer-insecure.
 func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Config, error) {
 	files := certs.Files{Cert: string(c.PeerCert), Key: string(c.PeerKey), CA: string(c.PeerCA)}
 	if files == (certs.Files{}) {
 		host, _, err := net.SplitHostPort(cmp.Or(string(c.PeerListen), string(c.PeerAddr)))
 		if err != nil {
-			return nil, nil // Node.Valid reports the error
+			return nil, nil // raftstore.Node.Valid reports the error
 		}
-		authenticates := c.AuthFile != "" || c.TLSClientCA != "" // clients; the port for nodes would be open
-		switch here := certs.IsLoopbackHost(host); {
-		case here && !authenticates:
-		case here, c.PeerInsecure:
+		authenticates := c.AuthFile != "" || c.TLSClientCA != "" // an open peer port would bypass this
+		switch isLoopback := certs.IsLoopbackHost(host); {
+		case isLoopback && !authenticates:
+		case isLoopback, c.PeerInsecure:
 			log.Warn("insecure: everyone who reaches the port for nodes can change everything", "address", host)
 		default:
 			return nil, exit.UsageError(fmt.Sprintf("--peer-addr (PEER_ADDR): everyone who reaches %s could take part in the cluster: "+
@@ -64,28 +66,29 @@ func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Co
 		}
 		return nil, nil
 	}
-	seen := watch(log, files.Names()...)
+	seen := watchFiles(log, files.Names()...)
 	source, err := certs.OpenPeer(files)
 	if err != nil {
-		return nil, exit.UsageError("--peer-cert, --peer-key, --peer-ca: " + settings.Unreadable(err).Error())
+		return nil, exit.UsageError("--peer-cert, --peer-key, --peer-ca: " + settings.AddPermissionHint(err).Error())
 	}
-	follow(ctx, log, "certificates for nodes", seen, source)
+	reloadOnChange(ctx, log, "certificates for nodes", seen, source)
 	return source.Peer, nil
 }
 
-// warnOfPeerName warns if the certificate of this node is for other names than its address. The log would otherwise only say that
-// the other nodes break off their connections.
-func warnOfPeerName(log *slog.Logger, secure *tls.Config, address string) {
-	host, _, _ := net.SplitHostPort(address) // Node.Valid has checked it
+// warnPeerNameMismatch logs a warning if this node's certificate is not valid for the host in
+// address. Without it, the log would show only that other nodes close their connections.
+func warnPeerNameMismatch(log *slog.Logger, secure *tls.Config, address string) {
+	host, _, _ := net.SplitHostPort(address) // already checked by raftstore.Node.Valid
 	leaf := secure.Certificates[0].Leaf
 	if err := leaf.VerifyHostname(host); err != nil {
 		log.Warn("the other nodes refuse the certificate in --peer-cert, which is not for the host in --peer-addr", "host", host, "error", err)
 	}
 }
 
-// joining returns a client for all servers to join, and a client for each. It ignores this server, which is at url, so that all
-// nodes can have the same setting. If there is no other server, it returns nil.
-func (c *Command) joining(url string) (all *client.Client, each []*client.Client, _ error) {
+// joinClients returns one client for all the servers in --join together, and one client for each.
+// It skips this server's own url, so that all nodes can share the same setting. Both results are
+// nil if no other server remains.
+func (c *Command) joinClients(url string) (all *client.Client, each []*client.Client, _ error) {
 	others := c.otherServers(url)
 	if len(others) == 0 {
 		return nil, nil, nil
@@ -94,7 +97,7 @@ func (c *Command) joining(url string) (all *client.Client, each []*client.Client
 	if err != nil {
 		return nil, nil, exit.UsageError("--join-cert, --join-key, --join-ca: " + err.Error())
 	}
-	// The node repeats failed requests itself, and logs them.
+	// Keep the patience short, because the node retries and logs failed requests itself.
 	options := client.Options{Patience: time.Second, Token: clientenv.Unquote(string(c.JoinToken)), TLS: secure, NoProxy: true}
 	if all, err = options.New(others...); err != nil {
 		return nil, nil, exit.UsageError("--join (JOIN): " + err.Error())
@@ -109,14 +112,14 @@ func (c *Command) joining(url string) (all *client.Client, each []*client.Client
 	return all, each, nil
 }
 
-// otherServers returns the servers in --join without that at url.
+// otherServers returns the servers in --join other than url.
 func (c *Command) otherServers(url string) []string {
 	return slices.DeleteFunc(clientenv.Split(string(c.Join)), func(server string) bool {
 		return strings.TrimSuffix(server, "/") == strings.TrimSuffix(url, "/")
 	})
 }
 
-// clusterSetting returns the first setting that only nodes of a cluster have; "" if none is set.
+// clusterSetting returns the name of the first cluster-only setting that is set, or "" if none is.
 func (c *Command) clusterSetting() string {
 	for _, setting := range []struct {
 		name  string
@@ -138,7 +141,8 @@ func (c *Command) clusterSetting() string {
 	return ""
 }
 
-// Node returns the configured node; nil if the server is not a node of a cluster.
+// Node returns the cluster node that the settings describe, or nil for a standalone server. The url
+// argument is the node's client URL.
 func (c *Command) Node(ctx context.Context, url string, log *slog.Logger) (*raftstore.Node, error) {
 	switch {
 	case c.clusterSetting() == "":
@@ -150,7 +154,7 @@ func (c *Command) Node(ctx context.Context, url string, log *slog.Logger) (*raft
 	case c.ElectionTimeout < 50*time.Millisecond || c.ElectionTimeout > time.Minute:
 		return nil, exit.UsageError(fmt.Sprintf("--election-timeout (ELECTION_TIMEOUT): must be between 50ms and 1m, not %s", c.ElectionTimeout))
 	}
-	if err := c.checkReplaced(); err != nil {
+	if err := c.checkUnexpanded(); err != nil {
 		return nil, err
 	}
 	node := &raftstore.Node{
@@ -168,18 +172,19 @@ func (c *Command) Node(ctx context.Context, url string, log *slog.Logger) (*raft
 		return nil, err
 	}
 	if node.TLS != nil {
-		warnOfPeerName(log, node.TLS(), node.PeerAddr)
+		warnPeerNameMismatch(log, node.TLS(), node.PeerAddr)
 	}
 	if c.Join != "" {
-		if node.Join, node.JoinEach, err = c.joining(url); err != nil {
+		if node.Join, node.JoinEach, err = c.joinClients(url); err != nil {
 			return nil, err
 		}
 	}
 	return node, nil
 }
 
-// checkReplaced refuses settings in which Kubernetes has not replaced a variable.
-func (c *Command) checkReplaced() error {
+// checkUnexpanded rejects settings that still contain a $(NAME) reference, which Kubernetes leaves
+// in place when it cannot expand it.
+func (c *Command) checkUnexpanded() error {
 	for name, value := range map[string]settings.NonEmpty{
 		"--node-id (NODE_ID)": c.NodeID, "--peer-addr (PEER_ADDR)": c.PeerAddr, "--peer-listen (PEER_LISTEN)": c.PeerListen,
 		"--join (JOIN)": c.Join, "--first-node (FIRST_NODE)": c.FirstNode, "--advertise (ADVERTISE)": c.Advertise,
@@ -208,7 +213,8 @@ func serveLeading(service raftstore.LocalLeader, listener net.Listener, log *slo
 	}
 }
 
-// apiURL returns the URL of this server for others. If it listens on all addresses, the URL has the host of --peer-addr.
+// apiURL returns the URL that this server advertises to clients and other nodes. If the server
+// listens on a wildcard address, the URL uses the host of --peer-addr.
 func (c *Command) apiURL(listens net.Addr) string {
 	if c.Advertise != "" {
 		return string(c.Advertise)

@@ -51,7 +51,7 @@ func TestCertificateForAnotherPeerAddressIsLogged(t *testing.T) {
 	}
 	for address, warns := range map[string]bool{"n1.test:7000": false, "10.0.0.7:7000": false, "n2.test:7000": true, "10.0.0.8:7000": true} {
 		var log strings.Builder
-		warnOfPeerName(slog.New(slog.NewTextHandler(&log, nil)), &tls.Config{Certificates: []tls.Certificate{certificate}}, address)
+		warnPeerNameMismatch(slog.New(slog.NewTextHandler(&log, nil)), &tls.Config{Certificates: []tls.Certificate{certificate}}, address)
 		if warned := strings.Contains(log.String(), "not for the host in --peer-addr"); warned != warns {
 			t.Errorf("%s: logged %q, want a warning: %v", address, &log, warns)
 		}

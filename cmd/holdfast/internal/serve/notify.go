@@ -10,10 +10,11 @@ import (
 	"time"
 )
 
-// notifySocket is the variable in which systemd, or a supervisor like it, names the socket for notifications; see sd_notify(3).
+// notifySocket is the variable in which systemd, or a compatible supervisor, passes the path of its
+// notification socket; see sd_notify(3).
 const notifySocket = "NOTIFY_SOCKET"
 
-// The states for notify. A line with STATUS= and a text for people may follow each.
+// States that can be passed to notify. notifyStatus must be followed by a human-readable text.
 const (
 	notifyReady    = "READY=1"
 	notifyStopping = "STOPPING=1"
@@ -21,19 +22,19 @@ const (
 	notifyAlive    = "WATCHDOG=1"
 )
 
-// notify sends a state to the supervisor, if there is one. A failure is only logged.
+// notify sends state to the supervisor, if there is one. Failures are logged and otherwise ignored.
 func notify(log *slog.Logger, state string) {
-	if err := send(state); err != nil {
+	if err := sendNotification(state); err != nil {
 		log.Warn("cannot notify the supervisor", "state", state, "error", err)
 	}
 }
 
-func send(state string) error {
+func sendNotification(state string) error {
 	path := os.Getenv(notifySocket)
 	if path == "" {
 		return nil
 	}
-	conn, err := net.Dial("unixgram", path) // as in systemd, a leading @ means the abstract namespace
+	conn, err := net.Dial("unixgram", path) // as in systemd, a leading @ selects the abstract namespace
 	if err != nil {
 		return err
 	}
@@ -41,19 +42,20 @@ func send(state string) error {
 	return errors.Join(err, conn.Close())
 }
 
-// watchdogInterval returns the interval at which this process must tell its supervisor that it is alive, or 0 if there is no
-// watchdog; see sd_watchdog_enabled(3). The supervisor restarts the process after twice that time without a message.
+// watchdogInterval returns how often this process must send a keep-alive to its supervisor, or 0 if
+// no watchdog is enabled; see sd_watchdog_enabled(3). The interval is half the supervisor's
+// timeout.
 func watchdogInterval() time.Duration {
 	micros, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
-	pid := os.Getenv("WATCHDOG_PID") // the process with the watchdog; empty for any process
+	pid := os.Getenv("WATCHDOG_PID") // the watched process; empty means any
 	if err != nil || micros <= 0 || pid != "" && pid != strconv.Itoa(os.Getpid()) {
 		return 0
 	}
 	return time.Duration(micros) * time.Microsecond / 2
 }
 
-// feedWatchdog tells the supervisor that this process is alive, until ctx ends. As for /healthz, a
-// server that is not ready is alive, since a restart would not help.
+// feedWatchdog sends keep-alives to the supervisor until ctx is done. Like /healthz, it ignores
+// readiness, because restarting a server that is not ready would not help.
 func feedWatchdog(ctx context.Context, log *slog.Logger) {
 	interval := watchdogInterval()
 	if interval == 0 {
@@ -61,7 +63,7 @@ func feedWatchdog(ctx context.Context, log *slog.Logger) {
 	}
 	failed := false
 	for range every(ctx, interval) {
-		err := send(notifyAlive)
+		err := sendNotification(notifyAlive)
 		if err != nil && !failed {
 			log.Warn("cannot notify the supervisor", "state", notifyAlive, "error", err)
 		}

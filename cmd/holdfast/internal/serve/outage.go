@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// outage measures how long the store has been unable to serve.
+// outage tracks how long the store has been unable to serve requests.
 type outage struct {
-	since atomic.Pointer[time.Time] // nil while the store can serve
+	since atomic.Pointer[time.Time] // start of the current outage, or nil
 }
 
-// watch checks the store every second, until ctx ends.
+// watch calls canServe once per readyInterval and records the result, until ctx is done.
 func (o *outage) watch(ctx context.Context, canServe func(context.Context) error) {
 	for range every(ctx, readyInterval) {
 		switch failed := whyNotReady(ctx, canServe) != ""; {
@@ -25,8 +25,8 @@ func (o *outage) watch(ctx context.Context, canServe func(context.Context) error
 	}
 }
 
-// lasts returns for how long the store has been unable to serve; 0 if it can.
-func (o *outage) lasts() time.Duration {
+// duration returns the length of the current outage, or 0 if there is none.
+func (o *outage) duration() time.Duration {
 	if since := o.since.Load(); since != nil {
 		return time.Since(*since)
 	}

@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// variablesOfService returns the variables that Kubernetes makes for a service with two ports.
+// variablesOfService returns the variables that Kubernetes defines for a service with two ports.
 func variablesOfService(name string) []string {
 	variables := []string{
 		"_SERVICE_HOST=10.0.0.1", "_SERVICE_PORT=3000", "_SERVICE_PORT_HTTP=3000", "_SERVICE_PORT_REDIS=6379", "_PORT=tcp://10.0.0.1:3000",
@@ -94,7 +94,7 @@ func TestPrefixedNameMustNotLeaveTheStateBehind(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return command.checkFormerPlace(t.Context(), slog.New(slog.NewTextHandler(&log, nil)))
+		return command.checkLegacyLocation(t.Context(), slog.New(slog.NewTextHandler(&log, nil)))
 	}
 	want := func(err error, texts ...string) {
 		t.Helper()

@@ -8,10 +8,10 @@ import (
 	"holdfast/cmd/holdfast/internal/connect"
 )
 
-// readyInterval is how often watchReady checks the store.
+// readyInterval is both the interval between readiness checks and the timeout of each.
 const readyInterval = time.Second
 
-// every yields at once, and then after each interval, until ctx ends.
+// every returns an iterator that yields immediately and then once per interval, until ctx is done.
 func every(ctx context.Context, interval time.Duration) func(yield func() bool) {
 	return func(yield func() bool) {
 		ticker := time.NewTicker(interval)
@@ -26,7 +26,7 @@ func every(ctx context.Context, interval time.Duration) func(yield func() bool) 
 	}
 }
 
-// watchReady reports to the log and the supervisor when the service becomes ready or not ready, until ctx ends.
+// watchReady reports each change in readiness to the log and to the supervisor, until ctx is done.
 func watchReady(ctx context.Context, log *slog.Logger, ready func(context.Context) error) {
 	was := "unknown"
 	for range every(ctx, readyInterval) {
@@ -46,7 +46,7 @@ func watchReady(ctx context.Context, log *slog.Logger, ready func(context.Contex
 	}
 }
 
-// whyNotReady returns why the store cannot serve; "" if it can.
+// whyNotReady calls ready and returns its error message, or "" if it succeeds.
 func whyNotReady(ctx context.Context, ready func(context.Context) error) string {
 	ctx, cancel := context.WithTimeout(ctx, readyInterval)
 	defer cancel()
@@ -56,7 +56,7 @@ func whyNotReady(ctx context.Context, ready func(context.Context) error) string 
 	return ""
 }
 
-// logStopping logs why the service stops, and how many holds and waiters it has.
+// logStopping logs the reason for the shutdown and the current numbers of holds and waiters.
 func logStopping(log *slog.Logger, store *store, reason error) {
 	ctx, cancel := context.WithTimeout(context.Background(), readyInterval)
 	defer cancel()

@@ -66,7 +66,7 @@ func TestSlowReadinessCheckMeansNotReady(t *testing.T) {
 	})
 }
 
-// supervisor returns a socket like that of systemd.
+// supervisor listens on a systemd-style notification socket at path.
 func supervisor(t *testing.T, path string) *net.UnixConn {
 	t.Helper()
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})

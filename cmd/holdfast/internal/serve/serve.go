@@ -1,4 +1,5 @@
-// Package serve has the command that runs the lock service: its settings, the choice of the store, and its start and stop.
+// Package serve implements "holdfast serve". It defines the server's settings, selects and opens
+// the store, and manages startup and shutdown.
 package serve
 
 import (
@@ -34,11 +35,12 @@ import (
 	"holdfast/internal/stores/redisstore"
 )
 
-// StopTimeout limits the time for running requests when the service stops. Waiting requests do not count: they are redirected at
-// once. Many supervisors send SIGKILL ten seconds after SIGTERM.
+// StopTimeout is how long shutdown waits for in-flight requests. Waiters do not delay it, because
+// they are redirected immediately. The value stays below the ten seconds after which many
+// supervisors follow SIGTERM with SIGKILL.
 const StopTimeout = 8 * time.Second
 
-// Groups are the headings of flags in the help, in the order of the fields of [Command].
+// Groups lists the flag headings of the help output, in the order of the fields of [Command].
 var Groups = []kong.Group{
 	{Key: "listen", Title: "Listening:"},
 	{Key: "access", Title: "Access:"},
@@ -50,16 +52,17 @@ var Groups = []kong.Group{
 	{Key: "log", Title: "Logging:"},
 }
 
-// Version is the version of the program, for the log and the metrics.
+// Version is the version of the binary, as reported in the log and the metrics.
 type Version string
 
+// Command implements "holdfast serve". Its fields are the server's settings.
 type Command struct {
 	Port settings.Port `group:"listen" short:"p" default:"3000" placeholder:"PORT" variable:"PORT" help:"Port to listen on; 0 is any free port. (default ${default})"`
 	Host settings.Host `group:"listen" short:"H" default:"localhost" placeholder:"HOST" variable:"HOST" help:"Name or address to listen on. (default ${default})"`
 
 	accessSettings
 
-	DefaultExpiry settings.Lifetime `group:"locks" short:"E" default:"1000" placeholder:"MS" variable:"DEFAULT_EXPIRY" help:"Time to live of a hold whose request does not set it, in milliseconds or with a unit, such as 5s. (default ${default})"`
+	DefaultExpiry settings.TTLMillis `group:"locks" short:"E" default:"1000" placeholder:"MS" variable:"DEFAULT_EXPIRY" help:"Time to live of a hold whose request does not set it, in milliseconds or with a unit, such as 5s. (default ${default})"`
 
 	BindGrace settings.TTL `group:"locks" default:"5s" placeholder:"DURATION" variable:"BIND_GRACE" help:"How long connection-bound holds outlive their connection. (default ${default})"`
 
@@ -105,7 +108,8 @@ over the environment, and the environment over .env. An empty variable counts as
 not set. Each name also works with HOLDFAST_ before it, such as HOLDFAST_PORT.`
 }
 
-// Run serves until SIGINT or SIGTERM, and then waits for running requests. A second signal ends the process at once.
+// Run serves until SIGINT or SIGTERM, and then waits for in-flight requests. A second signal
+// terminates the process immediately.
 func (c *Command) Run(line *kong.Context, version Version) error {
 	log, lines := c.openLog(os.Stderr)
 	return end(lines, c.serve(line, version, log, lines))
@@ -115,7 +119,7 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	ctx = onHangup(ctx, log)
-	signal.Ignore(syscall.SIGPIPE) // the service continues if stderr is closed
+	signal.Ignore(syscall.SIGPIPE) // keep serving if stderr is closed
 
 	running, ended := context.WithCancel(context.Background())
 	defer ended()
@@ -138,7 +142,7 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 	if err != nil {
 		return err
 	}
-	defer listener.Close() // in case of an error; the server also closes it
+	defer listener.Close() // for early returns; otherwise the server closes it
 	if err := c.checkExposure(listener.Addr(), "--host (HOST)", string(c.Host)); err != nil {
 		return err
 	}
@@ -147,28 +151,28 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 		return err
 	}
 	options := c.options(limits, keyring, log)
-	self := newSelf(c.apiURL(listener.Addr()))
+	self := newSelfProbe(c.apiURL(listener.Addr()))
 	if c.FirstNode != "" && c.FirstNode == c.NodeID {
-		self.first = rand.Text()
+		self.firstNodeID = rand.Text()
 	}
 	stopOpening := serveWhileOpening(listener, secure, options, self)
 	store, err := c.openStore(ctx, log, self)
 	stopOpening()
 	if err != nil {
 		if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
-			return nil // stopped while it waited for a cluster to join
+			return nil // stopped by a signal while waiting to join a cluster
 		}
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	log.Info("listening", "url", c.scheme()+listener.Addr().String(), "store", store.name, "version", string(version), c.sources.Log(line))
-	c.warn(log, listener.Addr())
-	go warnOfLoopbackNames(log, c.listeningNames(), lookupSoon)
-	c.warnOfUnused(log, line)
-	expiries := c.expiries()
+	log.Info("listening", "url", c.scheme()+listener.Addr().String(), "store", store.name, "version", string(version), c.sources.LogAttr(line))
+	c.warnIfUnprotected(log, listener.Addr())
+	go warnLoopbackNames(log, c.listenHosts(), lookupWithTimeout)
+	c.warnUnusedSettings(log, line)
+	expiries := c.certExpiries()
 	store.CountPrefixes(clientenv.Split(string(c.MetricsPrefix)))
-	handler, figures := handlerOf(store, options, expiries, version)
-	figures.Log(lines.Dropped)
+	handler, metricSet := newHandler(store, options, expiries, version)
+	metricSet.Log(lines.Dropped)
 	server := api.NewServer(handler)
 	served := make(chan error, 1)
 	go func() { served <- serveOn(server, busypoll.Listener(listener, c.BusyPoll), secure) }()
@@ -179,9 +183,9 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 		watching.Go(func() { outage.watch(ctx, store.canServe) })
 		redis := redisapi.New(store.backend, redisapi.Options{
 			Keyring: keyring, TLS: secure, DefaultTTL: time.Duration(c.RedisClientExpiry), NonBlocking: store.nonBlocking,
-			Enter: server.AcquireConn, Outage: outage.lasts, Replicas: store.replicas, RequestTime: c.RequestTimeout, AccessLog: c.AccessLog, Logger: log,
+			Enter: server.AcquireConn, Outage: outage.duration, Replicas: store.replicas, RequestTime: c.RequestTimeout, AccessLog: c.AccessLog, Logger: log,
 		})
-		figures.RedisClients(redis.Stats)
+		metricSet.RedisClients(redis.Stats)
 		stopRedis = c.serveRedis(redis, redisListener, log)
 	}
 	notify(log, notifyReady)
@@ -191,12 +195,12 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 	case err := <-served:
 		return fmt.Errorf("cannot go on serving: %w", err)
 	case err := <-store.failed:
-		// A regular shutdown would wait for the store forever.
+		// Exit directly, because a graceful shutdown would block forever on the failed store.
 		os.Exit(exit.Status(end(lines, fmt.Errorf("the store cannot go on: %w", err))))
 	case <-ctx.Done():
 	}
 
-	stop() // the next signal ends the process
+	stop() // a second signal now terminates the process
 	lines.BeginShutdown()
 	watching.Wait()
 	stopRedis()
@@ -205,7 +209,7 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 	return <-served
 }
 
-// shutDown redirects waiting requests and waits for running ones.
+// shutDown redirects waiters and gives in-flight requests up to StopTimeout to finish.
 func shutDown(log *slog.Logger, server *httpserver.Server, store *store, reason error) {
 	notify(log, notifyStopping)
 	logStopping(log, store, reason)
@@ -217,37 +221,38 @@ func shutDown(log *slog.Logger, server *httpserver.Server, store *store, reason 
 	}
 }
 
-// options returns the options of the API that do not depend on the store.
+// options returns the API options that do not depend on the store.
 func (c *Command) options(limits api.Limits, keyring *auth.Keyring, log *slog.Logger) api.Options {
 	return api.Options{
-		Hosts: c.names(), DefaultExp: time.Duration(c.DefaultExpiry), BindGrace: time.Duration(c.BindGrace), GracePeriod: c.GracePeriod,
+		Hosts: c.hostNames(), DefaultExp: time.Duration(c.DefaultExpiry), BindGrace: time.Duration(c.BindGrace), GracePeriod: c.GracePeriod,
 		Limits: limits, Keyring: keyring, Logger: log, AccessLog: c.AccessLog,
 	}
 }
 
-// handlerOf returns the API in front of the store, and the metrics of both.
-func handlerOf(store *store, options api.Options, expiries *expiries, version Version) (*api.Handler, *metrics.Set) {
-	figures := metrics.New(string(version), store.kind)
-	figures.Ready(store.ready)
-	figures.Locks(store.locks)
+// newHandler returns the API handler for store, and the metrics that cover both.
+func newHandler(store *store, options api.Options, expiries *certExpiries, version Version) (*api.Handler, *metrics.Set) {
+	metricSet := metrics.New(string(version), store.kind)
+	metricSet.Ready(store.ready)
+	metricSet.Locks(store.locks)
 	switch s := store.backend.(type) {
 	case *raftstore.Store:
-		figures.Raft(s.RaftStats)
+		metricSet.Raft(s.RaftStats)
 	case *redisstore.Store:
-		figures.Redis(s.RedisStats)
+		metricSet.Redis(s.RedisStats)
 	}
-	options.Metrics = figures
+	options.Metrics = metricSet
 	options.Ready, options.Count, options.Backup = store.ready, store.Count, store.backup
 	options.ServiceName = store.serviceName
 	options.Cluster, options.NonBlocking = store.cluster, store.nonBlocking
 	handler := api.New(store.backend, options)
-	figures.Requests(handler.Stats)
-	figures.Certificates(expiries.read)
-	return handler, figures
+	metricSet.Requests(handler.Stats)
+	metricSet.Certificates(expiries.read)
+	return handler, metricSet
 }
 
-// names returns the names in the settings that may mean this server: the nodes of a cluster may all have the same list in --join.
-func (c *Command) names() []string {
+// hostNames returns the configured host names that may refer to this server. It includes the hosts
+// in --join, because all nodes of a cluster may share the same list.
+func (c *Command) hostNames() []string {
 	names := []string{string(c.Host)}
 	for text := range strings.SplitSeq(string(c.Join), ",") {
 		if server, err := url.Parse(strings.TrimSpace(text)); err == nil {
@@ -261,9 +266,9 @@ func (c *Command) address() string {
 	return net.JoinHostPort(string(c.Host), strconv.Itoa(int(c.Port)))
 }
 
-// listen listens on the port. Its errors name the setting to change.
+// listen opens the HTTP listener. Its errors name the flag to change.
 func (c *Command) listen() (*listen.Listener, error) {
-	listener, err := listen.Tracked(net.ListenConfig{Control: acceptWithData}, c.address(), httpserver.NewTracker())
+	listener, err := listen.Tracked(net.ListenConfig{Control: deferAccept}, c.address(), httpserver.NewTracker())
 	if err == nil {
 		return listener, nil
 	}

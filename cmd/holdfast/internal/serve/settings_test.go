@@ -41,7 +41,7 @@ func parseServe(t *testing.T, args []string, environment map[string]string, dote
 // For each setting, TestPrecedence adds the sources one by one, from the default to the flag. Each takes precedence over the
 // earlier ones.
 func TestPrecedence(t *testing.T) {
-	second := func(n time.Duration) settings.Lifetime { return settings.Lifetime(n * time.Second) }
+	second := func(n time.Duration) settings.TTLMillis { return settings.TTLMillis(n * time.Second) }
 	settings := []struct {
 		variable      string
 		flags         []string
@@ -308,11 +308,11 @@ func TestExampleDotenv(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := Command{
-		Port: 3000, Host: "localhost", DefaultExpiry: settings.Lifetime(time.Second), BindGrace: settings.TTL(5 * time.Second), DataDir: "holdfast-data",
+		Port: 3000, Host: "localhost", DefaultExpiry: settings.TTLMillis(time.Second), BindGrace: settings.TTL(5 * time.Second), DataDir: "holdfast-data",
 		MetricsPrefix: "deploy/,order/",
 		Store:         onDisk,
 		RedisHost:     "localhost", RedisPort: 6379, RedisURL: "redis://user:password@localhost:6379/0", RedisPrefix: "holdfast",
-		redisClientSettings: redisClientSettings{RedisListen: "localhost:6380", RedisClientExpiry: settings.Lifetime(24 * time.Hour)},
+		redisClientSettings: redisClientSettings{RedisListen: "localhost:6380", RedisClientExpiry: settings.TTLMillis(24 * time.Hour)},
 		GracePeriod:         5 * time.Second,
 		nodeSettings: nodeSettings{
 			NodeID: "a", PeerAddr: "10.0.0.7:7000", PeerListen: "0.0.0.0:7000",
@@ -413,7 +413,7 @@ func TestValuesIgnoreCaseAndSpaces(t *testing.T) {
 		{"INSECURE", "Off", func(c Command) any { return c.Insecure }, false},
 		{"TLS_CLIENT_AUTH", "Optional", func(c Command) any { return c.TLSClientAuth }, certOptional},
 		{"HOLDFAST_STORE", "Redis", func(c Command) any { return c.Store }, inRedis},
-		{"DEFAULT_EXPIRY", "1s", func(c Command) any { return c.DefaultExpiry }, settings.Lifetime(time.Second)},
+		{"DEFAULT_EXPIRY", "1s", func(c Command) any { return c.DefaultExpiry }, settings.TTLMillis(time.Second)},
 		{"DEFAULT_EXPIRY", "2 MIN", func(c Command) any { return nil }, nil},
 		{"BIND_GRACE", "1 S", func(c Command) any { return c.BindGrace }, settings.TTL(time.Second)},
 		{"KEEP_PLACES", "1M", func(c Command) any { return c.GracePeriod }, time.Minute},
@@ -487,7 +487,7 @@ func TestListsAreTrimmed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	servers, _, err := command.joining("http://127.0.0.1:4")
+	servers, _, err := command.joinClients("http://127.0.0.1:4")
 	if err != nil {
 		t.Fatal(err)
 	}

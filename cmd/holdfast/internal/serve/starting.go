@@ -11,17 +11,19 @@ import (
 	"holdfast/internal/platform/listen"
 )
 
-// serveWhileOpening answers requests until the store is open: health checks succeed, and clients learn at once that the server is
-// not ready. Reading a large state takes a while, and a node may wait for a cluster to join. stop leaves the listener open.
-func serveWhileOpening(listener *listen.Listener, secure *tls.Config, options api.Options, self *self) (stop func()) {
-	options.WaitingForCluster = self.waits.Load
-	server := httpserver.New(noticing{api.New(nil, options), self}, options.Limits.Server, stream.MaxInFlight, options.Logger)
+// serveWhileOpening serves requests on listener while the store is opening, which can take a while
+// if the state is large or the node is waiting to join a cluster. Liveness checks succeed, and
+// other requests fail immediately as not ready. The returned function stops serving but leaves
+// listener open.
+func serveWhileOpening(listener *listen.Listener, secure *tls.Config, options api.Options, self *selfProbe) (stop func()) {
+	options.WaitingForCluster = self.joining.Load
+	server := httpserver.New(selfProbeHandler{api.New(nil, options), self}, options.Limits.Server, stream.MaxInFlight, options.Logger)
 	ended := make(chan error, 1)
 	go func() { ended <- serveOn(server, listener.Lend(), secure) }()
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		_ = server.Shutdown(ctx) // clients repeat interrupted requests
-		<-ended                  // a persistent error also occurs in the service itself
+		_ = server.Shutdown(ctx) // clients retry interrupted requests
+		<-ended                  // the main server will report any persistent error
 	}
 }

@@ -23,40 +23,41 @@ import (
 	"holdfast/internal/stores/redisstore"
 )
 
-// backend is the interface of all stores.
+// backend is the interface that the server requires of every store.
 type backend interface {
 	storeapi.Store
 	Count(context.Context) (holdfast.Count, error)
-	CountPrefixes(prefixes []string) // for the metric of waits by prefix
-	Stop()                           // redirects waiting requests
+	CountPrefixes(prefixes []string) // selects the key prefixes that get their own metrics
+	Stop()                           // redirects waiters at shutdown
 	Close() error
 }
 
+// store is an open backend together with the capabilities that differ between backends.
 type store struct {
 	backend
-	kind string // memory, raft or redis
-	name string // for the log
+	kind string // "memory", "raft" or "redis"
+	name string // description for the log
 
 	serviceName func() string // see api.Options
 
-	locks    func(context.Context) (stats.Locks, error) // the counters of locks
-	ready    func(context.Context) error                // why the store cannot serve
-	canServe func(context.Context) error                // why it cannot answer requests, which it may do before it is ready
-	backup   func(context.Context, io.Writer) error     // writes the whole state; nil if the store has no backups
-	failed   <-chan error                               // the reason why the store has failed for good; nil if that cannot happen
+	locks    func(context.Context) (stats.Locks, error) // returns the lock counters
+	ready    func(context.Context) error                // returns nil if the store is ready
+	canServe func(context.Context) error                // returns nil if requests succeed, which may precede readiness
+	backup   func(context.Context, io.Writer) error     // writes a snapshot; nil if unsupported
+	failed   <-chan error                               // receives a fatal error; nil if the store cannot fail
 
-	cluster     api.Cluster // the node, if the store is one; otherwise nil
-	nonBlocking bool        // the store answers all requests at once, except those that wait in the queue
+	cluster     api.Cluster // nil unless the store is a cluster node
+	nonBlocking bool        // true if only queued lock requests can block
 }
 
-// openStore opens the configured store. It never falls back to another one.
-func (c *Command) openStore(ctx context.Context, log *slog.Logger, self *self) (*store, error) {
+// openStore opens the selected store. It never falls back to a different one.
+func (c *Command) openStore(ctx context.Context, log *slog.Logger, self *selfProbe) (*store, error) {
 	chosen := c.chosenStore()
 	if node := c.clusterSetting(); node != "" && chosen != onDisk {
 		return nil, exit.UsageError(node + ": only servers that keep their state on disk are nodes of a cluster, and --store, -N or a Redis setting says otherwise; --store disk chooses the disk")
 	}
-	c.warnOfRedisVariables(log) // before anything waits for Redis
-	if err := c.checkFormerPlace(ctx, log); err != nil {
+	c.warnRedisVariables(log) // warn before anything can block on Redis
+	if err := c.checkLegacyLocation(ctx, log); err != nil {
 		return nil, err
 	}
 	switch chosen {
@@ -69,7 +70,7 @@ func (c *Command) openStore(ctx context.Context, log *slog.Logger, self *self) (
 	}
 }
 
-// openMemory opens a store whose state ends with this process.
+// openMemory opens an in-memory store, whose state is lost when the process exits.
 func openMemory(limits *limitSettings, log *slog.Logger) (*store, error) {
 	service := memory.New(limits.historyBytes())
 	if !service.VersionsGrow() {
@@ -78,13 +79,14 @@ func openMemory(limits *limitSettings, log *slog.Logger) (*store, error) {
 	service.SetLimits(limits.storeLimits())
 	locks := func(context.Context) (stats.Locks, error) { return service.Stats(), nil }
 	always := func(context.Context) error { return nil }
-	name := rand.Text()[:16] // what earlier processes held is lost
+	name := rand.Text()[:16] // new on every start, since no state survives a restart
 	return &store{backend: service, kind: "memory", name: "memory", serviceName: func() string { return name }, locks: locks, ready: always, canServe: always, nonBlocking: true}, nil
 }
 
-// openRedis opens a store in Redis, which many servers may share. If Redis is unavailable, the service starts and is not ready.
+// openRedis opens a Redis store, which several servers may share. If Redis is unreachable, the
+// server still starts but reports that it is not ready.
 func openRedis(ctx context.Context, c *Command, log *slog.Logger) (*store, error) {
-	options := redisstore.Options{URL: c.urlOfRedis(), Prefix: string(c.RedisPrefix), Limits: c.limitSettings.storeLimits(), HistoryBytes: c.historyBytes(), Log: log}
+	options := redisstore.Options{URL: c.redisURL(), Prefix: string(c.RedisPrefix), Limits: c.limitSettings.storeLimits(), HistoryBytes: c.historyBytes(), Log: log}
 	if err := c.checkRedisPrefix(ctx, log, options); err != nil {
 		return nil, err
 	}
@@ -98,15 +100,15 @@ func openRedis(ctx context.Context, c *Command, log *slog.Logger) (*store, error
 	}, nil
 }
 
-func (c *Command) urlOfRedis() string {
+func (c *Command) redisURL() string {
 	if url := clientenv.Unquote(string(c.RedisURL)); url != "" {
 		return url
 	}
 	return "redis://" + net.JoinHostPort(cmp.Or(string(c.RedisHost), redisstore.DefaultHost), strconv.Itoa(cmp.Or(int(c.RedisPort), redisstore.DefaultPort)))
 }
 
-// openDurable opens a store in the data directory, as a single node or as a node of a cluster.
-func openDurable(ctx context.Context, c *Command, log *slog.Logger, self *self) (*store, error) {
+// openDurable opens the disk store in the data directory, either standalone or as a cluster node.
+func openDurable(ctx context.Context, c *Command, log *slog.Logger, self *selfProbe) (*store, error) {
 	if c.GracePeriod < time.Millisecond || c.GracePeriod > time.Hour {
 		return nil, exit.UsageError(fmt.Sprintf("--keep-places (KEEP_PLACES): must be between 1ms and 1h, not %s", c.GracePeriod))
 	}
@@ -115,18 +117,18 @@ func openDurable(ctx context.Context, c *Command, log *slog.Logger, self *self) 
 	}
 	node, err := c.Node(ctx, self.url, log)
 	if node != nil {
-		node.OnWaiting = self.waits.Store
+		node.OnWaiting = self.joining.Store
 	}
 	if err == nil && node != nil && !raftstore.IsNode(string(c.DataDir)) {
 		err = c.checkJoin(ctx, node, self, log)
 	}
 	if err == nil && node != nil && node.Join != nil {
-		node.MayBootstrap, err = c.mayBegin(self, log)
+		node.MayBootstrap, err = c.bootstrapCheck(self, log)
 	}
 	if err != nil {
 		return nil, err
 	}
-	empty, _ := raftstore.IsEmpty(string(c.DataDir)) // opening reports the error
+	empty, _ := raftstore.IsEmpty(string(c.DataDir)) // raftstore.Open reports any error
 	service, err := raftstore.Open(ctx, raftstore.Options{Dir: string(c.DataDir), Logger: log, GracePeriod: c.GracePeriod, Limits: c.limitSettings.storeLimits(), HistoryBytes: c.historyBytes(), Node: node})
 	if err != nil {
 		return nil, err

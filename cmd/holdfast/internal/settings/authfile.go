@@ -7,11 +7,11 @@ import (
 	"holdfast/internal/access/secret"
 )
 
-// ReadAuthFile reads the file of --auth-file. Its errors name the flag.
+// ReadAuthFile reads and parses the auth file at path. Errors are prefixed with "--auth-file".
 func ReadAuthFile(path string) (*auth.File, error) {
 	text, err := secret.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("--auth-file: %w", Unreadable(err))
+		return nil, fmt.Errorf("--auth-file: %w", AddPermissionHint(err))
 	}
 	file, err := auth.ParseFile(text)
 	if err != nil {

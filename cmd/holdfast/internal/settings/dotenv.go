@@ -12,15 +12,16 @@ import (
 	"holdfast/internal/platform/textfile"
 )
 
-// DotenvFile is read from the working directory, if it exists.
+// DotenvFile is the optional settings file in the working directory.
 const DotenvFile = ".env"
 
-// dotenvError is the reason why .env cannot be read. It never contains text of the file, which may have a password.
+// dotenvError reports that the .env file cannot be read. It never quotes the file, which may
+// contain passwords.
 type dotenvError struct{ exit.UsageError }
 
 func (e *dotenvError) Unwrap() error { return e.UsageError }
 
-// readDotenv parses a .env file. It returns an empty one if the file does not exist.
+// readDotenv parses the .env file at path. A missing file is treated as empty.
 func readDotenv(path string, environment func(string) string) (dotenv.File, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

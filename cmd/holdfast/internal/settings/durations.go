@@ -12,10 +12,11 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Lifetime is the time to live of a hold in whole milliseconds.
-type Lifetime time.Duration
+// TTLMillis is a TTL flag that accepts either a bare number of milliseconds or a duration with a
+// unit. The value must be a whole number of milliseconds.
+type TTLMillis time.Duration
 
-func (l *Lifetime) UnmarshalText(text []byte) error {
+func (l *TTLMillis) UnmarshalText(text []byte) error {
 	d, err := parseDuration(string(text))
 	if n, failed := strconv.ParseUint(string(text), 10, 32); failed == nil {
 		d, err = time.Duration(n)*time.Millisecond, nil
@@ -23,11 +24,11 @@ func (l *Lifetime) UnmarshalText(text []byte) error {
 	if err != nil || d < time.Millisecond || d > holdfast.MaxExp || d%time.Millisecond != 0 {
 		return fmt.Errorf("must be a whole number of milliseconds from 1 to %d, or a duration such as 5s, not %q", holdfast.MaxExp.Milliseconds(), text)
 	}
-	*l = Lifetime(d)
+	*l = TTLMillis(d)
 	return nil
 }
 
-// TTL is a duration as long as a hold may live; 0 is not set.
+// TTL is a duration flag that accepts values from 1ms to [holdfast.MaxExp]. Zero means unset.
 type TTL time.Duration
 
 func (t *TTL) UnmarshalText(text []byte) error {

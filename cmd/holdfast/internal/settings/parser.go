@@ -14,7 +14,8 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// NewParser returns a parser that fills cli from the command line, and from the sources for all other flags.
+// NewParser returns a parser that fills cli from the command line and takes the remaining flags
+// from settings.
 func NewParser(cli any, settings *Sources, options ...kong.Option) (*kong.Kong, error) {
 	return kong.New(cli, append(options,
 		kong.Name("holdfast"),
@@ -27,11 +28,11 @@ func NewParser(cli any, settings *Sources, options ...kong.Option) (*kong.Kong, 
 	)...)
 }
 
-// Explain replaces an error of the parser by one that says what to do. For a command line without a
-// command, it also prints the list of commands.
+// Explain rewrites a parse error so that it suggests a fix. If the command line names no command,
+// Explain also prints the list of commands to stderr.
 func Explain(err error) error {
 	if dotenv, ok := errors.AsType[*dotenvError](err); ok {
-		return dotenv // without the name of the flag that the parser read first
+		return dotenv // omit the name of whichever flag happened to be resolved first
 	}
 	parse, ok := errors.AsType[*kong.ParseError](err)
 	if !ok || parse.Context == nil {
@@ -41,13 +42,13 @@ func Explain(err error) error {
 		return explainFlag(parse)
 	}
 	if command, ok := strings.CutPrefix(err.Error(), kongUnexpected); ok {
-		if !strings.HasSuffix(command, "?") { // did you mean …?
+		if !strings.HasSuffix(command, "?") { // a suggestion already ends the sentence
 			command += ";"
 		}
 		return exit.UsageError("unknown command " + command + " holdfast --help lists all commands")
 	}
 	if flag, ok := strings.CutPrefix(err.Error(), kongUnknownFlag); ok {
-		flag, _, _ = strings.Cut(flag, ",") // kong suggests only flags that need no command
+		flag, _, _ = strings.Cut(flag, ",") // drop kong's suggestion, which covers only global flags
 		return exit.UsageError(fmt.Sprintf("unknown flag %s: flags come after the command, as in holdfast serve -p 4000", flag))
 	}
 	parse.Context.Stdout = os.Stderr
@@ -58,14 +59,15 @@ func Explain(err error) error {
 	return err
 }
 
-// The beginnings of kong's messages for unknown flags and commands.
+// Prefixes of kong's error messages for unknown flags and unknown commands.
 const (
 	kongUnknownFlag = "unknown flag "
 	kongUnexpected  = "unexpected argument "
 )
 
-// flagsElsewhere maps flags of flock, etcdctl, consul and others, and letters without a flag here, to the flags that may be meant.
-var flagsElsewhere = map[string][]string{
+// flagSuggestions maps an unknown flag to the Holdfast flags that the user may have meant. It
+// covers flags of similar tools, such as flock, etcdctl and consul, and likely abbreviations.
+var flagSuggestions = map[string][]string{
 	"--timeout":   {"wait"},
 	"--ttl":       {"exp"},
 	"--nonblock":  {"no-wait"},
@@ -77,27 +79,28 @@ var flagsElsewhere = map[string][]string{
 	"-s":          {"server"},
 	"-u":          {"uid", "uid-prefix"},
 	"-t":          {"to", "wait", "token"},
-	"-p":          {"prefix", "server"}, // the port is a part of the URL
+	"-p":          {"prefix", "server"}, // the port is part of the server URL
 	"-c":          {"clients", "certificate"},
 }
 
-// explainFlag adds the corresponding flags to the error for an unknown flag. For a letter, kong suggests any other letter.
+// explainFlag improves the error for an unknown flag using flagSuggestions. It also removes kong's
+// suggestions for short flags, which are arbitrary because any two letters are one edit apart.
 func explainFlag(parse *kong.ParseError) error {
 	flag, unknown := strings.CutPrefix(parse.Error(), kongUnknownFlag)
 	if !unknown {
 		return parse
 	}
-	flag, _, _ = strings.Cut(flag, ",") // kong's own suggestion
+	flag, _, _ = strings.Cut(flag, ",") // drop kong's suggestion
 	command := parse.Context.Selected()
-	var here []string
-	for _, name := range flagsElsewhere[flag] {
+	var suggestions []string
+	for _, name := range flagSuggestions[flag] {
 		if slices.ContainsFunc(parse.Context.Flags(), func(f *kong.Flag) bool { return f.Name == name }) {
-			here = append(here, fmt.Sprintf("\"--%s\"", name))
+			suggestions = append(suggestions, fmt.Sprintf("\"--%s\"", name))
 		}
 	}
 	switch {
-	case len(here) > 0:
-		return exit.UsageError(fmt.Sprintf("unknown flag %s, did you mean %s?", flag, strings.Join(here, " or ")))
+	case len(suggestions) > 0:
+		return exit.UsageError(fmt.Sprintf("unknown flag %s, did you mean %s?", flag, strings.Join(suggestions, " or ")))
 	case flag == "-k" && slices.ContainsFunc(command.Positional, func(p *kong.Positional) bool { return p.Name == "key" }):
 		return exit.UsageError(fmt.Sprintf("unknown flag -k: a key needs none, as in %s KEY", command.FullPath()))
 	case len(flag) == len("-k"):

@@ -13,9 +13,9 @@ import (
 
 var errSecret = errors.New("the value looks like a private key, an access token or a URL with a password, which does not belong here")
 
-// checkNoSecret returns an error for a secret in a flag that takes an address, a node ID or a
-// directory. Such values are logged, sent to DNS servers and shown to clients. Flags for files need
-// no check: secret.ReadFile fails without showing the value.
+// checkNoSecret returns an error if value looks like a secret and flag takes an address, a node ID
+// or a directory. Such values are logged, sent to DNS servers and shown to clients. Flags that name
+// files need no check, because secret.ReadFile omits such a value from its errors.
 func checkNoSecret(flag *kong.Flag, value string) error {
 	switch flag.PlaceHolder {
 	case "URL":
@@ -23,7 +23,7 @@ func checkNoSecret(flag *kong.Flag, value string) error {
 			return errSecret
 		}
 	case "HOST", "HOST:PORT", "ID", "DIR":
-		if (secret.Is(value) || secret.HasPassword(value)) && !exists(value) {
+		if (secret.Is(value) || secret.HasPassword(value)) && !fileExists(value) {
 			return errSecret
 		}
 	}

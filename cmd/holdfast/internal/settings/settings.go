@@ -1,4 +1,5 @@
-// Package settings reads the values of flags: from the command line, the environment and the file .env.
+// Package settings resolves flag values from the command line, the environment and the .env file,
+// and provides the value types that validate them.
 package settings
 
 import (
@@ -15,61 +16,66 @@ import (
 	"holdfast/internal/platform/dotenv"
 )
 
-// Tags of flags.
+// Struct tags that this package recognizes on flags.
 const (
-	// VariableTag marks a flag that may also be set by a variable, with or without [Prefix]:
+	// VariableTag names the environment variable that can set a flag, with or without [Prefix]:
 	//
 	//	Port port `variable:"PORT"`
 	//
-	// kong's own tag env does not read .env, and treats an empty variable as set.
+	// It replaces kong's env tag, which does not read .env and treats an empty variable as set.
 	VariableTag = "variable"
 
-	// UsedByTag names the only store that uses a flag. An invalid value in a variable is an error only if that store is selected.
+	// UsedByTag names the only store that uses a flag. An invalid value in the flag's variable is
+	// an error only if that store is selected.
 	UsedByTag = "usedby"
 
-	// exactTag marks a flag that names stored data. Other servers may use the same
-	// value with its quotes or spaces, so these are an error instead of removed.
+	// exactTag marks a flag whose value identifies stored data. Surrounding quotes or spaces are
+	// rejected instead of trimmed, because other servers may be using the untrimmed value.
 	exactTag = "exact"
 )
 
-// Prefix may precede the name of each variable.
+// Prefix is the optional prefix of every variable name.
 const Prefix = "HOLDFAST_"
 
-// Environment is the source of a setting from an environment variable.
+// Environment is the source name for a setting that came from an environment variable.
 const Environment = "environment"
 
-// Sources resolves flags that are not on the command line: first from the environment, then from .env. An empty value counts as
-// not set. If both have none, the flag keeps its default. It records what it has found.
+// Sources is a [kong.Resolver] for flags that are not on the command line. It looks in the
+// environment first and then in .env, and treats an empty value as unset. A flag found in neither
+// keeps its default. Sources records where each value came from.
 type Sources struct {
 	environment func(name string) string
-	dotenv      func() (dotenv.File, error) // read once, when a command has a flag with a variable
+	dotenv      func() (dotenv.File, error) // reads the file once, on first use
 
-	found     map[string]found  // by flag
-	former    map[string]string // by flag, see Former
+	resolved  map[string]resolvedValue // keyed by flag name
+	legacy    map[string]string        // keyed by flag name; see LegacyValue
 	Invalid   []InvalidValue
-	WrongCase []string // names in .env that are a variable in another spelling; see [sameWords]
+	WrongCase []string // names in .env that are spelled like flags; see matchesLoosely
 }
 
-// InvalidValue is an invalid value of a flag that only one store uses. It is an error only if that store is selected.
+// InvalidValue records an invalid value for a flag tagged with [UsedByTag]. The caller must report
+// Err if the flag's store is selected.
 type InvalidValue struct {
 	Flag *kong.Flag
 	Err  error
 }
 
-// NewSources returns sources that read variables with the function environment, and the file at path.
+// NewSources returns a Sources that looks up variables with environment and reads the .env file at
+// path.
 func NewSources(environment func(string) string, path string) *Sources {
 	return &Sources{
 		environment: environment,
 		dotenv:      sync.OnceValues(func() (dotenv.File, error) { return readDotenv(path, environment) }),
-		found:       map[string]found{},
-		former:      map[string]string{},
+		resolved:    map[string]resolvedValue{},
+		legacy:      map[string]string{},
 	}
 }
 
-// Validate accepts every application; [kong.Resolver] requires it.
+// Validate implements [kong.Resolver]. It always returns nil.
 func (*Sources) Validate(*kong.Application) error { return nil }
 
-// Resolve returns the value of a flag. It decodes the value itself, so that the error can name the source.
+// Resolve implements [kong.Resolver]. It validates the value before returning it, so that an error
+// can name the variable and its source.
 func (s *Sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 	variable := flag.Tag.Get(VariableTag)
 	if variable == "" {
@@ -79,20 +85,20 @@ func (s *Sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, 
 	if err != nil {
 		return nil, err
 	}
-	names := namesOf(variable)
+	names := variableNames(variable)
 	value := s.find(flag, file, names)
 	if value.source == "" {
 		for other := range file.Values {
-			if slices.ContainsFunc(names, func(name string) bool { return other != name && sameWords(other, name) }) {
+			if slices.ContainsFunc(names, func(name string) bool { return other != name && matchesLoosely(other, name) }) {
 				s.WrongCase = append(s.WrongCase, other)
 			}
 		}
 		return nil, nil
 	}
-	s.found[flag.Name] = value
+	s.resolved[flag.Name] = value
 	if value.variable != variable {
-		if former := s.find(flag, file, []string{variable}); former.text != value.text {
-			s.former[flag.Name] = cmp.Or(former.text, flag.Default)
+		if legacy := s.find(flag, file, []string{variable}); legacy.text != value.text {
+			s.legacy[flag.Name] = cmp.Or(legacy.text, flag.Default)
 		}
 	}
 	if value.err == nil {
@@ -112,8 +118,9 @@ func (s *Sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, 
 	return nil, nil
 }
 
-// sameWords reports whether a name is that of a variable in lower case or with hyphens, as flags are written.
-func sameWords(name, variable string) bool {
+// matchesLoosely reports whether name equals variable if case is ignored and hyphens are read as
+// underscores, so that "--data-dir" matches "DATA_DIR".
+func matchesLoosely(name, variable string) bool {
 	return strings.EqualFold(strings.ReplaceAll(strings.TrimLeft(name, "-"), "-", "_"), variable)
 }
 
@@ -124,27 +131,29 @@ func decode(flag *kong.Flag, value string) (any, error) {
 	return target.Interface(), err
 }
 
-// Source returns the source of a flag: Environment, DotenvFile, or "" for the command line and the default.
-func (s *Sources) Source(flag string) string { return s.found[flag].source }
+// Source returns where the value of flag came from: [Environment], [DotenvFile], or "" for the
+// command line or the default.
+func (s *Sources) Source(flag string) string { return s.resolved[flag].source }
 
-// Variable returns the name of the variable that has set a flag.
-func (s *Sources) Variable(flag string) string { return s.found[flag].variable }
+// Variable returns the name of the variable that set flag, or "" if none did.
+func (s *Sources) Variable(flag string) string { return s.resolved[flag].variable }
 
-// Former returns the value of a flag without the variables that begin with [Prefix], which releases
-// up to 7561f031 ignore. ok is false if they make no difference.
-func (s *Sources) Former(flag string) (value string, ok bool) {
-	value, ok = s.former[flag]
+// LegacyValue returns the value that flag would have in releases up to 7561f031, which ignore
+// variables that start with [Prefix]. If those variables make no difference, ok is false.
+func (s *Sources) LegacyValue(flag string) (value string, ok bool) {
+	value, ok = s.legacy[flag]
 	return value, ok
 }
 
-// IgnoredLines returns the numbers of the lines of .env that set nothing, and may be mistakes.
+// IgnoredLines returns the line numbers of the .env lines that set nothing and may be mistakes.
 func (s *Sources) IgnoredLines() []int {
-	file, _ := s.dotenv() // an error was reported when the flags were read
+	file, _ := s.dotenv() // Resolve has already reported any error
 	return file.Ignored
 }
 
-// Log returns an attribute with the source of each setting, without its value.
-func (s *Sources) Log(line *kong.Context) slog.Attr {
+// LogAttr returns a log attribute that lists the source of each setting. It omits the values, which
+// may be secret.
+func (s *Sources) LogAttr(line *kong.Context) slog.Attr {
 	var attrs []any
 	for _, part := range line.Path {
 		if part.Flag == nil {
@@ -152,14 +161,14 @@ func (s *Sources) Log(line *kong.Context) slog.Attr {
 		}
 		source := "flag"
 		if part.Resolved {
-			source = s.found[part.Flag.Name].source
+			source = s.resolved[part.Flag.Name].source
 		}
 		attrs = append(attrs, slog.String(part.Flag.Name, source))
 	}
 	return slog.Group("settings", attrs...)
 }
 
-// helpWithVariable returns the help of a flag with its variable in brackets.
+// helpWithVariable returns the help text of value, followed by its variable name in brackets.
 func helpWithVariable(value *kong.Value) string {
 	if name := value.Tag.Get(VariableTag); name != "" {
 		return fmt.Sprintf("%s [%s]", value.Help, name)

@@ -17,8 +17,8 @@ import (
 	"holdfast"
 )
 
-// readWhole sets n to the whole number that text has.
-func readWhole[N ~int | ~uint8 | ~uint16](n *N, text []byte, minimum, maximum int) error {
+// parseInt parses text as a decimal integer from minimum to maximum and stores it in n.
+func parseInt[N ~int | ~uint8 | ~uint16](n *N, text []byte, minimum, maximum int) error {
 	read, err := strconv.ParseUint(string(text), 10, 31)
 	if err != nil || int(read) < minimum || int(read) > maximum {
 		return fmt.Errorf("must be a whole number from %d to %d, not %q", minimum, maximum, text)
@@ -27,20 +27,20 @@ func readWhole[N ~int | ~uint8 | ~uint16](n *N, text []byte, minimum, maximum in
 	return nil
 }
 
-// Port is a TCP port to listen on; 0 is any free port.
+// Port is a TCP port to listen on. Zero selects any free port.
 type Port uint16
 
-func (p *Port) UnmarshalText(text []byte) error { return readWhole(p, text, 0, math.MaxUint16) }
+func (p *Port) UnmarshalText(text []byte) error { return parseInt(p, text, 0, math.MaxUint16) }
 
-// RemotePort is a TCP port to connect to; 0 is not set.
+// RemotePort is a TCP port to connect to. Zero means unset.
 type RemotePort Port
 
-func (p *RemotePort) UnmarshalText(text []byte) error { return readWhole(p, text, 1, math.MaxUint16) }
+func (p *RemotePort) UnmarshalText(text []byte) error { return parseInt(p, text, 1, math.MaxUint16) }
 
-// Host is a name or an address, without a port.
+// Host is a host name or IP address without a port.
 type Host string
 
-// UnmarshalText parses a host. An IPv6 address may have brackets, as in a URL.
+// UnmarshalText parses a host. An IPv6 address may be enclosed in brackets, as in a URL.
 func (h *Host) UnmarshalText(text []byte) error {
 	s := string(text)
 	if inner, ok := strings.CutPrefix(s, "["); ok {
@@ -50,7 +50,7 @@ func (h *Host) UnmarshalText(text []byte) error {
 	switch {
 	case s == "":
 		return ErrEmpty
-	case strings.Contains(s, "@"): // the error must not show a password before it
+	case strings.Contains(s, "@"): // do not quote the value, which may include a password
 		return errors.New("must be one name or address, without a port, a user or a password")
 	case strings.ContainsAny(s, "/,?# ${}\"'`"), err != nil && strings.Contains(s, ":"):
 		return fmt.Errorf("must be one name or address, without a port, not %q", text)
@@ -59,18 +59,18 @@ func (h *Host) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// IsUnspecified reports whether the host is the address for all interfaces, such
-// as 0.0.0.0.
+// IsUnspecified reports whether h is a wildcard address, such as 0.0.0.0.
 func (h Host) IsUnspecified() bool {
 	address, err := netip.ParseAddr(string(h))
 	return err == nil && address.IsUnspecified()
 }
 
-// KeyPrefix is the prefix of all keys in Redis. It must have no braces, which
-// would change the hash tag.
+// KeyPrefix is the prefix of every key that Holdfast stores in Redis. It must not contain braces,
+// which would change the Redis Cluster hash tag.
 type KeyPrefix string
 
-// maxKeyPrefix limits the bytes of a KeyPrefix, since each key has it.
+// maxKeyPrefix is the maximum length of a KeyPrefix in bytes. It is small because every Redis key
+// repeats the prefix.
 const maxKeyPrefix = 64
 
 func (k *KeyPrefix) UnmarshalText(text []byte) error {
@@ -82,6 +82,7 @@ func (k *KeyPrefix) UnmarshalText(text []byte) error {
 	return nil
 }
 
+// NonEmpty is a string flag that rejects an explicitly empty value.
 type NonEmpty string
 
 func (s *NonEmpty) UnmarshalText(text []byte) error {
@@ -92,29 +93,30 @@ func (s *NonEmpty) UnmarshalText(text []byte) error {
 	return nil
 }
 
+// ErrEmpty is the error for an empty flag value.
 var ErrEmpty = errors.New("must not be empty")
 
-// HolderLimit limits the holders of a shared key; 0 is not set.
+// HolderLimit is the maximum number of holders of a shared key. Zero means unset.
 type HolderLimit int
 
 func (h *HolderLimit) UnmarshalText(text []byte) error {
-	return readWhole(h, text, 1, holdfast.MaxLimit)
+	return parseInt(h, text, 1, holdfast.MaxLimit)
 }
 
-// WaiterLimit limits the waiters of a key that are shown; 0 is not set.
+// WaiterLimit is the maximum number of waiters to show for a key. Zero means unset.
 type WaiterLimit int
 
 func (w *WaiterLimit) UnmarshalText(text []byte) error {
-	return readWhole(w, text, 1, holdfast.MaxPage)
+	return parseInt(w, text, 1, holdfast.MaxPage)
 }
 
-// boolMapper parses the values of boolean flags.
+// boolMapper parses boolean flags. It accepts the usual spellings, such as "yes" and "off".
 type boolMapper struct{}
 
-// IsBool reports that a flag needs no value.
+// IsBool tells kong that the flag's value is optional.
 func (boolMapper) IsBool() bool { return true }
 
-// Decode parses the value. A flag without one is true.
+// Decode implements [kong.Mapper]. A flag without a value is true.
 func (boolMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
 	if ctx.Scan.Peek().Type != kong.FlagValueToken {
 		target.SetBool(true)
@@ -132,26 +134,26 @@ func (boolMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
 	return nil
 }
 
-// Count is a limit; 0 is not set.
+// Count is a positive integer flag. Zero means unset.
 type Count int
 
-func (c *Count) UnmarshalText(text []byte) error { return readWhole(c, text, 1, math.MaxInt32) }
+func (c *Count) UnmarshalText(text []byte) error { return parseInt(c, text, 1, math.MaxInt32) }
 
-// Size is a number of bytes. Zero disables the feature.
+// Size is a size in bytes. Zero disables the feature that the flag controls.
 type Size int
 
-func (s *Size) UnmarshalText(text []byte) error { return readWhole(s, text, 0, math.MaxInt32) }
+func (s *Size) UnmarshalText(text []byte) error { return parseInt(s, text, 0, math.MaxInt32) }
 
-// ExitCode is an exit status that the user chooses.
+// ExitCode is a user-supplied exit status, from 0 to 255.
 type ExitCode uint8
 
-func (c *ExitCode) UnmarshalText(text []byte) error { return readWhole(c, text, 0, math.MaxUint8) }
+func (c *ExitCode) UnmarshalText(text []byte) error { return parseInt(c, text, 0, math.MaxUint8) }
 
-// Token is a token of a hold on the command line: KEY@VERSION.
+// Token is a lock token in its command-line form, KEY@VERSION.
 type Token holdfast.Token
 
-// UnmarshalText parses a token. The version follows the last @, since a key may
-// contain others.
+// UnmarshalText parses KEY@VERSION. It splits at the last "@", because the key may contain that
+// character too.
 func (t *Token) UnmarshalText(text []byte) error {
 	at := bytes.LastIndexByte(text, '@')
 	version, err := strconv.ParseUint(string(text[at+1:]), 10, 64)

@@ -14,32 +14,33 @@ import (
 	"holdfast/internal/platform/dotenv"
 )
 
-// found is the value of a flag in the environment or in .env.
-type found struct {
-	source   string // Environment, DotenvFile, or "" if neither has a value
-	variable string // the name of the variable
-	where    string // source and variable, for messages
+// resolvedValue is a flag value that was found in the environment or in .env.
+type resolvedValue struct {
+	source   string // Environment, DotenvFile, or "" if the variable is unset
+	variable string // name of the variable that supplied the value
+	where    string // variable and source, formatted for error messages
 	text     string
-	err      error // why the value is invalid
+	err      error // non-nil if the value is invalid
 }
 
-// namesOf returns the names of a variable, with and without [Prefix]. If both are set, the first one counts.
-func namesOf(variable string) []string {
+// variableNames returns the accepted names of variable in order of precedence: first with [Prefix],
+// then without.
+func variableNames(variable string) []string {
 	if strings.HasPrefix(variable, Prefix) {
 		return []string{variable}
 	}
 	return []string{Prefix + variable, variable}
 }
 
-// Assignment is the value of a variable in the environment or in .env.
+// Assignment is a variable's value together with its source, [Environment] or [DotenvFile].
 type Assignment struct{ Name, Source, Value string }
 
-// Lookup returns the non-empty assignments of a variable that belongs to no flag, with and without
-// [Prefix].
+// Lookup returns every non-empty assignment of variable, with or without [Prefix]. It is for
+// variables that do not correspond to a flag.
 func (s *Sources) Lookup(variable string) []Assignment {
-	file, _ := s.dotenv() // an error was reported when the flags were read
+	file, _ := s.dotenv() // Resolve has already reported any error
 	var all []Assignment
-	for _, name := range namesOf(variable) {
+	for _, name := range variableNames(variable) {
 		if value := clientenv.Unquote(s.environment(name)); value != "" {
 			all = append(all, Assignment{name, Environment, value})
 		}
@@ -50,34 +51,36 @@ func (s *Sources) Lookup(variable string) []Assignment {
 	return all
 }
 
-// setByOthers are variables that shells and platforms set. The same name with [Prefix] overrides them.
-var setByOthers = map[string]bool{"HOST": true, "PORT": true}
+// platformVariables are often set by shells and hosting platforms. Their prefixed forms may
+// therefore override them without causing a conflict error.
+var platformVariables = map[string]bool{"HOST": true, "PORT": true}
 
-// find returns the value of a variable from the first source that has one of its names.
-func (s *Sources) find(flag *kong.Flag, file dotenv.File, names []string) found {
-	for _, read := range []func(name string) found{
-		func(name string) found { return inEnvironment(flag, name, s.environment(name)) },
-		func(name string) found { return inDotenv(flag, name, file.Values[name]) },
+// find returns the value of flag from the first source that sets any of names. If one source sets
+// two of the names to different values, the result carries an error.
+func (s *Sources) find(flag *kong.Flag, file dotenv.File, names []string) resolvedValue {
+	for _, read := range []func(name string) resolvedValue{
+		func(name string) resolvedValue { return fromEnvironment(flag, name, s.environment(name)) },
+		func(name string) resolvedValue { return fromDotenv(flag, name, file.Values[name]) },
 	} {
-		var value found
+		var value resolvedValue
 		for _, name := range names {
 			switch other := read(name); {
 			case other.text == "" && other.err == nil:
 			case value.source == "":
 				value = other
-			case !setByOthers[name] && !same(flag, value, other):
+			case !platformVariables[name] && !sameValue(flag, value, other):
 				value.where = fmt.Sprintf("%s and %s", value.variable, other.where)
-				value.err = errors.New("the two values differ; remove one of them") // without the values, which may be secret
+				value.err = errors.New("the two values differ; remove one of them") // omit the values, which may be secret
 			}
 		}
 		if value.source != "" {
 			return value
 		}
 	}
-	return found{}
+	return resolvedValue{}
 }
 
-func same(flag *kong.Flag, a, b found) bool {
+func sameValue(flag *kong.Flag, a, b resolvedValue) bool {
 	if a.err != nil || b.err != nil || a.text == b.text {
 		return a.text == b.text
 	}
@@ -86,41 +89,43 @@ func same(flag *kong.Flag, a, b found) bool {
 	return err == nil && failed == nil && one == other
 }
 
-func inEnvironment(flag *kong.Flag, name, text string) found {
-	value, err := valueFor(flag, text)
-	if _, commented := dotenv.WithoutComment(value); commented && err == nil && !flag.Tag.Has(exactTag) && !exists(value) {
+func fromEnvironment(flag *kong.Flag, name, text string) resolvedValue {
+	value, err := flagValue(flag, text)
+	if _, commented := dotenv.WithoutComment(value); commented && err == nil && !flag.Tag.Has(exactTag) && !fileExists(value) {
 		err = errors.New("the value has a comment, which belongs on a line of its own")
 	}
-	return found{Environment, name, name + " in the environment", value, err}
+	return resolvedValue{Environment, name, name + " in the environment", value, err}
 }
 
-func inDotenv(flag *kong.Flag, name string, set dotenv.Value) found {
+func fromDotenv(flag *kong.Flag, name string, set dotenv.Value) resolvedValue {
 	where := name + " in " + DotenvFile
 	if set.Err != nil {
-		return found{DotenvFile, name, fmt.Sprintf("%s, line %d", where, set.Line), "", set.Err}
+		return resolvedValue{DotenvFile, name, fmt.Sprintf("%s, line %d", where, set.Line), "", set.Err}
 	}
-	value, err := valueFor(flag, set.Text)
-	return found{DotenvFile, name, where, value, err}
+	value, err := flagValue(flag, set.Text)
+	return resolvedValue{DotenvFile, name, where, value, err}
 }
 
-// addressOfService matches the value that Kubernetes and Docker set for REDIS_PORT if there is a
-// service named redis, and for HOLDFAST_PORT if there is one named holdfast.
-var addressOfService = regexp.MustCompile(`^(tcp|udp|sctp)://`)
+// serviceLinkAddress matches the value that Kubernetes and Docker assign to REDIS_PORT or
+// HOLDFAST_PORT when a service named redis or holdfast exists.
+var serviceLinkAddress = regexp.MustCompile(`^(tcp|udp|sctp)://`)
 
-// valueFor converts the text of a variable to the value of a flag; "" if it counts as not set.
-func valueFor(flag *kong.Flag, text string) (string, error) {
+// flagValue converts the raw text of a variable to a value for flag. It returns "" if the variable
+// should be treated as unset.
+func flagValue(flag *kong.Flag, text string) (string, error) {
 	value := clientenv.Unquote(text)
 	switch {
 	case value != text && flag.Tag.Has(exactTag):
 		return "", fmt.Errorf("the value %q has quotes or spaces around it: remove them, or pass --%s if they belong to it", text, flag.Name)
-	case isPort(flag) && addressOfService.MatchString(value):
+	case isPort(flag) && serviceLinkAddress.MatchString(value):
 		return "", nil
 	}
 	return value, nil
 }
 
-// exists reports whether a value is the name of a file, which may contain anything.
-func exists(value string) bool {
+// fileExists reports whether value names an existing file. Callers use it to exempt real paths from
+// checks for suspicious characters.
+func fileExists(value string) bool {
 	_, err := os.Stat(value)
 	return err == nil
 }

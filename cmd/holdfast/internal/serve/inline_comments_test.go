@@ -94,10 +94,10 @@ func TestNamesThatAreNearlySettings(t *testing.T) {
 	for _, service := range []string{"HOLDFAST", "HOLDFAST_REDIS", "HOLDFAST_REDIS1", "HOLDFAST_PEER", "REDIS", "REDIS1", "STORE"} {
 		others = append(others, variablesOfService(service)...)
 	}
-	if found := sources.Misspelt(line, others); len(found) > 0 {
+	if found := sources.Misspellings(line, others); len(found) > 0 {
 		t.Errorf("variables of other programs: %v", found)
 	}
-	found := sources.Misspelt(line, []string{"DATA_DRI=x", "LOG_LEVL=debug", "MAX_HOLDS_PER_UUID=3", "LOG_LEVEL=info", "REDIS_PREFX=a",
+	found := sources.Misspellings(line, []string{"DATA_DRI=x", "LOG_LEVL=debug", "MAX_HOLDS_PER_UUID=3", "LOG_LEVEL=info", "REDIS_PREFX=a",
 		"HOLDFAST_AUTH_FIL=x", "HOLDFAST_PROT=1", "HOLDFAST_STROE=disk", "HOLDFAST_LOG_LEVEL=info", "PROT=1", "STORE=memory"})
 	var got []string
 	for _, f := range found {

@@ -35,13 +35,13 @@ func TestRedisVariablesOfOtherProgramsAreIgnoredWithAWarning(t *testing.T) {
 				t.Fatal(err)
 			}
 			var log logtest.Log
-			store, err := command.openStore(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), newSelf(""))
+			store, err := command.openStore(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), newSelfProbe(""))
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer store.Close()
 			redistest.Eventually(t, "the store is ready", func() bool { return store.ready(t.Context()) == nil })
-			place, err := command.place()
+			place, err := command.location()
 			if err != nil || store.kind != test.store || place.database != test.database {
 				t.Errorf("got store %s, database %d, error %v; want store %s, database %d", store.kind, place.database, err, test.store, test.database)
 			}

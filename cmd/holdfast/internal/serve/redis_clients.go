@@ -17,13 +17,13 @@ import (
 	"holdfast/internal/redis/redisapi"
 )
 
-// redisClientSettings configure the port for programs that lock with Redis commands.
+// redisClientSettings holds the flags for the listener that speaks the Redis protocol.
 type redisClientSettings struct {
-	RedisListen       settings.NonEmpty `group:"redisclients" placeholder:"HOST:PORT" variable:"REDIS_LISTEN" help:"Address for Redis clients that lock with SET NX. It does not choose the store."`
-	RedisClientExpiry settings.Lifetime `group:"redisclients" default:"24h" placeholder:"MS" variable:"REDIS_CLIENT_EXPIRY" help:"Time to live of a lock that a Redis client takes without one, in milliseconds or with a unit. (default ${default})"`
+	RedisListen       settings.NonEmpty  `group:"redisclients" placeholder:"HOST:PORT" variable:"REDIS_LISTEN" help:"Address for Redis clients that lock with SET NX. It does not choose the store."`
+	RedisClientExpiry settings.TTLMillis `group:"redisclients" default:"24h" placeholder:"MS" variable:"REDIS_CLIENT_EXPIRY" help:"Time to live of a lock that a Redis client takes without one, in milliseconds or with a unit. (default ${default})"`
 }
 
-// listenRedis listens for Redis clients. It returns nil if the settings do not ask for it.
+// listenRedis opens the listener for Redis clients. It returns nil if --redis-listen is unset.
 func (c *Command) listenRedis() (net.Listener, error) {
 	if c.RedisListen == "" {
 		return nil, nil
@@ -39,18 +39,19 @@ func (c *Command) listenRedis() (net.Listener, error) {
 	return listener, nil
 }
 
-// replicas returns the number of other nodes that have every answered change: those of a majority.
+// replicas returns how many other nodes are guaranteed to store each acknowledged change, which is
+// the quorum size minus one.
 func (s *store) replicas(ctx context.Context) int {
 	if s.cluster == nil {
 		return 0
 	}
-	cluster, _ := s.cluster.Cluster(ctx) // without nodes after an error
+	cluster, _ := s.cluster.Cluster(ctx) // on error there are no nodes, so the result is 0
 	return len(slices.DeleteFunc(cluster.Nodes, func(node holdfast.Node) bool { return node.Role == holdfast.RoleJoining })) / 2
 }
 
 func (c *Command) serveRedis(server *redisapi.Server, listener net.Listener, log *slog.Logger) (stop func()) {
 	log.Info("listening for Redis clients", "address", listener.Addr().String())
-	c.warn(log, listener.Addr())
+	c.warnIfUnprotected(log, listener.Addr())
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := server.Serve(busypoll.Listener(listener, c.BusyPoll)); err != nil {

@@ -11,11 +11,11 @@ import (
 	"holdfast/internal/access/certs"
 )
 
-// On Debian and Ubuntu, /etc/hosts has 127.0.1.1 for the name of the machine. A server that listens at that name is not reachable from
-// other machines.
+// On Debian and Ubuntu, /etc/hosts maps the machine's own name to 127.0.1.1. A server that listens
+// on that name is unreachable from other machines, so this file warns about it.
 
-// listeningNames returns the hosts at which the server listens, by setting.
-func (c *Command) listeningNames() map[string]string {
+// listenHosts returns the hosts that the server listens on, keyed by the setting that names each.
+func (c *Command) listenHosts() map[string]string {
 	names := map[string]string{"--host (HOST)": string(c.Host)}
 	for setting, address := range map[string]string{
 		"--redis-listen (REDIS_LISTEN)":                          string(c.RedisListen),
@@ -28,15 +28,16 @@ func (c *Command) listeningNames() map[string]string {
 	return names
 }
 
-// lookupSoon returns the addresses of a host, if the resolver answers soon.
-func lookupSoon(host string) ([]net.IP, error) {
+// lookupWithTimeout resolves host, giving up after one second.
+func lookupWithTimeout(host string) ([]net.IP, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	return net.DefaultResolver.LookupIP(ctx, "ip", host)
 }
 
-// warnOfLoopbackNames warns of names, other than localhost, that mean only this machine here.
-func warnOfLoopbackNames(log *slog.Logger, names map[string]string, lookup func(host string) ([]net.IP, error)) {
+// warnLoopbackNames logs a warning for each host in names, other than localhost, that resolves only
+// to loopback addresses.
+func warnLoopbackNames(log *slog.Logger, names map[string]string, lookup func(host string) ([]net.IP, error)) {
 	for setting, host := range names {
 		if host == "" || certs.IsLoopbackHost(host) || net.ParseIP(host) != nil {
 			continue

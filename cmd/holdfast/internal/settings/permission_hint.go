@@ -11,9 +11,10 @@ import (
 	"runtime"
 )
 
-// Unreadable adds a remedy to the error for a file that this process may not read: how to give its group access. root creates
-// such files with holdfast cert and holdfast token, and the service runs as another user.
-func Unreadable(err error) error {
+// AddPermissionHint appends a suggested chgrp and chmod command to a file permission error, and
+// returns other errors unchanged. The error is common when root runs "holdfast cert" or "holdfast
+// token" and the server runs as another user.
+func AddPermissionHint(err error) error {
 	failed, ok := errors.AsType[*fs.PathError](err)
 	if !ok || !errors.Is(err, fs.ErrPermission) || runtime.GOOS == "windows" {
 		return err

@@ -8,15 +8,16 @@ import (
 	"holdfast/internal/stores/redisconn"
 )
 
-// warnOfRedisVariables logs the variables that other programs use for the Redis password, user and
-// database. Holdfast ignores them, because they may be meant for another program in the same
-// environment: applying them could move the locks to another database, or fail a login that works.
-// A variable that agrees with the Redis URL is not logged, since URLs are often built from them.
-func (c *Command) warnOfRedisVariables(log *slog.Logger) {
+// warnRedisVariables logs a warning for each variable that other programs use for the Redis
+// password, user or database. Holdfast ignores these variables because they may be meant for
+// another program in the same environment: applying them could move the locks to another database
+// or break a working login. A variable that agrees with the Redis URL is not reported, since URLs
+// are often built from them.
+func (c *Command) warnRedisVariables(log *slog.Logger) {
 	if c.chosenStore() != inRedis {
 		return
 	}
-	conn, err := redisconn.New(c.urlOfRedis(), time.Second)
+	conn, err := redisconn.New(c.redisURL(), time.Second)
 	if err != nil {
 		return // opening the store reports the invalid URL
 	}

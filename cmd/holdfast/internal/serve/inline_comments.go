@@ -15,12 +15,14 @@ import (
 	"holdfast/internal/stores/redisstore"
 )
 
-// For systemd and docker --env-file, a comment after a value is a part of the value. So DATA_DIR=locks # the state would name a
-// new, empty directory, and REDIS_PREFIX=billing # production would share no locks with other servers.
+// systemd and "docker --env-file" treat an inline comment as part of the value. "DATA_DIR=locks #
+// the state" would therefore name a new, empty directory, and a server with "REDIS_PREFIX=billing #
+// production" would share no locks with its peers. The checks in this file catch both mistakes.
 
 const defaultDataDir = "holdfast-data"
 
-// checkDataDir refuses a name with a comment, unless such a directory already has a state.
+// checkDataDir rejects a DATA_DIR value that contains an inline comment. If that directory already
+// holds state, it only logs a warning.
 func (c *Command) checkDataDir(log *slog.Logger) error {
 	name := string(c.DataDir)
 	plain, commented := dotenv.WithoutComment(name)
@@ -28,24 +30,25 @@ func (c *Command) checkDataDir(log *slog.Logger) error {
 		return nil
 	}
 	if empty, err := raftstore.IsEmpty(name); empty && err == nil {
-		return errComment(c.sources.Variable("data-dir"), name, "data-dir")
+		return inlineCommentError(c.sources.Variable("data-dir"), name, "data-dir")
 	}
 	log.Warn("the name of the data directory ends with a comment, which belongs on a line of its own: stop this server, rename the directory, and remove the comment",
 		"variable", c.sources.Variable("data-dir"), "name", name, "rename to", cmp.Or(plain, defaultDataDir))
 	return nil
 }
 
-// redisRetryInterval is the pause before Redis is asked again whether it has a state.
+// redisRetryInterval is the delay between attempts to check Redis for existing state.
 const redisRetryInterval = time.Second
 
-// checkRedisPrefix is checkDataDir for the prefix in Redis. It waits until Redis answers.
+// checkRedisPrefix is like checkDataDir, but for REDIS_PREFIX. If the value contains a comment, it
+// blocks until Redis responds.
 func (c *Command) checkRedisPrefix(ctx context.Context, log *slog.Logger, options redisstore.Options) error {
 	plain, commented := dotenv.WithoutComment(options.Prefix)
 	if !commented || c.sources.Source("redis-prefix") != settings.Environment {
 		return nil
 	}
-	if _, err := c.place(); err != nil {
-		return nil // redisstore.New refuses an invalid URL
+	if _, err := c.location(); err != nil {
+		return nil // redisstore.New reports the invalid URL
 	}
 	found, err := hasRedisState(ctx, log.With("prefix", options.Prefix), options,
 		"the prefix in Redis seems to have a comment; waiting for Redis, to see whether locks have this prefix")
@@ -53,15 +56,15 @@ func (c *Command) checkRedisPrefix(ctx context.Context, log *slog.Logger, option
 		return err
 	}
 	if !found {
-		return errComment(c.sources.Variable("redis-prefix"), options.Prefix, "redis-prefix")
+		return inlineCommentError(c.sources.Variable("redis-prefix"), options.Prefix, "redis-prefix")
 	}
 	log.Warn("the prefix in Redis ends with a comment, which belongs on a line of its own: stop all servers with this prefix, and then remove the comment everywhere",
 		"variable", c.sources.Variable("redis-prefix"), "prefix", options.Prefix, "without comment", cmp.Or(plain, redisstore.DefaultPrefix))
 	return nil
 }
 
-// hasRedisState reports whether a store with these options has ever used Redis. It waits until Redis
-// answers, and logs once why it waits.
+// hasRedisState reports whether a store with options has ever written to Redis. It retries until
+// Redis responds, and logs the message why after the first failure.
 func hasRedisState(ctx context.Context, log *slog.Logger, options redisstore.Options, why string) (bool, error) {
 	for logged := false; ; logged = true {
 		found, err := redisstore.Exists(ctx, options)
@@ -77,7 +80,7 @@ func hasRedisState(ctx context.Context, log *slog.Logger, options redisstore.Opt
 	}
 }
 
-func errComment(variable, value, flag string) error {
+func inlineCommentError(variable, value, flag string) error {
 	return exit.UsageError(fmt.Sprintf("%s in the environment: the value %q has a comment, which belongs on a line of its own; "+
 		"pass --%s if it is part of the name", variable, value, flag))
 }

@@ -12,7 +12,7 @@ import (
 	"holdfast/cmd/holdfast/internal/settings"
 )
 
-// storeKind names a store; empty if other settings choose it.
+// storeKind identifies a storage backend. The empty value means that --store is unset.
 type storeKind string
 
 const (
@@ -25,7 +25,7 @@ func (k *storeKind) UnmarshalText(text []byte) error {
 	return readWord(k, text, "disk", "memory", "redis")
 }
 
-// readWord sets word to the choice that text names in upper or lower case.
+// readWord stores in word the element of choices that matches text, ignoring case.
 func readWord[W ~string](word *W, text []byte, choices ...string) error {
 	lower := strings.ToLower(string(text))
 	if !slices.Contains(choices, lower) {
@@ -36,8 +36,8 @@ func readWord[W ~string](word *W, text []byte, choices ...string) error {
 	return nil
 }
 
-// chosenStore returns the store that the settings choose. The order must not change:
-// servers that share a store are upgraded one by one.
+// chosenStore returns the store that the settings select. The order of precedence must not change:
+// during a rolling upgrade, old and new servers with the same settings must select the same store.
 func (c *Command) chosenStore() storeKind {
 	switch {
 	case c.Store != "":
@@ -51,14 +51,15 @@ func (c *Command) chosenStore() storeKind {
 	}
 }
 
-// AfterApply returns an error for invalid values that the chosen store would use. kong calls it.
+// AfterApply is a kong hook. It returns an error if a variable that the selected store uses is
+// invalid.
 func (c *Command) AfterApply(sources *settings.Sources) error {
 	c.sources = sources
 	chosen := c.chosenStore()
 	for _, wrong := range sources.Invalid {
 		usedBy := storeKind(wrong.Flag.Tag.Get(settings.UsedByTag))
 		if usedBy == inRedis && chosen == onDisk && c.Store == "" {
-			chosen = inRedis // as a valid value would
+			chosen = inRedis // a valid value would have selected Redis
 		}
 		hidden := c.RedisURL != "" && (wrong.Flag.Name == "redis-host" || wrong.Flag.Name == "redis-port")
 		if usedBy == chosen && !hidden {
@@ -68,11 +69,12 @@ func (c *Command) AfterApply(sources *settings.Sources) error {
 	return nil
 }
 
-// maxIgnoredLines limits the numbers in a warning.
+// maxIgnoredLines is the maximum number of line numbers in one warning.
 const maxIgnoredLines = 20
 
-// warnOfUnused logs settings without effect. The variable DATA_DIR is not logged: the image and the systemd unit always set it.
-func (c *Command) warnOfUnused(log *slog.Logger, line *kong.Context) {
+// warnUnusedSettings logs a warning for each setting that has no effect. It does not warn about the
+// DATA_DIR variable, which the container image and the systemd unit always set.
+func (c *Command) warnUnusedSettings(log *slog.Logger, line *kong.Context) {
 	given := func(name string) bool {
 		return slices.ContainsFunc(line.Path, func(part *kong.Path) bool {
 			return part.Flag != nil && part.Flag.Name == name && !part.Resolved
@@ -85,7 +87,7 @@ func (c *Command) warnOfUnused(log *slog.Logger, line *kong.Context) {
 	if chosen != inMemory && given("no-redis") {
 		log.Warn("-N is not used: --store (HOLDFAST_STORE) chooses the store")
 	}
-	for _, wrong := range c.sources.Misspelt(line, os.Environ()) {
+	for _, wrong := range c.sources.Misspellings(line, os.Environ()) {
 		log.Warn("this variable is not a setting, and has no effect", "name", wrong.Name, "source", wrong.Source, "did you mean", wrong.Setting)
 	}
 	if len(c.sources.WrongCase) > 0 {

@@ -19,7 +19,8 @@ import (
 	"holdfast/internal/stores/memory"
 )
 
-// awayAtCheck is a service that extends no hold from the first Check on, until that hold is lost to its client. It keeps the hold.
+// awayAtCheck is a service that stops renewing holds at the first Check, until the client considers
+// its hold lost. The hold itself stays on the server.
 type awayAtCheck struct {
 	storeapi.Store
 	away     atomic.Bool
@@ -68,7 +69,7 @@ func TestCommandIsNotStartedAfterTheLossOfItsHold(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = command.around(locks, path)
+	err = command.runWithLock(locks, path)
 	if _, missing := os.Stat(ran); exit.Status(err) != exit.Lost || missing == nil {
 		t.Errorf("status %d, %v; the command has run: %t", exit.Status(err), err, missing == nil)
 	}

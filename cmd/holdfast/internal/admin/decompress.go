@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// compressions has the magic bytes of compressed files, and the commands that unpack them. Go reads only gzip.
+// compressions lists the magic bytes of unsupported compression formats, each with the command that
+// decompresses it.
 var compressions = []struct{ magic, command string }{
 	{"\x28\xb5\x2f\xfd", "zstd -dc"},
 	{"\xfd7zXZ\x00", "xz -dc"},
@@ -18,8 +19,9 @@ var compressions = []struct{ magic, command string }{
 	{"PK\x03\x04", "unzip -p"},
 }
 
-// unpacked returns the content of a backup that may be compressed with gzip.
-func unpacked(file io.Reader) (io.Reader, error) {
+// decompress returns a reader for the content of file, which may be gzip-compressed. For other
+// known formats it returns an error that names the right tool.
+func decompress(file io.Reader) (io.Reader, error) {
 	in := bufio.NewReader(file)
 	first, err := in.Peek(6)
 	if err != nil && err != io.EOF {

@@ -45,7 +45,7 @@ func TestExpiringCertificatesAreLogged(t *testing.T) {
 		var log logtest.Log
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go c.expiries().warn(ctx, slog.New(slog.NewTextHandler(&log, nil)))
+		go c.certExpiries().warn(ctx, slog.New(slog.NewTextHandler(&log, nil)))
 
 		lines := func(level, file string) int {
 			synctest.Wait()
@@ -76,7 +76,7 @@ func TestExpiringCertificatesAreLogged(t *testing.T) {
 		if n := lines("WARN", "server.pem"); n != 2 {
 			t.Errorf("in the next 2 days: %d warnings, want one a day", n)
 		}
-		time.Sleep(2*day - time.Hour + expiryCheck)
+		time.Sleep(2*day - time.Hour + expiryCheckInterval)
 		if n := lines("ERROR", "server.pem"); n != 1 {
 			t.Errorf("soon after the expiry: %d errors, want 1", n)
 		}
@@ -86,7 +86,7 @@ func TestExpiringCertificatesAreLogged(t *testing.T) {
 			t.Errorf("%d lines about a renewed certificate, want 0", n)
 		}
 		write("server.pem", -time.Minute) // an old one by mistake
-		time.Sleep(expiryCheck)
+		time.Sleep(expiryCheckInterval)
 		if n := lines("ERROR", "server.pem"); n != 1 {
 			t.Errorf("soon after an expired certificate was put in place: %d errors, want 1", n)
 		}

@@ -28,7 +28,7 @@ func TestNameThatMeansOnlyThisMachine(t *testing.T) {
 		{Command{Host: "0.0.0.0", redisClientSettings: redisClientSettings{RedisListen: "server1:6379"}}, "--redis-listen"},
 	} {
 		var log logtest.Log
-		warnOfLoopbackNames(slog.New(slog.NewTextHandler(&log, nil)), test.command.listeningNames(), lookup)
+		warnLoopbackNames(slog.New(slog.NewTextHandler(&log, nil)), test.command.listenHosts(), lookup)
 		if got := log.String(); !strings.Contains(got, test.setting) || (got == "") != (test.setting == "") {
 			t.Errorf("%+v: logged %q, want a line about %q", test.command, got, test.setting)
 		}

@@ -1,0 +1,79 @@
+//go:build unix
+
+package run
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"holdfast"
+	"holdfast/client"
+	"holdfast/cmd/holdfast/internal/connect"
+	"holdfast/cmd/holdfast/internal/exit"
+	"holdfast/internal/platform/timing"
+)
+
+// pollsPerTTL is how many times per TTL watchExpiry checks the hold.
+//
+// A hold that cannot be renewed passes through these stages, given as fractions of the TTL since
+// the last confirmed renewal:
+//
+//	1/3    client.Held starts trying to renew it
+//	2/3    the command gets SIGTERM
+//	9/10   the hold expires by this process's clock, and the command gets SIGKILL
+//	1      the hold may have expired on the server
+const pollsPerTTL = 30
+
+// terminationLead returns how long before local expiry the command gets SIGTERM: the span from 2/3
+// to 9/10 of exp.
+func terminationLead(exp time.Duration) time.Duration { return exp * 7 / 30 }
+
+// graceAfterExpiry returns the time between SIGTERM and SIGKILL when the hold is already gone.
+func graceAfterExpiry(exp time.Duration) time.Duration { return min(exp/5, 2*time.Second) }
+
+// watchExpiry returns a channel that is closed when held is about to expire or ctx is done. It
+// polls, because timers do not advance while the machine is suspended.
+func watchExpiry(ctx context.Context, held *client.Held, exp time.Duration) <-chan struct{} {
+	expiring := make(chan struct{})
+	go func() {
+		rest := held.Left() - terminationLead(exp)
+		for rest > 0 && timing.Sleep(ctx, min(rest, exp/pollsPerTTL)) {
+			rest = held.Left() - terminationLead(exp)
+		}
+		close(expiring)
+	}()
+	return expiring
+}
+
+// stillHeld asks the server whether held still exists, by renewing it. It is used when the hold
+// could not be renewed in time but the command exited before it was signaled.
+func (c *Command) stillHeld(locks *client.Client, held *client.Held, signals <-chan os.Signal) (still bool) {
+	if !errors.Is(held.Err(), client.ErrNotExtended) {
+		return false
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	tokens := held.Tokens()
+	stop := c.reportWait(ctx, holdfast.Keys(tokens[0].Key))
+	untilDone(signals, cancel, func() {
+		extension, err := locks.Extend(ctx, holdfast.ExtendRequest{UID: held.UID(), Tokens: tokens, Exp: c.Exp})
+		still = err == nil && len(extension.Tokens) == len(tokens)
+	})
+	stop(false)
+	return still
+}
+
+func lossReason(held *client.Held) string {
+	const inTime = "the hold could not be extended in time"
+	err, trouble := held.Err(), held.Trouble()
+	switch {
+	case err != nil && !errors.Is(err, client.ErrNotExtended):
+		return exit.OneLine(err)
+	case trouble != nil:
+		return inTime + ": " + connect.Message(trouble)
+	default:
+		return inTime
+	}
+}

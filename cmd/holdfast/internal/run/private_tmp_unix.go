@@ -1,0 +1,59 @@
+//go:build unix
+
+package run
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+	"syscall"
+)
+
+// hostPIDNamespace is the target of /proc/self/ns/pid outside containers and sandboxes. Linux
+// hard-codes the number.
+const hostPIDNamespace = "pid:[4026531836]"
+
+// mayHavePrivateTmp reports whether this process may see a different /tmp from the rest of the
+// machine, as in a Linux mount namespace. It returns false in a container that has nothing mounted
+// at /tmp.
+func mayHavePrivateTmp() bool {
+	own, whole := tmpMount("self")
+	machine, _ := tmpMount("1")
+	processes, _ := os.Readlink("/proc/self/ns/pid")
+	return own != "" && (machine != "" && own != machine ||
+		strings.Contains(own, "/systemd-private-") || // a systemd unit may hide PID 1
+		whole && processes != hostPIDNamespace || // in a sandbox, PID 1 does not show the host's /tmp
+		!isSharedTmp("/tmp"))
+}
+
+// isSharedTmp reports whether dir looks like a system-wide /tmp: sticky, world-writable, and not
+// owned by the current user unless that user is root.
+func isSharedTmp(dir string) bool {
+	const mode = fs.ModeSticky | 0o777
+	info, err := os.Stat(dir)
+	if err != nil {
+		return false
+	}
+	owner, ok := info.Sys().(*syscall.Stat_t)
+	return info.Mode()&mode == mode && ok && (os.Getuid() == 0 || int(owner.Uid) != os.Getuid())
+}
+
+// tmpMount returns the device and path that back /tmp for the given entry of /proc, or "" if they
+// are unknown. The whole result reports whether an entire file system is mounted at /tmp.
+func tmpMount(process string) (source string, whole bool) {
+	text, _ := os.ReadFile("/proc/" + process + "/mountinfo")
+	found := ""
+	for line := range strings.Lines(string(text)) {
+		// The fields are mount ID, parent ID, device, root within the device, mount point, and so
+		// on.
+		switch fields := strings.Fields(line); {
+		case len(fields) < 5:
+		case fields[4] == "/tmp":
+			source, found, whole = fields[2]+fields[3], fields[4], fields[3] == "/"
+		case fields[4] == "/" && found != "/tmp":
+			source = fields[2] + path.Join(fields[3], "tmp")
+		}
+	}
+	return source, whole
+}

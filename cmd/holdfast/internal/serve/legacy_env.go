@@ -1,0 +1,122 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"encoding"
+	"fmt"
+	"log/slog"
+	"os"
+	"reflect"
+	"strings"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/exit"
+	"holdfast/cmd/holdfast/internal/settings"
+	"holdfast/internal/stores/raftstore"
+	"holdfast/internal/stores/redisconn"
+	"holdfast/internal/stores/redisstore"
+)
+
+// Releases up to 7561f031 ignore every HOLDFAST_ variable except HOLDFAST_STORE. A server that ran
+// such a release with HOLDFAST_DATA_DIR set has its state in a different directory from the one
+// that the variable names. Honoring the variable after an upgrade would lose those locks, and old
+// and new servers could grant the same key. This file detects that case and refuses to start.
+
+// storeLocation identifies where a store keeps its state.
+type storeLocation struct {
+	kind     storeKind
+	dir      string             // disk only
+	redis    redisstore.Options // Redis only
+	server   string             // Redis only: the server addresses
+	database int                // Redis only
+}
+
+func (loc storeLocation) String() string {
+	if loc.kind == inRedis {
+		return fmt.Sprintf("Redis at %s, database %d, prefix %q", loc.server, loc.database, loc.redis.Prefix)
+	}
+	return "the directory " + absolute(loc.dir)
+}
+
+func (loc storeLocation) equal(other storeLocation) bool {
+	one, _ := os.Stat(loc.dir)
+	another, _ := os.Stat(other.dir)
+	return loc.kind == other.kind && (loc.String() == other.String() || loc.kind == onDisk && os.SameFile(one, another))
+}
+
+func (c *Command) location() (storeLocation, error) {
+	loc := storeLocation{kind: c.chosenStore(), dir: string(c.DataDir)}
+	if loc.kind != inRedis {
+		return loc, nil
+	}
+	loc.redis = redisstore.Options{URL: c.redisURL(), Prefix: cmp.Or(string(c.RedisPrefix), redisstore.DefaultPrefix)}
+	conn, err := redisconn.New(loc.redis.URL, time.Second)
+	if err != nil {
+		return loc, err
+	}
+	defer conn.Close()
+	loc.server, loc.database = conn.Addresses(), conn.Database()
+	return loc, nil
+}
+
+// legacySettings returns the settings as releases up to 7561f031 would read them, and the names of
+// the variables that those releases ignore. It adjusts only the settings that determine the store
+// location.
+func (c *Command) legacySettings() (legacy Command, ignored []string) {
+	legacy = *c
+	for _, setting := range []struct {
+		flag  string
+		field encoding.TextUnmarshaler
+	}{
+		{"data-dir", &legacy.DataDir}, {"redis-host", &legacy.RedisHost}, {"redis-port", &legacy.RedisPort},
+		{"redis-url", &legacy.RedisURL}, {"redis-prefix", &legacy.RedisPrefix},
+	} {
+		if value, differs := c.sources.LegacyValue(setting.flag); differs {
+			ignored = append(ignored, c.sources.Variable(setting.flag))
+			reflect.ValueOf(setting.field).Elem().SetZero() // stays zero if the value is empty
+			_ = setting.field.UnmarshalText([]byte(value))
+		}
+	}
+	return legacy, ignored
+}
+
+// checkLegacyLocation returns an error if earlier releases would have used a different store
+// location and that location holds state.
+func (c *Command) checkLegacyLocation(ctx context.Context, log *slog.Logger) error {
+	before, ignored := c.legacySettings()
+	if len(ignored) == 0 {
+		return nil
+	}
+	chosen, err := c.location()
+	legacy, failed := before.location()
+	if err != nil || failed != nil || legacy.kind == inMemory || legacy.equal(chosen) {
+		return nil // an invalid URL is reported later, and earlier releases rejected it too
+	}
+	if found, err := legacy.hasState(ctx, log, chosen); !found || err != nil {
+		return err
+	}
+	names := strings.Join(ignored, ", ")
+	return exit.UsageError(fmt.Sprintf("%s: would keep the locks in %s, but there are locks in %s: earlier releases ignore this variable. "+
+		"To go on with those locks, remove the variable. To begin without them, stop all servers that use them, and write the name without %s",
+		names, chosen, legacy, settings.Prefix))
+}
+
+// hasState reports whether a store has ever used loc. If loc is on the same Redis server as chosen,
+// hasState blocks until Redis responds. Any other Redis server gets a single attempt, because it
+// may not exist: earlier releases defaulted to localhost.
+func (loc storeLocation) hasState(ctx context.Context, log *slog.Logger, chosen storeLocation) (bool, error) {
+	if loc.kind == onDisk {
+		empty, err := raftstore.IsEmpty(loc.dir)
+		return !empty && err == nil, nil
+	}
+	log = log.With("place", loc.String())
+	if loc.server == chosen.server {
+		return hasRedisState(ctx, log, loc.redis, "waiting for Redis, to see whether there is a state in the place that earlier releases use")
+	}
+	found, err := redisstore.Exists(ctx, loc.redis)
+	if err != nil && ctx.Err() == nil {
+		log.Info("earlier releases would use another place, which does not answer", "error", err)
+	}
+	return found && err == nil, context.Cause(ctx)
+}

@@ -1,0 +1,158 @@
+package serve
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/connect"
+	"holdfast/internal/access/certs"
+	"holdfast/internal/access/clientenv"
+	"holdfast/internal/http/api"
+	"holdfast/internal/platform/timing"
+	"holdfast/internal/stores/raftstore"
+)
+
+// selfProbe determines whether a URL leads to this process, by sending a request with a random ID
+// and watching for it to arrive. Comparing URLs is not enough: a node may have several names, and a
+// port on its machine may belong to another container.
+type selfProbe struct {
+	url         string
+	id          string // X-Request-Id of the probe requests
+	arrived     atomic.Bool
+	joining     atomic.Bool // true while the node is waiting to join a cluster
+	firstNodeID string      // random ID of this process if it is the --first-node; see bootstrapCheck
+}
+
+func newSelfProbe(url string) *selfProbe { return &selfProbe{url: url, id: rand.Text()} }
+
+// selfProbeHandler wraps the API handler during startup. It detects probe requests from this
+// process, and adds firstNodeHeader to the responses of a first node.
+type selfProbeHandler struct {
+	*api.Handler
+	self *selfProbe
+}
+
+func (n selfProbeHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("X-Request-Id") == n.self.id {
+		n.self.arrived.Store(true)
+	}
+	if n.self.firstNodeID != "" {
+		w.Header().Set(firstNodeHeader, n.self.firstNodeID)
+	}
+	n.Handler.ServeHTTP(w, r)
+}
+
+// probe sends a probe request to server. It reports whether any server responded, and whether a
+// probe has reached this process.
+func (s *selfProbe) probe(ctx context.Context, client *http.Client, server string) (responded, isSelf bool) {
+	_, err := connect.ProbeLiveness(ctx, client, server, s.id)
+	return err == nil, s.arrived.Load()
+}
+
+// firstNodeHeader is the response header in which a starting first node sends its random ID.
+const firstNodeHeader = "Holdfast-First-Node"
+
+// bootstrapCheck returns a function that reports whether this node may bootstrap the cluster: every
+// other server in --join must respond, and none may also claim to be the first node. Several nodes
+// make that claim if they share one settings file, and each would otherwise create its own cluster.
+func (c *Command) bootstrapCheck(self *selfProbe, log *slog.Logger) (func(context.Context) bool, error) {
+	client, err := c.probeClient()
+	if err != nil {
+		return nil, err
+	}
+	warned := ""
+	return func(ctx context.Context) bool {
+		for _, server := range c.otherServers(self.url) {
+			header, err := connect.ProbeLiveness(ctx, client, server, "")
+			if err != nil {
+				return false
+			}
+			if other := header.Get(firstNodeHeader); other != "" && other != self.firstNodeID {
+				if warned != server {
+					log.Warn("another server is the first node, too, so neither begins a cluster: give each node its own --node-id, and all the same --first-node",
+						"url", server, "node", string(c.NodeID))
+					warned = server
+				}
+				return false
+			}
+		}
+		return true
+	}, nil
+}
+
+// probeClient returns an HTTP client that skips certificate verification. It must be used only for
+// requests that contain no secrets and whose responses need not be trusted.
+func (c *Command) probeClient() (*http.Client, error) {
+	secure, err := certs.Client(certs.Files{Cert: string(c.JoinCert), Key: string(c.JoinKey)})
+	if err != nil {
+		return nil, err
+	}
+	if secure == nil {
+		secure = new(tls.Config)
+	}
+	secure.InsecureSkipVerify = true
+	return &http.Client{Transport: &http.Transport{TLSClientConfig: secure, IdleConnTimeout: time.Minute}}, nil
+}
+
+// selfProbeTimeout is how long a node waits for another server to respond at its own URL before it
+// creates a cluster.
+const selfProbeTimeout = 2 * time.Second
+
+// checkJoin decides whether a new node joins a cluster or creates one, in the case where --join is
+// a single URL that may be the node's own. If the URL leads to this process, checkJoin clears
+// node.Join.
+//
+// A URL with any other host is never probed. It may be a name shared by all nodes, and this node
+// may be the only one responding, which must not result in a second cluster.
+func (c *Command) checkJoin(ctx context.Context, node *raftstore.Node, self *selfProbe, log *slog.Logger) error {
+	server := clientenv.Unquote(string(c.Join))
+	isOwnURL := node.Join == nil // the URL is textually this node's own
+	if server == "" || strings.Contains(server, ",") || !isOwnURL && !sameHost(server, node.PeerAddr) {
+		return nil
+	}
+	client, err := c.probeClient()
+	if err != nil {
+		return err
+	}
+	defer client.CloseIdleConnections()
+	for began, logged := time.Now(), false; ; {
+		responded, isSelf := self.probe(ctx, client, server)
+		switch {
+		case isSelf:
+			node.Join, node.JoinEach = nil, nil
+			return nil
+		case responded:
+			node.Join, node.JoinEach, err = c.joinClients("")
+			return err
+		case isOwnURL && time.Since(began) >= selfProbeTimeout:
+			return nil
+		case !logged:
+			self.joining.Store(!isOwnURL)
+			log.Info("waiting for a node of the cluster to join, which may be this one", "url", server)
+			logged = true
+		}
+		if !timing.Sleep(ctx, 100*time.Millisecond) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// sameHost reports whether the URL server and the HOST:PORT address name the same host. Either may
+// omit the domain, and all loopback hosts are considered equal.
+func sameHost(server, address string) bool {
+	at, err := url.Parse(server)
+	if err != nil {
+		return false
+	}
+	host, _, _ := net.SplitHostPort(address)
+	one, other := strings.ToLower(at.Hostname())+".", strings.ToLower(host)+"."
+	return strings.HasPrefix(one, other) || strings.HasPrefix(other, one) || certs.IsLoopbackHost(at.Hostname()) && certs.IsLoopbackHost(host)
+}
