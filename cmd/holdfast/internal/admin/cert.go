@@ -85,7 +85,8 @@ func (d *certDir) sign(kind certs.Kind, name string, hosts []string) error {
 	}
 	cert, key := d.paths(caName)
 	var ca certs.Pair
-	if ca.Cert, err = os.ReadFile(cert); err == nil {
+	ca.Cert, err = os.ReadFile(cert)
+	if err == nil {
 		ca.Key, err = os.ReadFile(key)
 	}
 	if errors.Is(err, fs.ErrNotExist) {

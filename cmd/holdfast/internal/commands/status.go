@@ -115,7 +115,8 @@ func readStatus(ctx context.Context, locks *client.Client) (s status, notReady e
 		s.noCount, s.noOldest = missingReason(err), missingReason(err)
 	}
 	if s.Waiters == nil || *s.Waiters > 0 {
-		if s.Oldest, err = findOldest(ctx, locks); err != nil {
+		s.Oldest, err = findOldest(ctx, locks)
+		if err != nil {
 			s.noOldest = missingReason(err)
 		}
 	}

@@ -43,7 +43,8 @@ func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 				defer locks.Close()
 				err = locks.Ready(ctx)
 			}
-			if states[i].Ready = err == nil; err != nil {
+			states[i].Ready = err == nil
+			if err != nil {
 				states[i].Problem = connect.Message(err)
 			}
 		})

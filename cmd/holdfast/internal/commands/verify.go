@@ -63,7 +63,8 @@ func (c *Verify) checkServer(ctx context.Context, locks *client.Client) error {
 		if err != nil {
 			return err
 		}
-		if past.Add(page); req.After == "" && page.Next != "" {
+		past.Add(page)
+		if req.After == "" && page.Next != "" {
 			useIdlePriority()
 		}
 		req.After = page.Next

@@ -30,7 +30,8 @@ const FailedNote = "failed with status "
 // informational, so a long one, such as a commit message, should not fail the request.
 func ShortNote(note string) string {
 	const more = "…"
-	if note = strings.ToValidUTF8(note, "\uFFFD"); len(note) > holdfast.MaxNote {
+	note = strings.ToValidUTF8(note, "\uFFFD")
+	if len(note) > holdfast.MaxNote {
 		note = strings.ToValidUTF8(note[:holdfast.MaxNote-len(more)], "") + more
 	}
 	return note

@@ -156,7 +156,8 @@ func (w *waitReporter) queuePosition(lock holdfast.Lock) string {
 // outerRun returns the uid and keys of the enclosing "holdfast run", or zero values if there is
 // none.
 func outerRun() (uid string, keys []string) {
-	if uid = os.Getenv(connect.EnvUID); uid != "" {
+	uid = os.Getenv(connect.EnvUID)
+	if uid != "" {
 		keys = strings.Split(os.Getenv(envKeys), "\n")
 	}
 	return uid, keys

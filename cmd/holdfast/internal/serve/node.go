@@ -168,14 +168,16 @@ func (c *Command) Node(ctx context.Context, url string, log *slog.Logger) (*raft
 		return nil, exit.UsageError("--node-id, --peer-addr, --peer-listen: " + err.Error())
 	}
 	var err error
-	if node.TLS, err = c.peerTLS(ctx, log); err != nil {
+	node.TLS, err = c.peerTLS(ctx, log)
+	if err != nil {
 		return nil, err
 	}
 	if node.TLS != nil {
 		warnPeerNameMismatch(log, node.TLS(), node.PeerAddr)
 	}
 	if c.Join != "" {
-		if node.Join, node.JoinEach, err = c.joinClients(url); err != nil {
+		node.Join, node.JoinEach, err = c.joinClients(url)
+		if err != nil {
 			return nil, err
 		}
 	}
