@@ -1,7 +1,7 @@
-// Package redisconn connects to Redis: to one server, through sentinels, or to a
-// cluster, with TLS or without. It reads the URL that says where Redis is, refuses a
-// Redis that is too old, replaces a connection that leads to a replica, and puts into
-// words what the errors of Redis mean.
+// Package redisconn manages the connection to Redis, whether it is a single server, a Sentinel
+// deployment or a cluster, with or without TLS. It parses Redis URLs, rejects unsupported Redis
+// versions, reconnects when a connection turns out to lead to a replica, and explains Redis errors
+// to operators.
 package redisconn
 
 import (
@@ -17,22 +17,22 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// Conn is a connection to a Redis that may be out of reach for a while. It is safe for
-// concurrent use, except for Connect and LeaveFormerPrimary, which belong to one goroutine.
+// Conn is a connection to a Redis that may be temporarily unreachable. It is safe for concurrent
+// use, except that Connect and LeaveFormerPrimary must be called from a single goroutine.
 type Conn struct {
 	option rueidis.ClientOption
 
-	// Calls and subscriptions have separate clients: Redis closes the connection of
-	// a subscriber that reads too slowly, and calls must not be sent over that connection.
-	calls, subscriptions atomic.Pointer[rueidis.Client] // nil until Redis was reached
+	// Calls and subscriptions use separate clients. Redis disconnects a subscriber that reads too
+	// slowly, which must not fail any calls.
+	calls, subscriptions atomic.Pointer[rueidis.Client] // nil until the first Connect succeeds
 
-	runID           atomic.Pointer[string] // the ID of the process of Redis at the last Connect; "" if it is not known
-	onFormerPrimary atomic.Bool            // a former primary has refused a call since the last Connect, or the URL leads elsewhere
-	left            time.Time              // when LeaveFormerPrimary connected last
+	runID           atomic.Pointer[string] // run_id of Redis at the last Connect; empty if unknown
+	onFormerPrimary atomic.Bool            // the connection may lead to a former primary
+	reconnectedAt   time.Time              // when LeaveFormerPrimary last reconnected
 }
 
-// New returns the connection to the Redis at a URL, for calls that wait at most timeout
-// for their answers. Nothing is connected before [Conn.Connect].
+// New returns a Conn for the Redis at url, configured for calls that wait at most timeout for a
+// reply. It does not connect; call [Conn.Connect] for that.
 func New(url string, timeout time.Duration) (*Conn, error) {
 	option, err := parseURL(url)
 	if err != nil {
@@ -47,17 +47,17 @@ func New(url string, timeout time.Duration) (*Conn, error) {
 
 func setTimeouts(option *rueidis.ClientOption, timeout time.Duration) {
 	option.Dialer.Timeout = timeout / 2
-	option.Dialer.KeepAlive = timeout / 4 // between two pings
+	option.Dialer.KeepAlive = timeout / 4 // the ping interval
 	option.Sentinel.Dialer = option.Dialer
-	// Longer than a call: all calls share a few connections, and a late answer should
-	// fail its call and not the connection. This needs pipelining, too.
+	// Calls share a few connections, so a slow reply should fail only its own call. That requires
+	// pipelining, and a connection timeout that is longer than the call timeout.
 	option.ConnWriteTimeout = timeout * 3 / 2
 	option.AlwaysPipelining = true
-	option.DisableRetry = true // a call has a timeout, and its caller decides what follows
+	option.DisableRetry = true // callers decide whether to retry
 	option.DisableCache = true
 }
 
-// Client is the client for calls; nil if Redis has not been reached yet.
+// Client returns the client for commands, or nil if c is not connected.
 func (c *Conn) Client() rueidis.Client { return load(&c.calls) }
 
 func load(p *atomic.Pointer[rueidis.Client]) rueidis.Client {
@@ -67,7 +67,7 @@ func load(p *atomic.Pointer[rueidis.Client]) rueidis.Client {
 	return nil
 }
 
-// Addresses are the hosts of the URL, for people.
+// Addresses returns the addresses in the URL, for use in messages.
 func (c *Conn) Addresses() string { return strings.Join(c.option.InitAddress, ", ") }
 
 // Credentials returns the user name and the password in the URL. A missing user name is "default".
@@ -75,11 +75,12 @@ func (c *Conn) Credentials() (user, password string) {
 	return cmp.Or(c.option.Username, "default"), c.option.Password
 }
 
-// Database is the number of the database.
+// Database returns the database number in the URL.
 func (c *Conn) Database() int { return c.option.SelectDB }
 
-// Connect connects for the first time, or replaces the connections. That for subscriptions stays if it leads to the same
-// process of Redis as the new one for calls. After that the client library reconnects by itself.
+// Connect opens the connections, or replaces the existing ones. The subscription connection is kept
+// if it leads to the same Redis process as the new connection for calls. Once connected, rueidis
+// reconnects automatically after network errors.
 func (c *Conn) Connect(ctx context.Context) error {
 	calls, err := dial(c.option)
 	if err != nil && c.Client() == nil {
@@ -90,7 +91,7 @@ func (c *Conn) Connect(ctx context.Context) error {
 	}
 	info, err := readInfo(ctx, calls)
 	if err == nil {
-		err = supported(infoField(info, "redis_version"))
+		err = checkVersion(infoField(info, "redis_version"))
 	}
 	if err != nil {
 		calls.Close()
@@ -108,7 +109,7 @@ func (c *Conn) Connect(ctx context.Context) error {
 	}
 	c.runID.Store(&id)
 	for _, old := range c.replace(calls, subscriptions) {
-		go old.Close() // it waits for answers, perhaps in vain
+		go old.Close() // Close waits for outstanding replies, which may never arrive
 	}
 	return nil
 }
@@ -121,10 +122,10 @@ func dial(option rueidis.ClientOption) (rueidis.Client, error) {
 	return client, err
 }
 
-// replace returns the clients that are not used any more.
+// replace installs new clients and returns the previous ones that are no longer in use.
 func (c *Conn) replace(calls, subscriptions rueidis.Client) (old []rueidis.Client) {
-	for place, client := range map[*atomic.Pointer[rueidis.Client]]rueidis.Client{&c.calls: calls, &c.subscriptions: subscriptions} {
-		if before := place.Swap(&client); before != nil && *before != nil && *before != client {
+	for slot, client := range map[*atomic.Pointer[rueidis.Client]]rueidis.Client{&c.calls: calls, &c.subscriptions: subscriptions} {
+		if before := slot.Swap(&client); before != nil && *before != nil && *before != client {
 			old = append(old, *before)
 		}
 	}
@@ -138,45 +139,50 @@ func (c *Conn) Close() {
 	}
 }
 
-// formerPrimary is how a primary refuses calls once it is a replica: in general, while it has no connection to the new
-// primary, and while it reads the data of that one.
+// formerPrimary lists the prefixes of the errors with which a demoted primary rejects calls: in
+// general, while it is disconnected from the new primary, and while it loads the new primary's
+// data.
 var formerPrimary = []string{"READONLY", "MASTERDOWN", "LOADING"}
 
-// Note must be called with the error of each call. It notices a former primary.
-func (c *Conn) Note(err error) {
-	refusal, ok := rueidis.IsRedisErr(err)
-	if ok && slices.ContainsFunc(formerPrimary, func(begin string) bool { return strings.HasPrefix(refusal.Error(), begin) }) {
+// ObserveError must be called with the error of every command. If err shows that the server is no
+// longer the primary, the next [Conn.LeaveFormerPrimary] reconnects.
+func (c *Conn) ObserveError(err error) {
+	rejection, ok := rueidis.IsRedisErr(err)
+	if ok && slices.ContainsFunc(formerPrimary, func(prefix string) bool { return strings.HasPrefix(rejection.Error(), prefix) }) {
 		c.onFormerPrimary.Store(true)
 	}
 }
 
-// NoteFormer notes that a connection leads to another process of Redis than the one in charge.
-func (c *Conn) NoteFormer() { c.onFormerPrimary.Store(true) }
+// MarkFormerPrimary records that a connection leads to a Redis process that is not the primary, so
+// that the next [Conn.LeaveFormerPrimary] reconnects.
+func (c *Conn) MarkFormerPrimary() { c.onFormerPrimary.Store(true) }
 
-// leavePause is the minimum time between two attempts to leave a former primary.
-const leavePause = 500 * time.Millisecond
+// reconnectInterval is the minimum time between two attempts to leave a former primary.
+const reconnectInterval = 500 * time.Millisecond
 
-// LeaveFormerPrimary connects again if a former primary has refused a call, or if [Conn.FollowURL] has found another one:
-// after a failover, the new primary may be behind the same name, and a replica closes no connection. The client library
-// uses several connections, and only some of them may lead to the replica. It must be called regularly. With sentinels or a
-// cluster it does nothing, since the client library finds the primary.
+// LeaveFormerPrimary reconnects if a connection has been found to lead to a former primary, or if
+// [Conn.FollowURL] has found a new one. It must be called periodically.
+//
+// After a failover, the same host name may lead to the new primary, but the demoted server does not
+// close its connections. rueidis uses several connections, so only some calls may be affected. With
+// Sentinel or a cluster, rueidis finds the primary itself, and LeaveFormerPrimary does nothing.
 func (c *Conn) LeaveFormerPrimary(ctx context.Context) {
-	if !c.option.ForceSingleClient || !c.onFormerPrimary.Load() || time.Since(c.left) < leavePause {
+	if !c.option.ForceSingleClient || !c.onFormerPrimary.Load() || time.Since(c.reconnectedAt) < reconnectInterval {
 		return
 	}
 	c.onFormerPrimary.Store(false)
 	if c.Connect(ctx) != nil {
-		c.onFormerPrimary.Store(true) // calls may still succeed there
+		c.onFormerPrimary.Store(true) // try again even if no further call fails
 	}
-	c.left = time.Now()
+	c.reconnectedAt = time.Now()
 }
 
-// resubscribePause is how long to wait after a subscription has ended.
+// resubscribePause is the delay before a lost subscription is renewed.
 const resubscribePause = 100 * time.Millisecond
 
-// Subscribe receives the messages of a channel until ctx ends, and subscribes again
-// whenever the connection is lost. It calls subscribed each time: messages from before
-// that moment may be lost. Neither function may wait for Redis.
+// Subscribe calls receive for each message on channel until ctx is done, and resubscribes whenever
+// the connection is lost. It calls subscribed after each successful subscription; messages
+// published before then may have been missed. Neither callback may block on Redis.
 func (c *Conn) Subscribe(ctx context.Context, channel string, subscribed func(), receive func(message string)) {
 	ctx = rueidis.WithOnSubscriptionHook(ctx, func(s rueidis.PubSubSubscription) {
 		if s.Kind == "subscribe" {

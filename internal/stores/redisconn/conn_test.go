@@ -29,13 +29,13 @@ func TestLeavesReplicaThoughOtherCallsSucceed(t *testing.T) {
 	set := func() error {
 		client := conn.Client()
 		err := client.Do(t.Context(), client.B().Set().Key("x").Value("1").Build()).Error()
-		conn.Note(err)
+		conn.ObserveError(err)
 		return err
 	}
 	if set() == nil {
 		t.Fatal("a replica accepts a write")
 	}
-	conn.Note(nil) // another call
+	conn.ObserveError(nil) // another call
 	proxy.To(primary)
 	conn.LeaveFormerPrimary(t.Context())
 	if err := set(); err != nil {
@@ -53,7 +53,7 @@ func TestLeavesReplicaWithoutPrimary(t *testing.T) {
 	redistest.Eventually(t, "the replica refuses to read", func() bool {
 		client := conn.Client()
 		err := client.Do(t.Context(), client.B().Get().Key("x").Build()).Error()
-		conn.Note(err)
+		conn.ObserveError(err)
 		return err != nil && strings.HasPrefix(err.Error(), "MASTERDOWN")
 	})
 	proxy.To(second)

@@ -12,23 +12,24 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// ErrNotReached is the error before the first attempt to connect has succeeded.
+// ErrNotReached indicates that no attempt to connect has succeeded yet.
 var ErrNotReached = errors.New("the Redis server has not been reached yet")
 
-// refusals are the beginnings of the errors of Redis after which nothing was done.
-var refusals = []string{
+// rejections lists the prefixes of the Redis errors that guarantee that the command had no effect.
+var rejections = []string{
 	"WRONGPASS", "NOAUTH", "AUTH", "NOPERM", "DB index", "SELECT is not allowed in cluster mode", "READONLY", "OOM", "MISCONF", "NOREPLICAS",
 	"LOADING", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "MOVED", "BUSY",
 }
 
-// meanings explains the errors whose own words do not help, by their codes.
-var meanings = map[string]string{
+// explanations replaces the text of Redis errors that would not help an operator, by error code.
+var explanations = map[string]string{
 	"MOVED":    "it is a node of a cluster, so the URL must begin with redis+cluster://",
 	"TRYAGAIN": "the cluster moves the keys of this service to another node; wait until it has",
 }
 
-// Explain says what an error of Redis or of the connection means and, if a setting is the likely
-// cause, what to change. It also reports whether it is certain that nothing was done.
+// Explain returns a message for operators that describes a Redis or connection error, with a
+// suggested fix if a setting is the likely cause. nothingDone reports whether the command certainly
+// had no effect.
 func Explain(err error) (message string, nothingDone bool) {
 	message, nothingDone = describe(err)
 	if remedy := remedyFor(err); remedy != "" {
@@ -37,16 +38,16 @@ func Explain(err error) (message string, nothingDone bool) {
 	return message, nothingDone
 }
 
-// describe is Explain without the remedy.
+// describe is like Explain, but omits the suggested fix.
 func describe(err error) (message string, nothingDone bool) {
 	if first, ok := errors.AsType[*firstConnectError](err); ok {
 		err = first.error
 	}
 	text := strings.TrimPrefix(err.Error(), "ERR ")
-	nothingDone = slices.ContainsFunc(refusals, func(begin string) bool { return strings.HasPrefix(text, begin) })
-	if _, refused := rueidis.IsRedisErr(err); refused || nothingDone {
+	nothingDone = slices.ContainsFunc(rejections, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
+	if _, rejected := rueidis.IsRedisErr(err); rejected || nothingDone {
 		code, _, _ := strings.Cut(text, " ")
-		return "Redis refuses: " + cmp.Or(meanings[code], text), nothingDone
+		return "Redis refuses: " + cmp.Or(explanations[code], text), nothingDone
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return fmt.Sprintf("Redis cannot be reached: %v", op), true
@@ -56,7 +57,7 @@ func describe(err error) (message string, nothingDone bool) {
 		return text, true
 	case errors.Is(err, rueidis.ErrNoAddr):
 		return "Redis cannot be reached", true
-	case errors.Is(err, rueidis.ErrClosing): // also for requests that were sent
+	case errors.Is(err, rueidis.ErrClosing): // the command may already have been sent
 		return "the connection to Redis was closed", false
 	case errors.Is(err, context.DeadlineExceeded):
 		return "Redis does not answer", false

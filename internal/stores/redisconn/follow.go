@@ -10,16 +10,19 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// followPeriod is how often [Conn.FollowURL] connects.
+// followPeriod is how often [Conn.FollowURL] checks the URL.
 const followPeriod = 2 * time.Second
 
-// FollowURL finds out when the host of a plain URL leads to another primary than before, until ctx ends, and calls moved.
-// The next [Conn.LeaveFormerPrimary] connects to that one. The former primary may not know that it was replaced: then it
-// closes no connection, and continues to accept writes. Since the connections in use stay as long as the host leads to the
-// same Redis, watchers miss no event.
+// FollowURL periodically checks whether the host of a single-server URL now leads to a different
+// primary, until ctx is done. If it does, FollowURL calls moved, and the next
+// [Conn.LeaveFormerPrimary] reconnects.
+//
+// The check is needed because a former primary may not know that it has been replaced, in which
+// case it keeps its connections open and continues to accept writes. The check uses a separate
+// connection, so that subscribers miss no events while the primary is unchanged.
 func (c *Conn) FollowURL(ctx context.Context, log *slog.Logger, timeout time.Duration, moved func()) {
 	if !c.option.ForceSingleClient {
-		return // the client library asks the sentinels or the cluster
+		return // rueidis finds the primary through Sentinel or the cluster
 	}
 	for timing.Sleep(ctx, followPeriod) {
 		if c.hasMoved(ctx, timeout) {
@@ -30,7 +33,8 @@ func (c *Conn) FollowURL(ctx context.Context, log *slog.Logger, timeout time.Dur
 	}
 }
 
-// hasMoved connects to the URL, and reports whether it finds a primary other than that of the last Connect.
+// hasMoved opens a new connection to the URL, and reports whether it reaches a different primary
+// than the last Connect did.
 func (c *Conn) hasMoved(ctx context.Context, timeout time.Duration) bool {
 	before := c.runID.Load()
 	if before == nil || *before == "" {
@@ -51,7 +55,8 @@ func (c *Conn) hasMoved(ctx context.Context, timeout time.Duration) bool {
 	return err == nil && id != "" && id != *before && infoField(info, "role") == "master" && c.runID.Load() == before
 }
 
-// leadsTo reports whether a client with one connection is connected to the process of Redis with this ID, and answers in time.
+// leadsTo reports whether client, which must have a single connection, gets a timely reply from the
+// Redis process with the given runID.
 func (c *Conn) leadsTo(ctx context.Context, client rueidis.Client, runID string) bool {
 	if runID == "" {
 		return false

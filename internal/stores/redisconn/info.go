@@ -14,22 +14,22 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// oldestVersion is the oldest major version of Redis that the tests run with.
+// oldestVersion is the oldest major version of Redis that is tested and supported.
 const oldestVersion = 7
 
 var errTooOld = errors.New("this Redis is too old")
 
-// readInfo returns what Redis says about itself; "" if INFO is renamed or not permitted.
+// readInfo returns the reply to INFO, or "" if the command is renamed or not permitted.
 func readInfo(ctx context.Context, client rueidis.Client) (string, error) {
 	info, err := client.Do(ctx, client.B().Info().Build()).ToString()
-	if _, refused := rueidis.IsRedisErr(err); refused {
+	if _, rejected := rueidis.IsRedisErr(err); rejected {
 		return "", nil
 	}
 	return info, err
 }
 
-// supported refuses a Redis that is too old. A Redis whose version is not known is accepted.
-func supported(version string) error {
+// checkVersion returns an error if version is too old. It accepts an unknown version.
+func checkVersion(version string) error {
 	major, _, _ := strings.Cut(version, ".")
 	if n, err := strconv.Atoi(major); err == nil && n < oldestVersion {
 		return fmt.Errorf("%w: it is %s, and %d.0 or later is needed", errTooOld, version, oldestVersion)
@@ -37,7 +37,7 @@ func supported(version string) error {
 	return nil
 }
 
-// infoField returns a field of an answer to INFO; "" if it is missing.
+// infoField returns the named field of an INFO reply, or "" if it is missing.
 func infoField(info, name string) string {
 	for line := range strings.Lines(info) {
 		if value, ok := strings.CutPrefix(strings.TrimSpace(line), name+":"); ok {
@@ -47,11 +47,12 @@ func infoField(info, name string) string {
 	return ""
 }
 
-// WarnOfEviction looks at the eviction policy once in each period until ctx ends, and logs a warning when Redis may evict holds. With the
-// policies that begin with "volatile" it may not: no hold or waiter has a time to live in
-// Redis. The policy may be changed at any time, and differ between the nodes of a cluster.
+// WarnOfEviction checks the eviction policy every period until ctx is done, and logs a warning if
+// it allows Redis to evict holds. The "volatile" policies are safe, because holds and waiters are
+// stored without a Redis TTL. The policy can change at any time, and can differ between the nodes
+// of a cluster.
 func (c *Conn) WarnOfEviction(ctx context.Context, log *slog.Logger, timeout, period time.Duration) {
-	warned := make(map[string]string) // policy by node
+	warned := make(map[string]string) // last policy seen, by node
 	for {
 		if client := c.Client(); client != nil {
 			readEvictionPolicies(ctx, client, log, timeout, warned)

@@ -19,7 +19,7 @@ func TestTooOldRedisIsRefused(t *testing.T) {
 		"# Server\r\nredis_version:10.1.0\r\n":  false,
 		"# Server\r\nserver_name:something\r\n": false,
 	} {
-		if err := supported(infoField(info, "redis_version")); (err != nil) != refused || err != nil && !strings.Contains(err.Error(), "too old") {
+		if err := checkVersion(infoField(info, "redis_version")); (err != nil) != refused || err != nil && !strings.Contains(err.Error(), "too old") {
 			t.Errorf("%q: %v", info, err)
 		}
 	}

@@ -8,9 +8,10 @@ import (
 	"net/netip"
 )
 
-// nodeDialer returns the function that connects to the nodes of a cluster, to sentinels, and to the primary that these
-// name. By default they know each other by address, while certificates have names. So at an address, a certificate for a
-// host of the URL is accepted as well.
+// nodeDialer returns a TLS dial function for cluster nodes, sentinels, and the primary that the
+// sentinels report. By default these servers announce IP addresses, whereas their certificates
+// contain host names. When dialing an IP address, the function therefore also accepts a certificate
+// for any of hosts.
 func nodeDialer(hosts []string) func(context.Context, string, *net.Dialer, *tls.Config) (net.Conn, error) {
 	return func(ctx context.Context, address string, dialer *net.Dialer, config *tls.Config) (net.Conn, error) {
 		host, _, err := net.SplitHostPort(address)
@@ -19,7 +20,7 @@ func nodeDialer(hosts []string) func(context.Context, string, *net.Dialer, *tls.
 		}
 		if _, err := netip.ParseAddr(host); err == nil && !config.InsecureSkipVerify {
 			config = config.Clone()
-			config.ServerName = hosts[0] // for a server that has several certificates
+			config.ServerName = hosts[0] // SNI, for a server that has several certificates
 			config.InsecureSkipVerify = true
 			config.VerifyConnection = func(state tls.ConnectionState) error {
 				return verify(state.PeerCertificates, config.RootCAs, append([]string{host}, hosts...))
@@ -29,7 +30,7 @@ func nodeDialer(hosts []string) func(context.Context, string, *net.Dialer, *tls.
 	}
 }
 
-// verify accepts a chain of certificates whose first one is for any of these hosts.
+// verify checks that chain is trusted and that its leaf certificate is valid for one of hosts.
 func verify(chain []*x509.Certificate, roots *x509.CertPool, hosts []string) (err error) {
 	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, certificate := range chain[1:] {

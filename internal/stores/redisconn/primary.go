@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// maxPrimaryDials limits the connections of one search for the primary.
+	// maxPrimaryDials limits the connection attempts in one search for the primary.
 	maxPrimaryDials = 20
 
-	// searchPause is the time without a search after one has failed. It limits the load on a Redis
-	// while the address leads only to replicas.
+	// searchPause is how long searching is suspended after a failed search. It limits the load on
+	// Redis while the address leads only to replicas.
 	searchPause = time.Second
 
 	// maxHelloReply limits the size of the reply to HELLO, in bytes.

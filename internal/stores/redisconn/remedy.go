@@ -15,7 +15,7 @@ const (
 	presentCert      = "add cert=FILE&key=FILE to the Redis URL, with a client certificate that Redis trusts"
 )
 
-// remedies says what to change after an error reply from Redis, by the prefix of the reply.
+// remedies maps the prefix of a Redis error reply to a suggested fix.
 var remedies = []struct{ prefix, remedy string }{
 	{"NOAUTH", "put the password in the Redis URL, as in redis://:PASSWORD@host (sentinel_password=… for sentinels); " +
 		"REDIS_PASSWORD is not read"},

@@ -20,19 +20,21 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// sentinelRefresh is how often the sentinels are asked for the primary, in addition to their messages.
+// sentinelRefresh is how often the sentinels are polled for the primary, in addition to the
+// notifications that they send.
 const sentinelRefresh = 2 * time.Second
 
-var errSpecial = errors.New("the Redis URL cannot be read; write special characters in user name and password as %XX")
+var errUnescaped = errors.New("the Redis URL cannot be read; write special characters in user name and password as %XX")
 
-// parseURL reads the forms that docs/redis.md lists:
+// parseURL parses a Redis URL in one of the forms that docs/redis.md lists:
 //
 //	redis://[user:password@]host[:port][/database]
 //	redis+sentinel://[user:password@]host[:port][,host[:port]…]/name[/database][?sentinel_user=…&sentinel_password=…]
 //	redis+cluster://[user:password@]host[:port][,host[:port]…]
 //
-// and the same with rediss for TLS, then also with ?cacert=FILE&cert=FILE&key=FILE. The first and the last form may have
-// ?password_file=FILE. No error shows the URL, since it may contain a password.
+// Writing rediss instead of redis enables TLS and the parameters cacert, cert, key and skip_verify.
+// The first and last forms also accept password_file. Errors never include the URL, because it may
+// contain a password.
 func parseURL(text string) (rueidis.ClientOption, error) {
 	var option rueidis.ClientOption
 	scheme, rest, ok := strings.Cut(text, "://")
@@ -74,7 +76,7 @@ func parseURL(text string) (rueidis.ClientOption, error) {
 	return option, nil
 }
 
-// plainWord matches what can be a URL scheme or the name of a parameter.
+// plainWord matches text that could be a URL scheme or a parameter name.
 var plainWord = regexp.MustCompile(`^[A-Za-z_+-]{0,32}$`)
 
 // quoteWord quotes a part of the URL for an error. It omits anything but a plain word, since a
@@ -86,8 +88,8 @@ func quoteWord(text string) string {
 	return strconv.Quote(text)
 }
 
-// splitHosts parses what follows the scheme. It returns the hosts separately, and puts one word in their place in the
-// URL: net/url does not support several.
+// splitHosts parses rest, the part of the URL after "://". Because net/url does not support a list
+// of hosts, it returns the list separately and puts a placeholder host in u.
 func splitHosts(base, rest string) (u *url.URL, hosts string, err error) {
 	authority := rest
 	if i := strings.IndexAny(rest, "/?#"); i >= 0 {
@@ -95,13 +97,14 @@ func splitHosts(base, rest string) (u *url.URL, hosts string, err error) {
 	}
 	rest = rest[len(authority):]
 	if strings.Contains(rest, "@") {
-		// The authority has ended within a password, and an error of net/url would show the rest.
-		return nil, "", errSpecial
+		// An unescaped character in the password ended the authority early. An error from net/url
+		// would reveal the rest of the password.
+		return nil, "", errUnescaped
 	}
 	begin := strings.LastIndex(authority, "@") + 1
 	u, err = url.Parse(base + "://" + authority[:begin] + "host" + rest)
 	if err != nil {
-		return nil, "", errSpecial
+		return nil, "", errUnescaped
 	}
 	return u, authority[begin:], nil
 }
@@ -114,7 +117,7 @@ func hostsOf(addresses []string) []string {
 	})
 }
 
-// addresses returns host:port for each host of a list with commas.
+// addresses converts a comma-separated list of hosts to host:port addresses.
 func addresses(hosts, form string) ([]string, error) {
 	defaultPort := "6379"
 	if form == "sentinel" {
@@ -134,14 +137,14 @@ func addresses(hosts, form string) ([]string, error) {
 	return all, nil
 }
 
-// readPath reads /database, and for sentinels the name of the primary before it.
+// readPath parses the URL path: /database, or /name/database for Sentinel.
 func readPath(option *rueidis.ClientOption, text, form string) (err error) {
 	path := strings.Split(strings.Trim(text, "/"), "/")
 	if form == "sentinel" {
 		if option.Sentinel.MasterSet, path = path[0], path[1:]; option.Sentinel.MasterSet == "" {
 			return errors.New("the Redis URL does not say the name under which the sentinels know the primary: redis+sentinel://host/name")
 		}
-		// A demoted primary closes no connection.
+		// Poll the sentinels, because a demoted primary does not close its connections.
 		option.Sentinel.TopologyRefreshInterval = sentinelRefresh
 	}
 	if len(path) > 1 {
@@ -159,14 +162,14 @@ func readPath(option *rueidis.ClientOption, text, form string) (err error) {
 	return nil
 }
 
-// tlsSettings is what the URL says about TLS.
+// tlsSettings holds the TLS parameters of the URL.
 type tlsSettings struct {
 	certs.Files
-	insecure bool // accept any certificate of the server
+	insecure bool // accept any server certificate
 }
 
-// config returns the TLS configuration. The certificate is read for each connection, since many are renewed every few
-// days.
+// config returns the TLS configuration. The client certificate is reloaded for each connection,
+// because certificates are often renewed every few days.
 func (s tlsSettings) config() (*tls.Config, error) {
 	config, err := certs.Client(s.Files)
 	if err != nil {
@@ -189,7 +192,7 @@ func (s tlsSettings) config() (*tls.Config, error) {
 	return config, nil
 }
 
-// readQuery reads the settings after the question mark.
+// readQuery applies the query parameters of the URL to option, and returns those for TLS.
 func readQuery(option *rueidis.ClientOption, query url.Values, base, form string) (secure tlsSettings, err error) {
 	files := map[string]*string{"cacert": &secure.CA, "cert": &secure.Cert, "key": &secure.Key}
 	for name, values := range query {
@@ -217,9 +220,9 @@ func readQuery(option *rueidis.ClientOption, query url.Values, base, form string
 	return secure, nil
 }
 
-// hostPort returns host:port, with defaults for what is missing.
+// hostPort returns text as host:port. The host defaults to localhost, and the port to defaultPort.
 func hostPort(text, defaultPort string) (string, error) {
-	if strings.Contains(text, "=") { // as in the connection strings of .NET: host:6379,password=…
+	if strings.Contains(text, "=") { // a .NET connection string, such as host:6379,password=…
 		return "", errors.New("the Redis URL has a setting among its hosts; a password is written redis://:PASSWORD@host")
 	}
 	host, port := strings.Trim(text, "[]"), defaultPort
@@ -236,14 +239,16 @@ func hostPort(text, defaultPort string) (string, error) {
 	return net.JoinHostPort(host, port), nil
 }
 
-// credentialsFrom returns a function that reads the password from a file. The client library calls it for each
-// connection, so that the password may change.
+// credentialsFrom returns a function that reads the password from file. rueidis calls it for each
+// new connection, so the password can be rotated without a restart.
 func credentialsFrom(user, file string) func(rueidis.AuthCredentialsContext) (rueidis.AuthCredentials, error) {
 	return func(rueidis.AuthCredentialsContext) (rueidis.AuthCredentials, error) {
 		text, err := os.ReadFile(file)
 		password := strings.TrimRight(string(text), "\r\n")
 		if failed, ok := errors.AsType[*fs.PathError](err); ok {
-			err = failed.Err // the name may be the password itself, and /readyz shows this error to everyone
+			// Omit the file name: it may be the password by mistake, and /readyz shows this error
+			// without authentication.
+			err = failed.Err
 		}
 		if err == nil && password == "" {
 			err = errors.New("the file is empty")

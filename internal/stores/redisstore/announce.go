@@ -11,59 +11,65 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// announcements are messages of a server to all others. Each is "SERVER NUMBER TEXT" on a channel to which all servers have
-// subscribed. The others answer "!NUMBER 1" or "!NUMBER 0" on the channel that wakes the sender. Redis keeps the messages for a
-// suspended server.
+// announcements is the state for broadcasting messages to the other servers. A message has the form
+// "SERVER NUMBER TEXT" and is published on a channel to which every server subscribes. Each
+// receiver responds with "!NUMBER 1" or "!NUMBER 0" on the sender's wake-up channel. Redis buffers
+// the messages for a server that is suspended.
 type announcements struct {
-	mu       sync.Mutex
-	answer   func(ctx context.Context, message []byte) bool // see storeapi.Store; nil for none
-	last     uint64                                         // the number of the last message
-	awaiting map[uint64]chan bool                           // the answers to messages, by number
+	mu      sync.Mutex
+	handler func(ctx context.Context, message []byte) bool // see storeapi.Store; may be nil
+	last    uint64                                         // number of the last message sent
+	pending map[uint64]chan bool                           // receives responses, by message number
 }
 
-// announceChannel returns the name of the channel. Like that of events, it contains the database.
+// announceChannel returns the name of the announcement channel. Like the name of the event channel,
+// it includes the database number.
 func (s *Store) announceChannel() string {
 	return s.keys[0] + "announce" + strings.TrimPrefix(s.keys[1], s.keys[0]+"events")
 }
 
-func (s *Store) OnAnnouncement(answer func(ctx context.Context, message []byte) bool) (others bool) {
+// OnAnnouncement implements [storeapi.Store].
+func (s *Store) OnAnnouncement(handler func(ctx context.Context, message []byte) bool) (others bool) {
 	s.announcements.mu.Lock()
 	defer s.announcements.mu.Unlock()
-	s.announcements.answer = storeapi.CombineHandlers(s.announcements.answer, answer)
+	s.announcements.handler = storeapi.CombineHandlers(s.announcements.handler, handler)
 	return true
 }
 
-// Announce implements [storeapi.Store]. Servers up to 3fbb833 do not receive such messages.
+// Announce implements [storeapi.Store]. Servers built from commit 3fbb833 or earlier do not receive
+// announcements.
 func (s *Store) Announce(ctx context.Context, message []byte) bool {
 	a := &s.announcements
-	answers := make(chan bool, 1024)
+	responses := make(chan bool, 1024)
 	a.mu.Lock()
 	a.last++
 	number := a.last
-	a.awaiting[number] = answers
+	a.pending[number] = responses
 	a.mu.Unlock()
 	defer func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		delete(a.awaiting, number)
+		delete(a.pending, number)
 	}()
 	text := s.id + " " + strconv.FormatUint(number, 10) + " " + string(message)
 	receivers, err := s.publish(context.WithoutCancel(ctx), s.announceChannel(), text)
 	if err != nil {
 		return false
 	}
-	heard := false
-	for range receivers - 1 { // this server is a receiver, too; in a Redis Cluster, PUBLISH counts only the receivers at one node
+	handled := false
+	// This server is one of the receivers. In a Redis Cluster, PUBLISH counts only the receivers
+	// that are connected to one node.
+	for range receivers - 1 {
 		select {
-		case answer := <-answers:
-			heard = heard || answer
+		case response := <-responses:
+			handled = handled || response
 		case <-ctx.Done():
-			return heard
+			return handled
 		case <-s.closing:
-			return heard
+			return handled
 		}
 	}
-	return heard
+	return handled
 }
 
 func (s *Store) publish(ctx context.Context, channel, text string) (receivers int64, err error) {
@@ -76,20 +82,21 @@ func (s *Store) publish(ctx context.Context, channel, text string) (receivers in
 	return message.AsInt64()
 }
 
-// receiveAnnouncements answers the messages of other servers.
+// receiveAnnouncements passes the announcements of other servers to the handler, and publishes its
+// responses, until ctx is done.
 func (s *Store) receiveAnnouncements(ctx context.Context) {
 	s.conn.Subscribe(ctx, s.announceChannel(), func() {}, func(message string) {
 		from, rest, _ := strings.Cut(message, " ")
 		number, text, complete := strings.Cut(rest, " ")
 		s.announcements.mu.Lock()
-		answer := s.announcements.answer
+		handler := s.announcements.handler
 		s.announcements.mu.Unlock()
-		if from == s.id || !complete || answer == nil {
+		if from == s.id || !complete || handler == nil {
 			return
 		}
 		s.background.Go(func() {
 			reply := "0"
-			if answer(ctx, []byte(text)) {
+			if handler(ctx, []byte(text)) {
 				reply = "1"
 			}
 			_, _ = s.publish(ctx, s.keys[0]+"wake:"+from, "!"+number+" "+reply)
@@ -97,9 +104,9 @@ func (s *Store) receiveAnnouncements(ctx context.Context) {
 	})
 }
 
-// receiveAnswer delivers the answer to a message to the caller of Announce.
-func (s *Store) receiveAnswer(text string) {
-	number, answer, _ := strings.Cut(text, " ")
+// receiveResponse delivers another server's response to the Announce call that waits for it.
+func (s *Store) receiveResponse(text string) {
+	number, response, _ := strings.Cut(text, " ")
 	n, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
 		return
@@ -107,7 +114,7 @@ func (s *Store) receiveAnswer(text string) {
 	s.announcements.mu.Lock()
 	defer s.announcements.mu.Unlock()
 	select {
-	case s.announcements.awaiting[n] <- answer == "1":
-	default: // the caller no longer waits for it
+	case s.announcements.pending[n] <- response == "1":
+	default: // Announce has already returned
 	}
 }

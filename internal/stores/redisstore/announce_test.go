@@ -92,7 +92,7 @@ func TestGrantOfTwoServersEndsWhenBothAreGivenUp(t *testing.T) {
 			grants := make([]chan holdfast.Grant, len(servers))
 			for i, s := range servers {
 				grants[i] = make(chan holdfast.Grant, 1)
-				answer := func() {
+				reply := func() {
 					grant, err := s.Lock(t.Context(), req)
 					if err != nil {
 						t.Error(err)
@@ -100,10 +100,10 @@ func TestGrantOfTwoServersEndsWhenBothAreGivenUp(t *testing.T) {
 					grants[i] <- grant
 				}
 				if test.wait == 0 {
-					answer()
+					reply()
 					continue
 				}
-				go answer()
+				go reply()
 				redistest.Eventually(t, "the request waits", func() bool { return s.hasPosition("b") })
 			}
 			if test.wait > 0 {
@@ -152,11 +152,11 @@ func TestGrantEndsWhenOneServerRevokesAndTheOtherLeaves(t *testing.T) {
 			if !test.otherLast {
 				leave()
 			}
-			answer := must(t, s, s.scripts.leave, position, "here", "1", "over")
-			if status(answer) != statusGranted {
-				t.Fatalf("got %v, want the grant", answer)
+			reply := must(t, s, s.scripts.leave, position, "here", "1", "over")
+			if status(reply) != statusGranted {
+				t.Fatalf("got %v, want the grant", reply)
 			}
-			if args := revocation("b", "x\x00k", answer); args != nil && args[3] != uncounted {
+			if args := revocation("b", "x\x00k", reply); args != nil && args[3] != uncounted {
 				if _, err := s.revoke(args); err != nil {
 					t.Fatal(err)
 				}

@@ -8,13 +8,13 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// The arguments of the scripts lock, unlock and batch. Those of batch are made from those of lock and unlock, so a request has
-// the same arguments whether it is sent alone or with others.
+// This file builds script arguments. The arguments of the batch script are derived from those of
+// the lock and unlock scripts, so a request means the same whether it is sent alone or in a batch.
 
-// argsBeforeAsks is the number of arguments of the script lock before the modes and keys.
+// argsBeforeAsks is the number of lock script arguments that precede the modes and keys.
 const argsBeforeAsks = 5
 
-// lockArgs returns the arguments of the script lock, for a request that does not wait. See lock.lua.
+// lockArgs returns the arguments of lock.lua for a request that does not wait.
 func lockArgs(req *holdfast.LockRequest, limits string) []string {
 	args := []string{req.UID, millis(req.Exp), req.Note, "", limits}
 	for i := range req.Keys {
@@ -26,7 +26,7 @@ func lockArgs(req *holdfast.LockRequest, limits string) []string {
 	return args
 }
 
-// unlockArgs returns the arguments of the script unlock, without "tell". See unlock.lua.
+// unlockArgs returns the arguments of unlock.lua, without the optional argReturnRecords.
 func unlockArgs(uid string, tokens []holdfast.Token) []string {
 	return appendTokens([]string{uid}, tokens)
 }
@@ -38,7 +38,7 @@ func appendTokens(args []string, tokens []holdfast.Token) []string {
 	return args
 }
 
-// appendUpdates appends the arguments of the script transact for each update.
+// appendUpdates appends the arguments of transact.lua for each update.
 func appendUpdates(args []string, updates []storeapi.Update) []string {
 	for i := range updates {
 		u := &updates[i]
@@ -51,13 +51,14 @@ func appendUpdates(args []string, updates []storeapi.Update) []string {
 	return args
 }
 
-// appendToBatch appends a request for one key to the arguments of the script batch. args are those of the script lock or unlock
-// for the same request. See batch.lua.
+// appendToBatch appends a single-key request to batch, the arguments of batch.lua. args are the
+// arguments that lock.lua or unlock.lua would take for the same request.
 func appendToBatch(batch []string, lock bool, args []string) []string {
 	if lock {
 		uid, exp, note, key := args[0], args[1], args[2], args[argsBeforeAsks+1]
 		return append(batch, "l", uid, key, exp, note)
 	}
 	uid, key, version := args[0], args[1], args[2]
-	return append(batch, "u", uid, key, version, strings.Join(args[3:], "")) // "tell", if it is set
+	// The last argument is argReturnRecords if args contains it, and empty otherwise.
+	return append(batch, "u", uid, key, version, strings.Join(args[3:], ""))
 }

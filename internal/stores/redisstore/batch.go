@@ -11,33 +11,34 @@ import (
 	"holdfast"
 )
 
-// Requests that arrive while others are in flight are sent together, in one script: most of the cost of a script does not depend
-// on what it does.
+// Requests that arrive while others are in flight are batched into one script call, because most of
+// the cost of a call is fixed overhead.
 const (
-	maxBatch           = 128 // requests in one script
-	maxBatchesInFlight = 2   // batches in flight
+	maxBatch           = 128 // requests per script call
+	maxBatchesInFlight = 2   // concurrent script calls
 )
 
-// fastRequest is a request for the fast path: to lock one key exclusively, or to unlock one token.
+// fastRequest is a request that qualifies for the fast path: it locks one key exclusively, or
+// unlocks one token.
 type fastRequest struct {
-	lock     bool
-	window   *window
-	args     []string      // of the script lock or unlock
-	answered chan struct{} // closed when answer and err are set
-	answer   fastAnswer
-	err      error
+	lock   bool
+	window *window
+	args   []string      // arguments of lock.lua or unlock.lua
+	done   chan struct{} // closed once reply and err are set
+	reply  fastReply
+	err    error
 }
 
-// batcher collects requests for the fast path.
+// batcher groups fast-path requests into batches.
 type batcher struct {
 	mu      sync.Mutex
 	queue   []*fastRequest
-	batches int // in flight
-	singles int // requests in flight without a batch
+	batches int // number of batches in flight
+	singles int // number of unbatched requests in flight
 }
 
-// beginSingle reports whether a request has to be sent by itself, since hardly any others are in flight. Then endSingle must be called after
-// its answer.
+// beginSingle reports whether the load is low enough to send a request without batching. If it
+// returns true, the caller must call endSingle after the reply has arrived.
 func (b *batcher) beginSingle() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -54,10 +55,11 @@ func (b *batcher) endSingle() {
 	b.singles--
 }
 
-// sendInBatch sends a request for the fast path together with others. If the answer is fastNotApplied, the request has to be sent by itself.
-func (s *Store) sendInBatch(lock bool, args []string) (fastAnswer, error) {
+// sendInBatch adds a fast-path request to the next batch and waits for its reply. If the reply is
+// fastNotApplied, the caller must send the request again, unbatched.
+func (s *Store) sendInBatch(lock bool, args []string) (fastReply, error) {
 	b := &s.batcher
-	r := &fastRequest{lock: lock, args: args, window: s.window(), answered: make(chan struct{})}
+	r := &fastRequest{lock: lock, args: args, window: s.window(), done: make(chan struct{})}
 	b.mu.Lock()
 	b.queue = append(b.queue, r)
 	if b.batches < maxBatchesInFlight {
@@ -65,8 +67,9 @@ func (s *Store) sendInBatch(lock bool, args []string) (fastAnswer, error) {
 		go s.sendBatches()
 	}
 	b.mu.Unlock()
-	<-r.answered // in time, since no batch takes longer than the window of its first request
-	return r.answer, r.err
+	// This wait is bounded: no batch outlasts the window of its first request.
+	<-r.done
+	return r.reply, r.err
 }
 
 // sendBatches sends batches until the queue is empty.
@@ -88,45 +91,45 @@ func (s *Store) sendBatches() {
 		for _, r := range batch {
 			args = appendToBatch(args, r.lock, r.args)
 		}
-		answer, err := s.runBatch(batch, args)
-		counter := int64(0) // the version counter before each request
+		reply, err := s.runBatch(batch, args)
+		counter := int64(0) // the version counter at the time of each request
 		if err == nil {
-			counter, err = answer[len(batch)].AsInt64()
+			counter, err = reply[len(batch)].AsInt64()
 		}
 		for i, r := range batch {
 			if r.err = err; err == nil {
-				r.answer, r.err = readFast(answer[i])
+				r.reply, r.err = readFast(reply[i])
 			}
 			if r.lock {
-				counter = max(counter, r.answer.number)
-			} else if r.answer.number == fastReleased {
-				r.answer.number = max(counter, firstCounter) // an operator may have deleted the counter
+				counter = max(counter, r.reply.number)
+			} else if r.reply.number == fastReleased {
+				r.reply.number = max(counter, firstCounter) // an operator may have deleted the counter
 			}
-			close(r.answered)
+			close(r.done)
 		}
 	}
 }
 
-// runBatch runs the script batch. If the answer is lost, its grants are revoked later.
+// runBatch runs batch.lua. If the reply is lost, any grants in it are revoked in the background.
 func (s *Store) runBatch(batch []*fastRequest, args []string) ([]rueidis.RedisMessage, error) {
 	w := batch[0].window
-	if now := time.Now(); now.Sub(w.begun) > w.refresh {
-		later := *w // with the remaining time
+	if now := time.Now(); now.Sub(w.start) > w.sharedFor {
+		later := *w // same deadline, but the time limits are recomputed from now
 		s.setTimes(&later, now, false)
 		w = &later
 	}
-	message, lost, err := s.runKeeping(context.Background(), w, s.scripts.batch, args)
+	message, lost, err := s.runSavingReply(context.Background(), w, s.scripts.batch, args)
 	if err != nil {
-		locks := make([][2]string, len(batch)) // uid and asks
+		locks := make([][2]string, len(batch)) // UID and encoded asks of each lock request
 		for i, r := range batch {
 			if r.lock {
 				locks[i] = [2]string{r.args[0], "x\x00" + r.args[argsBeforeAsks+1]}
 			}
 		}
 		s.revokeLost(lost, func(message rueidis.RedisMessage) (revocations [][]string) {
-			answer, _ := message.ToArray()
-			for i := range answer {
-				if version, err := answer[i].AsInt64(); err == nil && version > 0 && locks[i][0] != "" {
+			reply, _ := message.ToArray()
+			for i := range reply {
+				if version, err := reply[i].AsInt64(); err == nil && version > 0 && locks[i][0] != "" {
 					revocations = append(revocations, fastRevocation(locks[i][0], locks[i][1], version))
 				}
 			}
@@ -134,29 +137,31 @@ func (s *Store) runBatch(batch []*fastRequest, args []string) ([]rueidis.RedisMe
 		})
 		return nil, err
 	}
-	answer, err := s.readList(context.Background(), message)
-	if err == nil && len(answer) != len(batch)+1 {
-		err = answerError(answer)
+	reply, err := s.readList(context.Background(), message)
+	if err == nil && len(reply) != len(batch)+1 {
+		err = unexpectedReply(reply)
 	}
-	return answer, err
+	return reply, err
 }
 
-// takeBatch moves requests from the queue to the batch, and returns the batch, which has the window of its first request. If that has
-// hardly any time left, the others have the same window, so that none is refused because the time of another one is over. takeBatch
-// refuses requests that Redis could no longer grant in time.
+// takeBatch moves requests from the queue to batch and returns it. Requests that Redis could no
+// longer run in time fail immediately. The caller must hold s.batcher.mu.
+//
+// A batch runs in the window of its first request. If that window has almost closed, the batch
+// includes only requests that share it, so that no request fails because of another's deadline.
 func (s *Store) takeBatch(batch []*fastRequest) []*fastRequest {
 	b := &s.batcher
 	for len(b.queue) > 0 && len(batch) < maxBatch {
 		r := b.queue[0]
-		if len(batch) > 0 && r.window != batch[0].window && time.Until(batch[0].window.ends) <= s.options.Timeout/4 {
+		if len(batch) > 0 && r.window != batch[0].window && time.Until(batch[0].window.deadline) <= s.options.Timeout/4 {
 			break
 		}
 		b.queue = b.queue[1:]
-		if time.Until(r.window.ends) > clockMargin {
+		if time.Until(r.window.deadline) > clockMargin {
 			batch = append(batch, r)
 		} else {
 			r.err = holdfast.Unavailable(context.DeadlineExceeded, "Redis does not answer")
-			close(r.answered)
+			close(r.done)
 		}
 	}
 	if len(b.queue) == 0 {
@@ -165,7 +170,7 @@ func (s *Store) takeBatch(batch []*fastRequest) []*fastRequest {
 	return batch
 }
 
-// collect yields to other goroutines as long as they add requests.
+// collect yields the processor a few times, for as long as other goroutines keep adding requests.
 func (b *batcher) collect() {
 	before := -1
 	for range 8 {

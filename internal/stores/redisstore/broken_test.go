@@ -31,14 +31,14 @@ func breakable(t *testing.T, file string) (s *Store, broken func(bool)) {
 func TestPositionIsGivenUpAfterFailedClaim(t *testing.T) {
 	s, broken := breakable(t, "claim")
 	lock(t, s, "a", "x", time.Minute)
-	answer := startWaiting(t, s, "b", "x")
+	reply := startWaiting(t, s, "b", "x")
 	broken(true)
 	s.waiters.mu.Lock()
 	for _, w := range s.waiters.byTicket {
 		w.wake()
 	}
 	s.waiters.mu.Unlock()
-	if refusal, ok := errors.AsType[*holdfast.Error](<-answer); !ok || !refusal.OutcomeUnknown {
+	if refusal, ok := errors.AsType[*holdfast.Error](<-reply); !ok || !refusal.OutcomeUnknown {
 		t.Errorf("got %v, want an unknown outcome", refusal)
 	}
 	if n := len(s.waiters.leaving); n > 0 {

@@ -14,46 +14,49 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// changes has the last changes of holds through this server. A replica that lacks them may take over from the primary, and then
-// the server repeats them: see restore.go. All times are in µs since the store was opened.
-type changes struct {
-	mu             sync.Mutex
-	latest, before []change // in the order of the answers
-	older          []change // from the generations that preceded before, without the grants
-	rotated        int64    // when latest became before
-	confirmed      int64    // the age of a change counts up to this time; see expire
-	repeated       int64    // when they were read to be repeated. The answer to an earlier script may be from before the failover
+// changeLog records the recent changes to holds that were made through this server. If Redis fails
+// over to a replica that lacks them, the server replays them; see restore.go. All times are in µs
+// since the store was opened.
+type changeLog struct {
+	mu                sync.Mutex
+	current, previous []change // the last two generations, in reply order
+	older             []change // earlier generations, without their grants
+	rotatedAt         int64    // when current last became previous
+	confirmedAt       int64    // changes age only up to this time; see expire
+	// replayedAt is when the log was last read for a replay. A script that was sent before then may
+	// have been run by the old primary.
+	replayedAt int64
 
-	heartbeats []heartbeat // the last maxHeartbeats
-	replicated int64       // the new primary has all changes that were answered before this time
+	heartbeats      []heartbeat // the most recent heartbeats, at most maxHeartbeats
+	replicatedUntil int64       // the new primary has every change acknowledged before this time
 }
 
-// heartbeat is a heartbeat of this server. A Redis that has it also has every change that was
-// answered before it was sent.
+// heartbeat identifies one heartbeat of this server. If a Redis has the heartbeat, it also has
+// every change that was acknowledged before the heartbeat was sent.
 type heartbeat struct {
 	sent  int64
-	clock int64 // the time of Redis in µs, as stored in `present`
+	clock int64 // Redis time in µs, as stored in the sorted set "present"
 }
 
-// change is a change of a hold by a script.
+// change describes what one script did to one hold.
 type change struct {
-	kind       changeKind
-	asked      int64 // a time before the change
-	answered   int64
-	hold       holdfast.Hold // an extension has no mode
-	revocation *[]string     // arguments of revoke.lua, if kind is revoked
-	update     *update       // if kind is updated
+	kind        changeKind
+	requestedAt int64 // a lower bound on the time of the change
+	repliedAt   int64
+	hold        holdfast.Hold // Mode is not set for an extension
+	revocation  *[]string     // arguments of revoke.lua, if kind is revoked
+	update      *update       // set if kind is updated
 }
 
 // update describes how a transaction has changed a hold. The new value and the new TTL are in
 // change.hold; either is zero if it has not changed.
 type update struct {
-	number   uint64 // from the version counter: it orders the updates of all servers
-	shortens bool   // the hold expires earlier than before
+	number   uint64 // taken from the version counter; orders updates across servers
+	shortens bool   // the update moved the expiry earlier
 	replaced string // the previous value, if the value has changed
 }
 
-// String returns the argument for readUpdate in lua/term.lua.
+// String formats u as the argument of readUpdate in lua/term.lua.
 func (u *update) String() string {
 	shortens := 0
 	if u.shortens {
@@ -65,138 +68,143 @@ func (u *update) String() string {
 type changeKind byte
 
 const (
-	granted changeKind = iota
-	again              // the owner has asked for the hold again, perhaps because the first answer was lost
+	granted   changeKind = iota
+	regranted            // the owner requested a hold that it already had, perhaps as a retry
 	extended
-	updated // a transaction has set the value or the TTL
+	updated // a transaction set the value or the TTL
 	ended
-	revoked   // Redis decides which holds end
-	withdrawn // granted or again, but the client did not get the answer, or the hold is known to be gone
+	revoked   // a grant was revoked; only Redis knows which holds that ended
+	withdrawn // a grant not to replay: it was undelivered, or its hold is known to be gone
 )
 
-// String returns the word for lua/term.lua.
+// String returns the KIND argument of lua/term.lua.
 func (k changeKind) String() string {
 	return [...]string{"granted", "again", "extended", "updated", "ended", "revoked"}[k]
 }
 
 const (
-	// remembered is the age up to which grants are replayed, unless more than maxChanges changes
-	// have followed.
-	remembered = 10 * time.Second
-	maxChanges = 1 << 15
+	// grantRetention is the age up to which grants are replayed, unless more than maxChanges
+	// changes have followed.
+	grantRetention = 10 * time.Second
+	maxChanges     = 1 << 15
 
-	// rememberedLonger is how long all other changes are kept. One server may grant a hold and
-	// another one end it, and the grant must not be replayed without its end.
-	rememberedLonger = 3 * remembered
+	// changeRetention is how long all other changes are kept. It is longer because one server may
+	// grant a hold and another end it, and the grant must not be replayed without its end.
+	changeRetention = 3 * grantRetention
 
-	maxHeartbeats = int(rememberedLonger / heartbeatPeriod)
+	maxHeartbeats = int(changeRetention / heartbeatPeriod)
 )
 
-// grants reports whether the replay of a change of this kind may create a hold.
-func (k changeKind) grants() bool { return k == granted || k == again }
+// grants reports whether replaying a change of this kind can create a hold.
+func (k changeKind) grants() bool { return k == granted || k == regranted }
 
-// add adds the changes by a script that was sent at `sent`. It returns false if that is too late to repeat them.
-func (c *changes) add(sent, answered int64, all ...change) bool {
+// add records the changes of a script that was sent at sent and whose reply arrived at repliedAt.
+// It returns false, and records nothing, if the log has been read for a replay since the script was
+// sent.
+func (c *changeLog) add(sent, repliedAt int64, all ...change) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if sent <= c.repeated {
+	if sent <= c.replayedAt {
 		return false
 	}
-	if answered-c.rotated > remembered.Microseconds() || len(c.latest) >= maxChanges {
-		spare := c.rotate(answered)
+	if repliedAt-c.rotatedAt > grantRetention.Microseconds() || len(c.current) >= maxChanges {
+		spare := c.rotate(repliedAt)
 		if cap(spare) <= 2*maxChanges {
 			clear(spare)
-			c.latest = spare[:0]
+			c.current = spare[:0]
 		}
 	}
 	for i := range all {
-		all[i].answered = answered
+		all[i].repliedAt = repliedAt
 	}
-	c.latest = append(c.latest, all...)
+	c.current = append(c.current, all...)
 	return true
 }
 
-// rotate starts a new generation, and returns the array that is no longer used. The caller must
-// hold c.mu.
-func (c *changes) rotate(now int64) (spare []change) {
-	for i := range c.before {
-		if kind := c.before[i].kind; !kind.grants() && kind != withdrawn {
-			c.older = append(c.older, c.before[i])
+// rotate starts a new generation and returns the slice of the discarded one for reuse. The caller
+// must hold c.mu.
+func (c *changeLog) rotate(now int64) (spare []change) {
+	for i := range c.previous {
+		if kind := c.previous[i].kind; !kind.grants() && kind != withdrawn {
+			c.older = append(c.older, c.previous[i])
 		}
 	}
 	if excess := len(c.older) - maxChanges; excess > 0 {
 		c.older = slices.Delete(c.older, 0, excess)
 	}
-	spare = c.before
-	c.before, c.latest, c.rotated = c.latest, nil, now
+	spare = c.previous
+	c.previous, c.current, c.rotatedAt = c.current, nil, now
 	return spare
 }
 
-// expire records a heartbeat that Redis has answered, and frees the changes that are too old to be
-// replayed. Changes do not age while Redis is unreachable.
-func (c *changes) expire(beat heartbeat) {
+// expire records a heartbeat that Redis has acknowledged, and frees the changes that are too old to
+// be replayed. Changes do not age while Redis is unreachable.
+func (c *changeLog) expire(beat heartbeat) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.heartbeats) == maxHeartbeats {
 		c.heartbeats = slices.Delete(c.heartbeats, 0, 1)
 	}
 	c.heartbeats = append(c.heartbeats, beat)
-	if c.repeated > 0 && beat.sent-c.repeated < remembered.Microseconds() {
+	if c.replayedAt > 0 && beat.sent-c.replayedAt < grantRetention.Microseconds() {
 		return // the replay has written the changes again, so the next failover may lose them too
 	}
-	c.confirmed = beat.sent
-	if beat.sent-c.rotated > remembered.Microseconds() {
+	c.confirmedAt = beat.sent
+	if beat.sent-c.rotatedAt > grantRetention.Microseconds() {
 		c.rotate(beat.sent)
 	}
 	c.older = slices.DeleteFunc(c.older, func(old change) bool {
-		return c.confirmed-old.answered > rememberedLonger.Microseconds()
+		return c.confirmedAt-old.repliedAt > changeRetention.Microseconds()
 	})
 	if len(c.older) == 0 {
 		c.older = nil
 	}
 }
 
-// foundHeartbeat records the last heartbeat of this server that a new primary has, by the time of
-// Redis. The next call of lost omits the changes that precede the heartbeat.
-func (c *changes) foundHeartbeat(clock int64) {
+// foundHeartbeat records the latest heartbeat of this server that a new primary has. clock is the
+// Redis time of that heartbeat. The next call of toReplay omits the changes that precede it.
+func (c *changeLog) foundHeartbeat(clock int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.replicated = 0
+	c.replicatedUntil = 0
 	for _, beat := range c.heartbeats {
 		if beat.clock == clock {
-			c.replicated = beat.sent
+			c.replicatedUntil = beat.sent
 		}
 	}
 }
 
-// lost returns the changes that a Redis with this version counter may lack. Those that have ended holds come first.
-func (c *changes) lost(counter uint64, now int64) []change {
+// toReplay returns the changes that may be missing from a Redis whose version counter is at
+// counter. Changes that end holds come first.
+func (c *changeLog) toReplay(counter uint64, now int64) []change {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.repeated = now
-	since := c.replicated // Redis has a change from after this time, and so all that were answered before it
+	c.replayedAt = now
+	// Redis is known to have a change made after since, so it also has every change that was
+	// acknowledged before then.
+	since := c.replicatedUntil
 	shortened := map[holdfast.Token]int64{}
 	c.each(func(change *change) {
 		if change.kind == granted && change.hold.Version <= counter {
-			since = max(since, change.asked)
+			since = max(since, change.requestedAt)
 		}
 		if change.kind == updated && change.update.shortens {
-			shortened[change.token()] = change.asked
+			shortened[change.token()] = change.requestedAt
 		}
 	})
 	var ends, others []change
 	c.each(func(change *change) {
 		switch {
-		case change.answered < since, change.kind == withdrawn:
-		case change.kind.grants() && c.confirmed-change.answered > remembered.Microseconds():
+		case change.repliedAt < since, change.kind == withdrawn:
+		case change.kind.grants() && c.confirmedAt-change.repliedAt > grantRetention.Microseconds():
 		case change.kind == updated && change.update.number <= counter:
 		case change.kind == revoked:
-			if args := ofNewHolds(*change.revocation, counter); args != nil {
+			if args := newHoldsOnly(*change.revocation, counter); args != nil {
 				others = append(others, changeOfRevocation(args))
 			}
 		case change.kind == ended:
 			ends = append(ends, *change)
-		case (change.kind == extended || change.kind == again) && change.answered < shortened[change.token()]:
+		case (change.kind == extended || change.kind == regranted) && change.repliedAt < shortened[change.token()]:
 			superseded := *change // its TTL must not undo the later, shorter one
 			superseded.hold.Exp = 0
 			others = append(others, superseded)
@@ -207,8 +215,8 @@ func (c *changes) lost(counter uint64, now int64) []change {
 	return append(ends, others...)
 }
 
-// grantedKeys returns the keys of the grants that are remembered.
-func (c *changes) grantedKeys() []string {
+// grantedKeys returns the keys of all grants in the log.
+func (c *changeLog) grantedKeys() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var keys []string
@@ -220,27 +228,27 @@ func (c *changes) grantedKeys() []string {
 	return keys
 }
 
-// forgetGrants forgets the grants of these keys that were answered before the given time.
-func (c *changes) forgetGrants(keys map[string]bool, before int64) {
+// forgetGrants excludes from replay the grants of keys that were acknowledged earlier than before.
+func (c *changeLog) forgetGrants(keys map[string]bool, before int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.each(func(change *change) {
-		if change.kind.grants() && change.answered < before && keys[change.hold.Key] {
+		if change.kind.grants() && change.repliedAt < before && keys[change.hold.Key] {
 			change.kind = withdrawn
 		}
 	})
 }
 
-// withdraw forgets an answer with these holds, since its client did not get it. Of several answers with a hold, it forgets the one by
-// which the hold ends first.
-func (c *changes) withdraw(uid string, tokens []holdfast.Token) {
+// withdraw excludes an undelivered grant of tokens from replay. If the log contains several grants
+// of the same hold, it excludes the one with the earliest deadline.
+func (c *changeLog) withdraw(uid string, tokens []holdfast.Token) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	first := make([]*change, len(tokens))
 	c.each(func(change *change) {
 		if h := &change.hold; change.kind.grants() && h.UID == uid {
 			i := slices.Index(tokens, holdfast.Token{Key: h.Key, Version: h.Version})
-			if i >= 0 && (first[i] == nil || change.until() < first[i].until()) {
+			if i >= 0 && (first[i] == nil || change.deadline() < first[i].deadline()) {
 				first[i] = change
 			}
 		}
@@ -252,9 +260,9 @@ func (c *changes) withdraw(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// delivered reports whether a client has got a grant with new holds of this version through this server. After a failover, Redis may have
-// the grant without its claim.
-func (c *changes) delivered(version string) (found bool) {
+// delivered reports whether this server has delivered a grant whose new holds have the given
+// version. After a failover, Redis may have the grant but not the claim that followed it.
+func (c *changeLog) delivered(version string) (found bool) {
 	n, _ := strconv.ParseUint(version, 10, 64)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -268,72 +276,76 @@ func (c *change) token() holdfast.Token {
 	return holdfast.Token{Key: c.hold.Key, Version: c.hold.Version}
 }
 
-func (c *change) until() int64 { return c.answered + c.hold.Exp.Microseconds() }
+func (c *change) deadline() int64 { return c.repliedAt + c.hold.Exp.Microseconds() }
 
-func (c *changes) each(do func(*change)) {
-	for _, all := range [][]change{c.older, c.before, c.latest} {
+func (c *changeLog) each(do func(*change)) {
+	for _, all := range [][]change{c.older, c.previous, c.current} {
 		for i := range all {
 			do(&all[i])
 		}
 	}
 }
 
-// note adds changes by a script that was sent at `sent`, and was answered just now. It returns false if Redis may have lost them in a
-// failover, and it is too late to repeat them with the others.
-func (s *Store) note(sent time.Time, all ...change) bool {
+// recordChanges logs the changes of a script whose reply has just arrived. sent is when the script
+// was sent. It returns false if the changes have missed a replay, in which case the failover may
+// have lost them.
+func (s *Store) recordChanges(sent time.Time, all ...change) bool {
 	return s.changes.add(s.micros(sent), s.micros(time.Now()), all...)
 }
 
-// remember remembers changes by a script that was sent at `sent`, so that they survive the next failover. The answer to the
-// script may be from the process of Redis that was in charge before, and too late to be repeated with the others. Then remember
-// repeats them now. It returns an error if another owner has got a key.
-func (s *Store) remember(sent time.Time, all ...change) error {
+// recordOrReplay logs the changes of a script so that they survive the next failover. sent is when
+// the script was sent. If the reply may have come from the old primary and has missed the replay,
+// recordOrReplay replays the changes itself. It returns an error with an unknown outcome if that
+// fails, for example because another owner has acquired one of the keys.
+func (s *Store) recordOrReplay(sent time.Time, all ...change) error {
 	ctx := s.window().ctx
 	for i := range all {
-		all[i].asked, all[i].answered = cmp.Or(all[i].asked, s.micros(sent)), s.micros(time.Now())
+		all[i].requestedAt, all[i].repliedAt = cmp.Or(all[i].requestedAt, s.micros(sent)), s.micros(time.Now())
 	}
-	for !s.note(sent, all...) {
+	for !s.recordChanges(sent, all...) {
 		t, err := s.awaitTerm(context.Background(), ctx)
 		if err != nil {
 			return holdfast.Unknown(err)
 		}
-		again := time.Now()
-		answer, err := s.runTerm(context.Background(), t.name, "late", all)
+		resent := time.Now()
+		reply, err := s.runTerm(context.Background(), t.name, "late", all)
 		switch {
 		case err != nil:
 			return holdfast.Unknown(err)
-		case answer.lost > 0: // another client may have seen the change
+		case reply.lost > 0: // another client may have seen the change
 			return holdfast.Unknown(errRestoring)
-		case answer.state == "open":
-			sent = again
-		case !timing.Sleep(ctx, termPause): // this connection leads to another process of Redis
+		case reply.state == "open":
+			sent = resent
+		case !timing.Sleep(ctx, termPause): // this connection is to another Redis process
 			return holdfast.Unknown(errRestoring)
 		}
 	}
 	return nil
 }
 
-// rememberGrant remembers a grant to a request that was first sent to Redis at the time asked. The script that has answered it was sent
-// at `sent`. fresh is the version of the new holds, or 0 if there are none; see claim.lua. After an error, no client gets the grant.
-func (s *Store) rememberGrant(req *holdfast.LockRequest, tokens []holdfast.Token, fresh int64, asked, sent time.Time) error {
+// recordGrant logs a grant with recordOrReplay. requestedAt is when req was first sent to Redis,
+// and sent is when the script that returned the grant was sent. fresh is the version of the new
+// holds, or 0 if there are none; see claim.lua. On error, recordGrant revokes the grant, and the
+// caller must not deliver it.
+func (s *Store) recordGrant(req *holdfast.LockRequest, tokens []holdfast.Token, fresh int64, requestedAt, sent time.Time) error {
 	all := make([]change, len(tokens))
 	for i, token := range tokens {
 		ask := &req.Keys[i]
-		all[i] = change{kind: again, asked: s.micros(asked), hold: holdfast.Hold{
+		all[i] = change{kind: regranted, requestedAt: s.micros(requestedAt), hold: holdfast.Hold{
 			Key: token.Key, UID: req.UID, Mode: ask.Mode, Limit: ask.Limit, Version: token.Version, Exp: req.Exp, Note: req.Note,
 		}}
 		if fresh < 0 || token.Version == uint64(fresh) {
 			all[i].kind = granted
 		}
 	}
-	err := s.remember(sent, all...)
+	err := s.recordOrReplay(sent, all...)
 	if err != nil {
-		_, _ = s.giveUp(req.UID, tokens) // it repeats itself if necessary
+		_, _ = s.revokeGrant(req.UID, tokens) // retries in the background on failure
 	}
 	return err
 }
 
-// changesOf returns a change of this kind for each token.
+// changesOf returns one change of the given kind for each token.
 func changesOf(kind changeKind, uid string, tokens []holdfast.Token, exp time.Duration, note string) []change {
 	all := make([]change, len(tokens))
 	for i, token := range tokens {
@@ -342,21 +354,22 @@ func changesOf(kind changeKind, uid string, tokens []holdfast.Token, exp time.Du
 	return all
 }
 
-// rememberEnds remembers holds that this server has ended. It returns false if Redis may have lost that.
-func (s *Store) rememberEnds(sent time.Time, holds []history.Ended) bool {
+// recordEnds logs that this server has ended holds. It returns false if a failover may have undone
+// that.
+func (s *Store) recordEnds(sent time.Time, holds []history.Ended) bool {
 	var all []change
 	for i := range holds {
 		h := &holds[i]
 		all = append(all, changesOf(ended, h.UID, []holdfast.Token{{Key: h.Key, Version: h.Version}}, 0, "")...)
 	}
-	return s.note(sent, all...)
+	return s.recordChanges(sent, all...)
 }
 
-// rememberRelease remembers that the holds of an unlock have ended, also those that had expired before. It repeats the unlock if
-// Redis may have lost it in a failover.
-func (s *Store) rememberRelease(sent time.Time, req holdfast.UnlockRequest) error {
+// recordRelease logs the end of every hold that req names, including those that had already
+// expired. It retries the unlock if a failover may have undone it.
+func (s *Store) recordRelease(sent time.Time, req holdfast.UnlockRequest) error {
 	req.Returned = nil
-	for !s.note(sent, changesOf(ended, req.UID, req.Tokens, 0, "")...) {
+	for !s.recordChanges(sent, changesOf(ended, req.UID, req.Tokens, 0, "")...) {
 		sent = time.Now()
 		if _, err := s.runUnlock(req); err != nil {
 			return err
@@ -365,9 +378,10 @@ func (s *Store) rememberRelease(sent time.Time, req holdfast.UnlockRequest) erro
 	return nil
 }
 
-// rememberRevocation is rememberEnds for a revocation: Redis decides which holds end.
-func (s *Store) rememberRevocation(sent time.Time, args []string) bool {
-	return s.note(sent, changeOfRevocation(args))
+// recordRevocation logs a call of revoke.lua with args. It returns false if a failover may have
+// undone the revocation.
+func (s *Store) recordRevocation(sent time.Time, args []string) bool {
+	return s.recordChanges(sent, changeOfRevocation(args))
 }
 
 func changeOfRevocation(args []string) change { return change{kind: revoked, revocation: &args} }
@@ -377,12 +391,12 @@ func changeOfRevocation(args []string) change { return change{kind: revoked, rev
 func (s *Store) forgetFlushed(ctx context.Context) error {
 	began := s.micros(time.Now())
 	free := map[string]bool{}
-	for keys := range slices.Chunk(s.changes.grantedKeys(), 10*repeatBatch) {
-		answer, err := s.run(ctx, s.scripts.free, keys...)
+	for keys := range slices.Chunk(s.changes.grantedKeys(), 10*replayBatch) {
+		reply, err := s.run(ctx, s.scripts.free, keys...)
 		if err != nil {
 			return err
 		}
-		for f := (fields{answer}); len(f.rest) > 0; {
+		for f := (fields{reply}); len(f.rest) > 0; {
 			free[f.text()] = true
 		}
 	}

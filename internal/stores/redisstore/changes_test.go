@@ -9,13 +9,13 @@ import (
 )
 
 // addOne adds a change of a key that was asked for and answered at these times, and reports whether it was accepted.
-func (c *changes) addOne(kind changeKind, key string, version uint64, asked, answered int64) bool {
-	return c.add(asked, answered, change{kind: kind, asked: asked, hold: holdfast.Hold{Key: key, Version: version}})
+func (c *changeLog) addOne(kind changeKind, key string, version uint64, asked, answered int64) bool {
+	return c.add(asked, answered, change{kind: kind, requestedAt: asked, hold: holdfast.Hold{Key: key, Version: version}})
 }
 
 // Redis has the grant of b. So it also has all that was answered before b was asked for, but perhaps not the end of a.
 func TestChangesSinceVersion(t *testing.T) {
-	var c changes
+	var c changeLog
 	c.addOne(granted, "old", 1, 10, 20)
 	c.addOne(granted, "a", 2, 30, 40)
 	c.addOne(ended, "a", 2, 45, 55)
@@ -23,7 +23,7 @@ func TestChangesSinceVersion(t *testing.T) {
 	c.addOne(extended, "old", 1, 70, 80)
 	c.addOne(granted, "c", 4, 90, 100)
 	var keys []string
-	for _, change := range c.lost(3, 110) {
+	for _, change := range c.toReplay(3, 110) {
 		keys = append(keys, change.kind.String()+" "+change.hold.Key)
 	}
 	if want := []string{"ended a", "granted b", "extended old", "granted c"}; !slices.Equal(keys, want) {
@@ -38,17 +38,17 @@ func TestChangesSinceVersion(t *testing.T) {
 }
 
 func TestOldChangesAreForgotten(t *testing.T) {
-	var c changes
+	var c changeLog
 	for i := range int64(3) {
-		c.addOne(granted, string(rune('a'+i)), 1, i*2*remembered.Microseconds()+1, i*2*remembered.Microseconds()+1)
+		c.addOne(granted, string(rune('a'+i)), 1, i*2*grantRetention.Microseconds()+1, i*2*grantRetention.Microseconds()+1)
 	}
-	if lost := c.lost(0, 1); len(lost) != 2 || lost[0].hold.Key != "b" {
+	if lost := c.toReplay(0, 1); len(lost) != 2 || lost[0].hold.Key != "b" {
 		t.Errorf("got %+v, want b and c", lost)
 	}
 }
 
 // beatUntil sends a heartbeat each second from one time to another, both in seconds.
-func (c *changes) beatUntil(from, to int64) {
+func (c *changeLog) beatUntil(from, to int64) {
 	for second := from; second <= to; second++ {
 		c.expire(heartbeat{sent: second * 1e6, clock: 1000 + second})
 	}
@@ -70,13 +70,13 @@ func TestEndsAreRememberedLongerThanGrants(t *testing.T) {
 		29: {"ended b", "extended c"},
 		31: nil,
 	} {
-		var c changes
+		var c changeLog
 		c.addOne(granted, "a", 1, 1, 2)
 		c.addOne(ended, "b", 2, 3, 4)
 		c.addOne(extended, "c", 3, 5, 6)
 		c.beatUntil(1, seconds)
 		// The time for which Redis is unreachable does not count.
-		if got := describe(c.lost(0, time.Hour.Microseconds())); !slices.Equal(got, want) {
+		if got := describe(c.toReplay(0, time.Hour.Microseconds())); !slices.Equal(got, want) {
 			t.Errorf("after %d s: got %q, want %q", seconds, got, want)
 		}
 	}
@@ -84,14 +84,14 @@ func TestEndsAreRememberedLongerThanGrants(t *testing.T) {
 
 // On a busy server, an end outlasts the grants that were made at the same time.
 func TestEndsOutlastGrantsUnderLoad(t *testing.T) {
-	var c changes
+	var c changeLog
 	c.addOne(granted, "old", 1, 1, 1)
 	c.addOne(ended, "old", 1, 1, 1)
 	for range maxChanges + maxChanges/4 {
 		c.addOne(granted, "new", 2, 2, 2)
 		c.addOne(ended, "new", 2, 2, 2)
 	}
-	got := describe(c.lost(0, 3))
+	got := describe(c.toReplay(0, 3))
 	if slices.Contains(got, "granted old") || !slices.Contains(got, "ended old") {
 		t.Error("want the end of the old hold to be remembered, and its grant forgotten")
 	}
@@ -99,23 +99,23 @@ func TestEndsOutlastGrantsUnderLoad(t *testing.T) {
 
 // A replay writes the changes again, so a second failover can lose them again.
 func TestReplayedChangesDoNotAgeAtOnce(t *testing.T) {
-	var c changes
+	var c changeLog
 	c.addOne(granted, "a", 1, 1, 2)
-	c.lost(0, 60e6)
+	c.toReplay(0, 60e6)
 	c.beatUntil(61, 65)
-	if got := describe(c.lost(0, 66e6)); !slices.Equal(got, []string{"granted a"}) {
+	if got := describe(c.toReplay(0, 66e6)); !slices.Equal(got, []string{"granted a"}) {
 		t.Errorf("got %q, want the grant", got)
 	}
 }
 
 func TestIdleServerFreesItsChanges(t *testing.T) {
-	var c changes
+	var c changeLog
 	for range 2 * maxChanges {
 		c.addOne(granted, "a", 1, 1, 2)
 		c.addOne(extended, "a", 1, 1, 2)
 	}
 	c.beatUntil(1, 40)
-	if room := cap(c.latest) + cap(c.before) + cap(c.older); room > 0 {
+	if room := cap(c.current) + cap(c.previous) + cap(c.older); room > 0 {
 		t.Errorf("after 40 s there is room for %d changes, want none", room)
 	}
 	if len(c.heartbeats) > maxHeartbeats {
@@ -125,7 +125,7 @@ func TestIdleServerFreesItsChanges(t *testing.T) {
 
 // A Redis that has a heartbeat has all earlier changes, so they are not replayed.
 func TestChangesBeforeReplicatedHeartbeatAreNotReplayed(t *testing.T) {
-	var c changes
+	var c changeLog
 	c.addOne(extended, "before", 1, 1, 2)
 	c.beatUntil(1, 1)
 	c.addOne(extended, "after", 1, 1.5e6, 1.5e6)
@@ -136,7 +136,7 @@ func TestChangesBeforeReplicatedHeartbeatAreNotReplayed(t *testing.T) {
 		1002: nil,
 	} {
 		c.foundHeartbeat(clock)
-		if got := describe(c.lost(0, 3e6)); !slices.Equal(got, want) {
+		if got := describe(c.toReplay(0, 3e6)); !slices.Equal(got, want) {
 			t.Errorf("heartbeat at %d: got %q, want %q", clock, got, want)
 		}
 	}

@@ -140,11 +140,11 @@ func (p *pair) setClock() {
 }
 
 func (p *pair) run(script *script, args ...string) []rueidis.RedisMessage {
-	answer, err := p.redis.run(context.Background(), script, args...)
+	reply, err := p.redis.run(context.Background(), script, args...)
 	if err != nil {
 		p.t.Fatalf("script %v: %v", args, err.(*holdfast.Error).Cause)
 	}
-	return answer
+	return reply
 }
 
 func (p *pair) draw(what string, from int) int { return rapid.IntRange(0, from-1).Draw(p.t, what) }
@@ -295,24 +295,24 @@ func (p *pair) lock() {
 	}
 	before := p.table.Version()
 	out := p.apply(cmd)
-	answer, err := runLock(p.redis, args)
+	reply, err := runLock(p.redis, args)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	want := map[table.Status]string{table.Granted: "granted", table.Queued: "waiting", table.Rejected: "locked", table.Deadlock: "deadlock", table.Limited: "limit"}[out.Status]
-	if len(answer) == 1 && answer[0].IsInt64() && want == "granted" {
-		answer = append(make([]rueidis.RedisMessage, 2), answer...) // the fast path
-	} else if got := status(answer); got != want {
-		p.t.Fatalf("lock %v: %s %v, the table says %s %+v", args, got, answer[1:], want, out)
+	if len(reply) == 1 && reply[0].IsInt64() && want == "granted" {
+		reply = append(make([]rueidis.RedisMessage, 2), reply...) // the fast path
+	} else if got := status(reply); got != want {
+		p.t.Fatalf("lock %v: %s %v, the table says %s %+v", args, got, reply[1:], want, out)
 	}
 	switch out.Status {
 	case table.Granted:
 		for i, token := range out.Tokens {
-			version, _ := answer[2+i].AsInt64()
+			version, _ := reply[2+i].AsInt64()
 			p.match(token.Version, uint64(version))
 		}
 	case table.Queued:
-		position, _ := answer[1].ToString()
+		position, _ := reply[1].ToString()
 		w := p.waiters[out.Position]
 		if w.position == "" {
 			w.position = position
@@ -321,36 +321,36 @@ func (p *pair) lock() {
 		}
 		w.tickets[server] = ticket
 	case table.Rejected:
-		p.compareBlockers(out.Blockers, answer[1:])
+		p.compareBlockers(out.Blockers, reply[1:])
 	case table.Limited:
-		if _, err := p.redis.readGrant(answer, holdfast.LockRequest{}, time.Now(), time.Now()); err.(*holdfast.Error).Message != out.OverLimit {
+		if _, err := p.redis.readGrant(reply, holdfast.LockRequest{}, time.Now(), time.Now()); err.(*holdfast.Error).Message != out.OverLimit {
 			p.t.Fatalf("%v, the table says %s", err, out.OverLimit)
 		}
 	case table.Deadlock:
-		if first, _ := answer[1].ToString(); len(answer) != 1+2*len(out.Cycle) || !slices.Contains(append(cmd.Within, cmd.UID), first) {
-			p.t.Fatalf("a cycle of %v, the table says %v", answer, out.Cycle)
+		if first, _ := reply[1].ToString(); len(reply) != 1+2*len(out.Cycle) || !slices.Contains(append(cmd.Within, cmd.UID), first) {
+			p.t.Fatalf("a cycle of %v, the table says %v", reply, out.Cycle)
 		}
 	}
 	p.compareEvents(out.Events)
 	if out.Status == table.Granted && p.draw("undelivered", 6) == 0 {
-		p.revoke(cmd, out, before, answer)
+		p.revoke(cmd, out, before, reply)
 	}
 }
 
 // revoke revokes an immediate grant to a client that has disconnected.
-func (p *pair) revoke(cmd table.Command, granted *table.Outcome, before uint64, answer []rueidis.RedisMessage) {
+func (p *pair) revoke(cmd table.Command, granted *table.Outcome, before uint64, reply []rueidis.RedisMessage) {
 	fresh := slices.DeleteFunc(slices.Clone(granted.Tokens), func(token holdfast.Token) bool { return token.Version <= before })
 	req := holdfast.LockRequest{UID: cmd.UID, Keys: cmd.Keys}
-	args := revocation(cmd.UID, encodeAsks(req), answer)
-	if status(answer) == "" { // the fast path
-		version, _ := answer[2].AsInt64()
+	args := revocation(cmd.UID, encodeAsks(req), reply)
+	if status(reply) == "" { // the fast path
+		version, _ := reply[2].AsInt64()
 		args = fastRevocation(req.UID, encodeAsks(req), version)
 	}
 	if args[3] == "0" { // no hold is new
 		args = nil
 	}
 	if (args == nil) != (len(fresh) == 0) {
-		p.t.Fatalf("to revoke %v: %v, the table says %v", answer, args, fresh)
+		p.t.Fatalf("to revoke %v: %v, the table says %v", reply, args, fresh)
 	}
 	if args == nil {
 		return
@@ -410,12 +410,12 @@ func (p *pair) batch() {
 		cmds = append(cmds, table.Command{Op: table.Unlock, UID: uid, Tokens: tokens[:1]})
 		args = appendToBatch(args, false, append([]string{uid}, words...))
 	}
-	answer := p.run(p.redis.scripts.batch, args...)
-	if len(answer) != len(cmds)+1 { // the version counter follows
-		p.t.Fatalf("%d answers to %d requests", len(answer), len(cmds))
+	reply := p.run(p.redis.scripts.batch, args...)
+	if len(reply) != len(cmds)+1 { // the version counter follows
+		p.t.Fatalf("%d answers to %d requests", len(reply), len(cmds))
 	}
 	for i, cmd := range cmds {
-		fast, err := readFast(answer[i])
+		fast, err := readFast(reply[i])
 		if err != nil {
 			p.t.Fatal(err)
 		}
@@ -467,14 +467,14 @@ func (p *pair) unlock() {
 	out := p.apply(table.Command{Op: table.Unlock, UID: uid, Tokens: tokens})
 	args = append([]string{uid}, args...)
 	if p.draw("tell", 2) == 0 {
-		args = append(args, tell)
+		args = append(args, argReturnRecords)
 	}
 	message, err := p.redis.runAny(context.Background(), p.redis.scripts.unlock, args)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	var got []holdfast.Token
-	answer, err := message.ToArray()
+	reply, err := message.ToArray()
 	if err != nil { // the fast path
 		fast, err := readFast(message)
 		if err != nil {
@@ -482,14 +482,14 @@ func (p *pair) unlock() {
 		}
 		got = p.fastReleased(uid, tokens[0], fast, out)
 	} else {
-		f := fields{answer}
-		answer = f.list().rest
+		f := fields{reply}
+		reply = f.list().rest
 		p.checkCounter(f.number())
 		for records := f.list(); len(records.rest) > 0; {
 			p.checkRecord(out, uid, out.Tokens[len(out.Tokens)-len(records.rest)].Key, records.text())
 		}
 	}
-	for _, n := range answer {
+	for _, n := range reply {
 		if i, _ := n.AsInt64(); i > 0 {
 			p.returned[owned{uid, tokens[i-1]}] = true
 			got = append(got, tokens[i-1])
@@ -505,8 +505,8 @@ func (p *pair) unlock() {
 
 // fastReleased returns the holds that the fast path of unlock has released, according to its answer. Earlier versions answer 1
 // for a released hold.
-func (p *pair) fastReleased(uid string, token holdfast.Token, answer fastAnswer, out *table.Outcome) []holdfast.Token {
-	switch answer.number {
+func (p *pair) fastReleased(uid string, token holdfast.Token, reply fastReply, out *table.Outcome) []holdfast.Token {
+	switch reply.number {
 	case 0:
 		return nil
 	case 2:
@@ -514,11 +514,11 @@ func (p *pair) fastReleased(uid string, token holdfast.Token, answer fastAnswer,
 		return nil
 	}
 	p.returned[owned{uid, token}] = true
-	if answer.number != 1 {
-		p.checkCounter(answer.number)
+	if reply.number != 1 {
+		p.checkCounter(reply.number)
 	}
-	if answer.record != "" {
-		p.checkRecord(out, uid, token.Key, answer.record)
+	if reply.record != "" {
+		p.checkRecord(out, uid, token.Key, reply.record)
 	}
 	return []holdfast.Token{token}
 }
@@ -604,17 +604,17 @@ func (p *pair) force() {
 		args[2] = strconv.FormatUint(p.versions[newest], 10)
 	}
 	out := p.apply(cmd)
-	answer := p.run(p.redis.scripts.force, args...)
-	ended, err := p.redis.readRecords(answer, func(int) string { return key })
+	reply := p.run(p.redis.scripts.force, args...)
+	ended, err := p.redis.readRecords(reply, func(int) string { return key })
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	for i := range ended {
-		record, _ := answer[1+i].ToString()
+		record, _ := reply[1+i].ToString()
 		p.checkRecord(out, ended[i].UID, key, record)
 	}
 	if len(ended) != len(out.Freed) {
-		p.t.Fatalf("force %s: %v, the table says %v", key, answer, out.Freed)
+		p.t.Fatalf("force %s: %v, the table says %v", key, reply, out.Freed)
 	}
 	p.compareEvents(out.Events)
 }
@@ -666,37 +666,37 @@ func (p *pair) leave() {
 		delete(w.tickets, server)
 	}
 	out := p.apply(cmd)
-	answer := p.run(p.redis.scripts.leave, w.position, server, ticket, why)
+	reply := p.run(p.redis.scripts.leave, w.position, server, ticket, why)
 	switch {
 	case w.grant == nil:
 		want := statusLeft
 		if stays {
 			want = statusStays
 		}
-		if status(answer) != want {
-			p.t.Fatalf("leave %d: got %v, want %s", position, answer, want)
+		if status(reply) != want {
+			p.t.Fatalf("leave %d: got %v, want %s", position, reply, want)
 		}
 		if why != "gone" { // otherwise the answer has no blockers
-			p.compareBlockers(out.Blockers, answer[1:])
+			p.compareBlockers(out.Blockers, reply[1:])
 		}
-	case why == "look" && status(answer) != statusWaiting, why == "gone" && status(answer) != statusGone:
-		p.t.Fatalf("%s at %d: %v", why, position, answer)
+	case why == "look" && status(reply) != statusWaiting, why == "gone" && status(reply) != statusGone:
+		p.t.Fatalf("%s at %d: %v", why, position, reply)
 	}
 	p.compareEvents(out.Events)
 }
 
 func (p *pair) claim() {
 	if _, w, server := p.drawWaiter("claims", func(w *comparedWaiter) bool { return w.grant != nil }); w != nil {
-		answer := p.run(p.redis.scripts.claim, w.position, server, w.tickets[server])
-		if status(answer) == statusShared {
-			answer = p.run(p.redis.scripts.leave, w.position, server, w.tickets[server], "over")
+		reply := p.run(p.redis.scripts.claim, w.position, server, w.tickets[server])
+		if status(reply) == statusShared {
+			reply = p.run(p.redis.scripts.leave, w.position, server, w.tickets[server], "over")
 		}
-		p.compareClaim(w, server, answer)
+		p.compareClaim(w, server, reply)
 	}
 }
 
 // compareClaim compares the answer to a claim with the grant of the table.
-func (p *pair) compareClaim(w *comparedWaiter, server string, answer []rueidis.RedisMessage) {
+func (p *pair) compareClaim(w *comparedWaiter, server string, reply []rueidis.RedisMessage) {
 	delete(w.tickets, server)
 	w.claimed = true
 	if !slices.ContainsFunc(w.grant.Tokens, func(token holdfast.Token) bool {
@@ -704,11 +704,11 @@ func (p *pair) compareClaim(w *comparedWaiter, server string, answer []rueidis.R
 	}) {
 		return // it is not known whether it was released or has expired
 	}
-	if status(answer) != "granted" || len(answer) < 2+len(w.grant.Tokens) {
-		p.t.Fatalf("claim: %v of %v", answer, w.grant)
+	if status(reply) != "granted" || len(reply) < 2+len(w.grant.Tokens) {
+		p.t.Fatalf("claim: %v of %v", reply, w.grant)
 	}
 	for i, token := range w.grant.Tokens {
-		version, _ := answer[2+i].AsInt64()
+		version, _ := reply[2+i].AsInt64()
 		p.match(token.Version, uint64(version))
 	}
 }

@@ -43,16 +43,16 @@ func (p *pair) transact() {
 		return
 	}
 	out := p.apply(cmd)
-	answer := p.run(p.redis.scripts.transact, transactArgs(&t, encodeLimits(cmd.Limits))...)
+	reply := p.run(p.redis.scripts.transact, transactArgs(&t, encodeLimits(cmd.Limits))...)
 	want := map[table.Status]string{table.Granted: "done", table.Done: "done", table.Limited: "limit", table.Rejected: "changed"}[out.Status]
 	if len(out.Blockers) > 0 {
 		want = "queued"
 	}
-	if got := status(answer); got != want {
+	if got := status(reply); got != want {
 		p.t.Fatalf("transaction %+v: %s, the table says %s %+v", t.Changes, got, want, out)
 	}
 	if want == "done" {
-		version, _ := answer[1].AsInt64()
+		version, _ := reply[1].AsInt64()
 		if len(out.Tokens) > 0 {
 			p.match(out.Tokens[0].Version, uint64(version))
 		} else if version != 0 {

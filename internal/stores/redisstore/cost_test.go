@@ -48,9 +48,9 @@ func put(t testing.TB, s *Store, uid, want string, keys ...holdfast.Ask) {
 	if want == statusWaiting || want == "deadlock" {
 		args[3] = "here " + uid + " 1000000000"
 	}
-	answer, err := runLock(s, args)
-	if got := status(answer); err != nil || got != want && (got != "" || want != statusGranted) {
-		t.Fatalf("lock of %s: got %v, %v, want status %q", uid, answer, err, want)
+	reply, err := runLock(s, args)
+	if got := status(reply); err != nil || got != want && (got != "" || want != statusGranted) {
+		t.Fatalf("lock of %s: got %v, %v, want status %q", uid, reply, err, want)
 	}
 }
 
@@ -170,23 +170,23 @@ func TestLongCycleIsNamed(t *testing.T) {
 		}
 	}
 	wait := func(i, before int) rueidis.LuaExec {
-		return rueidis.LuaExec{Keys: s.keys, Args: []string{fmt.Sprint("u", i), "600000", "", fmt.Sprint("here ", i, " 1000000000"), "", "x", name(before), s.answers, "0 0", "0", "9e15"}}
+		return rueidis.LuaExec{Keys: s.keys, Args: []string{fmt.Sprint("u", i), "600000", "", fmt.Sprint("here ", i, " 1000000000"), "", "x", name(before), s.repliesKey, "0 0", "0", "9e15"}}
 	}
 	var waits []rueidis.LuaExec
 	for i := range most - 1 {
 		waits = append(waits, wait(i+1, i))
 	}
 	waits = append(waits, wait(0, most-1))
-	var answer []rueidis.RedisMessage
+	var reply []rueidis.RedisMessage
 	for some := range slices.Chunk(waits, 100) {
 		answers := s.scripts.lock.ExecMulti(t.Context(), s.conn.Client(), some...)
 		var err error
-		if answer, err = answers[len(some)-1].ToArray(); err != nil {
+		if reply, err = answers[len(some)-1].ToArray(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if status(answer) != "deadlock" || len(answer) != 1+2*most {
-		t.Fatalf("got status %q with %d values, want deadlock with %d", status(answer), len(answer), 1+2*most)
+	if status(reply) != "deadlock" || len(reply) != 1+2*most {
+		t.Fatalf("got status %q with %d values, want deadlock with %d", status(reply), len(reply), 1+2*most)
 	}
 }
 

@@ -14,50 +14,56 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// A client may disconnect while Redis grants its request, or while the server claims its grant. Such an undelivered grant is
-// revoked (rule 9), with the arguments for revoke.lua from the answer of the script. Holds stay if the owner has asked for them
-// again since, through any server.
+// A client may disconnect while Redis grants its request, or while the server claims the grant. The
+// undelivered grant is then revoked (rule 9) by revoke.lua, whose arguments are taken from the
+// reply that contained the grant. A hold is kept if its owner has since requested it again through
+// any server.
 //
-// If the ctx of the request has ended with [storeapi.ErrMayReconnect], the client may reconnect. Then its queue position or its
-// grant stays reserved for Options.GracePeriod before it is removed or revoked.
+// If the request's context was canceled with [storeapi.ErrMayReconnect], the client may come back.
+// Its queue position or grant is then reserved for Options.GracePeriod before it is removed or
+// revoked.
 
-// beginWaiting adds to s.waiting, unless the store is closed.
-func (s *Store) beginWaiting() bool {
+// addTask adds one to s.tasks and returns true, unless the store is stopping.
+func (s *Store) addTask() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopping() {
 		return false
 	}
-	s.waiting.Add(1)
+	s.tasks.Add(1)
 	return true
 }
 
-// later calls f after Options.GracePeriod, the time for a client to reconnect, or earlier when the store is closed.
-func (s *Store) later(f func(closed bool)) {
-	if !s.beginWaiting() {
+// afterGracePeriod calls f in the background after Options.GracePeriod. If the store stops before
+// then, f is called immediately, with closed set to true.
+func (s *Store) afterGracePeriod(f func(closed bool)) {
+	if !s.addTask() {
 		f(true)
 		return
 	}
 	go func() {
-		defer s.waiting.Done()
+		defer s.tasks.Done()
 		select {
 		case <-s.after(s.options.GracePeriod):
 			f(false)
-			s.expiresIn(0) // tick at once: after a revoked upgrade, the shared hold may expire before the next heartbeat
+			// Tick now: revoking an upgrade restores a shared hold, which may expire before the
+			// next heartbeat.
+			s.expiresIn(0)
 		case <-s.closing:
 			f(true)
 		}
 	}()
 }
 
-// reserve detaches a request whose client may reconnect. It calls left if the client does not, and the waiter has left the queue.
+// reserve detaches a request whose client may reconnect, and keeps its queue position for the grace
+// period. It calls left if the client does not return and the waiter leaves the queue.
 func (q *waiters) reserve(w *waiter, left func()) {
 	q.mu.Lock()
 	w.requests--
 	switch {
-	case w.ended && w.grant != nil: // claimed just now
+	case w.ended && w.grant != nil: // the grant was claimed concurrently
 		q.mu.Unlock()
-		q.store.later(func(bool) { _, _ = q.store.giveUp(w.uid, w.tokens) })
+		q.store.afterGracePeriod(func(bool) { _, _ = q.store.revokeGrant(w.uid, w.tokens) })
 		return
 	case w.ended || w.requests > 0: // another request waits at this position
 		q.mu.Unlock()
@@ -68,17 +74,17 @@ func (q *waiters) reserve(w *waiter, left func()) {
 	position := w.position
 	q.mu.Unlock()
 	_, err := q.store.run(context.Background(), q.store.scripts.reserve, position, q.store.id, w.ticket)
-	q.store.later(func(closed bool) {
+	q.store.afterGracePeriod(func(closed bool) {
 		if closed {
-			return // the position stays until other servers consider this one dead
+			return // Redis keeps the position until other servers declare this one dead
 		}
 		q.mu.Lock()
 		delete(q.reserved, w.ticket)
 		q.mu.Unlock()
 		if err == nil {
-			var answer []rueidis.RedisMessage
-			answer, err = q.store.run(context.Background(), q.store.scripts.leave, position, q.store.id, "-"+w.ticket, "gone")
-			if status(answer) == statusLeft {
+			var reply []rueidis.RedisMessage
+			reply, err = q.store.run(context.Background(), q.store.scripts.leave, position, q.store.id, "-"+w.ticket, "gone")
+			if status(reply) == statusLeft {
 				left()
 			}
 		}
@@ -88,51 +94,54 @@ func (q *waiters) reserve(w *waiter, left func()) {
 	})
 }
 
-// deliver is readGrant for a client that may have disconnected: its grant is then revoked.
-func (s *Store) deliver(ctx context.Context, answer []rueidis.RedisMessage, req holdfast.LockRequest, sent time.Time) (holdfast.Grant, error) {
+// deliver returns the grant in reply, like readGrant. If ctx is done, the client has disconnected,
+// and deliver revokes the grant instead.
+func (s *Store) deliver(ctx context.Context, reply []rueidis.RedisMessage, req holdfast.LockRequest, sent time.Time) (holdfast.Grant, error) {
 	if ctx.Err() != nil {
-		if args := revocation(req.UID, encodeAsks(req), answer); args != nil {
+		if args := revocation(req.UID, encodeAsks(req), reply); args != nil {
 			return holdfast.Grant{}, s.revokeUndelivered(ctx, args)
 		}
 	}
-	return s.readGrant(answer, req, sent, sent)
+	return s.readGrant(reply, req, sent, sent)
 }
 
-// fastRevocation returns the arguments of revoke.lua for a grant of the fast path.
+// fastRevocation returns the arguments of revoke.lua for a fast-path grant.
 func fastRevocation(uid, asks string, version int64) []string {
 	number := strconv.FormatInt(version, 10)
 	return []string{uid, asks, number, number}
 }
 
-// revocation returns the arguments of revoke.lua for the grant in an answer; nil if there is none.
-func revocation(uid, asks string, answer []rueidis.RedisMessage) []string {
-	if len(answer) == 1 && answer[0].IsInt64() {
-		version, _ := answer[0].AsInt64()
+// revocation returns the arguments of revoke.lua for the grant in reply, or nil if reply is not a
+// grant.
+func revocation(uid, asks string, reply []rueidis.RedisMessage) []string {
+	if len(reply) == 1 && reply[0].IsInt64() {
+		version, _ := reply[0].AsInt64()
 		return fastRevocation(uid, asks, version)
 	}
 	n := 2 + (strings.Count(asks, "\x00")+1)/2
-	if status(answer) != statusGranted || len(answer) <= n {
+	if status(reply) != statusGranted || len(reply) <= n {
 		return nil
 	}
 	versions := make([]string, 0, n)
-	for f := (fields{answer[2:n]}); len(f.rest) > 0; {
+	for f := (fields{reply[2:n]}); len(f.rest) > 0; {
 		versions = append(versions, strconv.FormatInt(f.number(), 10))
 	}
 	args := []string{uid, asks, strings.Join(versions, " ")}
-	for f := (fields{answer[n:]}); len(f.rest) > 0; {
+	for f := (fields{reply[n:]}); len(f.rest) > 0; {
 		args = append(args, f.text())
 	}
 	return args
 }
 
-// uncounted replaces the version of new holds in an answer of claim, if other servers also deliver the grant, and Redis does not
-// count the answers.
+// uncounted takes the place of the new holds' version in a reply of claim.lua when other servers
+// also deliver the grant and Redis does not count the deliveries.
 const uncounted = "-1"
 
-// setGrant keeps the answer to the claim sent at `sent`, for the given number of clients. The caller must hold q.mu.
-func (q *waiters) setGrant(w *waiter, answer []rueidis.RedisMessage, sent time.Time, clients int) {
-	w.grant, w.claimed = answer, sent
-	args := revocation(w.uid, w.asks, answer)
+// setGrant stores a claimed grant in w. sent is when the claim was sent, and clients is the number
+// of requests that will receive the grant. The caller must hold q.mu.
+func (q *waiters) setGrant(w *waiter, reply []rueidis.RedisMessage, sent time.Time, clients int) {
+	w.grant, w.claimedAt = reply, sent
+	args := revocation(w.uid, w.asks, reply)
 	if args == nil {
 		return // readGrant reports the error
 	}
@@ -142,36 +151,39 @@ func (q *waiters) setGrant(w *waiter, answer []rueidis.RedisMessage, sent time.T
 		version, _ := strconv.ParseUint(text, 10, 64)
 		w.tokens[i] = holdfast.Token{Key: words[2*i+1], Version: version}
 	}
-	known := answeredGrant{spare: clients - 1, uncounted: args[3] == uncounted}
+	info := grantInfo{spare: clients - 1, uncounted: args[3] == uncounted}
 	if len(args) > 4 {
-		known.upgrade = args
+		info.upgrade = args
 	}
-	if known.spare > 0 || known.uncounted || known.upgrade != nil {
-		q.store.answered.add(w.uid, w.tokens, known)
+	if info.spare > 0 || info.uncounted || info.upgrade != nil {
+		q.store.grantInfos.add(w.uid, w.tokens, info)
 	}
 }
 
-// giveUpLater gives up the grant of a waiter for a client that has got another answer. Only lockWaiting may call it.
-func (q *waiters) giveUpLater(w *waiter) {
-	q.store.waiting.Go(func() { _, _ = q.store.giveUp(w.uid, w.tokens) })
+// revokeInBackground revokes the grant of w on behalf of a request that returns a different result.
+// It may be called only within lockWaiting, whose entry in Store.tasks keeps Close waiting.
+func (q *waiters) revokeInBackground(w *waiter) {
+	q.store.tasks.Go(func() { _, _ = q.store.revokeGrant(w.uid, w.tokens) })
 }
 
-// revokeUndelivered revokes a grant after its client has disconnected, and returns the error for the client.
+// revokeUndelivered revokes a grant whose client has disconnected, and returns the error with which
+// the request fails. args are the arguments of revoke.lua.
 func (s *Store) revokeUndelivered(ctx context.Context, args []string) error {
 	if context.Cause(ctx) == storeapi.ErrMayReconnect {
-		s.later(func(bool) { _, _ = s.revoke(args) })
+		s.afterGracePeriod(func(bool) { _, _ = s.revoke(args) })
 		return storeapi.ErrMayReconnect
 	}
 	if left, err := s.revoke(args); err != nil || left == storeapi.RevokeUnknown {
 		return holdfast.Unknown(context.Cause(ctx))
 	}
-	return whyEnded(ctx)
+	return cancellationError(ctx)
 }
 
-// whyEnded returns the error for a request that has left the queue because its ctx has ended. If this server has ended the ctx,
-// the client is still connected, and relies on the answer. But Redis may have reserved the position, or its grant, if this server
-// counted as dead a moment ago.
-func whyEnded(ctx context.Context) error {
+// cancellationError returns the error for a request that left the queue because ctx is done. If the
+// server itself canceled ctx, the client is still connected and relies on the error. The outcome is
+// then reported as unknown, because Redis may have reserved the position or its grant if this
+// server was recently declared dead.
+func cancellationError(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	if holdfast.ErrorCode(cause) == holdfast.CodeUnavailable {
 		return holdfast.Unknown(cause)
@@ -179,31 +191,31 @@ func whyEnded(ctx context.Context) error {
 	return cause
 }
 
-// revoke revokes a grant for an answer that was not delivered. If Redis does not answer, revoke continues in the background, and
-// returns an error with an unknown outcome. The script can be repeated: it ends only the versions that it names, and only if no
-// other answer delivers them.
+// revoke runs revoke.lua with args to revoke an undelivered grant. If Redis does not reply, revoke
+// returns an error with an unknown outcome and retries in the background. The script is idempotent:
+// it ends only the versions that args name, and only if no other response delivers them.
 func (s *Store) revoke(args []string) (storeapi.RevokeResult, error) {
-	args = append(slices.Clone(args), rand.Text()) // identifies the answer
+	args = append(slices.Clone(args), rand.Text()) // lets Redis recognize a retry
 	sent := time.Now()
-	answer, err := s.run(context.Background(), s.scripts.revoke, args...)
-	if err != nil || !s.rememberRevocation(sent, args) {
-		s.revokeAgain(args)
+	reply, err := s.run(context.Background(), s.scripts.revoke, args...)
+	if err != nil || !s.recordRevocation(sent, args) {
+		s.retryRevoke(args)
 	}
 	if err != nil {
 		return storeapi.RevokeUnknown, holdfast.Unknown(err)
 	}
-	if status(answer) != "certain" {
+	if status(reply) != "certain" {
 		return storeapi.RevokeUnknown, nil
 	}
-	return storeapi.StillHeld, nil // or nothing was left
+	return storeapi.StillHeld, nil // also returned if no hold remains
 }
 
-// revokeAgain repeats a revocation that Redis may lack.
-func (s *Store) revokeAgain(args []string) {
-	s.followUp(func() error {
+// retryRevoke retries, in the background, a revocation that Redis may have missed or lost.
+func (s *Store) retryRevoke(args []string) {
+	s.retryInBackground(func() error {
 		sent := time.Now()
 		_, err := s.run(context.Background(), s.scripts.revoke, args...)
-		if err == nil && !s.rememberRevocation(sent, args) {
+		if err == nil && !s.recordRevocation(sent, args) {
 			return errRestoring
 		}
 		return err

@@ -118,11 +118,11 @@ func TestDisconnectDuringClaimRevokesUpgradeOnly(t *testing.T) {
 // upgradeUndelivered upgrades the shared hold of b on x for an hour, and returns the arguments that revoke the upgrade.
 func upgradeUndelivered(t *testing.T, s *Store) (revocationArgs []string) {
 	t.Helper()
-	answer, err := runLock(s, []string{"b", millis(time.Hour), "", "", "", "x", "x"})
-	if err != nil || status(answer) != statusGranted {
-		t.Fatalf("upgrade: got %v, %v, want a grant", answer, err)
+	reply, err := runLock(s, []string{"b", millis(time.Hour), "", "", "", "x", "x"})
+	if err != nil || status(reply) != statusGranted {
+		t.Fatalf("upgrade: got %v, %v, want a grant", reply, err)
 	}
-	return revocation("b", "x\x00x", answer)
+	return revocation("b", "x\x00x", reply)
 }
 
 // The shared hold does not keep the time to live of the upgrade. If others wait for its end, all servers with
@@ -166,7 +166,7 @@ func TestServerKnowsExpiryAfterReservedUpgrade(t *testing.T) {
 	if err := s.revokeUndelivered(ctx, args); err != storeapi.ErrMayReconnect {
 		t.Errorf("got %v, want %v", err, storeapi.ErrMayReconnect)
 	}
-	s.waiting.Wait()
+	s.tasks.Wait()
 	if next := s.untilExpiry(); next > time.Second {
 		t.Errorf("the server checks for expired holds in %v, want at once", next)
 	}
@@ -180,12 +180,12 @@ func TestRevokedUpgradeLeavesNoHoldWithoutOwner(t *testing.T) {
 	s := bare(t, server, "here")
 	lockShared := func() (token holdfast.Token, revocationArgs []string) {
 		t.Helper()
-		answer, err := runLock(s, []string{"b", "60000", "", "", "", "0", "x"})
-		if err != nil || status(answer) != statusGranted {
-			t.Fatalf("shared lock: got %v, %v, want a grant", answer, err)
+		reply, err := runLock(s, []string{"b", "60000", "", "", "", "0", "x"})
+		if err != nil || status(reply) != statusGranted {
+			t.Fatalf("shared lock: got %v, %v, want a grant", reply, err)
 		}
-		version, _ := answer[2].AsInt64()
-		return holdfast.Token{Key: "x", Version: uint64(version)}, revocation("b", "0\x00x", answer)
+		version, _ := reply[2].AsInt64()
+		return holdfast.Token{Key: "x", Version: uint64(version)}, revocation("b", "0\x00x", reply)
 	}
 	revoke := func(s *Store, args []string) {
 		t.Helper()

@@ -1,60 +1,72 @@
 /*
-Package redisstore is the lock service over a Redis, which any number of servers can share. All state
-is in Redis; a server keeps only the waiting requests of its own clients.
+Package redisstore implements the lock service on top of Redis. Any number of servers can share one
+Redis. All lock state is in Redis; a server keeps only the waiting requests of its own clients.
 
 # Scripts
 
-Each operation is one Lua script, so that it is atomic. Each script is a concatenation of files in
-lua/; scripts.go has the list. head.lua lists what is stored. The files
-follow internal/locks/table: keys.lua has holds and keys, queue.lua the queues, rules.lua rules 1 to 4,
-deadlock.lua rule 8, settle.lua the grants that a change makes possible, limits.lua and
-lock_limits.lua the limits. A test runs the same random commands in the scripts and in the table, and
-compares all results.
+Each operation is a single Lua script, which makes it atomic. A script is a concatenation of files
+from lua/, as listed in scripts.go, and head.lua documents the stored data. The files mirror
+internal/locks/table:
 
-While Redis runs a script, all other commands wait. So the work of a script must not grow with the
-number of locks.
+  - keys.lua: holds and keys
+  - queue.lua: the wait queues
+  - rules.lua: rules 1 to 4
+  - deadlock.lua: rule 8
+  - settle.lua: granting the requests that a change has unblocked
+  - limits.lua and lock_limits.lua: the limits
 
-lock and unlock have a fast path (lock_fast.lua, unlock_fast.lua) for a key that no other owner holds
-or waits for. When many requests arrive at once, the server sends them together, in one script
-(batch.go).
+A test runs the same random commands against the scripts and the table, and compares all results.
+
+Redis blocks all other commands while it runs a script, so the work of one script call must not grow
+with the number of locks.
+
+The lock and unlock scripts have a fast path (lock_fast.lua, unlock_fast.lua) for a key that no
+other owner holds or waits for. Under load, the server batches fast-path requests into one script
+call (batch.go).
 
 # Waiting requests
 
-A request that waits has a queue position in Redis. Each server at which its client waits is responsible for
-that position, under a ticket: the server's own number for the request. When the request is granted,
-the script publishes the ticket on the channel of each of these servers. A server claims the
-grant before it answers its client. A grant that is not claimed is revoked when the client has
-disconnected or the server counts as dead, and so is a grant whose client disconnected during the claim;
-but holds that the owner has asked for again stay.
+A waiting request has a queue position in Redis. Each server at which the client waits registers for
+that position with a ticket, which is the server's own ID for the request. When the request is
+granted, the script publishes each ticket on its server's wake-up channel. A server must claim the
+grant before it responds to the client.
 
-Messages can be lost. So each server compares its requests with its queue positions in Redis every few
-seconds, and after each new subscription (reconcile.go).
+An unclaimed grant is revoked when its client disconnects or its server is declared dead. A grant is
+also revoked if the client disconnects during the claim. Revocation never ends a hold that the owner
+has requested again.
 
-# Scripts without an answer
+Pub/sub messages can be lost, so each server compares its waiters with its queue positions in Redis
+every few seconds and after each new subscription (reconcile.go).
 
-A script may wait in Redis or in the network for longer than its server waits for the answer. So each script that changes
-holds may run only in a window of time, by the clock of Redis (callwindow.go). The server reports an unknown outcome only when the
-window has closed, so the script for the next request of the same owner also runs later. The script may have run all the same. Then
-the server finishes the work when Redis answers again: it revokes the grant, or repeats the unlock (followup.go).
+# Lost replies
 
-A server that dies after Redis has granted a request, but before it has sent the answer to the client, leaves the hold until it
-expires. Redis cannot distinguish this from an answer that was sent, and another server must not end a hold that its
-owner may know of. Claiming the grant first, as after a wait, would only move the problem, and take another round trip.
+A script can be delayed in Redis or in the network for longer than the server waits for its reply.
+Each script that changes holds therefore takes effect only within a window of Redis time
+(callwindow.go). The server reports an unknown outcome only after the window has closed, so the
+script cannot overtake the owner's next request. The script may still have run within its window.
+When Redis is reachable again, the server cleans up by revoking the grant (replyslot.go) or retrying
+the unlock (retry.go).
 
-# After a failover
+If a server dies after Redis has granted a request but before it has responded to the client, the
+hold remains until it expires. Redis cannot tell whether the response was sent, and other servers
+must not end a hold that its owner may know about. Claiming every grant, as is done after a wait,
+would cost another round trip and only move the problem.
 
-A replica may lack the last changes when it becomes the primary. So each server remembers its own changes for some seconds
-(changes.go), and repeats them before any server runs another script (restore.go). Until then, Redis knows no other script: the text of
-each names the process of Redis for which it was loaded (term.go).
+# Failover
+
+A replica may lack the most recent changes when it is promoted. Each server therefore logs its own
+changes for some seconds (changes.go), and replays them before any server runs another script
+(restore.go). Other scripts cannot run earlier, because the text of each script names the Redis
+process for which it was loaded (term.go).
 
 The servers replay their changes in any order. Versions order the grants, and a number from the same
 counter orders the transactions that change a value or a TTL (lua/term.lua).
 
 # Time
 
-Holds expire by a lease clock in Redis. It follows the clock of the machine but does not jump when a
-failover changes the machine (lua/lease.lua). Each script ends the expired holds of the keys that it
-touches. In addition, each server looks for expired holds once a second and when the next hold
-expires, as far as it knows (maintain.go). Any number of servers may do so.
+Holds expire according to a lease clock in Redis. It follows the system clock of the Redis host, but
+does not jump when a failover changes the host (lua/lease.lua). Each script ends the expired holds
+of the keys that it touches. In addition, every server sweeps expired holds once a second, and at
+the earliest expiry that it knows of (maintain.go). Concurrent sweeps are safe.
 */
 package redisstore

@@ -15,44 +15,46 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// tell asks the scripts unlock and batch for the records of the holds that they release. A server needs them only for the
-// history, and only for holds that were granted by another server, or before a restart.
-const tell = "tell"
+// argReturnRecords is the optional argument that makes the unlock and batch scripts return the
+// records of the holds that they release. The history needs a record only if the hold was granted
+// by another server or before this one started.
+const argReturnRecords = "tell"
 
-// fastAnswer is the answer of a fast path: see lock_fast.lua and unlock_fast.lua.
-type fastAnswer struct {
-	number int64  // the version of a new hold, the version counter after a release, or one of the numbers below
-	record string // of the released hold, if the server has asked for it
+// fastReply is the reply of lock_fast.lua or unlock_fast.lua.
+type fastReply struct {
+	number int64  // a new hold's version, the version counter after a release, or a code below
+	record string // the released hold, if requested with argReturnRecords
 }
 
-// Smaller numbers than firstCounter are no versions.
+// Numbers below firstCounter are status codes, not versions.
 const (
-	fastNotApplied = -1 // nothing was done, since the fast path does not apply
-	fastNotHeld    = 0  // there is no hold with this token
-	fastReleased   = 1  // the hold was released; only lua/batch.lua answers so, in place of the version counter
-	fastReturned   = 2  // the hold was released before
-	firstCounter   = 3
+	fastNotApplied      = -1 // the fast path does not apply, and nothing was changed
+	fastNotHeld         = 0  // no hold matches the token
+	fastReleased        = 1  // released; lua/batch.lua returns this instead of the version counter
+	fastAlreadyReleased = 2  // the hold had already been released
+	firstCounter        = 3
 )
 
-func readFast(message rueidis.RedisMessage) (answer fastAnswer, err error) {
+func readFast(message rueidis.RedisMessage) (reply fastReply, err error) {
 	if message.IsInt64() {
-		answer.number, err = message.AsInt64()
-		return answer, err
+		reply.number, err = message.AsInt64()
+		return reply, err
 	}
 	text, err := message.ToString()
 	if err != nil {
-		return answer, err
+		return reply, err
 	}
 	counter, record, _ := strings.Cut(text, " ")
-	answer.record = record
-	answer.number, err = strconv.ParseInt(counter, 10, 64)
-	return answer, err
+	reply.record = record
+	reply.number, err = strconv.ParseInt(counter, 10, 64)
+	return reply, err
 }
 
-// holdSize is the size of the numbers of a hold: see HOLD in lua/head.lua.
+// holdSize is the size in bytes of the numeric fields of a hold record; see HOLD in lua/head.lua.
 const holdSize = 3*8 + 2*4 + 1
 
-// readRecord reads a hold in the form of k:KEY: see inlineHold in lua/keys.lua. now is the time of Redis in ms.
+// readRecord decodes a hold record as it is stored under k:KEY (see inlineHold in lua/keys.lua),
+// and reports whether it is well-formed. now is the Redis time in ms.
 func readRecord(key, record string, now int64) (*table.Past, bool) {
 	record, isHold := strings.CutPrefix(record, "!")
 	if !isHold || len(record) < holdSize {
@@ -68,15 +70,18 @@ func readRecord(key, record string, now int64) (*table.Past, bool) {
 	if numbers[32]%2 == 1 {
 		p.Mode = holdfast.Shared
 	}
-	// Redis keeps the beginning of the shared hold from before an upgrade. The upgrade began with its version, which is a time.
+	// For an upgraded hold, Redis keeps the start time of the shared hold. The version is a
+	// timestamp, so it tells when the upgrade happened.
 	p.Since = max(p.Since, int64(p.Version/1000))
-	if p.Since > now { // versions are ahead of the clock, and so is the time of the grant
-		p.Since, p.TwoClocks = min(now, float(8)/1000-p.Exp.Milliseconds()), true // the time of the last extension
+	// If versions are ahead of the clock, the start time is too. Use the last renewal instead.
+	if p.Since > now {
+		p.Since, p.TwoClocks = min(now, float(8)/1000-p.Exp.Milliseconds()), true
 	}
 	return p, complete
 }
 
-// endedHold returns what is known of a hold that has ended. record is "" if Redis was not asked.
+// endedHold returns the history entry for a hold that has ended. record is empty if it was not
+// requested from Redis.
 func endedHold(uid string, token holdfast.Token, counter uint64, record string, now int64) history.Ended {
 	hold, _ := readRecord(token.Key, record, now)
 	return history.Ended{Released: holdfast.Released{Key: token.Key, UID: uid, Version: token.Version}, Counter: counter, Hold: hold}
@@ -86,27 +91,28 @@ func endedAs(hold *table.Past, counter uint64) history.Ended {
 	return history.Ended{Released: holdfast.Released{Key: hold.Key, UID: hold.UID, Version: hold.Version}, Counter: counter, Hold: hold}
 }
 
-// readRecords reads the answer of a script that has ended holds: the version counter, and a record of each hold. keyOf returns
-// the key of a record.
-func (s *Store) readRecords(answer []rueidis.RedisMessage, keyOf func(i int) string) ([]history.Ended, error) {
-	if len(answer) == 0 {
-		return nil, answerError(answer)
+// readRecords decodes the reply of a script that ended holds: the version counter, followed by one
+// record per hold. keyOf returns the key of the ith record.
+func (s *Store) readRecords(reply []rueidis.RedisMessage, keyOf func(i int) string) ([]history.Ended, error) {
+	if len(reply) == 0 {
+		return nil, unexpectedReply(reply)
 	}
-	f := fields{answer}
+	f := fields{reply}
 	counter, now := uint64(f.number()), s.redisTime()
 	ended := make([]history.Ended, len(f.rest))
 	for i := range ended {
 		hold, ok := readRecord(keyOf(i), f.text(), now)
 		if !ok {
-			return nil, answerError(answer)
+			return nil, unexpectedReply(reply)
 		}
 		ended[i] = endedAs(hold, counter)
 	}
 	return ended, nil
 }
 
-// followEnds adds holds to the history that have ended without a call to this server. Redis publishes the ends to all servers:
-// see ending in lua/head.lua. Scripts up to 7561f031 do not. It calls subscribed when it misses none from then on.
+// followEnds adds to the history the holds that end without a call to this server, until ctx is
+// done. Redis publishes these ends to all servers (see ending in lua/head.lua), unless the script
+// is from commit 7561f031 or earlier. followEnds calls subscribed once the subscription is active.
 func (s *Store) followEnds(ctx context.Context, subscribed func()) {
 	if !s.past.Enabled() {
 		subscribed()
@@ -130,7 +136,7 @@ func (s *Store) receiveEnded(message string) {
 		}
 		if end == holdfast.EndExpired || end == holdfast.EndUpgraded {
 			s.past.Ended([]history.Ended{endedAs(hold, counter)}, end, reason, "")
-		} else { // the server that has released the hold has recorded it
+		} else { // the server that released the hold has already recorded it
 			s.past.EndedElsewhere(endedAs(hold, counter), end, reason)
 		}
 	}

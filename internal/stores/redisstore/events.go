@@ -13,20 +13,21 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// watchers is the part of the store that follows events. Redis sends events only while a server has watchers, or had some
-// recently.
+// watchers is the state of the subscription to lock events. Redis publishes events only while some
+// server has watchers, or had them recently.
 type watchers struct {
 	mu         sync.Mutex
 	count      int       // the current number of watchers
 	last       time.Time // when the last watcher left
 	stop       context.CancelFunc
-	subscribed chan struct{} // closed when the feed follows Redis; nil while there is no subscription
+	subscribed chan struct{} // closed once the feed is in sync with Redis; nil while unsubscribed
 	done       sync.WaitGroup
 
-	synced bool   // the IDs of the feed are those of Redis
-	floor  uint64 // the lowest possible ID of the next event: earlier events had lower IDs
+	synced bool   // the feed uses the event IDs of Redis
+	floor  uint64 // lower bound on the ID of the next event
 }
 
+// Watch implements [storeapi.Store].
 func (s *Store) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2[holdfast.Event, error], error) {
 	req, err := req.Normal()
 	if err := cmp.Or(err, s.checkOpen(ctx)); err != nil {
@@ -52,7 +53,8 @@ func (s *Store) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2
 	}, nil
 }
 
-// addWatcher subscribes to events if necessary, and returns when the feed follows Redis.
+// addWatcher registers a watcher, subscribes to events if necessary, and waits until the feed is in
+// sync with Redis.
 func (s *Store) addWatcher(ctx context.Context) error {
 	w := &s.watch
 	w.mu.Lock()
@@ -67,7 +69,7 @@ func (s *Store) addWatcher(ctx context.Context) error {
 		w.done.Go(func() {
 			s.conn.Subscribe(run, s.keys[1], func() {
 				w.mu.Lock()
-				s.raiseFloor() // before the feed continues from another ID
+				s.raiseFloor() // must precede Interrupt, after which the feed may resume at another ID
 				w.mu.Unlock()
 				s.feed.Interrupt()
 				w.done.Go(func() { s.resumeFeed(run) })
@@ -95,8 +97,8 @@ func (s *Store) addWatcher(ctx context.Context) error {
 	return err
 }
 
-// startNow waits until the feed has all events up to this moment, since events from before the call may still be in flight. The
-// watcher begins after them, unless it asks for earlier events.
+// startNow waits until the feed has caught up with Redis, because earlier events may still be in
+// flight. Unless req.After is already set, it returns req adjusted to start after those events.
 func (s *Store) startNow(ctx context.Context, req holdfast.WatchRequest) (holdfast.WatchRequest, error) {
 	now, err := s.tick(ctx, "0")
 	if err != nil {
@@ -112,10 +114,10 @@ func (s *Store) startNow(ctx context.Context, req holdfast.WatchRequest) (holdfa
 	return req, nil
 }
 
-// resumePause is the pause after a failed attempt to resume the feed.
+// resumePause is the delay before retrying a failed attempt to resume the feed.
 const resumePause = 100 * time.Millisecond
 
-// resumeFeed lets the feed continue from the last event of Redis, after a new subscription.
+// resumeFeed resumes the feed after the latest event in Redis. It runs after each new subscription.
 func (s *Store) resumeFeed(ctx context.Context) {
 	for ctx.Err() == nil {
 		if now, err := s.tick(ctx, "0"); err == nil {
@@ -124,7 +126,7 @@ func (s *Store) resumeFeed(ctx context.Context) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			if ctx.Err() != nil {
-				return // there are no watchers any more, or there is a newer subscription
+				return // the subscription has been canceled or replaced
 			}
 			w.synced = true
 			select {
@@ -145,8 +147,8 @@ func (s *Store) removeWatcher() {
 	s.watch.last = time.Now()
 }
 
-// eventSettings returns the arguments WATCHERS and FLOOR of tick.lua. It ends the subscription if there was no watcher for
-// eventsLinger.
+// eventSettings returns the WATCHERS and FLOOR arguments of tick.lua. It also cancels the
+// subscription if there has been no watcher for eventsLinger.
 func (s *Store) eventSettings() (linger string, floor uint64) {
 	w := &s.watch
 	w.mu.Lock()
@@ -163,15 +165,15 @@ func (s *Store) eventSettings() (linger string, floor uint64) {
 	return millis(10 * heartbeatPeriod), w.floor
 }
 
-// raiseFloor makes sure that no later event reuses an ID that watchers of this server have seen. The caller must hold the mu of
-// watch.
+// raiseFloor ensures that no later event reuses an ID that this server's watchers have seen. The
+// caller must hold s.watch.mu.
 func (s *Store) raiseFloor() {
 	if w := &s.watch; w.synced {
 		w.floor = max(w.floor, s.feed.NextID())
 	}
 }
 
-// stopEvents ends the subscription for good.
+// stopEvents cancels the subscription and waits for its goroutines to exit.
 func (s *Store) stopEvents() {
 	s.watch.mu.Lock()
 	if s.watch.subscribed != nil {
@@ -181,7 +183,8 @@ func (s *Store) stopEvents() {
 	s.watch.done.Wait()
 }
 
-// nextField reads a text with its length and a colon before it, and removes it from the message.
+// nextField removes a field of the form LENGTH:TEXT from the front of message and returns TEXT. If
+// the field is malformed, it discards the rest of message.
 func nextField(message *string) string {
 	length, behind, _ := strings.Cut(*message, ":")
 	n, err := strconv.Atoi(length)
@@ -193,8 +196,8 @@ func nextField(message *string) string {
 	return behind[:n]
 }
 
-// parseEvents reads a message from finish in keys.lua: the ID of the first event, a space, and nine fields for each event, each
-// as its length, a colon and the text.
+// parseEvents parses a message published by finish in keys.lua. The message consists of the ID of
+// the first event, a space, and nine LENGTH:TEXT fields per event.
 func parseEvents(message string) (first uint64, events []holdfast.Event) {
 	id, rest, _ := strings.Cut(message, " ")
 	first, err := strconv.ParseUint(id, 10, 64)

@@ -83,9 +83,9 @@ func TestPlainURLFindsNewPrimary(t *testing.T) {
 		return s.Ready(t.Context()) == nil
 	})
 	held := lock(t, s, "a", "y", time.Minute)
-	answer := startWaiting(t, s, "b", "y")
+	reply := startWaiting(t, s, "b", "y")
 	unlock(t, s, "a", held)
-	wantGrant(t, "b is granted", answer) // the subscription has also moved
+	wantGrant(t, "b is granted", reply) // the subscription has also moved
 }
 
 // A call has its whole timeout, and a late answer does not break the connection that other calls use.

@@ -167,7 +167,7 @@ func (f *failovers) replaceServer() {
 	f.mu.Unlock()
 	old.calls.Wait()
 	redistest.Eventually(f.t, "the server has revoked what no client got", func() bool {
-		return !old.followUps.any()
+		return !old.retries.any()
 	})
 	old.Close()
 	redistest.Eventually(f.t, "a server that has just started is ready", func() bool { return next.Ready(f.t.Context()) == nil })

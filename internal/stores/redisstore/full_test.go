@@ -48,10 +48,10 @@ func TestFullRedisRefusesNewHolds(t *testing.T) {
 					t.Errorf("%s: got %v, want a refusal because of maxmemory", what, refused)
 				}
 			}
-			answer := must(t, s, s.scripts.batch, "", "l", "b", "k", "60000", "", "l", "b", "l", "60000", "")
-			for _, a := range answer[:2] {
+			reply := must(t, s, s.scripts.batch, "", "l", "b", "k", "60000", "", "l", "b", "l", "60000", "")
+			for _, a := range reply[:2] {
 				if n, err := a.AsInt64(); err != nil || n != -1 {
-					t.Errorf("a batch: got %v, want that it grants nothing", answer)
+					t.Errorf("a batch: got %v, want that it grants nothing", reply)
 				}
 			}
 

@@ -71,7 +71,7 @@ func runLock(s *Store, args []string) ([]rueidis.RedisMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	return lockAnswer(message)
+	return lockReply(message)
 }
 
 func lock(t testing.TB, s *Store, uid, key string, exp time.Duration) holdfast.Token {
@@ -86,13 +86,13 @@ func lock(t testing.TB, s *Store, uid, key string, exp time.Duration) holdfast.T
 // startWaiting starts a request that has to wait, and returns the channel for its answer.
 func startWaiting(t testing.TB, s *Store, uid, key string) <-chan error {
 	t.Helper()
-	answer := make(chan error, 1)
+	reply := make(chan error, 1)
 	go func() {
 		_, err := s.Lock(t.Context(), holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(key), Exp: time.Minute, Wait: time.Minute})
-		answer <- err
+		reply <- err
 	}()
 	redistest.Eventually(t, uid+" waits", func() bool { return isQueued(t, s, uid, key) && s.hasPosition(uid) })
-	return answer
+	return reply
 }
 
 // hasPosition reports whether the store has a queue position of this owner.
@@ -129,10 +129,10 @@ func unlock(t testing.TB, s *Store, uid string, token holdfast.Token) {
 }
 
 // wantGrant waits for the answer to a request.
-func wantGrant(t testing.TB, what string, answer <-chan error) {
+func wantGrant(t testing.TB, what string, reply <-chan error) {
 	t.Helper()
 	select {
-	case err := <-answer:
+	case err := <-reply:
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}

@@ -11,11 +11,13 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Redis has no history, since it would have to write more for each lock. So each server remembers the locks that its own clients
-// have taken and released, until it stops. It shows the current holds of all servers.
+// The history is not stored in Redis, because that would add writes to every lock. Instead, each
+// server keeps in memory the locks that its own clients have acquired and released. Current holds
+// are read from Redis, so they include those of all servers.
 
-// rememberLock adds the outcome of a request to the history. queued is zero if the request was never queued, or still is.
-func (s *Store) rememberLock(req *holdfast.LockRequest, grant holdfast.Grant, err error, asked, queued time.Time) {
+// addToHistory records the outcome of a lock request. queued is when the request joined the queue;
+// it is zero if the request was never queued or is still in the queue.
+func (s *Store) addToHistory(req *holdfast.LockRequest, grant holdfast.Grant, err error, requestedAt, queued time.Time) {
 	if !queued.IsZero() && err != storeapi.ErrMayReconnect {
 		waited := time.Since(queued)
 		for i := range req.Keys {
@@ -23,23 +25,26 @@ func (s *Store) rememberLock(req *holdfast.LockRequest, grant holdfast.Grant, er
 		}
 	}
 	if err == nil {
-		s.past.Locked(req, grant.Tokens, asked, queued)
+		s.past.Locked(req, grant.Tokens, requestedAt, queued)
 		return
 	}
-	refusal, refused := errors.AsType[*holdfast.Error](err)
+	rejection, rejected := errors.AsType[*holdfast.Error](err)
 	switch {
-	case refused && refusal.Code == holdfast.CodeDeadlock:
-		s.past.Deadlock(refusal.Cycle)
-	case queued.IsZero() || err == storeapi.ErrMayReconnect || refused && refusal.Code == holdfast.CodeUnavailable:
-		// It has not waited, or may still be queued.
+	case rejected && rejection.Code == holdfast.CodeDeadlock:
+		s.past.Deadlock(rejection.Cycle)
+	case queued.IsZero() || err == storeapi.ErrMayReconnect || rejected && rejection.Code == holdfast.CodeUnavailable:
+		// The request never waited, or it may still be queued.
 	default:
 		s.past.Abandoned(req, queued)
 	}
 }
 
-// CountPrefixes counts the waits for keys with these prefixes separately; see [stats.Counts].
+// CountPrefixes enables separate wait statistics for keys with the given prefixes; see
+// [stats.Counts].
 func (s *Store) CountPrefixes(prefixes []string) { s.counts.ByPrefix.Set(prefixes) }
 
+// History implements [storeapi.Store]. The result is always marked as partial, because this server
+// does not see the past locks of the others.
 func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope) (holdfast.History, error) {
 	if !s.past.Enabled() {
 		return holdfast.History{}, storeapi.ErrNoHistory()
@@ -48,13 +53,14 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	if err != nil {
 		return holdfast.History{}, err
 	}
-	if req.ByKey { // without the current holds: asking Redis for each key would take too long
+	// The summary by key omits current holds, because querying Redis for each key is too slow.
+	if req.ByKey {
 		s.past.Sweep()
 		h, err := s.past.ReadByKey(req, visible.Allows, func(string, func(*table.Past)) {})
 		h.Partial = true
 		return h, err
 	}
-	now := s.redisTime() // the page may lack what happens from here on
+	now := s.redisTime() // the page may omit what happens after this time
 	page, err := history.NewPage(req, visible.Allows)
 	if err != nil {
 		return holdfast.History{}, err
@@ -87,7 +93,8 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	return h, nil
 }
 
-// eachPresent yields the current state of the keys in visible that req selects.
+// eachPresent calls yield with the current state of each key that matches req and is within
+// visible.
 func (s *Store) eachPresent(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope, yield func(*holdfast.Lock)) error {
 	if req.Key != "" {
 		lock, err := s.GetLimited(ctx, req.Key, holdfast.MaxPage)
@@ -99,7 +106,8 @@ func (s *Store) eachPresent(ctx context.Context, req holdfast.HistoryRequest, vi
 	return s.eachListed(ctx, holdfast.ListRequest{Prefix: req.Prefix, UID: req.UID, Limit: holdfast.MaxPage, Waiters: holdfast.MaxPage}, visible, yield)
 }
 
-// eachListed yields the current state of the keys in visible that list selects.
+// eachListed calls yield with the current state of each key that matches list and is within
+// visible.
 func (s *Store) eachListed(ctx context.Context, list holdfast.ListRequest, visible storeapi.Scope, yield func(*holdfast.Lock)) error {
 	for lock, err := range visible.Locks(ctx, s, list) {
 		if err != nil {
@@ -110,6 +118,7 @@ func (s *Store) eachListed(ctx context.Context, list holdfast.ListRequest, visib
 	return nil
 }
 
+// Contention implements [storeapi.Store]. Like History, it returns a partial result.
 func (s *Store) Contention(ctx context.Context, from time.Time, limit int, visible storeapi.Scope) (holdfast.Contention, error) {
 	if !s.past.Enabled() {
 		return holdfast.Contention{}, storeapi.ErrNoHistory()

@@ -71,7 +71,7 @@ func TestLateUnlockEndsNoNewerLock(t *testing.T) {
 			}
 			token = lockEventually(t, again, "me", "door")
 			deliver()
-			redistest.Eventually(t, "the server has repeated the unlock", func() bool { return !s.followUps.any() })
+			redistest.Eventually(t, "the server has repeated the unlock", func() bool { return !s.retries.any() })
 			if held := holders(t, other, "door"); len(held) != 1 || held[0].Version != token.Version {
 				t.Errorf("door is held by %+v, want me with %v", held, token)
 			}
@@ -142,7 +142,7 @@ func TestRequestOfDeadServerIsNotGranted(t *testing.T) {
 	s, other, proxy := behindProxy(t)
 	deliver := proxy.Stall(true, true)
 	go s.Lock(context.Background(), holdfast.LockRequest{UID: "me", Keys: holdfast.Keys("key"), Exp: time.Hour})
-	time.Sleep(4 * promptRun)
+	time.Sleep(4 * maxStartDelay)
 	s.kill()
 	deliver()
 	if held := holders(t, other, "key"); len(held) > 0 {
@@ -213,7 +213,7 @@ func TestClientGivesUpWhileRedisIsSilent(t *testing.T) {
 				t.Errorf("a cancelled lock request has succeeded")
 			}
 			giveUp()
-			redistest.Eventually(t, "nothing is left to do", func() bool { return s.Ready(t.Context()) == nil && !s.followUps.any() })
+			redistest.Eventually(t, "nothing is left to do", func() bool { return s.Ready(t.Context()) == nil && !s.retries.any() })
 			for _, key := range []string{"one", "two"} {
 				if held := holders(t, s, key); len(held) > 0 {
 					t.Fatalf("%v of silence, %+v: %s is held by %+v", silence, req, key, held)
@@ -294,7 +294,7 @@ func TestGrantWithLostAnswerIsRevoked(t *testing.T) {
 				redistest.Eventually(t, "the grant is revoked", func() bool { return len(holders(t, other, "x"))+len(holders(t, other, "y")) == 0 })
 				return
 			}
-			redistest.Eventually(t, "nothing is left to do", func() bool { return !s.followUps.any() })
+			redistest.Eventually(t, "nothing is left to do", func() bool { return !s.retries.any() })
 			if held := holders(t, other, "x"); !slices.ContainsFunc(held, func(h holdfast.Holder) bool { return h.UID == "me" }) {
 				t.Errorf("x is held by %+v, want me, who has an answer from another server", held)
 			}
@@ -316,7 +316,7 @@ func TestLostSecondAnswerKeepsNoHold(t *testing.T) {
 	}()
 	redistest.Eventually(t, "Redis has answered again", func() bool { return holders(t, other, "x")[0].Exp > time.Minute })
 	wantUnknown(t, "lock", <-answered)
-	redistest.Eventually(t, "nothing is left to do", func() bool { return !s.followUps.any() })
+	redistest.Eventually(t, "nothing is left to do", func() bool { return !s.retries.any() })
 	if len(holders(t, other, "x")) != 1 {
 		t.Fatal("the hold has ended although its first answer was delivered")
 	}
@@ -337,4 +337,4 @@ func (s *Store) wakeAll() {
 	}
 }
 
-func (f *followUps) any() bool { return f.count.Load() > 0 }
+func (f *retryQueue) any() bool { return f.count.Load() > 0 }

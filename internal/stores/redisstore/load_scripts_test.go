@@ -111,7 +111,7 @@ func TestScriptsOfOtherProgramsDoNotEndTheTerm(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if goesOn, err := s.confirmTerm(t.Context(), client, current); !goesOn || err != nil {
-		t.Errorf("confirmTerm returned %v, %v, want the term to continue", goesOn, err)
+	if isCurrent, err := s.confirmTerm(t.Context(), client, current); !isCurrent || err != nil {
+		t.Errorf("confirmTerm returned %v, %v, want the term to continue", isCurrent, err)
 	}
 }

@@ -12,7 +12,8 @@ import (
 	"holdfast/internal/stores/redisconn"
 )
 
-// maintain sends heartbeats, ends expired holds, checks whether Redis is available, and reconciles the waiters, until ctx ends.
+// maintain is the store's background loop. Until ctx is done, it sends heartbeats, ends expired
+// holds, tracks whether Redis is available, and reconciles the waiters.
 func (s *Store) maintain(ctx context.Context) {
 	heartbeat := time.NewTicker(heartbeatPeriod)
 	defer heartbeat.Stop()
@@ -36,7 +37,7 @@ func (s *Store) maintain(ctx context.Context) {
 			return
 		}
 		if s.refresh(ctx) != nil {
-			continue // the next heartbeat tries again
+			continue // retry on the next heartbeat
 		}
 		if reconcile {
 			s.waiters.reconcile(ctx)
@@ -45,7 +46,7 @@ func (s *Store) maintain(ctx context.Context) {
 	}
 }
 
-// refresh does the due maintenance in Redis, and records whether Redis is available.
+// refresh runs one round of maintenance and records whether Redis is available.
 func (s *Store) refresh(ctx context.Context) error {
 	full, err := s.tickAll(ctx)
 	if err != nil && err != errRestoring {
@@ -61,8 +62,8 @@ func (s *Store) refresh(ctx context.Context) error {
 	return err
 }
 
-// setFull logs when Redis becomes full, and when it has memory again. The server stays ready, since owners have to extend and
-// unlock their holds.
+// setFull records Redis's out-of-memory error, or nil, and logs transitions. The server stays ready
+// while Redis is full, because owners still need to renew and release their holds.
 func (s *Store) setFull(full error) {
 	switch before := s.full.Swap(full != nil); {
 	case full != nil && !before:
@@ -72,7 +73,7 @@ func (s *Store) setFull(full error) {
 	}
 }
 
-// setUnavailable records why Redis is not available, or nil if it is, and logs changes.
+// setUnavailable records why Redis is unavailable, or nil if it is available, and logs transitions.
 func (s *Store) setUnavailable(err error) {
 	var message string
 	if err != nil {
@@ -94,12 +95,13 @@ func (s *Store) setUnavailable(err error) {
 	}
 }
 
-// tickAll connects if necessary, advances the lease clock, begins a term if Redis was replaced, and ticks until nothing is due. If
-// Redis is full, all this still works, and full is the error of Redis.
+// tickAll connects if necessary, advances the lease clock, starts a new term if the Redis process
+// has changed, and runs tick until no work is due. All of this works even if Redis is out of
+// memory; its error is then returned as full.
 func (s *Store) tickAll(ctx context.Context) (full, err error) {
 	age := "0"
-	if now := time.Now(); now.Sub(s.aged) >= heartbeatPeriod {
-		age, s.aged = "1", now
+	if now := time.Now(); now.Sub(s.agedAt) >= heartbeatPeriod {
+		age, s.agedAt = "1", now
 	}
 	if s.conn.Client() == nil {
 		if err := s.conn.Connect(ctx); err != nil {
@@ -116,7 +118,8 @@ func (s *Store) tickAll(ctx context.Context) (full, err error) {
 		s.readName(ctx)
 	}
 	for {
-		// Reset it before the script runs, so that calls of expiresIn by other goroutines are not lost.
+		// Reset nextExpiry before the script runs, so that concurrent calls of expiresIn are not
+		// lost.
 		s.nextExpiry.Store(math.MaxInt64)
 		now, err := s.tick(ctx, age)
 		if err != nil {
@@ -126,7 +129,7 @@ func (s *Store) tickAll(ctx context.Context) (full, err error) {
 		if age == "1" {
 			s.changes.expire(now.beat)
 		}
-		if now.unheard {
+		if now.firstHeartbeat {
 			if err := s.forgetFlushed(ctx); err != nil {
 				return nil, err
 			}
@@ -134,23 +137,24 @@ func (s *Store) tickAll(ctx context.Context) (full, err error) {
 		if now.done < sweepBatch || ctx.Err() != nil {
 			return now.full, nil
 		}
-		runtime.Gosched() // many holds have expired: let other calls run in between
+		runtime.Gosched() // many holds have expired; let other calls run between batches
 	}
 }
 
-// ticked is the answer of the script tick.
-type ticked struct {
-	done  int64  // the number of changed holds and waiters
-	left  int64  // the time until the next hold expires, in ms; -1 if there is none
-	event uint64 // the ID of the last event
-	full  error  // the error of a Redis that is full
+// tickReply is the reply of tick.lua.
+type tickReply struct {
+	done  int64  // number of holds and waiters changed
+	left  int64  // ms until the next hold expires, or -1 if there is none
+	event uint64 // ID of the last event
+	full  error  // Redis's out-of-memory error, if any
 
-	beat    heartbeat
-	unheard bool // Redis had no earlier heartbeat of this server, so it may have lost its data
+	beat           heartbeat
+	firstHeartbeat bool // Redis had no earlier heartbeat of this server, so it may have lost its data
 }
 
-// tick runs the script tick. It also makes Redis continue to send events for some seconds, if this server follows them.
-func (s *Store) tick(ctx context.Context, age string) (t ticked, err error) {
+// tick runs tick.lua once. If this server is subscribed to events, the script also keeps Redis
+// publishing them for several more seconds.
+func (s *Store) tick(ctx context.Context, age string) (t tickReply, err error) {
 	s.waiters.mu.Lock()
 	waiters := "0"
 	if len(s.waiters.byTicket)+len(s.waiters.reserved) > 0 {
@@ -159,15 +163,15 @@ func (s *Store) tick(ctx context.Context, age string) (t ticked, err error) {
 	s.waiters.mu.Unlock()
 	linger, floor := s.eventSettings()
 	sent := time.Now()
-	answer, err := s.run(ctx, s.scripts.tick, s.id, millis(s.options.GracePeriod), waiters,
-		linger, strconv.FormatUint(floor, 10), strconv.Itoa(sweepBatch), age, strconv.FormatInt(s.places.newestVersion(), 10))
+	reply, err := s.run(ctx, s.scripts.tick, s.id, millis(s.options.GracePeriod), waiters,
+		linger, strconv.FormatUint(floor, 10), strconv.Itoa(sweepBatch), age, strconv.FormatInt(s.replySlots.newestVersion(), 10))
 	if err != nil {
 		return t, err
 	}
-	f := fields{answer}
+	f := fields{reply}
 	t.done, t.left = f.number(), f.number()
 	if f.number() == 0 {
-		s.reconcileSoon() // Redis has lost its data, or other servers considered this one dead
+		s.reconcileSoon() // Redis may have lost its data, or this server was declared dead
 	}
 	s.counts.Expiries.Add(uint64(f.number()))
 	t.event = uint64(f.number())
@@ -175,12 +179,12 @@ func (s *Store) tick(ctx context.Context, age string) (t ticked, err error) {
 		t.full = errors.New(text)
 	}
 	t.beat = heartbeat{sent: s.micros(sent), clock: f.number()}
-	t.unheard = f.number() == 1
-	s.learnClock(t.beat.clock, sent)
+	t.firstHeartbeat = f.number() == 1
+	s.observeClock(t.beat.clock, sent)
 	return t, nil
 }
 
-// signOffTimeout limits how long a server that stops waits for Redis to remove its heartbeat.
+// signOffTimeout limits how long a stopping server waits for Redis to remove its heartbeat.
 const signOffTimeout = 250 * time.Millisecond
 
 // signOff removes the heartbeat of this server from Redis, so that the other servers do not wait for
@@ -198,7 +202,8 @@ func (s *Store) signOff() {
 	}
 }
 
-// expiresIn records that a hold expires in ms milliseconds.
+// expiresIn makes maintain tick in at most ms milliseconds, typically because a hold expires then.
+// It ignores negative values.
 func (s *Store) expiresIn(ms int64) {
 	if ms < 0 {
 		return
@@ -216,11 +221,11 @@ func (s *Store) expiresIn(ms int64) {
 }
 
 const (
-	minSleep = 500 * time.Microsecond // so that maintain does not spin if the clock of this server is ahead of that of Redis
+	minSleep = 500 * time.Microsecond // prevents spinning if the local clock is ahead of Redis
 	maxSleep = time.Hour
 )
 
-// untilExpiry returns the time until the next hold expires, as far as this server knows.
+// untilExpiry returns the time until the earliest expiry that this server knows of.
 func (s *Store) untilExpiry() time.Duration {
 	next := s.nextExpiry.Load()
 	if next == math.MaxInt64 {

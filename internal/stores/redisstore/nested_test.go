@@ -33,8 +33,8 @@ func TestNestedRequestIsGrantedAtOnce(t *testing.T) {
 				if nested {
 					args = append(args, "in", within)
 				}
-				if answer, err := runLock(s, args); err != nil || status(answer) == "deadlock" {
-					t.Fatalf("%s: %v, %v", step, answer, err)
+				if reply, err := runLock(s, args); err != nil || status(reply) == "deadlock" {
+					t.Fatalf("%s: %v, %v", step, reply, err)
 				}
 			}
 			if lock, err := s.Get(t.Context(), test.key); err != nil || len(lock.Holders) != 1 || lock.Holders[0].UID != "q" {

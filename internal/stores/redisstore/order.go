@@ -8,55 +8,57 @@ import (
 	"holdfast/internal/locks/latch"
 )
 
-// Redis runs scripts in the order in which they arrive. But a server uses several connections, and delays some scripts to send
-// them with others. So an unlock whose client has disconnected could reach Redis after the next lock request of the same owner,
-// and end the new hold.
+// Redis runs scripts in order of arrival, but a server uses several connections and delays some
+// scripts for batching. An unlock whose client has disconnected could therefore reach Redis after
+// the same owner's next lock request, and end the new hold.
 //
-// So a call that may end or shorten holds takes a turn. The turn ends when Redis has answered, or when the script can no longer
-// run (callwindow.go), even if the client has disconnected. Later calls of the same owner for the same keys wait for the end of
-// the turn.
+// To prevent that, a call that can end or shorten holds acquires a latch on them. The latch is
+// released when Redis has replied or the script's window has closed (callwindow.go), even if the
+// client disconnects earlier. Later calls by the same owner for the same keys wait for the latch.
 
+// Sequence implements [storeapi.Store].
 func (s *Store) Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func()) {
-	turn := s.takeTurn(len(tokens) > 0, func() []latch.Name {
+	guard := s.acquireLatch(len(tokens) > 0, func() []latch.Name {
 		return append(latch.ForKeys(uid, keys)(), latch.ForTokens(uid, tokens)()...)
 	})
-	if turn == nil {
+	if guard == nil {
 		return nil, nil
 	}
-	return turn.Attach, turn.Release
+	return guard.Attach, guard.Release
 }
 
-// takeTurn takes a turn for a call that may end holds, or that has to wait for one; otherwise it returns nil.
-func (s *Store) takeTurn(mayEnd bool, holds latch.NamesFunc) *latch.Guard {
-	if !mayEnd && !s.turns.AnyInUse() {
+// acquireLatch queues a call for the latch on holds if the call can end them (mayEnd), or if an
+// earlier call has the latch. Otherwise it returns nil.
+func (s *Store) acquireLatch(mayEnd bool, holds latch.NamesFunc) *latch.Guard {
+	if !mayEnd && !s.latches.AnyInUse() {
 		return nil
 	}
 	names := holds()
-	if !mayEnd && !s.turns.InUse(names...) {
+	if !mayEnd && !s.latches.InUse(names...) {
 		return nil
 	}
-	return s.turns.Enqueue(time.Now(), names...)
+	return s.latches.Enqueue(time.Now(), names...)
 }
 
-// inTurn waits for earlier calls that may end the same holds, unless the store is closed. The caller must end the returned turn,
-// which may be nil.
-func (s *Store) inTurn(ctx context.Context, mayEnd bool, holds latch.NamesFunc) (*latch.Guard, error) {
+// awaitLatch waits for earlier calls that can end the same holds. It fails if the store has
+// stopped. The caller must release the returned guard, which may be nil.
+func (s *Store) awaitLatch(ctx context.Context, mayEnd bool, holds latch.NamesFunc) (*latch.Guard, error) {
 	if err := s.checkOpen(ctx); err != nil {
 		return nil, err
 	}
-	turn := latch.FromContext(ctx)
-	if turn == nil {
-		turn = s.takeTurn(mayEnd, holds)
+	guard := latch.FromContext(ctx)
+	if guard == nil {
+		guard = s.acquireLatch(mayEnd, holds)
 	}
-	if turn == nil {
+	if guard == nil {
 		return nil, nil
 	}
 	if mayEnd {
 		ctx = context.Background()
 	}
-	if err := turn.Acquire(ctx, s.options.Timeout); err != nil {
-		turn.Release()
+	if err := guard.Acquire(ctx, s.options.Timeout); err != nil {
+		guard.Release()
 		return nil, err
 	}
-	return turn, nil
+	return guard, nil
 }

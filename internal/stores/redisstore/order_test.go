@@ -75,7 +75,7 @@ func TestGivenUpReleaseComesBeforeNextLock(t *testing.T) {
 			_, err := servicetest.Update(t.Context(), s, []storeapi.Update{{UID: "u", Token: token, Release: true}})
 			over <- err
 		}()
-		redistest.Eventually(t, "later calls wait for the release", func() bool { return s.turns.InUse(latch.NameOf("u", token.Key)) })
+		redistest.Eventually(t, "later calls wait for the release", func() bool { return s.latches.InUse(latch.NameOf("u", token.Key)) })
 		server.Resume()
 		<-over
 	})
@@ -97,16 +97,16 @@ func TestRequestThatStoppingServerEndsMayBeGranted(t *testing.T) {
 	s := openOver(t, redistest.Start(t).URL())
 	lock(t, s, "holder", "x", time.Hour)
 	ctx, stop := context.WithCancelCause(t.Context())
-	answer := make(chan error, 1)
+	reply := make(chan error, 1)
 	go func() {
 		_, err := s.Lock(ctx, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour, Wait: time.Minute})
-		answer <- err
+		reply <- err
 	}()
 	for !s.hasPosition("u") {
 		time.Sleep(time.Millisecond)
 	}
 	stop(holdfast.Unavailable(nil, "the server is stopping"))
-	if refusal, ok := errors.AsType[*holdfast.Error](<-answer); !ok || !refusal.OutcomeUnknown {
+	if refusal, ok := errors.AsType[*holdfast.Error](<-reply); !ok || !refusal.OutcomeUnknown {
 		t.Errorf("answer: %v", refusal)
 	}
 }

@@ -44,11 +44,11 @@ func (s *Store) enqueue(t testing.TB, uid, key, ticket string) string {
 // enqueueFor is enqueue with the exp of the hold.
 func (s *Store) enqueueFor(t testing.TB, uid, key, ticket string, exp time.Duration) string {
 	t.Helper()
-	answer, err := runLock(s, []string{uid, millis(exp), "", s.id + " " + ticket + " 60000", "", "x", key})
-	if err != nil || status(answer) != statusWaiting {
-		t.Fatalf("lock of %s: got %v, %v, want it to wait", uid, answer, err)
+	reply, err := runLock(s, []string{uid, millis(exp), "", s.id + " " + ticket + " 60000", "", "x", key})
+	if err != nil || status(reply) != statusWaiting {
+		t.Fatalf("lock of %s: got %v, %v, want it to wait", uid, reply, err)
 	}
-	position, _ := answer[1].ToString()
+	position, _ := reply[1].ToString()
 	return position
 }
 
@@ -67,9 +67,9 @@ func TestLateWaiterLeavesOnce(t *testing.T) {
 			setClock(server, 1010)
 			server.Do("ZADD", "{holdfast}:servers", "1", "slow")
 			server.Do("SET", "{holdfast}:alive", "1010000000 1500000") // by others
-			answer, err := s.run(t.Context(), s.scripts.leave, position, "slow", "1", "over")
-			if err != nil || status(answer) != statusGone {
-				t.Errorf("got %v, %v, want status %q", answer, err, statusGone)
+			reply, err := s.run(t.Context(), s.scripts.leave, position, "slow", "1", "over")
+			if err != nil || status(reply) != statusGone {
+				t.Errorf("got %v, %v, want status %q", reply, err, statusGone)
 			}
 			f := fields{must(t, s, s.scripts.count)}
 			if holds, waiters := f.number(), f.number(); holds > 1 || waiters != 0 {
@@ -193,13 +193,13 @@ func TestUnlockInBatchInFullRedis(t *testing.T) {
 	s := bare(t, server, "here")
 	token := lock(t, s, "a", "k", time.Minute)
 	server.Do("CONFIG", "SET", "maxmemory", "1")
-	answer, err := s.run(t.Context(), s.scripts.batch, "",
+	reply, err := s.run(t.Context(), s.scripts.batch, "",
 		"l", "b", "other", "60000", "", "u", "a", "k", strconv.FormatUint(token.Version, 10), "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if released, _ := answer[1].AsInt64(); released != 1 {
-		t.Errorf("unlock: got %v, want one released key", answer)
+	if released, _ := reply[1].AsInt64(); released != 1 {
+		t.Errorf("unlock: got %v, want one released key", reply)
 	}
 }
 
@@ -212,10 +212,10 @@ func TestOutcomeIsUnknownAfterWait(t *testing.T) {
 			server := redistest.Start(t)
 			s := bare(t, server, "here")
 			lock(t, s, "a", "x", time.Minute)
-			answer := make(chan error, 1)
+			reply := make(chan error, 1)
 			go func() {
 				_, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "b", Keys: holdfast.Keys("x"), Exp: time.Minute, Wait: wait})
-				answer <- err
+				reply <- err
 			}()
 			redistest.Eventually(t, "b waits", func() bool { return s.hasPosition("b") })
 			server.Do("FLUSHALL")
@@ -229,7 +229,7 @@ func TestOutcomeIsUnknownAfterWait(t *testing.T) {
 				s.waiters.mu.Unlock()
 			}
 			select {
-			case err := <-answer:
+			case err := <-reply:
 				if e, ok := errors.AsType[*holdfast.Error](err); !ok || e.Code != holdfast.CodeUnavailable || !e.OutcomeUnknown {
 					t.Errorf("got %#v, want unavailable with an unknown outcome", err)
 				}
@@ -287,11 +287,11 @@ func TestExpiredGrantIsNotClaimed(t *testing.T) {
 			unlock(t, other, "a", held)
 			setClock(server, 1010)
 			must(t, other, other.scripts.tick, "other", "60000", "1", "0", "0", "200", "0") // c is granted
-			if answer := claim(position); status(answer) != statusGone {
-				t.Errorf("claim of b: got %q, want %q: c holds the key", status(answer), statusGone)
+			if reply := claim(position); status(reply) != statusGone {
+				t.Errorf("claim of b: got %q, want %q: c holds the key", status(reply), statusGone)
 			}
-			if answer := must(t, other, other.scripts.claim, c, "other", "2"); status(answer) != statusGranted {
-				t.Errorf("claim of c: got %q, want %q", status(answer), statusGranted)
+			if reply := must(t, other, other.scripts.claim, c, "other", "2"); status(reply) != statusGranted {
+				t.Errorf("claim of c: got %q, want %q", status(reply), statusGranted)
 			}
 			must(t, other, other.scripts.force, "k", "", "0", "", "", "0")
 		})
@@ -307,8 +307,8 @@ func TestGrantOfEarlierVersionIsClaimed(t *testing.T) {
 	unlock(t, other, "a", held)
 	server.Do("HDEL", "{holdfast}:w:"+position, "ending")
 	setClock(server, 1010)
-	if answer := must(t, s, s.scripts.claim, position, "new", "1"); status(answer) != statusGone {
-		t.Errorf("claim of b: got %q, want %q", status(answer), statusGone)
+	if reply := must(t, s, s.scripts.claim, position, "new", "1"); status(reply) != statusGone {
+		t.Errorf("claim of b: got %q, want %q", status(reply), statusGone)
 	}
 }
 
@@ -422,10 +422,10 @@ func TestCloseDuringRequest(t *testing.T) {
 	}
 	lock(t, s, "u", "w", time.Minute) // loads the script
 	server.Pause()
-	answer := make(chan error, 1)
+	reply := make(chan error, 1)
 	go func() {
 		_, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Minute})
-		answer <- err
+		reply <- err
 	}()
 	redistest.Eventually(t, "the request is in flight", func() bool {
 		s.batcher.mu.Lock()
@@ -434,7 +434,7 @@ func TestCloseDuringRequest(t *testing.T) {
 	})
 	time.Sleep(50 * time.Millisecond)
 	s.Close()
-	err = <-answer
+	err = <-reply
 	server.Resume()
 	e, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || e.Code != holdfast.CodeUnavailable {
@@ -448,11 +448,11 @@ func TestCloseDuringRequest(t *testing.T) {
 
 func must(t testing.TB, s *Store, script *script, args ...string) []rueidis.RedisMessage {
 	t.Helper()
-	answer, err := s.run(t.Context(), script, args...)
+	reply, err := s.run(t.Context(), script, args...)
 	if err != nil {
 		t.Fatalf("%v: %v", err, err.(*holdfast.Error).Cause)
 	}
-	return answer
+	return reply
 }
 
 // After an outage of Redis, or a jump of its clock, the heartbeats of all servers are late. The first server that reconnects must

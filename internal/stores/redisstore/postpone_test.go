@@ -214,7 +214,7 @@ func TestOtherServerPostponesHolds(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.beat(t)
-	s.lookedBehind = s.lookedBehind.Add(-2 * takeOverPostponement)
+	s.lagCheckedAt = s.lagCheckedAt.Add(-2 * takeOverPostponement)
 	for s.beat(t); s.postponed.script != ""; {
 		s.beat(t)
 	}

@@ -15,6 +15,7 @@ import (
 	"holdfast"
 )
 
+// Check implements [holdfast.Service].
 func (s *Store) Check(ctx context.Context, keys []string) (bool, error) {
 	if err := cmp.Or(holdfast.ValidKeys(keys), s.checkOpen(ctx)); err != nil {
 		return false, err
@@ -30,39 +31,42 @@ func (s *Store) Check(ctx context.Context, keys []string) (bool, error) {
 	return held == 1, nil
 }
 
+// Get implements [holdfast.Service].
 func (s *Store) Get(ctx context.Context, key string) (holdfast.Lock, error) {
 	return s.GetLimited(ctx, key, 0)
 }
 
-// GetLimited is Get with at most the first limit waiters. Its time does not depend on the number of waiters. Zero means no limit.
+// GetLimited is like Get, but returns only the first limit waiters, so that its cost does not
+// depend on the length of the queue. A limit of zero returns all waiters.
 func (s *Store) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
 	if err := cmp.Or(holdfast.ValidKey(key), holdfast.ValidLimit(limit), s.checkOpen(ctx)); err != nil {
 		return holdfast.Lock{}, err
 	}
 	maxWaiters := cmp.Or(limit, math.MaxInt32)
-	answer, err := s.run(ctx, s.scripts.get, key, strconv.Itoa(maxWaiters))
+	reply, err := s.run(ctx, s.scripts.get, key, strconv.Itoa(maxWaiters))
 	if err != nil {
 		return holdfast.Lock{}, err
 	}
-	return s.readLock(ctx, answer, maxWaiters)
+	return s.readLock(ctx, reply, maxWaiters)
 }
 
-// GetMulti returns the states of the keys at one moment. If they have very many holds, it reads one key after the other: a lock that
-// moves between two keys may then appear under both, or under neither.
+// GetMulti returns an atomic snapshot of keys. If the keys have too many holds for one script, it
+// reads them one at a time; a lock that moves between two keys may then appear under both or
+// neither.
 func (s *Store) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
 	if err := cmp.Or(holdfast.ValidKeys(keys), s.checkOpen(ctx)); err != nil {
 		return nil, err
 	}
-	answer, err := s.run(ctx, s.scripts.getMulti, keys...)
+	reply, err := s.run(ctx, s.scripts.getMulti, keys...)
 	if err != nil {
 		return nil, err
 	}
 	locks := make([]holdfast.Lock, len(keys))
 	for i, key := range keys {
-		if len(answer) != len(keys) {
+		if len(reply) != len(keys) {
 			locks[i], err = s.GetLimited(ctx, key, 1)
 		} else {
-			state, _ := answer[i].ToArray()
+			state, _ := reply[i].ToArray()
 			locks[i], err = s.readLock(ctx, state, 0)
 		}
 		if err != nil {
@@ -72,6 +76,7 @@ func (s *Store) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, e
 	return locks, nil
 }
 
+// List implements [holdfast.Service].
 func (s *Store) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
 	req, err := req.Normal()
 	if err := cmp.Or(err, s.checkOpen(ctx)); err != nil {
@@ -80,8 +85,8 @@ func (s *Store) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Pa
 	return s.page(ctx, req)
 }
 
-// runLong is run for a script that reads much data. At most maxReads such scripts run at the same time: otherwise all other calls
-// would wait for them in Redis, beyond their timeouts.
+// runLong is like run, for a script that reads a lot of data. It limits such scripts to maxReads at
+// a time, because other calls would otherwise queue behind them in Redis and time out.
 func (s *Store) runLong(ctx context.Context, script *script, args ...string) ([]rueidis.RedisMessage, error) {
 	select {
 	case s.reading <- struct{}{}:
@@ -111,14 +116,14 @@ func (s *Store) page(ctx context.Context, req holdfast.ListRequest) (holdfast.Pa
 		if busyOwner {
 			args = appendAwaited(args, awaited, after, req.Limit)
 		}
-		answer, err := s.runLong(ctx, s.scripts.list, args...)
+		reply, err := s.runLong(ctx, s.scripts.list, args...)
 		if err != nil {
 			return holdfast.Page{}, err
 		}
-		if len(answer) < 2 {
-			return holdfast.Page{}, answerError(answer)
+		if len(reply) < 2 {
+			return holdfast.Page{}, unexpectedReply(reply)
 		}
-		f := fields{answer}
+		f := fields{reply}
 		outcome := f.text()
 		after = f.text()
 		if outcome == "asked" {
@@ -136,7 +141,7 @@ func (s *Store) page(ctx context.Context, req holdfast.ListRequest) (holdfast.Pa
 			}
 			// The state may have changed between two scripts.
 			free := len(lock.Holders)+len(lock.Waiters) == 0
-			ownerLeft := busyOwner && lock.QueueLength == 0 && !concerns(lock, req.UID)
+			ownerLeft := busyOwner && lock.QueueLength == 0 && !involves(lock, req.UID)
 			if !free && !ownerLeft {
 				page.Locks = append(page.Locks, lock)
 			}
@@ -151,15 +156,16 @@ func (s *Store) page(ctx context.Context, req holdfast.ListRequest) (holdfast.Pa
 	}
 }
 
-// awaitedKeys returns the keys with prefix that uid waits for, sorted.
+// awaitedKeys returns, in sorted order, the keys that start with prefix and that uid is waiting
+// for.
 func (s *Store) awaitedKeys(ctx context.Context, uid, prefix string) ([]string, error) {
 	var keys []string
 	for position := "0"; position != ""; {
-		answer, err := s.runLong(ctx, s.scripts.asked, uid, position)
+		reply, err := s.runLong(ctx, s.scripts.asked, uid, position)
 		if err != nil {
 			return nil, err
 		}
-		f := fields{answer}
+		f := fields{reply}
 		position = f.text()
 		for len(f.rest) > 0 {
 			if key := f.text(); strings.HasPrefix(key, prefix) {
@@ -171,8 +177,8 @@ func (s *Store) awaitedKeys(ctx context.Context, uid, prefix string) ([]string, 
 	return slices.Compact(keys), nil
 }
 
-// appendAwaited appends the arguments REST and KEY… of list.lua: up to limit of the sorted keys,
-// starting with the first one that follows after.
+// appendAwaited appends the REST and KEY… arguments of list.lua to args. keys must be sorted; up to
+// limit of those that sort after the key after are appended.
 func appendAwaited(args, keys []string, after string, limit int) []string {
 	first, found := slices.BinarySearch(keys, after)
 	if found {
@@ -185,30 +191,32 @@ func appendAwaited(args, keys []string, after string, limit int) []string {
 	return slices.Concat(args, []string{"0"}, keys)
 }
 
-// concerns reports whether an owner holds a key or waits for it.
-func concerns(lock holdfast.Lock, uid string) bool {
+// involves reports whether uid holds lock or waits for it.
+func involves(lock holdfast.Lock, uid string) bool {
 	return slices.ContainsFunc(lock.Holders, func(h holdfast.Holder) bool { return h.UID == uid }) ||
 		slices.ContainsFunc(lock.Waiters, func(w holdfast.Waiter) bool { return w.UID == uid })
 }
 
-// Count returns the number of holds and waiters. It includes expired holds until a script ends them.
+// Count returns the number of holds and waiters. An expired hold is counted until a script removes
+// it.
 func (s *Store) Count(ctx context.Context) (holdfast.Count, error) {
 	if err := s.checkOpen(ctx); err != nil {
 		return holdfast.Count{}, err
 	}
-	answer, err := s.run(ctx, s.scripts.count)
+	reply, err := s.run(ctx, s.scripts.count)
 	if err != nil {
 		return holdfast.Count{}, err
 	}
-	f := fields{answer}
+	f := fields{reply}
 	return holdfast.Count{Holds: int(f.number()), Waiters: int(f.number())}, nil
 }
 
-// readLock reads the state of a key from an answer of show.lua. maxWaiters limits the number of waiters. If the key has many
-// holders or waiters, readLock runs further scripts.
+// readLock decodes the state of a key as returned by show.lua, with at most maxWaiters waiters. If
+// the key has too many holders or waiters for one reply, readLock fetches them with further
+// scripts.
 func (s *Store) readLock(ctx context.Context, state []rueidis.RedisMessage, maxWaiters int) (holdfast.Lock, error) {
 	if len(state) != 3 && len(state) != 5 {
-		return holdfast.Lock{}, answerError(state)
+		return holdfast.Lock{}, unexpectedReply(state)
 	}
 	f := fields{state}
 	lock := holdfast.Lock{Key: f.text(), Holders: []holdfast.Holder{}, Waiters: []holdfast.Waiter{}}
@@ -225,11 +233,11 @@ func (s *Store) readLock(ctx context.Context, state []rueidis.RedisMessage, maxW
 			add  func(*holdfast.Lock, *fields)
 		}{{"held", addHolders}, {"waiting", addWaiters}} {
 			for from := "0"; from != "" && len(lock.Waiters) < maxWaiters; {
-				answer, err := s.runLong(ctx, s.scripts.slice, lock.Key, part.name, from)
+				reply, err := s.runLong(ctx, s.scripts.slice, lock.Key, part.name, from)
 				if err != nil {
 					return holdfast.Lock{}, err
 				}
-				f := fields{answer}
+				f := fields{reply}
 				from = f.text()
 				part.add(&lock, f.list())
 			}
@@ -253,7 +261,7 @@ func addHolders(lock *holdfast.Lock, held *fields) {
 			Exp: held.millis(), Held: held.millis(), Note: held.text(), Heard: held.millis(),
 		}
 		exp := held.millis()
-		h.Due = cmp.Or((exp/3 - h.Heard).Truncate(time.Millisecond), -time.Millisecond) // zero means that it is not known
+		h.Due = cmp.Or((exp/3 - h.Heard).Truncate(time.Millisecond), -time.Millisecond) // zero would mean unknown
 		lock.Holders = append(lock.Holders, h)
 	}
 }
@@ -266,13 +274,13 @@ func addWaiters(lock *holdfast.Lock, queue *fields) {
 	}
 }
 
-// readBlockers reads the blockers that addBlockers in rules.lua has added to an answer.
-func readBlockers(answer []rueidis.RedisMessage) ([]holdfast.Blocker, error) {
-	if len(answer)%7 != 0 {
-		return nil, fmt.Errorf("%d fields", len(answer))
+// readBlockers decodes the blockers that addBlockers in rules.lua appended to a reply.
+func readBlockers(reply []rueidis.RedisMessage) ([]holdfast.Blocker, error) {
+	if len(reply)%7 != 0 {
+		return nil, fmt.Errorf("%d fields", len(reply))
 	}
 	var blockers []holdfast.Blocker
-	f := fields{answer}
+	f := fields{reply}
 	for len(f.rest) > 0 {
 		blockers = append(blockers, holdfast.Blocker{
 			Key: f.text(), UID: f.text(), Version: uint64(f.number()), Mode: f.mode(),

@@ -8,7 +8,7 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// reconcileSoon asks maintain to reconcile.
+// reconcileSoon asks maintain to reconcile the waiters. It does not block.
 func (s *Store) reconcileSoon() {
 	select {
 	case s.reconciling <- struct{}{}:
@@ -16,18 +16,20 @@ func (s *Store) reconcileSoon() {
 	}
 }
 
-// reconcile compares the queue positions of this server in Redis with its waiters. They may differ: messages may have been lost,
-// Redis may have lost its data, other servers may have considered this one dead, or a request may have been queued although its
-// answer did not arrive.
+// reconcile repairs differences between this server's waiters and its queue positions in Redis.
+// They can diverge when a wake-up message is lost, when Redis loses its data, when other servers
+// declare this one dead, or when the reply to a queued request is lost.
 func (q *waiters) reconcile(ctx context.Context) {
 	orphans, missing, ok := q.compare(ctx)
-	for _, w := range missing { // it notices that when it claims its grant, and then repeats its request
+	// A waiter that Redis has lost finds out when it tries to claim its grant, and then resends its
+	// request.
+	for _, w := range missing {
 		q.wake(w.ticket)
 	}
 	began := time.Now()
 	for _, o := range orphans {
 		if time.Since(began) > heartbeatPeriod/2 {
-			q.store.reconcileSoon() // continue after a heartbeat
+			q.store.reconcileSoon() // continue after the next heartbeat
 			return
 		}
 		if o.reserved {
@@ -49,22 +51,22 @@ func (q *waiters) reconcile(ctx context.Context) {
 	}
 }
 
-// orphan is a queue position of this server in Redis without a waiter.
+// orphan is a queue position that Redis assigns to this server, but that has no local waiter.
 type orphan struct {
 	ticket, position string
-	claimed          bool // this server has delivered the grant, but Redis has lost the claim
-	reserved         bool // this server has reserved the position for a client, but Redis has lost that
+	claimed          bool // the grant was delivered, but Redis has lost the claim
+	reserved         bool // the position is reserved for a client, but Redis has lost the reservation
 }
 
-// positions returns three values for each queue position of this server: the ticket, the position, and the version of the new holds that it
-// was granted; see lua/positions.lua.
+// positions lists this server's queue positions in Redis; see lua/positions.lua. Each takes three
+// elements: the ticket, the position, and the version of the new holds if it has been granted.
 func (q *waiters) positions(ctx context.Context) (all []rueidis.RedisMessage, err error) {
 	for cursor := "0"; ; {
-		answer, err := q.store.run(ctx, q.store.scripts.positions, q.store.id, cursor)
+		reply, err := q.store.run(ctx, q.store.scripts.positions, q.store.id, cursor)
 		if err != nil {
 			return nil, err
 		}
-		f := fields{answer}
+		f := fields{reply}
 		cursor = f.text()
 		all = append(all, f.rest...)
 		if cursor == "0" {
@@ -73,22 +75,24 @@ func (q *waiters) positions(ctx context.Context) (all []rueidis.RedisMessage, er
 	}
 }
 
-// compare wakes the waiters that may have missed their grant. It returns the orphans, and copies of the waiters that Redis does
-// not have. ok is false if Redis did not answer, or if the store is closed: then the positions stay for clients that reconnect.
+// compare compares the local waiters with Redis, and wakes those that may have missed their grant.
+// It returns the orphans, and copies of the waiters that are missing from Redis. ok is false if
+// Redis did not reply or if the store has stopped; a stopped store leaves its positions for clients
+// that reconnect.
 func (q *waiters) compare(ctx context.Context) (found []orphan, missing []waiter, ok bool) {
 	q.mu.Lock()
 	if q.store.stopping() {
 		q.mu.Unlock()
 		return nil, nil, false
 	}
-	expected := make(map[string]string, len(q.byTicket)) // ticket → position, for waiters with a known position
+	expected := make(map[string]string, len(q.byTicket)) // known positions, by ticket
 	for ticket, w := range q.byTicket {
 		if w.position != "" {
 			expected[ticket] = w.position
 		}
 	}
 	q.mu.Unlock()
-	answer, err := q.positions(ctx)
+	reply, err := q.positions(ctx)
 	if err != nil {
 		return nil, nil, false
 	}
@@ -97,7 +101,7 @@ func (q *waiters) compare(ctx context.Context) (found []orphan, missing []waiter
 	if q.store.stopping() {
 		return nil, nil, false
 	}
-	for f := (fields{answer}); len(f.rest) > 0; {
+	for f := (fields{reply}); len(f.rest) > 0; {
 		o, fresh := orphan{ticket: f.text(), position: f.text()}, f.text()
 		w, known := q.byTicket[o.ticket]
 		_, reserved := q.reserved[strings.TrimPrefix(o.ticket, "-")]
@@ -118,7 +122,7 @@ func (q *waiters) compare(ctx context.Context) (found []orphan, missing []waiter
 	}
 	for ticket, position := range expected {
 		if w, ok := q.byTicket[ticket]; ok && w.position == position {
-			missing = append(missing, waiter{request: w.request, ticket: ticket, position: position, since: w.since, asked: w.asked})
+			missing = append(missing, waiter{request: w.request, ticket: ticket, position: position, since: w.since, lastRequest: w.lastRequest})
 		}
 	}
 	return found, missing, true

@@ -70,7 +70,7 @@ func TestClaimLostInFailoverIsNotRevoked(t *testing.T) {
 			}
 			s.changes.mu.Lock()
 			for range rotations {
-				s.changes.before, s.changes.latest = s.changes.latest, nil
+				s.changes.previous, s.changes.current = s.changes.current, nil
 			}
 			s.changes.mu.Unlock()
 			server.Do("COPY", "{holdfast}:kept", "{holdfast}:w:"+position)
@@ -101,8 +101,8 @@ func TestGrantLostInFailoverLeavesNoWaiter(t *testing.T) {
 		t.Fatal(err)
 	}
 	lock(t, s, "a", "x", time.Minute)
-	if answer, err := runLock(s, []string{"b", "60000", "", s.id + " " + ticket + " 60000", "", "x", "x"}); err != nil || status(answer) != statusWaiting {
-		t.Fatalf("lock of b: got %v, %v, want it to wait", answer, err)
+	if reply, err := runLock(s, []string{"b", "60000", "", s.id + " " + ticket + " 60000", "", "x", "x"}); err != nil || status(reply) != statusWaiting {
+		t.Fatalf("lock of b: got %v, %v, want it to wait", reply, err)
 	}
 	lock(t, s, "a", "z", time.Minute)
 	startWaiting(t, s, "c", "z") // so that the server counts as alive
@@ -131,8 +131,8 @@ func TestGrantRepeatedAfterFailoverIsRevoked(t *testing.T) {
 		t.Fatal(err)
 	}
 	held = lock(t, s, "a", "x", time.Minute)
-	if answer, err := runLock(s, []string{"b", "60000", "", s.id + " " + ticket + " 60000", "", "x", "x"}); err != nil || status(answer) != statusWaiting {
-		t.Fatalf("lock of b: got %v, %v, want it to wait", answer, err)
+	if reply, err := runLock(s, []string{"b", "60000", "", s.id + " " + ticket + " 60000", "", "x", "x"}); err != nil || status(reply) != statusWaiting {
+		t.Fatalf("lock of b: got %v, %v, want it to wait", reply, err)
 	}
 	unlock(t, s, "a", held)
 	s.reconcileSoon()

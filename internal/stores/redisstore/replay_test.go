@@ -103,7 +103,7 @@ func newReplayer(t *testing.T, server *redistest.Server, id string) *replayer {
 func (r *replayer) step(step string, changes ...change) termState {
 	r.t.Helper()
 	for i := range changes {
-		changes[i].answered = r.micros(time.Now())
+		changes[i].repliedAt = r.micros(time.Now())
 	}
 	state, err := r.runTerm(r.t.Context(), r.name, step, changes)
 	if err != nil {
@@ -201,7 +201,7 @@ func TestRepeatedRequestKeepsModeLimitAndNote(t *testing.T) {
 	} {
 		changes := []change{
 			replayed(granted, "", grant),
-			replayed(again, "", holdfast.Hold{Mode: holdfast.Shared, Limit: 5, Exp: time.Minute}),
+			replayed(regranted, "", holdfast.Hold{Mode: holdfast.Shared, Limit: 5, Exp: time.Minute}),
 		}
 		inEveryOrder(t, changes, func(h holdfast.Holder) error {
 			if h.Mode != grant.Mode || h.Limit != grant.Limit || h.Note != grant.Note {
@@ -380,16 +380,16 @@ func TestInterruptedReplayContinues(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	r := newReplayer(t, server, "here")
-	for i := range 2 * repeatBatch {
-		r.note(time.Now(), replayed(granted, fmt.Sprint("k", i), holdfast.Hold{Exp: time.Minute}))
+	for i := range 2 * replayBatch {
+		r.recordChanges(time.Now(), replayed(granted, fmt.Sprint("k", i), holdfast.Hold{Exp: time.Minute}))
 	}
-	obstacle := fmt.Sprint("{holdfast}:k:k", repeatBatch)
+	obstacle := fmt.Sprint("{holdfast}:k:k", replayBatch)
 	server.Do("HSET", obstacle, "wrong", "type")
-	if done, err := r.repeatChanges(t.Context(), r.name); done || err == nil {
+	if done, err := r.replayChanges(t.Context(), r.name); done || err == nil {
 		t.Fatalf("got %v, %v, want an error in the second batch", done, err)
 	}
 	server.Do("DEL", obstacle, "{holdfast}:k:k0")
-	if done, err := r.repeatChanges(t.Context(), r.name); !done || err != nil {
+	if done, err := r.replayChanges(t.Context(), r.name); !done || err != nil {
 		t.Fatalf("got %v, %v, want the replay to finish", done, err)
 	}
 	if first, second := server.Do("EXISTS", "{holdfast}:k:k0"), server.Do("EXISTS", obstacle); first != "0" || second != "1" {
@@ -442,7 +442,7 @@ func TestReleasedLockDoesNotReturnAfterEmptyRestart(t *testing.T) {
 	d := startTwoServers(t)
 	unlock(t, d.b, "first", lock(t, d.a, "first", "released", time.Hour))
 	d.b.changes.mu.Lock()
-	d.b.changes.latest = nil
+	d.b.changes.current = nil
 	d.b.changes.mu.Unlock()
 	// The heartbeats of a server that has been idle for two minutes.
 	d.a.changes.expire(heartbeat{sent: d.a.micros(time.Now().Add(time.Minute)), clock: 1})
@@ -514,8 +514,8 @@ func TestFlushAllDoesNotEndTheTerm(t *testing.T) {
 		t.Fatal(err)
 	}
 	server.Do("FLUSHALL")
-	if goesOn, err := s.confirmTerm(t.Context(), s.conn.Client(), s.newTerm(s.lease.script)); !goesOn || err != nil {
-		t.Errorf("confirmTerm returned %v, %v, want the term to continue", goesOn, err)
+	if isCurrent, err := s.confirmTerm(t.Context(), s.conn.Client(), s.newTerm(s.lease.script)); !isCurrent || err != nil {
+		t.Errorf("confirmTerm returned %v, %v, want the term to continue", isCurrent, err)
 	}
 }
 

@@ -35,10 +35,10 @@ func reserved(t *testing.T) *reservation {
 	r.reservesUntil(make(chan time.Time))
 	r.held = lock(t, r.other, "a", "x", time.Minute)
 	ctx, end := context.WithCancelCause(t.Context())
-	answer := make(chan error, 1)
+	reply := make(chan error, 1)
 	go func() {
 		_, err := r.s.Lock(ctx, holdfast.LockRequest{UID: "b", Keys: holdfast.Keys("x"), Exp: time.Minute, Wait: time.Minute})
-		answer <- err
+		reply <- err
 	}()
 	redistest.Eventually(t, "b waits", func() bool { return r.s.hasPosition("b") })
 	r.s.waiters.mu.Lock()
@@ -47,7 +47,7 @@ func reserved(t *testing.T) *reservation {
 	}
 	r.s.waiters.mu.Unlock()
 	end(storeapi.ErrMayReconnect)
-	if err := <-answer; err != storeapi.ErrMayReconnect {
+	if err := <-reply; err != storeapi.ErrMayReconnect {
 		t.Fatalf("got %v, want %v", err, storeapi.ErrMayReconnect)
 	}
 	return r
@@ -78,7 +78,7 @@ func (r *reservation) repeat() (holdfast.Grant, error) {
 // expire ends the grace period.
 func (r *reservation) expire() {
 	close(r.over)
-	r.s.waiting.Wait()
+	r.s.tasks.Wait()
 }
 
 func TestReservedPositionExpires(t *testing.T) {
@@ -200,7 +200,7 @@ func TestUndeliveredGrantIsReserved(t *testing.T) {
 		end       func(*reservation)
 	}{
 		"expires":                          {atOnce, false, (*reservation).expire},
-		"ends when the server stops":       {atOnce, false, func(r *reservation) { r.s.Stop(); r.s.waiting.Wait() }},
+		"ends when the server stops":       {atOnce, false, func(r *reservation) { r.s.Stop(); r.s.tasks.Wait() }},
 		"is kept if the client reconnects": {atOnce, true, (*reservation).expire},
 		"expires after its claim":          {claimed, false, (*reservation).expire},
 	} {

@@ -11,20 +11,21 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// After a failover, Redis may lack its last changes. So each server repeats its own ones before any other script runs: see
-// term.go. Redis grants nothing for a fixed pause, and for as long as a server makes progress in its replay; it
-// waits only briefly for a silent server (lua/term.lua). Then requests that wait are evaluated again.
+// After a failover, the new primary may lack the most recent changes, so each server replays its
+// own changes before any other script runs (see term.go). Redis grants nothing during a fixed
+// pause, nor while a server is making progress with its replay. It waits only briefly for a silent
+// server (lua/term.lua). Afterwards, waiting requests are evaluated again.
 
-// restoration is the state of a server between two terms. Only maintain uses it.
+// restoration is the state of the transition from one term to the next. Only maintain uses it.
 type restoration struct {
-	next     *term           // the last term for which it has repeated its changes
-	left     map[string]bool // the terms before
-	lost     []change
-	reached  int64 // by the lease clock before the term, in µs
-	late     bool  // the other servers had begun the term before this one repeated its changes
-	evaluate bool  // its waiters must be evaluated
+	next      *term           // the latest term into which this server has replayed its changes
+	pastTerms map[string]bool // names of earlier terms
+	lost      []change
+	reached   int64 // estimated time of the lease clock before the term, in µs
+	late      bool  // the term was opened before this server finished its replay
+	evaluate  bool  // the waiters still need to be evaluated
 
-	// A replay that fails continues where it stopped, since all servers wait for it.
+	// A failed replay resumes where it stopped, because all servers are waiting for it.
 	replaying string // the term for which lost was computed; "" if no replay is in progress
 	replayed  int    // the number of changes in lost that Redis has received
 	tooLate   int64  // the number of these that Redis could not apply
@@ -34,11 +35,12 @@ type restoration struct {
 	missedRedis bool
 }
 
-// repeatBatch is the number of changes in one script.
-const repeatBatch = 100
+// replayBatch is the number of changes or waiters sent in one script call.
+const replayBatch = 100
 
-// openTerm confirms that the process of Redis that was in charge still is. If not, it repeats the last changes, and begins the
-// next term when all servers have done so.
+// openTerm confirms that the Redis process of the current term is still the primary. If it is not,
+// openTerm replays this server's changes, and starts the next term once all servers have replayed
+// theirs.
 func (s *Store) openTerm(ctx context.Context) error {
 	for began := time.Now(); time.Since(began) < heartbeatPeriod; {
 		sent := time.Now()
@@ -69,51 +71,53 @@ func (s *Store) openTerm(ctx context.Context) error {
 	return errRestoring
 }
 
-// restore repeats the changes that Redis may have lost. It reports whether all servers have done so.
+// restore replays the changes that Redis may have lost into the term called name. It reports
+// whether the term is open, which means that Redis waits for no more servers.
 func (s *Store) restore(ctx context.Context, name string) (open bool, err error) {
 	r, step := &s.restoration, "last"
 	if r.next == nil && !r.missedRedis {
 		step = "new"
 	}
 	if r.next != nil && r.next.name != name {
-		if done, err := s.repeatChanges(ctx, name); !done {
+		if done, err := s.replayChanges(ctx, name); !done {
 			return false, err
 		}
-		r.left[r.next.name] = true
+		r.pastTerms[r.next.name] = true
 	}
 	if r.next == nil || r.next.name != name {
 		r.next = s.newTerm(name)
-		if client := s.conn.Client(); client != nil { // no call runs them before the term begins
+		if client := s.conn.Client(); client != nil { // preload the most common scripts
 			err := s.load(ctx, client, r.next, false, s.scripts.lock, s.scripts.unlock, s.scripts.batch, s.scripts.extend, s.scripts.claim, s.scripts.tick)
 			if isRejection(err) { // after other errors, each script is loaded on first use
 				return false, s.failure(ctx, err)
 			}
 		}
 	}
-	answer, err := s.runTerm(ctx, name, step, nil)
-	return answer.state == "open", err
+	reply, err := s.runTerm(ctx, name, step, nil)
+	return reply.state == "open", err
 }
 
-// repeatChanges does not finish if another term has begun.
-func (s *Store) repeatChanges(ctx context.Context, name string) (done bool, err error) {
+// replayChanges sends this server's recent changes and its waiters to Redis for the term called
+// name. done is false if that fails, or if another term has started in the meantime.
+func (s *Store) replayChanges(ctx context.Context, name string) (done bool, err error) {
 	r := &s.restoration
 	if r.replaying != name {
-		answer, err := s.runTerm(ctx, name, "first", nil)
-		if err != nil || answer.state == "other" {
+		reply, err := s.runTerm(ctx, name, "first", nil)
+		if err != nil || reply.state == "other" {
 			return false, err
 		}
-		s.changes.foundHeartbeat(answer.heartbeat)
-		r.lost = s.changes.lost(answer.before, s.micros(time.Now()))
-		r.replaying, r.replayed, r.tooLate, r.late = name, 0, 0, answer.state == "open"
+		s.changes.foundHeartbeat(reply.heartbeat)
+		r.lost = s.changes.toReplay(reply.before, s.micros(time.Now()))
+		r.replaying, r.replayed, r.tooLate, r.late = name, 0, 0, reply.state == "open"
 	}
-	for batch := range slices.Chunk(r.lost[r.replayed:], repeatBatch) {
-		answer, err := s.runTerm(ctx, name, "more", batch)
-		if err != nil || answer.state == "other" {
+	for batch := range slices.Chunk(r.lost[r.replayed:], replayBatch) {
+		reply, err := s.runTerm(ctx, name, "more", batch)
+		if err != nil || reply.state == "other" {
 			return false, err
 		}
 		r.replayed += len(batch)
-		r.tooLate += answer.lost
-		r.late = answer.state == "open"
+		r.tooLate += reply.lost
+		r.late = reply.state == "open"
 	}
 	if err := s.waiters.restore(ctx, name); err != nil {
 		return false, err
@@ -125,7 +129,8 @@ func (s *Store) repeatChanges(ctx context.Context, name string) (done bool, err 
 	return true, nil
 }
 
-// beginTerm lets all calls go on. sent is the time of the last heartbeat.
+// beginTerm makes s.restoration.next the current term, which unblocks all calls. sent is when the
+// last heartbeat was sent.
 func (s *Store) beginTerm(sent time.Time) {
 	r := &s.restoration
 	r.next.confirmed.Store(s.micros(sent))
@@ -136,30 +141,31 @@ func (s *Store) beginTerm(sent time.Time) {
 	for i := range r.lost {
 		switch c := &r.lost[i]; {
 		case c.kind == revoked:
-			s.revokeAgain(*c.revocation)
-		case c.kind == ended && r.late: // the owner may have asked for the hold again
+			s.retryRevoke(*c.revocation)
+		case c.kind == ended && r.late: // the owner may have requested the hold again
 			token := holdfast.Token{Key: c.hold.Key, Version: c.hold.Version}
-			s.unlockLater(holdfast.UnlockRequest{UID: c.hold.UID, Tokens: []holdfast.Token{token}}, s.start.Add(time.Duration(c.asked)*time.Microsecond), false)
+			s.retryUnlock(holdfast.UnlockRequest{UID: c.hold.UID, Tokens: []holdfast.Token{token}}, s.start.Add(time.Duration(c.requestedAt)*time.Microsecond), false)
 		}
 	}
 	r.lost, r.replaying = nil, ""
 }
 
-// termState is the answer of lua/term.lua.
+// termState is the reply of lua/term.lua.
 type termState struct {
 	state  string
-	before uint64 // the version counter from before the term
-	lost   int64  // the number of holds that could not be repeated in time
+	before uint64 // the version counter before the term
+	lost   int64  // the number of changes that were replayed too late
 
-	heartbeat int64 // the time of the last heartbeat of this server that Redis has; only after the step "first"
+	heartbeat int64 // time of this server's latest heartbeat in Redis; set only by step "first"
 }
 
+// runTerm runs one step of lua/term.lua for the term called name, and replays changes.
 func (s *Store) runTerm(ctx context.Context, name, step string, changes []change) (termState, error) {
 	reached, previous := int64(0), ""
 	if step == "first" {
 		reached, previous = s.restoration.reached, s.restoration.next.name
 	}
-	args := []string{name, s.id, step, strconv.FormatInt(s.places.newestVersion(), 10), strconv.FormatInt(reached, 10), previous}
+	args := []string{name, s.id, step, strconv.FormatInt(s.replySlots.newestVersion(), 10), strconv.FormatInt(reached, 10), previous}
 	now := s.micros(time.Now())
 	for i := range changes {
 		c := &changes[i]
@@ -167,7 +173,7 @@ func (s *Store) runTerm(ctx context.Context, name, step string, changes []change
 			continue
 		}
 		h := &c.hold
-		left := h.Exp.Milliseconds() - (now-c.answered)/1000
+		left := h.Exp.Milliseconds() - (now-c.repliedAt)/1000
 		mode := encodeMode(&holdfast.Ask{Mode: h.Mode, Limit: h.Limit})
 		if c.kind == updated {
 			mode = c.update.String()
@@ -175,13 +181,13 @@ func (s *Store) runTerm(ctx context.Context, name, step string, changes []change
 		args = append(args, h.Key, h.UID, strconv.FormatUint(h.Version, 10), c.kind.String(), strconv.FormatInt(left, 10), millis(h.Exp),
 			mode, h.Note)
 	}
-	answer, err := s.run(ctx, s.scripts.term, args...)
-	f := fields{answer}
+	reply, err := s.run(ctx, s.scripts.term, args...)
+	f := fields{reply}
 	return termState{f.text(), uint64(f.number()), f.number(), f.number()}, err
 }
 
-// restore corrects the queues before a term: requests may have left since, and others may be lost. It does nothing if the store
-// is closed.
+// restore repairs the queues in Redis before term opens: it removes requests that have left, and
+// re-adds those that the failover lost. It does nothing if the store has stopped.
 func (q *waiters) restore(ctx context.Context, term string) error {
 	orphans, missing, _ := q.compare(ctx)
 	var args []string
@@ -196,9 +202,9 @@ func (q *waiters) restore(ctx context.Context, term string) error {
 	}
 	for i := range missing {
 		w := &missing[i]
-		args = append(args, w.position, w.ticket, w.uid, w.asks, millis(w.asked.Exp), w.asked.Note, millis(time.Since(w.since)), strings.Join(w.asked.Within, "\x00"))
+		args = append(args, w.position, w.ticket, w.uid, w.asks, millis(w.lastRequest.Exp), w.lastRequest.Note, millis(time.Since(w.since)), strings.Join(w.lastRequest.Within, "\x00"))
 	}
-	for batch := range slices.Chunk(args, 8*repeatBatch) {
+	for batch := range slices.Chunk(args, 8*replayBatch) {
 		if _, err := q.store.run(ctx, q.store.scripts.waitAgain, append([]string{term, q.store.id}, batch...)...); err != nil {
 			return err
 		}
@@ -206,7 +212,8 @@ func (q *waiters) restore(ctx context.Context, term string) error {
 	return nil
 }
 
-// evaluate makes Redis grant the requests of this server that it can grant. Otherwise they would wait for the next change.
+// evaluate asks Redis to grant any of this server's waiting requests that are no longer blocked.
+// They would otherwise wait until their keys next change.
 func (q *waiters) evaluate(ctx context.Context) error {
 	var positions []string
 	q.mu.Lock()
@@ -216,7 +223,7 @@ func (q *waiters) evaluate(ctx context.Context) error {
 		}
 	}
 	q.mu.Unlock()
-	for batch := range slices.Chunk(positions, repeatBatch) {
+	for batch := range slices.Chunk(positions, replayBatch) {
 		if _, err := q.store.run(ctx, q.store.scripts.evaluate, batch...); err != nil {
 			return err
 		}

@@ -103,12 +103,12 @@ func TestWaiterOfDeadServerIsGrantedAfterFailover(t *testing.T) {
 		last := replica.Do("ZSCORE", "{holdfast}:present", s.id)
 		redistest.Eventually(t, "a heartbeat", func() bool { return replica.Do("ZSCORE", "{holdfast}:present", s.id) != last })
 	}
-	answer := make(chan error, 1)
+	reply := make(chan error, 1)
 	go func() {
 		_, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "second", Keys: holdfast.Keys("k"), Exp: time.Minute, Wait: time.Minute})
-		answer <- err
+		reply <- err
 	}()
-	wantGrant(t, "the request is granted", answer)
+	wantGrant(t, "the request is granted", reply)
 }
 
 // One of two servers reaches the new primary late. The other one waits for it.
@@ -266,11 +266,11 @@ func TestLateServerCountsLostLocks(t *testing.T) {
 	lock(t, s, "second", "k", time.Minute)
 	for exp, want := range map[time.Duration]int64{time.Minute: 1, time.Millisecond: 0} {
 		granted := change{
-			kind: granted, answered: s.micros(time.Now().Add(-time.Second)), hold: holdfast.Hold{Key: "k", UID: "first", Version: 1, Exp: exp},
+			kind: granted, repliedAt: s.micros(time.Now().Add(-time.Second)), hold: holdfast.Hold{Key: "k", UID: "first", Version: 1, Exp: exp},
 		}
-		answer, err := s.runTerm(t.Context(), s.term.Load().name, "late", []change{granted})
-		if err != nil || answer.state != "open" || answer.lost != want {
-			t.Errorf("a hold of %v, a second later: %+v, %v; want %d lost", exp, answer, err, want)
+		reply, err := s.runTerm(t.Context(), s.term.Load().name, "late", []change{granted})
+		if err != nil || reply.state != "open" || reply.lost != want {
+			t.Errorf("a hold of %v, a second later: %+v, %v; want %d lost", exp, reply, err, want)
 		}
 	}
 }
@@ -283,12 +283,12 @@ func TestDeliveredHoldIsNotRevokedAfterFailover(t *testing.T) {
 	s, other := openOver(t, proxy.URL()), openOver(t, proxy.URL())
 	replica := staleReplica(t, primary)
 	held := lock(t, s, "first", "k", time.Minute)
-	other.rememberRevocation(time.Now(), append(fastRevocation("first", encodeAsks(holdfast.LockRequest{Keys: holdfast.Keys("k")}), int64(held.Version)), "answer"))
+	other.recordRevocation(time.Now(), append(fastRevocation("first", encodeAsks(holdfast.LockRequest{Keys: holdfast.Keys("k")}), int64(held.Version)), "answer"))
 	proxy.To(replica)
 	proxy.Cut()
 	lockEventually(t, other, "first", "another")
 	redistest.Eventually(t, "the revocation is repeated", func() bool {
-		return !other.followUps.any()
+		return !other.retries.any()
 	})
 	wantHeld(t, s, "k")
 }
@@ -332,9 +332,9 @@ func TestAnswerOfThisTermIsNotCountedTwice(t *testing.T) {
 	s := openOver(t, redistest.Start(t).URL())
 	held := lock(t, s, "first", "k", time.Minute)
 	lock(t, s, "first", "k", time.Minute)
-	late := change{kind: granted, answered: s.micros(time.Now()), hold: holdfast.Hold{Key: "k", UID: "first", Version: held.Version, Exp: time.Minute}}
-	if answer, err := s.runTerm(t.Context(), s.term.Load().name, "late", []change{late}); err != nil || answer.lost > 0 {
-		t.Fatal(answer, err)
+	late := change{kind: granted, repliedAt: s.micros(time.Now()), hold: holdfast.Hold{Key: "k", UID: "first", Version: held.Version, Exp: time.Minute}}
+	if reply, err := s.runTerm(t.Context(), s.term.Load().name, "late", []change{late}); err != nil || reply.lost > 0 {
+		t.Fatal(reply, err)
 	}
 	for range 2 {
 		if _, err := s.Revoke(t.Context(), "first", []holdfast.Token{held}); err != nil {

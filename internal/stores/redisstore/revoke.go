@@ -12,15 +12,17 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Revoke implements [storeapi.Store]. Only the server that has answered the grant can revoke it.
+// Revoke implements [storeapi.Store]. Only the server that returned a grant can revoke it.
 func (s *Store) Revoke(_ context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	s.changes.withdraw(uid, tokens)
-	return s.giveUp(uid, tokens)
+	return s.revokeGrant(uid, tokens)
 }
 
-// ofNewHolds returns the part of a revocation to repeat when a Redis with this version counter has taken over, or nil. That is the
-// part for new holds. Redis may lack the answers with other holds, and then must not count them as lost.
-func ofNewHolds(args []string, counter uint64) []string {
+// newHoldsOnly restricts args, the arguments of revoke.lua, to the holds that the grant created.
+// The result is what to replay on a new primary whose version counter is at counter, or nil if
+// there is nothing to replay. The grant's other holds are omitted because the new primary may never
+// have counted this delivery of them, and so must not subtract it.
+func newHoldsOnly(args []string, counter uint64) []string {
 	fresh, _ := strconv.ParseUint(args[3], 10, 64)
 	if fresh == 0 || fresh > counter {
 		return nil
@@ -36,16 +38,17 @@ func ofNewHolds(args []string, counter uint64) []string {
 	return args
 }
 
-// giveUp ends the holds that a grant to a client has created, unless other answers deliver them.
-func (s *Store) giveUp(uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
-	known := s.answered.giveUp(uid, tokens)
+// revokeGrant ends the holds that a grant of tokens created, unless another response delivers them
+// too.
+func (s *Store) revokeGrant(uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
+	info := s.grantInfos.withdraw(uid, tokens)
 	switch {
-	case known.uncounted:
+	case info.uncounted:
 		return storeapi.RevokeUnknown, nil
-	case known.spare > 0:
+	case info.spare > 0:
 		return storeapi.StillHeld, nil
-	case known.upgrade != nil:
-		return s.revoke(known.upgrade)
+	case info.upgrade != nil:
+		return s.revoke(info.upgrade)
 	}
 	asks := holdfast.LockRequest{Keys: make([]holdfast.Ask, len(tokens))}
 	versions := make([]string, len(tokens))
@@ -55,75 +58,80 @@ func (s *Store) giveUp(uid string, tokens []holdfast.Token) (storeapi.RevokeResu
 		versions[i] = strconv.FormatUint(token.Version, 10)
 		newest = max(newest, token.Version)
 	}
-	// New holds, if there are any, have the newest version. Redis knows which holds were asked for again or extended since, and
-	// so also which holds the owner had before.
+	// If the grant created any holds, they have the newest version. Redis tracks which holds have
+	// been requested again or renewed, so it can tell which ones the owner already had.
 	return s.revoke([]string{uid, encodeAsks(asks), strings.Join(versions, " "), strconv.FormatUint(newest, 10)})
 }
 
-// answeredGrants has the data that giveUp needs in addition to the tokens. Only a few grants have such data.
+// grantInfos stores what revokeGrant needs to know about a grant besides its tokens. Few grants
+// need an entry.
 //
-// Redis counts the answers with a hold. But if several clients wait for the same queue position at this server, they all get the
-// grant that the server has claimed once. Such clients are spare: only the last of them withdraws an answer in Redis. It does not
-// matter which client that is, or whether the owner got the same tokens by another answer, since all answers are equal.
-type answeredGrants struct {
+// Redis counts how many responses deliver each hold. However, when several clients wait for one
+// queue position at this server, the server claims the grant once and delivers it to all of them.
+// The additional clients are counted here as spare, and only the last client to withdraw decrements
+// the count in Redis. All responses are equivalent, so it does not matter which client is last, or
+// whether the owner also received the tokens in another response.
+type grantInfos struct {
 	mu     sync.Mutex
-	grants map[string]answeredGrant // by tokensOf
+	grants map[string]grantInfo // by grantID
 	pruned time.Time
 }
 
-type answeredGrant struct {
-	spare     int      // the number of clients that have the grant, minus the number of answers that Redis counts
-	uncounted bool     // Redis does not know the number of answers that deliver the grant
-	upgrade   []string // arguments of revoke.lua for a grant that has upgraded a hold, or nil
+type grantInfo struct {
+	spare     int      // clients that received the grant, minus the responses that Redis counts
+	uncounted bool     // Redis does not know how many responses deliver the grant
+	upgrade   []string // arguments of revoke.lua if the grant upgraded a hold, otherwise nil
 	at        time.Time
 }
 
-// answeredFor is how long answeredGrants keeps a grant. A request cannot be withdrawn after that time.
-const answeredFor = 5 * time.Minute
+// grantInfoTTL is how long an entry of grantInfos is kept. A request cannot be withdrawn after that
+// time.
+const grantInfoTTL = 5 * time.Minute
 
-// tokensOf returns a string that identifies a grant.
-func tokensOf(uid string, tokens []holdfast.Token) string {
+// grantID returns a map key that identifies a grant.
+func grantID(uid string, tokens []holdfast.Token) string {
 	return strings.Join(appendTokens([]string{uid}, tokens), "\x00")
 }
 
-// add adds the data of a grant.
-func (a *answeredGrants) add(uid string, tokens []holdfast.Token, known answeredGrant) {
+// add merges info into the entry for a grant, and periodically prunes old entries.
+func (a *grantInfos) add(uid string, tokens []holdfast.Token, info grantInfo) {
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	id := tokensOf(uid, tokens)
+	id := grantID(uid, tokens)
 	before := a.grants[id]
-	known.spare += before.spare
-	known.uncounted = known.uncounted || before.uncounted
-	if known.upgrade == nil {
-		known.upgrade = before.upgrade
+	info.spare += before.spare
+	info.uncounted = info.uncounted || before.uncounted
+	if info.upgrade == nil {
+		info.upgrade = before.upgrade
 	}
-	known.at = now
-	a.grants[id] = known
-	if now.Sub(a.pruned) < answeredFor {
+	info.at = now
+	a.grants[id] = info
+	if now.Sub(a.pruned) < grantInfoTTL {
 		return
 	}
 	a.pruned = now
 	for id, grant := range a.grants {
-		if now.Sub(grant.at) > answeredFor {
+		if now.Sub(grant.at) > grantInfoTTL {
 			delete(a.grants, id)
 		}
 	}
 }
 
-// giveUp returns the data of a grant that a client gives up. If there are spare clients, the client counts as one of them.
-func (a *answeredGrants) giveUp(uid string, tokens []holdfast.Token) answeredGrant {
+// withdraw returns the entry for a grant that a client withdraws. If the entry has spare clients,
+// withdraw then decrements their number.
+func (a *grantInfos) withdraw(uid string, tokens []holdfast.Token) grantInfo {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.grants) == 0 {
-		return answeredGrant{}
+		return grantInfo{}
 	}
-	id := tokensOf(uid, tokens)
-	known := a.grants[id]
-	if known.spare > 0 {
-		less := known
+	id := grantID(uid, tokens)
+	info := a.grants[id]
+	if info.spare > 0 {
+		less := info
 		less.spare--
 		a.grants[id] = less
 	}
-	return known
+	return info
 }

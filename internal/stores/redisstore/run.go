@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/stores/redisconn"
 )
 
-// run runs a script that answers with a list. The error can be returned to the caller of the service.
+// run runs a script whose reply is a list. Its errors are suitable for returning to clients.
 func (s *Store) run(ctx context.Context, script *script, args ...string) ([]rueidis.RedisMessage, error) {
 	message, err := s.runAny(ctx, script, args)
 	if err != nil {
@@ -21,22 +21,22 @@ func (s *Store) run(ctx context.Context, script *script, args ...string) ([]ruei
 }
 
 func (s *Store) readList(ctx context.Context, message rueidis.RedisMessage) ([]rueidis.RedisMessage, error) {
-	answer, err := message.ToArray()
+	reply, err := message.ToArray()
 	if err != nil {
 		return nil, s.failure(ctx, err)
 	}
-	return answer, nil
+	return reply, nil
 }
 
 const (
-	statusAgain = "again" // the script has more work than Redis should do in one step
-	statusLate  = "late"  // the script has done nothing, since it did not run within its window
+	statusAgain = "again" // the script has done part of its work and must be run again
+	statusLate  = "late"  // the script ran outside its window and did nothing
 )
 
-// runAny is run for a script whose answer may be something other than a list.
+// runAny is like run, but accepts a reply of any type.
 func (s *Store) runAny(ctx context.Context, script *script, args []string) (rueidis.RedisMessage, error) {
-	if script.keeps {
-		message, _, err := s.runKeeping(ctx, s.window(), script, args)
+	if script.savesReply {
+		message, _, err := s.runSavingReply(ctx, s.window(), script, args)
 		return message, err
 	}
 	if script.timed {
@@ -56,8 +56,8 @@ func (s *Store) runAny(ctx context.Context, script *script, args []string) (ruei
 	}
 }
 
-// runWithin runs a script that changes holds. It returns when Redis has answered, or when the script can no longer run. The end
-// of ctx only prevents further attempts.
+// runWithin runs a script that changes holds within the window w. It returns when Redis has replied
+// or the window has closed. Canceling ctx only prevents retries.
 func (s *Store) runWithin(ctx context.Context, w *window, script *script, args []string) (rueidis.RedisMessage, error) {
 	caller := ctx
 	for {
@@ -72,12 +72,12 @@ func (s *Store) runWithin(ctx context.Context, w *window, script *script, args [
 			}
 			return message, err
 		}
-		word, answer := statusOf(message)
+		word, reply := statusOf(message)
 		switch word {
 		case statusAgain:
 			w = s.window()
 		case statusLate:
-			next := s.again(w, answer, sent)
+			next := s.retryWindow(w, reply, sent)
 			if ctx.Err() != nil {
 				return message, context.Cause(ctx)
 			}
@@ -91,13 +91,14 @@ func (s *Store) runWithin(ctx context.Context, w *window, script *script, args [
 	}
 }
 
-// statusOf returns the first word of the answer of a script, and the answer if it is a list.
-func statusOf(message rueidis.RedisMessage) (word string, answer []rueidis.RedisMessage) {
+// statusOf returns the status word and the elements of a reply, or zero values if the reply is not
+// a list.
+func statusOf(message rueidis.RedisMessage) (word string, reply []rueidis.RedisMessage) {
 	if !message.IsArray() {
 		return "", nil
 	}
-	answer, _ = message.ToArray()
-	return status(answer), answer
+	reply, _ = message.ToArray()
+	return status(reply), reply
 }
 
 func outcomeUnknown(err error) bool {
@@ -105,7 +106,7 @@ func outcomeUnknown(err error) bool {
 	return ok && e.OutcomeUnknown
 }
 
-// send sends a command within the timeout of a call; see sendUntil.
+// send is like sendUntil, but waits at most Options.Timeout.
 func (s *Store) send(ctx context.Context, command func(context.Context, rueidis.Client) rueidis.RedisResult) (rueidis.RedisMessage, error) {
 	if ctx.Done() == nil {
 		return s.sendUntil(s.window().ctx, command)
@@ -115,8 +116,8 @@ func (s *Store) send(ctx context.Context, command func(context.Context, rueidis.
 	return s.sendUntil(limited, command)
 }
 
-// sendUntil sends a command, and waits for the answer until ctx ends. The error is from the client library, or says that Redis
-// was never reached.
+// sendUntil sends a command and waits for the reply until ctx is done. It returns the errors of
+// rueidis unchanged. If there is no connection, it returns an error with CodeUnavailable.
 func (s *Store) sendUntil(ctx context.Context, command func(context.Context, rueidis.Client) rueidis.RedisResult) (rueidis.RedisMessage, error) {
 	client := s.conn.Client()
 	if client == nil {
@@ -130,11 +131,11 @@ func (s *Store) sendUntil(ctx context.Context, command func(context.Context, rue
 	began := time.Now()
 	message, err := command(ctx, client).ToMessage()
 	s.counts.roundTrip(began, err)
-	s.conn.Note(err)
+	s.conn.ObserveError(err)
 	return message, err
 }
 
-// failure converts an error of a command to the error for the caller of the service.
+// failure converts the error of a Redis command to an error for the client.
 func (s *Store) failure(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -148,20 +149,20 @@ func (s *Store) failure(ctx context.Context, err error) error {
 	return e
 }
 
-func answerError(answer []rueidis.RedisMessage) error {
-	return holdfast.Unavailable(nil, "Redis returned an answer that this server does not understand: %v", answer)
+func unexpectedReply(reply []rueidis.RedisMessage) error {
+	return holdfast.Unavailable(nil, "Redis returned an answer that this server does not understand: %v", reply)
 }
 
-// status returns the word with which most answers begin.
-func status(answer []rueidis.RedisMessage) string {
-	if len(answer) == 0 || answer[0].IsInt64() {
+// status returns the status word that starts most replies, or "" if there is none.
+func status(reply []rueidis.RedisMessage) string {
+	if len(reply) == 0 || reply[0].IsInt64() {
 		return ""
 	}
-	word, _ := answer[0].ToString()
+	word, _ := reply[0].ToString()
 	return word
 }
 
-// fields reads the fields of an answer, one after the other. A missing field is "" or 0.
+// fields decodes the elements of a reply in order. Reading past the end yields zero values.
 type fields struct{ rest []rueidis.RedisMessage }
 
 func (f *fields) next() *rueidis.RedisMessage {

@@ -7,8 +7,8 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// ServiceName returns the name of the service, by which clients recognise a server of another one. All servers with the same Redis and
-// prefix share it. It is "" until Redis has answered.
+// ServiceName returns the name that all servers with the same Redis and prefix share. Clients use
+// it to detect a server that belongs to a different service. It is empty until Redis has replied.
 func (s *Store) ServiceName() string {
 	if name := s.service.Load(); name != nil {
 		return *name
@@ -16,8 +16,10 @@ func (s *Store) ServiceName() string {
 	return ""
 }
 
-// readName reads the name from Redis, with each heartbeat, and writes it if there is none, as after a loss of data: a server that starts
-// then would otherwise make a new one, and seem to be of another service. After an error, the next call tries again.
+// readName reads the service name from Redis, and writes it if it is missing. It runs on every
+// heartbeat so that the name is restored after a loss of data; otherwise the next server to start
+// would choose a new name and appear to belong to a different service. Errors are ignored, because
+// the next heartbeat retries.
 func (s *Store) readName(ctx context.Context) {
 	client := s.conn.Client()
 	if client == nil {

@@ -109,7 +109,7 @@ func TestClientAnsweredDirectlyDoesNotKeepGrantOfWaiter(t *testing.T) {
 	if !s.waiters.detach(asking) {
 		t.Fatal("the waiter has no grant")
 	}
-	s.waiters.giveUpLater(asking)
+	s.waiters.revokeInBackground(asking)
 	for range 2 {
 		if held := holders(t, s, "x"); len(held) != 1 {
 			t.Fatalf("x is held by %+v, want b", held)

@@ -24,9 +24,9 @@ func TestServerWithManyOrphansStaysAlive(t *testing.T) {
 	lock(t, other, "a", "y", time.Minute)
 	const orphans = 400 // at 10 ms each, they take longer than GracePeriod
 	for i := range orphans {
-		answer, err := runLock(other, []string{fmt.Sprint("u", i), "60000", "", fmt.Sprint(s.id, " t", i, " 2000"), "", "x", "y"})
-		if err != nil || status(answer) != statusWaiting {
-			t.Fatalf("got %v, %v, want a queued request", answer, err)
+		reply, err := runLock(other, []string{fmt.Sprint("u", i), "60000", "", fmt.Sprint(s.id, " t", i, " 2000"), "", "x", "y"})
+		if err != nil || status(reply) != statusWaiting {
+			t.Fatalf("got %v, %v, want a queued request", reply, err)
 		}
 	}
 	s.reconcileSoon()

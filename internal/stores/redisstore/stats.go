@@ -10,15 +10,15 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
-// Stats are the figures of a server about Redis.
+// Stats holds a server's metrics about its use of Redis.
 type Stats struct {
-	Answered stats.Distribution // round-trip times of the commands that Redis has answered
-	Failed   stats.Distribution // round-trip times of the commands that got an error or no answer
-	Full     bool               // Redis refuses new holds, since it has no memory for them
+	Answered stats.Distribution // round-trip times of successful commands
+	Failed   stats.Distribution // round-trip times of commands that failed or timed out
+	Full     bool               // Redis is out of memory and rejects new holds
 }
 
-// counts are the counters of a server for its own requests. An expired hold belongs to no request: the server that ends it counts
-// it.
+// counts holds the counters for this server's own requests. An expiry belongs to no request, so it
+// is counted by the server that ends the hold.
 type counts struct {
 	*stats.Counts
 	answered *stats.Histogram
@@ -29,7 +29,7 @@ func newCounts() *counts {
 	return &counts{stats.NewCounts(), stats.NewHistogram(stats.Latencies), stats.NewHistogram(stats.Latencies)}
 }
 
-// roundTrip counts a command that was sent at `began`.
+// roundTrip records the latency of a command that was sent at began and returned err.
 func (c *counts) roundTrip(began time.Time, err error) {
 	if err != nil && !rueidis.IsRedisNil(err) {
 		c.failed.AddSince(began)
@@ -38,7 +38,7 @@ func (c *counts) roundTrip(began time.Time, err error) {
 	}
 }
 
-// waited counts a request that began to wait at `since`.
+// waited records the duration of a wait that started at since.
 func (c *counts) waited(since time.Time, outcome string) {
 	if outcome == statusGranted {
 		c.Waited.AddSince(since)
@@ -47,8 +47,9 @@ func (c *counts) waited(since time.Time, outcome string) {
 	}
 }
 
-// released counts a hold that was unlocked. Its version is the time of Redis in µs at the grant, unless versions are ahead of the
-// clock. So the duration of the hold is known without a request, as precisely as the two clocks agree.
+// released counts an unlocked hold and records how long it was held. The version is the Redis time
+// of the grant in µs, unless versions are ahead of the clock. The duration therefore needs no extra
+// request, and its error is the skew between the two clocks.
 func (c *counts) released(token holdfast.Token) {
 	c.Releases.Add(1)
 	if held := time.Now().UnixMicro() - int64(token.Version); held >= 0 {
@@ -56,13 +57,13 @@ func (c *counts) released(token holdfast.Token) {
 	}
 }
 
-// RedisStats returns the figures about Redis. Stats returns those about locks.
+// RedisStats returns the metrics about Redis. For metrics about locks, see [Store.Stats].
 func (s *Store) RedisStats() Stats {
 	return Stats{s.counts.answered.Read(), s.counts.failed.Read(), s.full.Load()}
 }
 
-// Stats returns the figures about locks. Holds and Waiters are those of all servers, and are read from Redis; after an error,
-// they are missing. All other figures are about this server.
+// Stats returns the metrics about locks. Holds and Waiters are read from Redis and cover all
+// servers; they are zero if Stats returns an error. All other metrics cover only this server.
 func (s *Store) Stats(ctx context.Context) (stats.Locks, error) {
 	locks := stats.Locks{Counts: s.counts.Counts, OldestWaiter: s.oldestWaiter()}
 	count, err := s.Count(ctx)
@@ -73,7 +74,7 @@ func (s *Store) Stats(ctx context.Context) (stats.Locks, error) {
 	return locks, nil
 }
 
-// oldestWaiter returns how long the oldest request has waited at this server.
+// oldestWaiter returns how long the oldest waiter at this server has been waiting.
 func (s *Store) oldestWaiter() (oldest time.Duration) {
 	s.waiters.mu.Lock()
 	defer s.waiters.mu.Unlock()

@@ -12,33 +12,37 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// A term is the time in which one process of Redis is in charge. It has the name of the script that advances the lease clock,
-// since each process has another one. All other scripts begin with a comment that has this name. So after a failover or a
-// restart, Redis does not know them, and refuses the calls of all servers, however these are connected. A server loads them when
-// Redis has all locks again: see restore.go.
+// A term is the period during which one Redis process is the primary. It is named after the SHA-1
+// of the lease script, which is unique to each process.
+//
+// The other scripts embed the name of the term in their first line. After a failover or a restart,
+// Redis therefore does not know them, and rejects the calls of every server, regardless of how it
+// is connected. A server loads the scripts for the new term once the locks have been restored; see
+// restore.go.
 type term struct {
-	name string             // "" while Redis may lack locks: all calls wait then
+	name string             // empty between terms, when Redis may lack locks and all calls wait
 	sums map[*script]string // the SHA-1 of each script
 
-	confirmed atomic.Int64 // when a script was sent that found this process in charge, in µs since the store was opened
-	begun     atomic.Int64 // when this server let calls run in the term, in the same unit
+	confirmed atomic.Int64 // when the last successful confirmation was sent; see Store.micros
+	begun     atomic.Int64 // when this server started running calls in the term; see Store.micros
 
 	mu     sync.Mutex
 	loaded map[*script]bool
 }
 
 const (
-	// confirmedFor is how long a server relies on the last answer of the process in charge. A former primary may be in charge
-	// again, and still knows the scripts of its earlier term. A server that has missed the term in between must not run them.
+	// confirmedFor is how long a server trusts its last confirmation of the term. A former primary
+	// that is promoted again still knows the scripts of its earlier term, and a server that has
+	// missed the term in between must not run them.
 	confirmedFor = 2 * heartbeatPeriod
 
-	termPause = 5 * time.Millisecond // between two looks whether a term has begun
+	termPause = 5 * time.Millisecond // polling interval while waiting for a term
 )
 
 func (s *Store) newTerm(name string) *term {
-	t := &term{name: name, sums: make(map[*script]string, len(s.scripts.termed)), loaded: map[*script]bool{}}
-	for _, script := range s.scripts.termed {
-		t.sums[script] = nameOf(t.text(script))
+	t := &term{name: name, sums: make(map[*script]string, len(s.scripts.perTerm)), loaded: map[*script]bool{}}
+	for _, script := range s.scripts.perTerm {
+		t.sums[script] = scriptSHA(t.text(script))
 	}
 	return t
 }
@@ -51,18 +55,20 @@ func (t *term) text(script *script) string {
 
 var errRestoring = holdfast.Unavailable(nil, "Redis has restarted or was replaced, and the servers repeat their last changes")
 
-// inMaintenance is the key of a context value. Calls with it do not wait for the next term, since their caller has to begin that.
+// inMaintenance is a context key that marks the calls of maintain. They must not wait for the next
+// term, because maintain is what starts it.
 type inMaintenance struct{}
 
-// termOfCall is the key of a context value of type *termRecord, in which exec records the term in
-// which it has sent a script.
+// termOfCall is the context key for a *termRecord, in which exec records the term in which it sent
+// the script.
 type termOfCall struct{}
 
 type termRecord struct {
 	begun int64 // term.begun; 0 if no script was sent in a term
 }
 
-// awaitTerm returns the current term, or the next one. caller is the context of the call, and ctx limits this attempt.
+// awaitTerm returns the current term, waiting for the next one if none is open. caller is the
+// context of the call and is used only for its values; ctx limits the wait.
 func (s *Store) awaitTerm(caller, ctx context.Context) (*term, error) {
 	for {
 		t := s.term.Load()
@@ -70,14 +76,15 @@ func (s *Store) awaitTerm(caller, ctx context.Context) (*term, error) {
 			return t, nil
 		}
 		if caller.Value(inMaintenance{}) != nil || !timing.Sleep(ctx, termPause) {
-			return nil, s.whyClosed()
+			return nil, s.noTermError()
 		}
 	}
 }
 
-// exec runs a script in the current term, or in the next one. For caller and ctx see awaitTerm.
+// exec runs script in the current term, or in the next one if none is open. It loads the script if
+// Redis does not know it. caller and ctx are as for awaitTerm.
 func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script *script, args []string) rueidis.RedisResult {
-	if script.early {
+	if script.runsBetweenTerms {
 		return script.Exec(ctx, client, s.keys, args)
 	}
 	var last *term
@@ -89,13 +96,13 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 		if t != last {
 			last, tries = t, 0
 		}
-		if t == nil { // tests without heartbeats have no terms
+		if t == nil { // only in tests that run without heartbeats
 			return script.Exec(ctx, client, s.keys, args)
 		}
 		if s.micros(time.Now())-t.confirmed.Load() > confirmedFor.Microseconds() {
-			if goesOn, err := s.confirmTerm(ctx, client, t); err != nil {
+			if isCurrent, err := s.confirmTerm(ctx, client, t); err != nil {
 				return rueidis.NewErrorResult(err)
-			} else if !goesOn {
+			} else if !isCurrent {
 				s.endTerm(t)
 				continue
 			}
@@ -107,8 +114,8 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 		if !isUnknownScript(result.Error()) {
 			return result
 		}
-		if tries > 1 { // the connection leads to another process than the one in charge
-			s.conn.NoteFormer()
+		if tries > 1 { // this connection is to a process other than the primary
+			s.conn.MarkFormerPrimary()
 			s.expiresIn(0)
 			timing.Sleep(ctx, termPause)
 		}
@@ -122,18 +129,18 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 	}
 }
 
-// confirmTerm asks Redis whether the process of a term is still in charge.
-func (s *Store) confirmTerm(ctx context.Context, client rueidis.CoreClient, t *term) (goesOn bool, err error) {
+// confirmTerm asks Redis whether the process of t is still the primary.
+func (s *Store) confirmTerm(ctx context.Context, client rueidis.CoreClient, t *term) (isCurrent bool, err error) {
 	sent := time.Now()
-	answer, err := client.Do(ctx, client.B().Evalsha().Sha1(t.name).Numkeys(int64(len(s.keys))).Key(s.keys...).Arg(t.name).Build()).ToArray()
+	reply, err := client.Do(ctx, client.B().Evalsha().Sha1(t.name).Numkeys(int64(len(s.keys))).Key(s.keys...).Arg(t.name).Build()).ToArray()
 	if isUnknownScript(err) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	f := fields{answer}
-	if current := f.text(); current != t.name && current != "" { // FLUSHALL removes the name, but the term goes on
+	f := fields{reply}
+	if current := f.text(); current != t.name && current != "" { // FLUSHALL erases the name but does not end the term
 		return false, nil
 	}
 	t.confirmed.Store(s.micros(sent))
@@ -141,18 +148,18 @@ func (s *Store) confirmTerm(ctx context.Context, client rueidis.CoreClient, t *t
 }
 
 func isUnknownScript(err error) bool {
-	refusal, _ := rueidis.IsRedisErr(err)
-	return refusal != nil && refusal.IsNoScript()
+	rejection, _ := rueidis.IsRedisErr(err)
+	return rejection != nil && rejection.IsNoScript()
 }
 
-// isRejection reports whether err is an error reply of Redis, as opposed to a network error.
+// isRejection reports whether err is an error reply from Redis, as opposed to a network error.
 func isRejection(err error) bool {
 	_, rejected := rueidis.IsRedisErr(err)
 	return rejected
 }
 
-// whyClosed returns the error for a call that has waited in vain.
-func (s *Store) whyClosed() error {
+// noTermError returns the error for a call that cannot run because no term is open.
+func (s *Store) noTermError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unavailable != nil {
@@ -161,20 +168,22 @@ func (s *Store) whyClosed() error {
 	return errRestoring
 }
 
-// load loads scripts of a term that this server has not loaded yet, or loads them again, if its process is still in charge. Otherwise
-// it ends the term. Both steps need the same connection. That is a new one, so only one call at a time does this.
-func (s *Store) load(ctx context.Context, client rueidis.Client, t *term, again bool, scripts ...*script) error {
+// load loads scripts for t if the process of t is still the primary, and otherwise ends the term.
+// It does nothing if the first script is already loaded, unless reload is set. The check and the
+// loading must use the same connection. That requires a dedicated one, so calls of load are
+// serialized.
+func (s *Store) load(ctx context.Context, client rueidis.Client, t *term, reload bool, scripts ...*script) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.loaded[scripts[0]] && !again || ctx.Err() != nil {
+	if t.loaded[scripts[0]] && !reload || ctx.Err() != nil {
 		return nil
 	}
 	err := client.Dedicated(func(c rueidis.DedicatedClient) error {
-		goesOn, err := s.confirmTerm(ctx, c, t)
+		isCurrent, err := s.confirmTerm(ctx, c, t)
 		if err != nil {
 			return err
 		}
-		if !goesOn {
+		if !isCurrent {
 			s.endTerm(t)
 			return nil
 		}
@@ -194,11 +203,11 @@ func (s *Store) load(ctx context.Context, client rueidis.Client, t *term, again 
 		}
 		return nil
 	})
-	s.conn.Note(err)
+	s.conn.ObserveError(err)
 	return err
 }
 
-// endTerm makes all calls wait for the next term, which maintain begins.
+// endTerm ends t if it is the current term. All calls then wait until maintain starts the next one.
 func (s *Store) endTerm(t *term) {
 	if t.name != "" && s.term.CompareAndSwap(t, new(term)) {
 		s.expiresIn(0)

@@ -84,9 +84,9 @@ func TestTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	token := lock(t, s, "a", "x", time.Minute)
-	answer := startWaiting(t, s, "b", "x")
+	reply := startWaiting(t, s, "b", "x")
 	unlock(t, s, "a", token)
-	wantGrant(t, "b is granted", answer)
+	wantGrant(t, "b is granted", reply)
 	// The certificate has no known authority.
 	wantMessage(t, fmt.Sprintf("rediss://127.0.0.1:%d", tls), "certificate")
 }
@@ -266,9 +266,9 @@ func TestSentinelFailover(t *testing.T) {
 	}
 	// Messages come from the new primary, too.
 	holder := lock(t, s, "a", "x", time.Minute)
-	answer := startWaiting(t, other, "b", "x")
+	reply := startWaiting(t, other, "b", "x")
 	unlock(t, s, "a", holder)
-	wantGrant(t, "b is granted", answer)
+	wantGrant(t, "b is granted", reply)
 	t.Logf("%d rounds, %d failed", rounds.Load(), failed.Load())
 }
 

@@ -53,7 +53,7 @@ func TestRedisRestartsEmpty(t *testing.T) {
 	server := redistest.Start(t)
 	s, other := openQuick(t, server.URL()), openQuick(t, server.URL())
 	before := lock(t, s, "a", "x", time.Minute)
-	answer := startWaiting(t, other, "b", "x")
+	reply := startWaiting(t, other, "b", "x")
 	server.Kill()
 	wantUnavailable(t, s)
 	redistest.Eventually(t, "the store is not ready", func() bool { return s.Ready(t.Context()) != nil })
@@ -63,16 +63,16 @@ func TestRedisRestartsEmpty(t *testing.T) {
 		keys, err := s.Unlock(t.Context(), holdfast.UnlockRequest{UID: "a", Tokens: []holdfast.Token{before}})
 		return err == nil && len(keys) == 1
 	})
-	wantGrant(t, "b is granted", answer)
+	wantGrant(t, "b is granted", reply)
 	redistest.Eventually(t, "the store is ready", func() bool { return s.Ready(t.Context()) == nil })
 	if after := lock(t, s, "a", "y", time.Minute); after.Version <= before.Version {
 		t.Fatalf("version %d, want more than %d", after.Version, before.Version)
 	}
 	// The store has subscribed again, so a waiter is still woken by a message.
 	holder := lock(t, s, "a", "z", time.Minute)
-	answer = startWaiting(t, other, "c", "z")
+	reply = startWaiting(t, other, "c", "z")
 	unlock(t, s, "a", holder)
-	wantGrant(t, "c is granted", answer)
+	wantGrant(t, "c is granted", reply)
 }
 
 // When a server stops or loses Redis, the outcome of its waiting requests is unknown: they keep their queue positions, and may
@@ -90,9 +90,9 @@ func TestWaitersOfStoppedServerHaveUnknownOutcome(t *testing.T) {
 	redistest.Eventually(t, "c waits", func() bool { return isQueued(t, stopped, "c", "x") })
 	stopped.Stop()
 	server.Kill()
-	for uid, answer := range map[string]<-chan error{"b": atStopped, "c": atCutOff} {
+	for uid, reply := range map[string]<-chan error{"b": atStopped, "c": atCutOff} {
 		select {
-		case err := <-answer:
+		case err := <-reply:
 			if e, ok := errors.AsType[*holdfast.Error](err); !ok || e.Code != holdfast.CodeUnavailable || !e.OutcomeUnknown {
 				t.Errorf("%s: got %#v, want unavailable with an unknown outcome", uid, err)
 			}
@@ -112,10 +112,10 @@ func TestStoppedRequestKeepsQueuePosition(t *testing.T) {
 		stopped := openQuick(t, server.URL())
 		uid := fmt.Sprint("b", i)
 		ctx, end := context.WithCancelCause(t.Context())
-		answer := make(chan error, 1)
+		reply := make(chan error, 1)
 		go func() {
 			_, err := stopped.Lock(ctx, holdfast.LockRequest{UID: uid, Keys: holdfast.Keys("x"), Wait: time.Minute})
-			answer <- err
+			reply <- err
 		}()
 		redistest.Eventually(t, uid+" waits", func() bool { return isQueued(t, other, uid, "x") })
 		stopped.waiters.mu.Lock()
@@ -126,7 +126,7 @@ func TestStoppedRequestKeepsQueuePosition(t *testing.T) {
 		stopped.waiters.mu.Unlock()
 		stopped.Stop()
 		end(holdfast.Unavailable(nil, "the server is stopping"))
-		if err := <-answer; holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
+		if err := <-reply; holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 			t.Errorf("%s: got %v, want unavailable", uid, err)
 		}
 		if !isQueued(t, other, uid, "x") {
@@ -139,9 +139,9 @@ func TestFlushAll(t *testing.T) {
 	server := redistest.Start(t)
 	s := openQuick(t, server.URL())
 	before := lock(t, s, "a", "x", time.Minute)
-	answer := startWaiting(t, s, "b", "x")
+	reply := startWaiting(t, s, "b", "x")
 	server.Do("FLUSHALL")
-	wantGrant(t, "b is granted", answer)
+	wantGrant(t, "b is granted", reply)
 	if after := lock(t, s, "a", "y", time.Minute); after.Version <= before.Version {
 		t.Fatalf("version %d, want more than %d", after.Version, before.Version)
 	}
@@ -349,9 +349,9 @@ func wantWorking(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	token := lock(t, s, "a", "x", time.Minute)
-	answer := startWaiting(t, s, "b", "x")
+	reply := startWaiting(t, s, "b", "x")
 	unlock(t, s, "a", token)
-	wantGrant(t, "b is granted", answer)
+	wantGrant(t, "b is granted", reply)
 	if _, err := s.List(t.Context(), holdfast.ListRequest{}); err != nil {
 		t.Fatal(err)
 	}

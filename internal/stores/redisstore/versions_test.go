@@ -30,8 +30,8 @@ func TestVersionsEnd(t *testing.T) {
 				t.Errorf("%s, after version %d: got %v, %v, want unavailable", name, last, grant, err)
 			}
 		}
-		answer := must(t, s, s.scripts.batch, "", "l", "d", "x", "60000", "")
-		if n, _ := answer[0].AsInt64(); n != -1 {
+		reply := must(t, s, s.scripts.batch, "", "l", "d", "x", "60000", "")
+		if n, _ := reply[0].AsInt64(); n != -1 {
 			t.Errorf("in a batch, after version %d: got %d, want no fast path", last, n)
 		}
 		if again := lock(t, s, "a", "held", time.Minute); again != held {

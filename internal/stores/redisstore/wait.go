@@ -14,7 +14,8 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// waiters has the queue positions of the requests that wait at this server. Redis identifies each by its ticket.
+// waiters tracks the requests that are waiting at this server. Redis refers to each waiter by its
+// ticket.
 type waiters struct {
 	store   *Store
 	leaving chan struct{} // a semaphore; see maxLeaving
@@ -22,50 +23,52 @@ type waiters struct {
 	mu        sync.Mutex // guards the fields below
 	byRequest map[request]*waiter
 	byTicket  map[string]*waiter
-	reserved  map[string]struct{} // tickets of waiters whose position is reserved
+	reserved  map[string]struct{} // tickets whose positions are reserved for clients that may reconnect
 	tickets   uint64
 }
 
-// waiter is a queue position with its requests at this server. That is usually one, but an owner may repeat its request before
-// the first answer.
+// waiter is one queue position, together with the requests at this server that wait for it. There
+// is usually one request, but an owner may retry before the first attempt has returned.
 type waiter struct {
 	request
 	ticket string // identifies the waiter in Redis
 
-	claiming chan struct{} // a semaphore: one of the requests claims the grant for all of them
+	claiming chan struct{} // a semaphore: one request claims the grant on behalf of all
 
 	// Guarded by waiters.mu.
-	requests int                    // the number of requests that wait
-	looking  int                    // the number of requests whose wait is over, but which still get the grant if there is one
-	position string                 // in the queue; "" until it is known
-	asked    *holdfast.LockRequest  // the last of these requests, once the position is known
-	since    time.Time              // when the first request arrived
-	woken    chan struct{}          // closed when the waiter may have been granted
-	ended    bool                   // Redis no longer has this waiter
-	grant    []rueidis.RedisMessage // the claimed grant that has ended it, or nil. Each request must deliver the grant or give it up
-	tokens   []holdfast.Token       // of the grant
-	claimed  time.Time              // when the claim was sent
+	requests    int                    // number of requests that are waiting
+	timedOut    int                    // number of timed-out requests that can still receive the grant
+	position    string                 // position in the queue; empty until known
+	lastRequest *holdfast.LockRequest  // the latest request; set together with position
+	since       time.Time              // when the first request arrived
+	woken       chan struct{}          // closed when the waiter may have been granted
+	ended       bool                   // Redis no longer has this waiter
+	grant       []rueidis.RedisMessage // the claimed grant, if any; each request must deliver or revoke it
+	tokens      []holdfast.Token       // the tokens in grant
+	claimedAt   time.Time              // when the claim was sent
 }
 
-// request identifies a repeated request.
+// request identifies a lock request, so that a retry finds the same waiter.
 type request struct{ uid, asks string }
 
-// The answers of the scripts claim and leave about a waiter, except a refusal.
+// Statuses that the claim and leave scripts return for a waiter, other than rejections.
 const (
 	statusGranted = "granted"
 	statusWaiting = "waiting" // not granted yet
 	statusShared  = "shared"  // other servers also deliver the grant
-	statusGone    = "gone"    // this server has no such waiter in Redis
+	statusGone    = "gone"    // Redis has no such waiter for this server
 	statusLeft    = "left"    // the waiter has left the queue
-	statusStays   = "stays"   // it has not, since other requests wait at its position
+	statusStays   = "stays"   // other requests still wait at the position
 )
 
-// receiveWakeups receives the tickets of granted waiters, the time until short holds expire, and the answers to announcements.
+// receiveWakeups handles this server's wake-up channel until ctx is done. A message is the ticket
+// of a granted waiter, "+" and the ms until a hold expires, or "!" and a response to an
+// announcement.
 func (s *Store) receiveWakeups(ctx context.Context) {
 	s.conn.Subscribe(ctx, s.keys[0]+"wake:"+s.id, s.reconcileSoon, func(message string) {
 		left, expires := strings.CutPrefix(message, "+")
-		if answer, is := strings.CutPrefix(message, "!"); is {
-			s.receiveAnswer(answer)
+		if reply, is := strings.CutPrefix(message, "!"); is {
+			s.receiveResponse(reply)
 		} else if !expires {
 			s.waiters.wake(message)
 		} else if ms, err := strconv.ParseInt(left, 10, 64); err == nil {
@@ -74,24 +77,24 @@ func (s *Store) receiveWakeups(ctx context.Context) {
 	})
 }
 
-// lockWaiting runs the script lock, and waits for the grant if necessary. When the request is queued, it ends the turn, and sets
-// since to the time.
-func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, args []string, turn *latch.Guard, since *time.Time) (holdfast.Grant, error) {
-	if !q.store.beginWaiting() {
+// lockWaiting runs lock.lua and, if the request is queued, waits for the grant. Once the request is
+// queued, lockWaiting releases its latch and sets *since to the start of the wait.
+func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, args []string, guard *latch.Guard, since *time.Time) (holdfast.Grant, error) {
+	if !q.store.addTask() {
 		return holdfast.Grant{}, errClosed()
 	}
-	defer q.store.waiting.Done()
+	defer q.store.tasks.Done()
 
 	deadline := time.Now().Add(req.Wait)
 	timeout := time.After(req.Wait)
-	queued := false // if true, the request may have been granted, and the hold may have expired
+	queued := false // once true, the request may have been granted and its hold may have expired
 	for {
 		w := q.attach(request{req.UID, encodeAsks(req)})
 		args[3] = q.store.id + " " + w.ticket + " " + millis(q.store.options.GracePeriod)
 		sent := time.Now()
-		answer, err := q.store.runLock(ctx, &req, args)
-		if (err != nil || status(answer) != statusWaiting) && q.detach(w) {
-			q.giveUpLater(w)
+		reply, err := q.store.runLock(ctx, &req, args)
+		if (err != nil || status(reply) != statusWaiting) && q.detach(w) {
+			q.revokeInBackground(w)
 		}
 		if err != nil {
 			q.store.reconcileSoon() // the request may still be queued, now or in a moment
@@ -100,47 +103,47 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 			}
 			return holdfast.Grant{}, err
 		}
-		if status(answer) != statusWaiting {
-			return q.store.deliver(ctx, answer, req, sent)
+		if status(reply) != statusWaiting {
+			return q.store.deliver(ctx, reply, req, sent)
 		}
 		if !queued {
-			waited, _ := answer[3].AsInt64() // at another server, if the client has lost that
+			waited, _ := reply[3].AsInt64() // time already spent waiting at another server
 			queued, *since = true, sent.Add(-time.Duration(waited)*time.Millisecond)
 		}
-		turn.Release()
-		if !q.setPosition(w, &req, answer) {
+		guard.Release()
+		if !q.setPosition(w, &req, reply) {
 			continue
 		}
-		if !q.store.note(sent) { // the position may be from before a failover
+		if !q.store.recordChanges(sent) { // the position may predate a failover
 			q.store.reconcileSoon()
 		}
 		began := *since
-		outcome, answer, err := q.awaitGrant(ctx, w, timeout, func() { q.store.rememberLock(&req, holdfast.Grant{}, context.Canceled, sent, began) })
+		outcome, reply, err := q.awaitGrant(ctx, w, timeout, func() { q.store.addToHistory(&req, holdfast.Grant{}, context.Canceled, sent, began) })
 		q.store.counts.waited(w.since, outcome)
 		if outcome == statusStays {
-			*since = time.Time{} // the wait is not over
+			*since = time.Time{} // the waiter is still queued
 		}
 		switch {
 		case err != nil:
 			return holdfast.Grant{}, err
 		case outcome != statusGone:
 			q.mu.Lock()
-			sent := w.claimed // by any of the waiter's requests
+			sent := w.claimedAt // another request may have sent the claim
 			q.mu.Unlock()
-			return q.store.readGrant(answer, req, began, sent)
-		case time.Until(deadline) <= 0: // a last attempt without a wait
+			return q.store.readGrant(reply, req, began, sent)
+		case time.Until(deadline) <= 0: // make a last attempt without waiting
 			args[3] = ""
 			sent := time.Now()
-			answer, err := q.store.runLock(ctx, &req, args)
+			reply, err := q.store.runLock(ctx, &req, args)
 			if err != nil {
 				return holdfast.Grant{}, holdfast.Unknown(err)
 			}
-			return q.store.deliver(ctx, answer, req, sent)
+			return q.store.deliver(ctx, reply, req, sent)
 		}
 	}
 }
 
-// attach adds a request to its waiter, and returns the waiter. detach removes the request.
+// attach adds a request to the waiter for r, which it creates if necessary, and returns the waiter.
 func (q *waiters) attach(r request) *waiter {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -161,7 +164,7 @@ func (q *waiters) attach(r request) *waiter {
 	return w
 }
 
-// detach removes a request from its waiter, and reports whether the waiter has a grant. It does not inform Redis.
+// detach removes one request from w and reports whether w has a grant. It does not notify Redis.
 func (q *waiters) detach(w *waiter) (granted bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -172,7 +175,8 @@ func (q *waiters) detach(w *waiter) (granted bool) {
 	return w.grant != nil
 }
 
-// end removes a waiter. A repeated request then gets a new one. The caller must hold q.mu.
+// end unregisters w, so that a retry of its request creates a new waiter. The caller must hold
+// q.mu.
 func (q *waiters) end(w *waiter) {
 	w.ended = true
 	if q.byRequest[w.request] == w {
@@ -181,11 +185,12 @@ func (q *waiters) end(w *waiter) {
 	delete(q.byTicket, w.ticket)
 }
 
-// setPosition sets the queue position of a waiter. If the waiter has ended in the meantime with another position, setPosition
-// detaches the request and returns false: the request has to be sent again.
-func (q *waiters) setPosition(w *waiter, req *holdfast.LockRequest, answer []rueidis.RedisMessage) bool {
-	position, _ := answer[1].ToString()
-	if ms, err := answer[2].AsInt64(); err == nil {
+// setPosition records the queue position in reply. If w has ended in the meantime without a grant
+// for that position, setPosition detaches the request and returns false, and the caller must resend
+// the request.
+func (q *waiters) setPosition(w *waiter, req *holdfast.LockRequest, reply []rueidis.RedisMessage) bool {
+	position, _ := reply[1].ToString()
+	if ms, err := reply[2].AsInt64(); err == nil {
 		q.store.expiresIn(ms)
 	}
 	q.mu.Lock()
@@ -193,15 +198,15 @@ func (q *waiters) setPosition(w *waiter, req *holdfast.LockRequest, answer []rue
 	if w.ended && (w.position != position || w.grant == nil) {
 		w.requests--
 		if w.grant != nil {
-			q.giveUpLater(w)
+			q.revokeInBackground(w)
 		}
 		return false
 	}
-	w.position, w.asked = position, req
+	w.position, w.lastRequest = position, req
 	return true
 }
 
-// wake makes the requests of a waiter check whether it was granted.
+// wake makes the requests of the waiter with the given ticket check for a grant.
 func (q *waiters) wake(ticket string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -218,9 +223,11 @@ func (w *waiter) wake() {
 	}
 }
 
-// awaitGrant waits until the waiter is granted, timeout fires or ctx ends, and then detaches the request. If it was the last one,
-// the waiter leaves the queue, and an undelivered grant is revoked. After [storeapi.ErrMayReconnect], the position stays reserved
-// for the grace period instead, and awaitGrant calls left if the waiter then leaves the queue.
+// awaitGrant waits until w is granted, timeout fires or ctx is done, and then detaches the request.
+// If that was the last request, the waiter leaves the queue and any undelivered grant is revoked.
+//
+// If ctx was canceled with [storeapi.ErrMayReconnect], the position is reserved for the grace
+// period instead, and left is called if the waiter leaves the queue afterwards.
 func (q *waiters) awaitGrant(ctx context.Context, w *waiter, timeout <-chan time.Time, left func()) (string, []rueidis.RedisMessage, error) {
 	for {
 		q.mu.Lock()
@@ -240,38 +247,39 @@ func (q *waiters) awaitGrant(ctx context.Context, w *waiter, timeout <-chan time
 		}
 		if ctx.Err() != nil {
 			if q.store.stopping() && holdfast.ErrorCode(context.Cause(ctx)) == holdfast.CodeUnavailable {
-				return q.stopWaiting(w) // this server has ended the request, not the client
+				return q.stopWaiting(w) // the server canceled the request, not the client
 			}
 			outcome, _, err := q.leave(ctx, w, "gone")
 			remains := storeapi.Revoked
 			if outcome == statusGranted {
-				remains, err = q.store.giveUp(w.uid, w.tokens)
+				remains, err = q.store.revokeGrant(w.uid, w.tokens)
 			}
 			if err != nil || remains == storeapi.RevokeUnknown {
 				return "", nil, holdfast.Unknown(context.Cause(ctx))
 			}
 			if outcome == statusStays {
-				return statusStays, nil, whyEnded(ctx)
+				return statusStays, nil, cancellationError(ctx)
 			}
-			return "", nil, whyEnded(ctx)
+			return "", nil, cancellationError(ctx)
 		}
-		outcome, answer, err := q.claim(ctx, w)
+		outcome, reply, err := q.claim(ctx, w)
 		switch {
 		case ctx.Err() != nil:
-			// The next round handles this case.
+			// The next iteration handles the cancellation.
 		case err != nil:
 			if outcome, _, _ := q.leave(ctx, w, "gone"); outcome == statusGranted {
-				q.giveUpLater(w)
+				q.revokeInBackground(w)
 			}
 			return "", nil, holdfast.Unknown(err)
 		case outcome != statusWaiting:
 			q.detach(w)
-			return outcome, answer, nil
+			return outcome, reply, nil
 		}
 	}
 }
 
-// stopWaiting detaches a request because the store stops. Its position stays reserved, as if the server had died.
+// stopWaiting detaches a request because the store is stopping. Its position stays reserved, as if
+// the server had died.
 func (q *waiters) stopWaiting(w *waiter) (string, []rueidis.RedisMessage, error) {
 	q.detach(w)
 	return "", nil, holdfast.Unknown(errClosed())
@@ -286,8 +294,8 @@ func (s *Store) stopping() bool {
 	}
 }
 
-// claim claims the grant of a waiter, once for all its requests. It must succeed before the answer to a client: after it, only
-// this server can revoke the grant.
+// claim claims the grant of w, once on behalf of all its requests. It must succeed before the grant
+// is delivered to a client, because it prevents other servers from revoking the grant.
 func (q *waiters) claim(ctx context.Context, w *waiter) (string, []rueidis.RedisMessage, error) {
 	select {
 	case w.claiming <- struct{}{}:
@@ -304,22 +312,22 @@ func (q *waiters) claim(ctx context.Context, w *waiter) (string, []rueidis.Redis
 	position := w.position
 	q.mu.Unlock()
 	sent := time.Now()
-	// The script does not end with the ctx of this client, since other requests may wait for the same grant.
-	answer, err := q.runClaim(w, q.store.scripts.claim, position, q.store.id, w.ticket)
-	if err == nil && status(answer) == statusShared {
-		answer, err = q.runClaim(w, q.store.scripts.leave, position, q.store.id, w.ticket, "over")
+	// The script ignores ctx, because other requests may be waiting for the same grant.
+	reply, err := q.runClaim(w, q.store.scripts.claim, position, q.store.id, w.ticket)
+	if err == nil && status(reply) == statusShared {
+		reply, err = q.runClaim(w, q.store.scripts.leave, position, q.store.id, w.ticket, "over")
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if err != nil {
-		w.wake() // the other requests try again
+		w.wake() // let the other requests retry
 		return "", nil, err
 	}
-	switch status := status(answer); {
+	switch status := status(reply); {
 	case status == statusGranted:
-		q.setGrant(w, answer, sent, w.requests+w.looking)
+		q.setGrant(w, reply, sent, w.requests+w.timedOut)
 		q.end(w)
-	case status == statusWaiting || w.position != position: // or a repeated request has a new position
+	case status == statusWaiting || w.position != position: // a retry may have moved the waiter
 		return statusWaiting, nil, nil
 	default:
 		q.end(w)
@@ -328,13 +336,14 @@ func (q *waiters) claim(ctx context.Context, w *waiter) (string, []rueidis.Redis
 	return w.outcome()
 }
 
-// runClaim runs claim or leave. If the answer is lost, the grant that it may have claimed is revoked later.
+// runClaim runs the claim or leave script. If the reply is lost, any grant that the script claimed
+// is revoked in the background.
 func (q *waiters) runClaim(w *waiter, script *script, args ...string) ([]rueidis.RedisMessage, error) {
-	message, lost, err := q.store.runKeeping(context.Background(), q.store.window(), script, args)
+	message, lost, err := q.store.runSavingReply(context.Background(), q.store.window(), script, args)
 	if err != nil {
 		q.store.revokeLost(lost, func(message rueidis.RedisMessage) [][]string {
-			answer, _ := message.ToArray()
-			return [][]string{revocation(w.uid, w.asks, answer)}
+			reply, _ := message.ToArray()
+			return [][]string{revocation(w.uid, w.asks, reply)}
 		})
 		return nil, err
 	}
@@ -349,9 +358,9 @@ func (w *waiter) outcome() (string, []rueidis.RedisMessage, error) {
 	return statusGranted, w.grant, nil
 }
 
-// leave detaches a request because its client has disconnected (why is "gone") or its wait has ended ("over"). In the second
-// case, the request may still be granted, or the answer names the blockers. If the waiter has no other request, it leaves the
-// queue.
+// leave detaches a request because its client has disconnected (why is "gone") or its wait has
+// timed out (why is "over"). After a timeout, the reply is either a last-moment grant or the list
+// of blockers. The waiter leaves the queue if it has no other requests.
 func (q *waiters) leave(ctx context.Context, w *waiter, why string) (string, []rueidis.RedisMessage, error) {
 	q.mu.Lock()
 	w.requests--
@@ -366,24 +375,24 @@ func (q *waiters) leave(ctx context.Context, w *waiter, why string) (string, []r
 		return statusStays, nil, nil
 	} else {
 		why = "look"
-		w.looking++
+		w.timedOut++
 	}
 	position := w.position
 	q.mu.Unlock()
 	q.leaving <- struct{}{}
 	sent := time.Now()
-	answer, err := q.runClaim(w, q.store.scripts.leave, position, q.store.id, w.ticket, why)
+	reply, err := q.runClaim(w, q.store.scripts.leave, position, q.store.id, w.ticket, why)
 	<-q.leaving
-	outcome := status(answer)
+	outcome := status(reply)
 	if err != nil {
-		q.store.reconcileSoon() // it may still be queued
-	} else if why == "look" && outcome == statusWaiting { // granted just now
-		outcome, answer, err = q.claim(ctx, w)
+		q.store.reconcileSoon() // the waiter may still be queued
+	} else if why == "look" && outcome == statusWaiting { // there is a grant to claim
+		outcome, reply, err = q.claim(ctx, w)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if why == "look" {
-		w.looking--
+		w.timedOut--
 		if w.grant != nil {
 			return statusGranted, w.grant, nil
 		}
@@ -392,7 +401,7 @@ func (q *waiters) leave(ctx context.Context, w *waiter, why string) (string, []r
 		return "", nil, holdfast.Unknown(err)
 	}
 	if outcome == statusGranted {
-		q.setGrant(w, answer, sent, 1+w.looking)
+		q.setGrant(w, reply, sent, 1+w.timedOut)
 	}
-	return outcome, answer, nil
+	return outcome, reply, nil
 }

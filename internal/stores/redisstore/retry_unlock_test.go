@@ -74,7 +74,7 @@ func TestRepeatedUnlockSparesHoldsTakenAgainAtOnce(t *testing.T) {
 		t.Fatalf("taken again: got %v, %v, want %v", again, err, grant)
 	}
 	server.Do("DEL", "{holdfast}:loading")
-	redistest.Eventually(t, "the server has repeated the unlock", func() bool { return !s.followUps.any() })
+	redistest.Eventually(t, "the server has repeated the unlock", func() bool { return !s.retries.any() })
 	if held := len(holders(t, s, "door")) + len(holders(t, s, "gate")); held != 2 {
 		t.Errorf("%d of the keys are held, want both", held)
 	}
