@@ -1,0 +1,113 @@
+package redisstore
+
+import (
+	"context"
+	"strconv"
+	"sync"
+
+	"github.com/redis/rueidis"
+)
+
+// replySlots is a pool of the hash fields in which Redis saves the replies of scripts that can
+// grant holds; see lua/keep.lua. A slot serves one script at a time, so the pool grows to about the
+// number of scripts in flight.
+type replySlots struct {
+	mu     sync.Mutex
+	free   []*replySlot
+	count  int
+	newest int64 // the highest version seen in any reply
+}
+
+// replySlot is a hash field for one saved reply. calls counts how often the field has been reused,
+// which distinguishes the current reply from a stale one.
+type replySlot struct {
+	field string
+	calls int
+}
+
+func (p *replySlot) String() string { return p.field + " " + strconv.Itoa(p.calls) }
+
+func (p *replySlots) take() *replySlot {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if last := len(p.free) - 1; last >= 0 {
+		found := p.free[last]
+		p.free = p.free[:last]
+		found.calls++
+		return found
+	}
+	p.count++
+	return &replySlot{field: strconv.Itoa(p.count)}
+}
+
+func (p *replySlots) put(free *replySlot, reply rueidis.RedisMessage) {
+	newest := newestVersion(reply)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.newest = max(p.newest, newest)
+	p.free = append(p.free, free)
+}
+
+// noteVersion records a version from a reply that was not saved in a slot.
+func (p *replySlots) noteVersion(version int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.newest = max(p.newest, version)
+}
+
+func (p *replySlots) newestVersion() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.newest
+}
+
+// newestVersion returns the highest version in a reply that contains a grant. Versions are larger
+// than all other numbers in such a reply.
+func newestVersion(reply rueidis.RedisMessage) (newest int64) {
+	if reply.IsInt64() {
+		newest, _ = reply.AsInt64()
+		return newest
+	}
+	list, _ := reply.ToArray()
+	for i := range list {
+		if list[i].IsInt64() {
+			n, _ := list[i].AsInt64()
+			newest = max(newest, n)
+		}
+	}
+	return newest
+}
+
+// runSavingReply is like runWithin, but also makes Redis save the reply in a slot. If the reply is
+// lost, it returns the slot, which the caller must pass to revokeLost.
+func (s *Store) runSavingReply(ctx context.Context, w *window, script *script, args []string) (reply rueidis.RedisMessage, lost *replySlot, err error) {
+	slot := s.replySlots.take()
+	reply, err = s.runWithin(ctx, w, script, append(args, s.repliesKey, slot.String()))
+	if outcomeUnknown(err) {
+		return reply, slot, err
+	}
+	s.replySlots.put(slot, reply)
+	return reply, nil, err
+}
+
+// revokeLost fetches the reply saved in lost as soon as Redis is reachable, and revokes the grants
+// in it. revocations must return the arguments of revoke.lua for each of those grants. If lost is
+// nil, revokeLost does nothing.
+func (s *Store) revokeLost(lost *replySlot, revocations func(reply rueidis.RedisMessage) [][]string) {
+	if lost == nil {
+		return
+	}
+	s.retryInBackground(func() error {
+		reply, err := s.runAny(context.Background(), s.scripts.kept, []string{s.repliesKey, lost.String()})
+		if err != nil {
+			return err
+		}
+		s.replySlots.put(lost, reply)
+		for _, args := range revocations(reply) {
+			if args != nil && args[3] != uncounted { // another response may deliver an uncounted grant
+				_, _ = s.revoke(args) // retries in the background on failure
+			}
+		}
+		return nil
+	})
+}
