@@ -203,6 +203,10 @@ const (
 	SortHeld  Sort = "held"  // the longest hold first
 	SortExp   Sort = "exp"   // the shortest remaining time first, keys without holders last
 	SortQueue Sort = "queue" // the longest queue first
+
+	// SortProblems puts locks with waiters first, then locks whose owner is overdue with a renewal.
+	// Locks with both problems precede all others, and the marks of finished jobs come last.
+	SortProblems Sort = "problems"
 )
 
 // Compare returns a negative number if a comes before b, and a positive one if it
@@ -216,6 +220,8 @@ func (s Sort) Compare(a, b Lock) int {
 		order = cmp.Compare(a.firstExpiry(), b.firstExpiry())
 	case SortQueue:
 		order = cmp.Compare(b.queueLength(), a.queueLength())
+	case SortProblems:
+		order = cmp.Compare(b.severity(), a.severity())
 	}
 	return cmp.Or(order, strings.Compare(a.Key, b.Key))
 }
@@ -274,6 +280,23 @@ func (l *Lock) firstExpiry() time.Duration {
 }
 
 func (l *Lock) queueLength() int { return max(l.QueueLength, len(l.Waiters)) }
+
+// severity ranks l for SortProblems; higher values come first. The web UI applies the same rule
+// in order.js.
+func (l *Lock) severity() (severity int) {
+	if l.queueLength() > 0 {
+		severity = 2
+	}
+	if strings.HasSuffix(l.Key, "/done") { // the mark of a finished job is never renewed
+		return cmp.Or(severity, -1)
+	}
+	for i := range l.Holders {
+		if l.Holders[i].Due <= -time.Second { // a renewal may take a second to arrive
+			return severity + 1
+		}
+	}
+	return severity
+}
 
 // Holder is a hold in a list.
 type Holder struct {

@@ -111,12 +111,12 @@ func (r ListRequest) Normal() (ListRequest, error) {
 	switch r.Sort {
 	case "", SortKey:
 		r.Sort = ""
-	case SortHeld, SortExp, SortQueue:
+	case SortHeld, SortExp, SortQueue, SortProblems:
 		if r.After != "" {
 			return r, Invalid("after: needs the order by key")
 		}
 	default:
-		return r, Invalid(`sort: must be "key", "held", "exp" or "queue", not %.64q`, string(r.Sort))
+		return r, Invalid(`sort: must be "key", "held", "exp", "queue" or "problems", not %.64q`, string(r.Sort))
 	}
 	return r, validLimit("waiters", r.Waiters)
 }

@@ -59,6 +59,7 @@ var rights = []struct {
 	{route: "GET /cluster", verb: "admin"}, // or list on every key
 	{route: "DELETE /cluster/nodes/{id}", verb: "admin", path: "/cluster/nodes/n2"},
 	{route: "POST /cluster/step-down", verb: "admin"},
+	{route: "GET /version", verb: "any"},
 	{route: "GET /ping"},
 	{route: "GET /healthz"},
 	{route: "GET /readyz"},

@@ -126,6 +126,9 @@ type Options struct {
 	// Metrics serves /metrics. If nil, that route returns 404.
 	Metrics http.Handler
 
+	// Version is the release of the server, as reported by /version.
+	Version string
+
 	AccessLog bool
 }
 

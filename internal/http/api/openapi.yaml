@@ -326,7 +326,9 @@ paths:
           description: |
             The order of the locks: by key, the longest held first, those that expire first, or the longest queue first. Only the
             order by key, which is the default, has further pages. For the others the server reads all locks.
-          schema: {type: string, enum: [key, held, exp, queue]}
+            `problems` puts locks with waiters first, then locks whose owner is at least a second overdue with a renewal;
+            older servers reject that value.
+          schema: {type: string, enum: [key, held, exp, queue, problems]}
         - name: waiters
           in: query
           description: |
@@ -549,6 +551,26 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /version:
+    get:
+      tags: [process]
+      operationId: version
+      summary: The version of the server.
+      description: Any authenticated caller may read it. Older servers respond with 404.
+      responses:
+        "200":
+          description: The version of the server that responds.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [version]
+                properties:
+                  version: {type: string, description: "The release, as `holdfast --version` prints it; empty if unknown."}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /ping:
     get:

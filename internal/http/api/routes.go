@@ -44,6 +44,7 @@ var routes = []route{
 	{http.MethodGet, "/cluster", "cluster", []string{"optional"}, accessViewer, (*Handler).cluster},
 	{http.MethodDelete, "/cluster/nodes/{id}", "removeNode", []string{"reason"}, accessAdmin, (*Handler).removeNode},
 	{http.MethodPost, "/cluster/step-down", "stepDown", []string{"reason"}, accessAdmin, (*Handler).stepDown},
+	{http.MethodGet, "/version", "version", nil, accessCaller, (*Handler).version},
 	{http.MethodGet, "/ping", "ping", nil, accessPublic, (*Handler).ping},
 	{http.MethodGet, "/healthz", "healthz", nil, accessPublic, (*Handler).healthz},
 	{http.MethodGet, "/readyz", "readyz", nil, accessPublic, (*Handler).readyz},

@@ -53,13 +53,13 @@ func TestLocksAreSorted(t *testing.T) {
 	s.enqueue("c", 1)
 	for query, want := range map[string]string{
 		"sort=held": "[c a b]", "sort=exp": "[b a c]", "sort=queue": "[b c a]", "sort=queue&limit=1&waiters=1": "[b]",
-		"sort=held&search=u&limit=2": "[c a]", "sort=held&waited=true": "[c b]",
+		"sort=held&search=u&limit=2": "[c a]", "sort=held&waited=true": "[c b]", "sort=problems": "[b c a]",
 	} {
 		if keys, next := keysOf(s.Do("GET", "/locks?"+query, "")); fmt.Sprint(keys) != want || next != "" {
 			t.Errorf("%s: %q, next %q, want %s", query, keys, next, want)
 		}
 	}
-	s.Do("GET", "/locks?sort=age", "").WantError(400, "invalid", `sort: must be "key", "held", "exp" or "queue", not "age"`)
+	s.Do("GET", "/locks?sort=age", "").WantError(400, "invalid", `sort: must be "key", "held", "exp", "queue" or "problems", not "age"`)
 	s.Do("GET", "/locks?sort=exp&after=a", "").WantError(400, "invalid", "after: needs the order by key")
 	s.Do("GET", "/locks?search="+strings.Repeat("x", 1025), "").WantError(400, "invalid", "search: must not be longer than 1024 bytes")
 }

@@ -241,6 +241,7 @@ func newHandler(store *store, options api.Options, expiries *certExpiries, versi
 		metricSet.Redis(s.RedisStats)
 	}
 	options.Metrics = metricSet
+	options.Version = string(version)
 	options.Ready, options.Count, options.Backup = store.ready, store.Count, store.backup
 	options.ServiceName = store.serviceName
 	options.Cluster, options.NonBlocking = store.cluster, store.nonBlocking
