@@ -119,8 +119,8 @@ func TestOwnersFollowTheAuthFile(t *testing.T) {
 func TestUnknownCertificateIsNamed(t *testing.T) {
 	s := New(newMemory(t), Options{Keyring: keyring()})
 	defer s.Shutdown(t.Context())
-	refusal := newSession(s, 1, &net.TCPAddr{}, "vm-7").errNoAuth
-	if text := fmt.Sprint(refusal); !strings.HasPrefix(text, "NOAUTH Authentication required. ") || !strings.Contains(text, `"vm-7"`) {
+	rejection := newSession(s, 1, &net.TCPAddr{}, "vm-7").errNoAuth
+	if text := fmt.Sprint(rejection); !strings.HasPrefix(text, "NOAUTH Authentication required. ") || !strings.Contains(text, `"vm-7"`) {
 		t.Errorf("refused with %q, want the name in the certificate", text)
 	}
 }

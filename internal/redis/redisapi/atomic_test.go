@@ -35,21 +35,21 @@ func (s slow) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Tr
 
 // together sends one command from each of several clients at the same time, and returns their answers.
 func together(clients []*testClient, command func(i int) []string) []string {
-	answers := make([]string, len(clients))
+	results := make([]string, len(clients))
 	var all sync.WaitGroup
 	for i, c := range clients {
 		all.Go(func() {
 			c.send(command(i))
-			answers[i] = c.receive()
+			results[i] = c.receive()
 		})
 	}
 	all.Wait()
-	return answers
+	return results
 }
 
-func countAnswers(answers []string, want string) (n int) {
-	for _, answer := range answers {
-		if answer == want {
+func countAnswers(results []string, want string) (n int) {
+	for _, result := range results {
+		if result == want {
 			n++
 		}
 	}
@@ -71,11 +71,11 @@ func TestOneClientReplacesValue(t *testing.T) {
 	clients := dialSome(t, slow{newMemory(t)}, 4)
 	for round := range 30 {
 		clients[0].expect("SET job stale NX PX 30000", "+OK")
-		answers := together(clients, func(i int) []string {
+		results := together(clients, func(i int) []string {
 			return []string{"SET", "job", fmt.Sprint(i), "IFEQ", "stale", "PX", "30000"}
 		})
-		if n := countAnswers(answers, "+OK"); n != 1 {
-			t.Fatalf("round %d: %d clients have the lock: %v", round, n, answers)
+		if n := countAnswers(results, "+OK"); n != 1 {
+			t.Fatalf("round %d: %d clients have the lock: %v", round, n, results)
 		}
 		clients[0].expect("DEL job", "1")
 	}
@@ -93,15 +93,15 @@ func TestLockThatWasTakenOverIsKept(t *testing.T) {
 		} {
 			for round := range 30 {
 				clients[0].expect("SET job stale NX PX 30000", "+OK")
-				answers := together(others, func(i int) []string {
+				results := together(others, func(i int) []string {
 					if i == 0 {
 						return change
 					}
 					return []string{"SET", "job", "new", "IFEQ", "stale", "PX", "30000"}
 				})
 				value, left := clients[0].do("GET job"), clients[0].do("PTTL job")
-				if taken := answers[1] == "+OK"; taken != (value == "new") || taken && len(left) != len("29999") {
-					t.Fatalf("%s, round %d: answers %v; then the value is %s, for %s ms", change, round, answers, value, left)
+				if taken := results[1] == "+OK"; taken != (value == "new") || taken && len(left) != len("29999") {
+					t.Fatalf("%s, round %d: answers %v; then the value is %s, for %s ms", change, round, results, value, left)
 				}
 				clients[0].do("DEL job")
 			}
@@ -115,12 +115,12 @@ func TestKeysThatAreOnlyReadCount(t *testing.T) {
 	const script = readMany + `if redis.call("exists", KEYS[2]) == 1 then return 0 end
 		if redis.call("set", KEYS[1], "x", "NX", "PX", 30000) then return 1 end return 0`
 	for round := range 30 {
-		answers := together(clients, func(i int) []string {
+		results := together(clients, func(i int) []string {
 			keys := []string{"reader", "writer"}
 			return []string{"EVAL", script, "2", keys[i], keys[1-i]}
 		})
-		if countAnswers(answers, "1") != 1 || countAnswers(answers, "0") != 1 {
-			t.Fatalf("round %d: %v", round, answers)
+		if countAnswers(results, "1") != 1 || countAnswers(results, "0") != 1 {
+			t.Fatalf("round %d: %v", round, results)
 		}
 		clients[0].do("DEL reader writer")
 	}

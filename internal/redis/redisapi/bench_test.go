@@ -41,7 +41,7 @@ func pairs(address, key, sha string, work <-chan struct{}) error {
 	defer conn.Close()
 	lock := fmt.Appendf(nil, "*6\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$2\r\nme\r\n$2\r\nNX\r\n$2\r\nPX\r\n$5\r\n30000\r\n", len(key), key)
 	unlock := fmt.Appendf(nil, "*5\r\n$7\r\nEVALSHA\r\n$40\r\n%s\r\n$1\r\n1\r\n$%d\r\n%s\r\n$2\r\nme\r\n", sha, len(key), key)
-	answers := bufio.NewReader(conn)
+	results := bufio.NewReader(conn)
 	for range work {
 		for _, step := range []struct {
 			command []byte
@@ -50,7 +50,7 @@ func pairs(address, key, sha string, work <-chan struct{}) error {
 			if _, err := conn.Write(step.command); err != nil {
 				return err
 			}
-			if got, err := answers.ReadString('\n'); err != nil || got != step.want {
+			if got, err := results.ReadString('\n'); err != nil || got != step.want {
 				return fmt.Errorf("got %q, %v", got, err)
 			}
 		}

@@ -6,20 +6,22 @@ import (
 	"time"
 )
 
-// Programs often store the expiry time of each member as its score, and compare it with TIME. The wall clocks of servers
-// differ, and a member must not end early because another server asks for the time. So each sorted set has a clock, which
-// all servers read alike. It begins with the wall clock of the server that takes the lock, and then goes by the time for
-// which the lock has been held, which the leader measures.
+// Programs often store each member's expiry time as its score, and compare the scores with TIME.
+// The wall clocks of servers differ, and a member must not expire early because a different server
+// handled TIME. Each sorted set therefore has its own clock, which reads the same on all servers.
+// It starts at the wall-clock time of the server that acquires the lock, and advances with the age
+// of the lock, which the leader measures.
 //
-// The value has the clock as START+AGE: the time at the grant in ms, and for how long the lock had been held when the value
-// was written. A new leader counts the time from its own beginning. Then the clock goes on from START+AGE: it may be late,
-// and is never early.
+// The clock is stored in the value as START+AGE, where START is the time of the grant and AGE is
+// the age of the lock when the value was written, both in ms. A new leader measures the age from
+// zero again, so the clock then continues from START+AGE. It can fall behind but never runs ahead.
 
-func (v *view) now() time.Time { return time.Now().Add(v.ahead()) }
+func (tx *txn) now() time.Time { return time.Now().Add(tx.clockOffset()) }
 
-// ahead returns how far the clock of the first sorted set which the commands have read is ahead of the wall clock.
-func (v *view) ahead() time.Duration {
-	for _, e := range v.entries {
+// clockOffset returns how far the clock of the first sorted set that tx has read is ahead of the
+// wall clock, or 0 if tx has read none.
+func (tx *txn) clockOffset() time.Duration {
+	for _, e := range tx.entries {
 		if now, known := e.clock(); known {
 			return time.Until(now).Truncate(time.Millisecond)
 		}
@@ -28,7 +30,7 @@ func (v *view) ahead() time.Duration {
 }
 
 func (e *entry) clock() (time.Time, bool) {
-	if !e.held || typeOfText(e.before) != sortedSet {
+	if !e.held || valueType(e.before) != sortedSet {
 		return time.Time{}, false
 	}
 	start, age, _ := strings.Cut(strings.Split(e.before, " ")[1], "+")
@@ -38,14 +40,14 @@ func (e *entry) clock() (time.Time, bool) {
 		return time.Time{}, false
 	}
 	since := e.age.Milliseconds()
-	if since < written { // another leader
+	if since < written { // a new leader has reset the age
 		since += written
 	}
 	return time.UnixMilli(began + since), true
 }
 
-// clockOf returns the clock for a new value of a sorted set.
-func (v *view) clockOf(e *entry) string {
+// clockOf returns the START+AGE field for a new value of the sorted set e.
+func (tx *txn) clockOf(e *entry) string {
 	age := e.age.Milliseconds()
-	return strconv.FormatInt(v.now().UnixMilli()-age, 10) + "+" + strconv.FormatInt(age, 10)
+	return strconv.FormatInt(tx.now().UnixMilli()-age, 10) + "+" + strconv.FormatInt(age, 10)
 }

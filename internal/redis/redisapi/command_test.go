@@ -64,7 +64,7 @@ func TestUnixTimeInSecondsIsExact(t *testing.T) {
 		for text, want := range map[string]time.Duration{
 			in: 59300 * time.Millisecond, "0": -time.Duration(time.Now().UnixNano()), "-9223372036854775808": -time.Duration(time.Now().UnixNano()),
 		} {
-			if got, err := duration(text, time.Second, true); got != want || err != nil {
+			if got, err := parseTTL(text, time.Second, true); got != want || err != nil {
 				t.Errorf("the time until %s: got %v, %v, want %v", text, got, err, want)
 			}
 		}
@@ -370,8 +370,8 @@ func TestAskingOverHTTPIsNoProtocol(t *testing.T) {
 	if _, err := c.conn.Write([]byte("POST / HTTP/1.1\r\nHost: x\r\n\r\nSET job 1\r\n")); err != nil {
 		t.Fatal(err)
 	}
-	if answer := c.receive(); !strings.HasPrefix(answer, "-ERR this port speaks the protocol of Redis") {
-		t.Error(answer)
+	if result := c.receive(); !strings.HasPrefix(result, "-ERR this port speaks the protocol of Redis") {
+		t.Error(result)
 	}
 	if _, err := c.lines.ReadByte(); err == nil {
 		t.Error("the connection goes on")
@@ -421,13 +421,13 @@ func TestManyKeysInOneCommand(t *testing.T) {
 		command += fmt.Sprintf(" k%d k7", i)
 	}
 	c.expect(command, "3001")
-	v := &view{access: accessTo(New(newMemory(t), Options{}))}
+	tx := &txn{access: accessTo(New(newMemory(t), Options{}))}
 	for i := range 2 * manyEntries {
-		if _, err := v.named(fmt.Sprint(i)); err != nil {
+		if _, err := tx.loadName(fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(v.byKey) != len(v.entries) {
-		t.Errorf("%d of %d entries are found by their keys", len(v.byKey), len(v.entries))
+	if len(tx.byKey) != len(tx.entries) {
+		t.Errorf("%d of %d entries are found by their keys", len(tx.byKey), len(tx.entries))
 	}
 }

@@ -18,24 +18,24 @@ import (
 )
 
 const (
-	maxBatch      = 256      // commands that are carried out at once, of one connection
-	maxKeptBuffer = 64 << 10 // bytes of answers for which a buffer is kept; more are sent in parts
+	maxBatch      = 256      // concurrent commands per connection
+	maxKeptBuffer = 64 << 10 // largest reply buffer to keep; longer output is sent in parts
 )
 
-// connection is one client. The commands that have been received together are a batch. They
-// run at the same time, unless they name the same key, and are answered in their order.
+// connection serves one client. Commands that arrive together form a batch. The commands of a batch
+// run concurrently unless they name the same key, and their replies are sent in order.
 type connection struct {
-	server  *Server
-	conn    net.Conn // over outbox
-	outbox  *outbox
-	number  int64 // in the order of acceptance
-	reader  *reader
-	out     []byte // replies to be written
-	taken   int    // the number of commands so far
-	timed   int    // the value of taken when the read deadline was set, plus one; zero if there is no deadline
-	grants  delivery.Ledger
-	failed  error // the error of a write, after which the client gets no more answers
-	running running
+	server      *Server
+	conn        net.Conn // outbox, or a TLS connection on top of it
+	outbox      *outbox
+	number      int64 // sequence number, used as the client ID
+	reader      *reader
+	out         []byte // replies to be written
+	received    int    // number of commands read so far
+	deadlineFor int    // received+1 when the read deadline was set; 0 if there is no deadline
+	grants      delivery.Ledger
+	writeErr    error // the first write error; later replies are dropped
+	progress    progress
 	*session
 }
 
@@ -44,32 +44,33 @@ func newConnection(s *Server, accepted net.Conn) *connection {
 	return &connection{server: s, conn: o, outbox: o, number: s.clients.Add(1)}
 }
 
-// serve answers the client until it leaves. What has arrived before is carried out even if the client does not read
-// the answers: programs send DEL and close the connection.
+// serve handles commands until the client disconnects. Commands that have already arrived run even
+// if the client never reads the replies, because some programs send DEL and close the connection
+// immediately.
 func (c *connection) serve() {
 	if err := c.begin(); err != nil {
 		return
 	}
 	defer c.hangUp(nil)
-	defer func() { c.subscriber.leave() }()
+	defer func() { c.subscriber.close() }()
 	var err error
 	for !c.quit && err == nil {
 		var batch []*job
 		if batch, err = c.readBatch(); len(batch) > 0 {
-			c.answer(batch)
+			c.runBatch(batch)
 		}
 	}
 	c.input.arrivals.Suspend() // the socket may stay open for a while, but no further command is read
-	if refusal, wrong := errors.AsType[failure](err); wrong && !c.answers.silent() {
-		c.out = appendReply(c.out, 2, refusal)
+	if rejection, wrong := errors.AsType[errorReply](err); wrong && !c.replyMode.silent() {
+		c.out = appendReply(c.out, 2, rejection)
 	}
-	c.outbox.release()  // the client may not be reading a message
-	c.subscriber.keep() // no other message follows
+	c.outbox.unblock()   // unblock a message that the client is not reading
+	c.subscriber.pause() // no more messages may follow
 	c.write()
-	c.leave()
+	c.revokeUndelivered()
 }
 
-// begin makes the TLS handshake, if the server uses TLS, and begins a session.
+// begin performs the TLS handshake, if TLS is enabled, and starts the session.
 func (c *connection) begin() error {
 	name := ""
 	if c.server.options.TLS != nil {
@@ -97,8 +98,9 @@ func (c *connection) begin() error {
 	return nil
 }
 
-// readBatch waits for a command, and returns all that have been received with it. With an
-// error it returns the commands before it. It answers those before a command that may wait.
+// readBatch waits for a command and returns it together with those that arrived with it. On error,
+// it also returns the commands that preceded the error. When it reads a command that may block, it
+// first executes the earlier commands, so that their replies are not delayed.
 func (c *connection) readBatch() ([]*job, error) {
 	var batch []*job
 	for len(batch) < maxBatch && !c.quit {
@@ -107,10 +109,10 @@ func (c *connection) readBatch() ([]*job, error) {
 		case err != nil:
 			return batch, err
 		case args != nil:
-			c.taken++
+			c.received++
 			j := c.prepare(args)
 			if j.waits && len(batch) > 0 {
-				c.answer(batch)
+				c.runBatch(batch)
 				batch = nil
 			}
 			if batch = append(batch, j); j.barrier {
@@ -127,24 +129,25 @@ func (c *connection) readBatch() ([]*job, error) {
 	return batch, nil
 }
 
-// fill waits for more bytes. There is a deadline for the rest of each command, and one for the authentication.
+// fill reads more input. It allows Options.RequestTime for completing a partially received command,
+// and for authenticating.
 func (c *connection) fill() error {
 	timed := 0
 	switch {
 	case !c.authenticated():
 		timed = 1
 	case len(c.reader.rest) > 0:
-		timed = c.taken + 1
+		timed = c.received + 1
 	}
-	if timed != c.timed {
-		c.timed = timed
+	if timed != c.deadlineFor {
+		c.deadlineFor = timed
 		var until time.Time
 		if timed != 0 {
 			until = time.Now().Add(c.server.options.RequestTime)
 		}
 		c.conn.SetReadDeadline(until)
 		if c.server.stopped.Err() != nil {
-			return os.ErrDeadlineExceeded // Shutdown has set a deadline to end the read, and this call has replaced it
+			return os.ErrDeadlineExceeded // this call has overwritten the deadline that Shutdown set
 		}
 	}
 	c.reader.maxBytes = maxCommand
@@ -158,7 +161,8 @@ func (c *connection) fill() error {
 // hasMore reports whether input that follows the current batch has been read from the socket.
 func (c *connection) hasMore() bool {
 	if len(c.reader.rest) == 0 && c.server.options.TLS != nil && c.input.arrivals != nil {
-		// TLS may have buffered further records. An error either says that it has none, or recurs in fill.
+		// TLS may have buffered more records. An error means that it has none; a real error recurs
+		// in the next fill.
 		c.outbox.paused = true
 		_ = c.reader.fill()
 		c.outbox.paused = false
@@ -166,10 +170,10 @@ func (c *connection) hasMore() bool {
 	return len(c.reader.rest) > 0
 }
 
-// answer carries out a batch and sends the replies.
-func (c *connection) answer(batch []*job) {
-	c.running.turn.Add(1)
-	defer c.running.turn.Add(1)
+// runBatch executes a batch and sends its replies.
+func (c *connection) runBatch(batch []*job) {
+	c.progress.seq.Add(1)
+	defer c.progress.seq.Add(1)
 	c.input.expect(batch, c.hasMore())
 	switch {
 	case c.server.options.NonBlocking:
@@ -181,15 +185,15 @@ func (c *connection) answer(batch []*job) {
 		c.input.start(batch[0])
 		c.input.whileBusy(func() { c.run(batch[0]) })
 	default:
-		c.runTogether(batch)
+		c.runConcurrently(batch)
 	}
-	c.subscriber.keep()
-	defer c.subscriber.release()
+	c.subscriber.pause()
+	defer c.subscriber.resume()
 	now := monotonic.Now()
 	for _, j := range batch {
 		if !j.silent {
 			if j.granted.Tokens != nil {
-				c.keepGrant(j.granted)
+				c.trackGrant(j.granted)
 			}
 			c.reply(j.protocol, j.reply)
 		}
@@ -201,9 +205,9 @@ func (c *connection) answer(batch []*job) {
 	}
 }
 
-// runTogether carries out jobs at the same time, but one for a key after the other, and a
-// barrier, which is the last, after them all.
-func (c *connection) runTogether(batch []*job) {
+// runConcurrently executes the jobs of batch concurrently, except that jobs for the same key run in
+// order. A barrier job, which is always last, runs after all the others.
+func (c *connection) runConcurrently(batch []*job) {
 	var running sync.WaitGroup
 	defer c.input.whileBusy(running.Wait)
 	busy := map[string]bool{}
@@ -227,23 +231,23 @@ func (c *connection) runTogether(batch []*job) {
 }
 
 func (c *connection) run(j *job) {
-	defer c.input.placed(j)
+	defer c.input.markQueued(j)
 	if j.waits {
 		c.input.arrivals.Suspend()
 		defer c.input.arrivals.Resume()
 	}
-	if j.run != nil && c.server.panics(func() { j.reply, j.granted = j.run() }) {
+	if j.run != nil && c.server.recoverPanic(func() { j.reply, j.granted = j.run() }) {
 		j.reply = errPanicked
 	}
 }
 
-// reply adds a reply to out. A long reply is written in parts.
+// reply appends r to c.out. A long reply is flushed in parts.
 func (c *connection) reply(protocol int, r reply) {
 	if all, long := r.(list); long && len(all) > 0 {
 		c.out = redcon.AppendArray(c.out, len(all))
-		r = loose(all)
+		r = multiReply(all)
 	}
-	if all, is := r.(loose); is {
+	if all, is := r.(multiReply); is {
 		for _, one := range all {
 			c.reply(protocol, one)
 		}
@@ -255,12 +259,12 @@ func (c *connection) reply(protocol int, r reply) {
 	}
 }
 
-// write sends the replies in out, or has the outbox keep them. After a failure it drops them, and no command takes a
-// lock any more.
+// write sends c.out to the client, or queues it in the outbox. After a write error, all replies are
+// dropped and no command of this connection acquires a lock.
 func (c *connection) write() {
-	if c.failed == nil && len(c.out) > 0 {
-		if _, c.failed = c.conn.Write(c.out); c.failed != nil && c.session != nil {
-			c.hangUp(errLeft)
+	if c.writeErr == nil && len(c.out) > 0 {
+		if _, c.writeErr = c.conn.Write(c.out); c.writeErr != nil && c.session != nil {
+			c.hangUp(errDisconnected)
 		}
 	}
 	c.out = c.out[:0]

@@ -132,22 +132,22 @@ func TestFencingTokensOfSeveralServers(t *testing.T) {
 	clients := dialSome(t, slow{newMemory(t)}, 4)
 	last := uint64(0)
 	for round := range 20 {
-		answers := together(clients, func(i int) []string {
+		results := together(clients, func(i int) []string {
 			return []string{"EVAL", fencedLock, "2", "job", "tokens", strconv.Itoa(i)}
 		})
 		granted := 0
-		for _, answer := range answers {
-			if token, err := strconv.ParseUint(answer, 10, 64); err == nil {
+		for _, result := range results {
+			if token, err := strconv.ParseUint(result, 10, 64); err == nil {
 				if granted++; token <= last {
 					t.Fatalf("round %d: the token %d after %d", round, token, last)
 				}
 				last = token
-			} else if answer != "-1" {
-				t.Errorf("round %d: got %s", round, answer)
+			} else if result != "-1" {
+				t.Errorf("round %d: got %s", round, result)
 			}
 		}
 		if granted != 1 {
-			t.Fatalf("round %d: %d clients have the lock: %v", round, granted, answers)
+			t.Fatalf("round %d: %d clients have the lock: %v", round, granted, results)
 		}
 		clients[0].expect("DEL job", "1")
 	}

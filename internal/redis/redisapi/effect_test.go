@@ -27,15 +27,15 @@ func TestCommandsHaveTheEffectThatTheyName(t *testing.T) {
 			if len(args) > 0 {
 				args[0] = words[random.IntN(keys)]
 			}
-			if !argumentsFit(args, command.minArgs, command.maxArgs) {
+			if !arityOK(args, command.minArgs, command.maxArgs) {
 				continue
 			}
-			v := &view{access: a}
-			if _, err := command.run(v, args); err != nil {
+			tx := &txn{access: a}
+			if _, err := command.run(tx, args); err != nil {
 				continue
 			}
-			changed = changed || v.messages != nil
-			for _, e := range v.entries {
+			changed = changed || tx.messages != nil
+			for _, e := range tx.entries {
 				changed = changed || e.change() != unchanged
 			}
 		}
@@ -54,7 +54,7 @@ func TestReadOnlyScriptRefusesWhatWrites(t *testing.T) {
 			args = args[:4+min(command.maxArgs, 4)]
 		}
 		c.send(args)
-		if got, refused := c.receive(), "-ERR Write commands are not allowed from read-only scripts."; (got == refused) != (command.effect != reads) {
+		if got, rejected := c.receive(), "-ERR Write commands are not allowed from read-only scripts."; (got == rejected) != (command.effect != reads) {
 			t.Errorf("%s: got %s", name, got)
 		}
 	}

@@ -9,84 +9,95 @@ import (
 	"holdfast"
 )
 
-// Every lock has an end, also one that was set without a time to live. Commands such as EXPIRE with NX treat it as endless all the same.
+// Every lock expires, even if it was set without a TTL. Commands such as EXPIRE NX must still treat
+// such a lock as having no TTL, so the server has to recognize it later.
 //
-// A new lock without a time to live is recognised by the one that it got: it is a little shorter than the configured one, and no program
-// asks for it. When a lock that was held becomes endless, its note gets a mark. Servers up to 6b439c89 do not know that of a hash, a sorted
-// set, a set or a list, and keep it when they give these an end. So a mark counts only if the lock ends no earlier than a new one would.
+// A new lock without a TTL is recognized by the TTL that it is given, which is noTTLOffset shorter
+// than the default. No program requests that exact value. When an existing lock loses its TTL, its
+// note is marked instead. Servers built from commit 6b439c89 or earlier do not know the mark for
+// hashes, sorted sets, sets and lists, and leave it in place when they set a TTL. A mark therefore
+// counts only if the lock expires no earlier than a new lock without a TTL would.
 const (
-	endlessMark      = 7 * time.Millisecond
-	endedMark        = time.Millisecond     // more than that for a lock that loses its end, of which watchers learn no "set"
-	endlessTolerance = 2 * time.Millisecond // for rounded times
-	markedTolerance  = time.Second          // for those that a busy server has measured one after the other
+	noTTLOffset = 7 * time.Millisecond
+	// persistOffset is added to the TTL of a lock that loses its TTL but keeps its value, so that
+	// subscribers do not receive a "set" event.
+	persistOffset   = time.Millisecond
+	noTTLTolerance  = 2 * time.Millisecond // allows for rounding
+	markedTolerance = time.Second          // allows for delays between measurements on a busy server
 
-	// endlessNote is at the end of a marked note, which is in Base64: all servers ignore line breaks there.
-	endlessNote = "\n"
+	// noTTLSuffix marks a Base64-encoded note. Servers of all versions ignore line breaks when they
+	// decode Base64.
+	noTTLSuffix = "\n"
 
-	never = 365 * 24 * time.Hour // some programs ask for such a time, or a longer one, to have none
+	infiniteTTL = 365 * 24 * time.Hour // programs use a TTL this long, or longer, to mean no TTL
 )
 
-// The note of a hash, a sorted set, a set or a list has another mark, since Base64 would leave less room: an ASCII character that is
-// escaped without need. All servers read it alike. New ones have it, too: a busy server may measure their time to live less exactly.
+// The note of a hash, sorted set, set or list is marked differently, because Base64 would reduce
+// its capacity: one ASCII character is percent-encoded although it need not be. Servers of all
+// versions decode that to the same value. New structures are marked too, because a busy server may
+// not measure their TTL precisely enough.
 var (
 	needlessEscape = regexp.MustCompile(`%(?:2[1-46-9A-F]|3[0-9A-CEF]|[4-6][0-9A-F]|7[0-9A-E])`)
 	beforeMark     = regexp.MustCompile(`^redis-(?:zset \S+|hash|set|list) (?:%..|[ =]|[^!-~])*`)
 )
 
-// defaultTTL returns the time to live of a key that is set without one. The first use is logged.
+// defaultTTL returns the TTL for a key that is set without one. The first call logs a warning.
 func (a *access) defaultTTL() time.Duration {
 	a.server.warnOnce.Do(func() {
 		a.server.options.Logger.Warn("a Redis client has taken a lock without a time to live: it ends after this time",
 			"exp", a.server.options.DefaultTTL.String())
 	})
-	return a.server.endlessTTL
+	return a.server.implicitTTL
 }
 
-// removeEnd makes a lock endless that keeps its value.
-func (v *view) removeEnd(e *entry) error {
-	err := v.set(e, e.value, 0)
+// removeTTL makes e a lock without a TTL, and keeps its value.
+func (tx *txn) removeTTL(e *entry) error {
+	err := tx.set(e, e.value, 0)
 	if err == nil {
-		e.exp += endedMark
+		e.exp += persistOffset
 	}
 	return err
 }
 
-// waitsForEnd reports whether the same script has set the lock without a time to live. It may go on to give the lock one.
-func (e *entry) waitsForEnd() bool { return e.endless && e.exp != 0 }
+// awaitsTTL reports whether e was set without a TTL earlier in the same txn, which may still give
+// it one.
+func (e *entry) awaitsTTL() bool { return e.noTTL && e.exp != 0 }
 
-// isEndless reports whether a lock that was just read was set without a time to live.
-func (v *view) isEndless(e *entry) bool {
-	longer := e.left + e.age - v.server.endlessTTL
-	if isMarkedEndless(e.note) {
+// hasNoTTL reports whether e, which has just been read from the store, was set without a TTL.
+func (tx *txn) hasNoTTL(e *entry) bool {
+	longer := e.left + e.age - tx.server.implicitTTL
+	if hasNoTTLMark(e.note) {
 		return longer >= -markedTolerance
 	}
-	return longer.Abs() <= endlessTolerance
+	return longer.Abs() <= noTTLTolerance
 }
 
-func isMarkedEndless(note string) bool {
-	return strings.HasPrefix(note, noteMark) && strings.HasSuffix(note, endlessNote) || isStructure(note) && needlessEscape.MatchString(note)
+func hasNoTTLMark(note string) bool {
+	return strings.HasPrefix(note, noteMark) && strings.HasSuffix(note, noTTLSuffix) || isStructure(note) && needlessEscape.MatchString(note)
 }
 
-// newNote returns the note for the value. One without room for the mark, or without an ASCII character for it, gets none.
+// newNote returns the note that stores e.value, with the no-TTL mark if it applies. The mark is
+// omitted if the note has no room for it, or no ASCII character to encode.
 func (e *entry) newNote() string {
-	switch marked := e.endless && (e.exp != 0 || isMarkedEndless(e.note)); {
+	switch marked := e.noTTL && (e.exp != 0 || hasNoTTLMark(e.note)); {
 	case marked && isStructure(e.value):
 		at := len(beforeMark.FindString(e.value))
 		if at < len(e.value) && len(e.value)+2 <= holdfast.MaxNote {
 			return e.value[:at] + fmt.Sprintf("%%%02X", e.value[at]) + e.value[at+1:]
 		}
 	case marked && e.held && len(e.value) <= maxBytes:
-		return encodedNote(e.value) + endlessNote
+		return encodedNote(e.value) + noTTLSuffix
 	}
 	return noteOf(e.value)
 }
 
-// renewEndless gives a structure without an end a new one if the commands have changed it: a group of clients or a semaphore stays as long
-// as it is in use. A lock does not, so that it ends if its owner has died.
-func (v *view) renewEndless() {
-	for _, e := range v.entries {
-		if e.held && e.exists && e.endless && e.exp == 0 && (e.value != e.before || e.written) && isStructure(e.value) {
-			e.exp = v.server.endlessTTL
+// renewStructures renews every structure without a TTL that tx has written, so that a client group
+// or a semaphore lives for as long as it is used. Plain locks are not renewed, so that they expire
+// if their owner dies.
+func (tx *txn) renewStructures() {
+	for _, e := range tx.entries {
+		if e.held && e.exists && e.noTTL && e.exp == 0 && (e.value != e.before || e.written) && isStructure(e.value) {
+			e.exp = tx.server.implicitTTL
 		}
 	}
 }
@@ -95,37 +106,38 @@ func readExpiryOptions(words []string) (options, error) {
 	o, rest := readOptions(words, "NX", "XX", "GT", "LT")
 	switch {
 	case len(rest) > 0:
-		return nil, failf("Unsupported option %s", shown(rest[0]))
+		return nil, errorf("Unsupported option %s", excerpt(rest[0]))
 	case o["NX"] && len(o) > 1:
-		return nil, failf("NX and XX, GT or LT options at the same time are not compatible")
+		return nil, errorf("NX and XX, GT or LT options at the same time are not compatible")
 	case o["GT"] && o["LT"]:
-		return nil, failf("GT and LT options at the same time are not compatible")
+		return nil, errorf("GT and LT options at the same time are not compatible")
 	}
 	return o, nil
 }
 
-// mayExpire reports whether the options let the time to live of e be replaced with exp.
+// mayExpire reports whether the EXPIRE flags in o allow the TTL of e to be replaced with exp.
 func mayExpire(o options, e *entry, exp time.Duration) bool {
-	if e.endless {
+	if e.noTTL {
 		return !o["XX"] && !o["GT"]
 	}
 	return !o["NX"] && (!o["GT"] || exp > e.ttl()) && (!o["LT"] || exp < e.ttl())
 }
 
-// expire is EXPIRE key time [NX | XX | GT | LT], PEXPIRE, EXPIREAT and PEXPIREAT.
-func expire(unit time.Duration, moment bool) func(*view, []string) (reply, error) {
-	return func(v *view, args []string) (reply, error) {
+// expire returns the implementation of EXPIRE key time [NX | XX | GT | LT], or of PEXPIRE, EXPIREAT
+// or PEXPIREAT.
+func expire(unit time.Duration, absolute bool) func(*txn, []string) (reply, error) {
+	return func(tx *txn, args []string) (reply, error) {
 		options, err := readExpiryOptions(args[2:])
 		if err != nil {
 			return nil, err
 		}
-		exp, err := duration(args[1], unit, moment)
+		exp, err := parseTTL(args[1], unit, absolute)
 		if err != nil {
 			return nil, err
 		}
-		e, err := v.at(args[0])
-		if moment {
-			exp -= v.ahead()
+		e, err := tx.load(args[0])
+		if absolute {
+			exp -= tx.clockOffset()
 		}
 		switch {
 		case err != nil || !e.exists || !mayExpire(options, e, exp):
@@ -133,6 +145,6 @@ func expire(unit time.Duration, moment bool) func(*view, []string) (reply, error
 		case exp <= 0:
 			return boolReply(true), e.remove()
 		}
-		return boolReply(true), v.set(e, e.value, exp)
+		return boolReply(true), tx.set(e, e.value, exp)
 	}
 }

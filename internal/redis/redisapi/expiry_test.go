@@ -48,7 +48,7 @@ func TestChangeRenewsWhatHasNoEnd(t *testing.T) {
 	} {
 		store.last = storeapi.Transaction{}
 		c.do(test.command)
-		if renews := len(store.last.Changes) > 0 && store.last.Changes[0].Exp == s.endlessTTL; renews != test.renews {
+		if renews := len(store.last.Changes) > 0 && store.last.Changes[0].Exp == s.implicitTTL; renews != test.renews {
 			t.Errorf("%s gives a new end: %v, want %v", test.command, renews, test.renews)
 		}
 	}
@@ -69,16 +69,16 @@ func TestRenewedStructureIsStillEndless(t *testing.T) {
 				c.do(fmt.Sprintf(strings.Replace(add, " _ ", " "+word+" ", 1), i) + word)
 			}
 			lock, err := store.Get(t.Context(), key)
-			if err != nil || !isMarkedEndless(lock.Holders[0].Note) {
+			if err != nil || !hasNoTTLMark(lock.Holders[0].Note) {
 				t.Errorf("%s%s: no mark in %q, %v", add, members, lock.Holders[0].Note, err)
 			}
 			h := lock.Holders[0]
-			before := &view{access: accessTo(New(store, Options{}))}
-			e, err := before.at(key)
-			if err != nil || !e.endless || isMarkedEndless(e.value) {
-				t.Fatalf("%s%s: read %q, endless %v, %v", add, members, e.value, e.endless, err)
+			before := &txn{access: accessTo(New(store, Options{}))}
+			e, err := before.load(key)
+			if err != nil || !e.noTTL || hasNoTTLMark(e.value) {
+				t.Fatalf("%s%s: read %q, endless %v, %v", add, members, e.value, e.noTTL, err)
 			}
-			kind := typeOfText(e.value)
+			kind := valueType(e.value)
 			_, read, _ := before.members(key, kind)
 			e.value = h.Note // as a server reads it that does not know the mark
 			if _, unknowing, err := before.members(key, kind); err != nil || fmt.Sprint(unknowing) != fmt.Sprint(read) {

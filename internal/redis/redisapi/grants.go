@@ -6,8 +6,9 @@ import (
 	"holdfast/internal/platform/hangup"
 )
 
-// keepGrant remembers a lock whose answer comes next in c.out, until the first byte of that has reached the client.
-func (c *connection) keepGrant(lock holdfast.UnlockRequest) {
+// trackGrant records the grant whose reply is about to be appended to c.out. The grant counts as
+// undelivered until the first byte of that reply has reached the client.
+func (c *connection) trackGrant(lock holdfast.UnlockRequest) {
 	end := c.outbox.written + 1
 	if c.server.options.TLS == nil {
 		end += uint64(len(c.out))
@@ -16,8 +17,9 @@ func (c *connection) keepGrant(lock holdfast.UnlockRequest) {
 	c.grants.Add(end, delivery.Grant{UID: lock.UID, Tokens: lock.Tokens})
 }
 
-// leave revokes the locks of which the client was not told, at the end of the connection.
-func (c *connection) leave() {
+// revokeUndelivered revokes the grants whose replies did not reach the client. It is called when
+// the connection ends.
+func (c *connection) revokeUndelivered() {
 	c.outbox.drain()
 	if c.grants.Empty() {
 		return

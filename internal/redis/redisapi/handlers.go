@@ -10,17 +10,18 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// handler carries out a command that belongs to the connection. It returns the reply, or sets the function of the job.
+// handler describes a command that needs the session. Its run function either returns the reply, or
+// sets j.run to produce the reply later.
 type handler struct {
-	minArgs, maxArgs int  // maxArgs is -1 for any number
-	first            bool // allowed before the client has authenticated
-	control          bool // it is carried out at once, also after MULTI
+	minArgs, maxArgs int  // maxArgs is -1 if there is no limit
+	beforeAuth       bool // allowed before the client has authenticated
+	immediate        bool // not queued by MULTI
 	run              func(s *session, j *job, args []string) reply
 }
 
 var handlers map[string]handler
 
-func init() { // HELLO leads to AUTH, and EXEC to all of them
+func init() { // assigned here to avoid an initialization cycle
 	handlers = map[string]handler{
 		"HELLO":        {0, -1, true, false, hello},
 		"AUTH":         {1, 2, true, false, authenticate},
@@ -39,9 +40,9 @@ func init() { // HELLO leads to AUTH, and EXEC to all of them
 		"DISCARD":      {0, 0, false, true, discard},
 		"WATCH":        {1, -1, false, true, watch},
 		"UNWATCH":      {0, 0, false, false, unwatch},
-		"BLPOP":        {2, -1, false, true, popWaiting(allAreKeys, popFirst(true))},
-		"BRPOP":        {2, -1, false, true, popWaiting(allAreKeys, popFirst(false))},
-		"BRPOPLPUSH":   {3, 3, false, true, popWaiting(firstIsKey, moveElement)},
+		"BLPOP":        {2, -1, false, true, blockingPop(allAreKeys, popFirst(true))},
+		"BRPOP":        {2, -1, false, true, blockingPop(allAreKeys, popFirst(false))},
+		"BRPOPLPUSH":   {3, 3, false, true, blockingPop(firstIsKey, moveElement)},
 		"LOCK":         {4, -1, false, true, lock},
 		"ROLE":         {0, 0, false, false, role},
 		"CONFIG":       {1, -1, false, false, config},
@@ -50,13 +51,13 @@ func init() { // HELLO leads to AUTH, and EXEC to all of them
 }
 
 const (
-	errNoAuth    = failure("NOAUTH Authentication required.")
-	errWrongPass = failure("WRONGPASS invalid username-password pair or user is disabled.")
-	errNoTLS     = failure("ERR this port needs TLS: connect with rediss:// in place of redis://")
-	errNoProto   = failure("NOPROTO unsupported protocol version")
+	errNoAuth    = errorReply("NOAUTH Authentication required.")
+	errWrongPass = errorReply("WRONGPASS invalid username-password pair or user is disabled.")
+	errNoTLS     = errorReply("ERR this port needs TLS: connect with rediss:// in place of redis://")
+	errNoProto   = errorReply("NOPROTO unsupported protocol version")
 )
 
-// hello is HELLO [protocol [AUTH name token] [SETNAME name]].
+// hello implements HELLO [protover [AUTH name token] [SETNAME name]].
 func hello(s *session, _ *job, args []string) reply {
 	protocol := s.protocol
 	if len(args) > 0 {
@@ -68,51 +69,52 @@ func hello(s *session, _ *job, args []string) reply {
 		args = args[1:]
 	}
 	for len(args) > 0 {
-		var refusal reply
+		var rejection reply
 		switch option := strings.ToUpper(args[0]); {
 		case option == "AUTH" && len(args) > 2:
-			refusal, args = s.logIn(args[1], args[2]), args[3:]
+			rejection, args = s.logIn(args[1], args[2]), args[3:]
 		case option == "SETNAME" && len(args) > 1:
-			refusal, args = s.setName(args[1]), args[2:]
+			rejection, args = s.setName(args[1]), args[2:]
 		default:
-			refusal = failf("Syntax error in HELLO option '%s'", shown(args[0]))
+			rejection = errorf("Syntax error in HELLO option '%s'", excerpt(args[0]))
 		}
-		if refusal != nil {
-			return refusal
+		if rejection != nil {
+			return rejection
 		}
 	}
 	if !s.authenticated() {
-		return failure("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH " +
+		return errorReply("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH " +
 			"<user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	}
 	s.protocol = protocol
-	return dict{
+	return mapReply{
 		"server", "redis", "version", redislua.Version, "proto", int64(protocol), "id", s.id,
 		"mode", "standalone", "role", "master", "modules", list{},
 	}
 }
 
-// authenticate is AUTH [name] token.
+// authenticate implements AUTH [name] token.
 func authenticate(s *session, _ *job, args []string) reply {
 	name := "default"
 	if len(args) == 2 {
 		name = args[0]
 	}
 	if len(args) == 1 && s.server.options.Keyring == nil {
-		return failf("AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
+		return errorf("AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 	}
 	return cmp.Or[reply](s.logIn(name, args[len(args)-1]), ok)
 }
 
-// logIn returns a failure if the token is not valid. The name is the name of the token, or
-// the one that client libraries send by default.
+// logIn authenticates the session with an access token. It returns nil on success, and an error
+// reply otherwise. name must be the token's name, empty, or "default", which client libraries send
+// if no user is configured.
 func (s *session) logIn(name, token string) reply {
 	if s.server.options.Keyring == nil {
 		return nil
 	}
 	caller := s.server.options.Keyring.Token(token)
 	if caller == nil || name != "default" && name != "" && name != caller.Name() {
-		s.input.arrivals.Suspend() // the locks of other clients must not wait for this delay
+		s.input.arrivals.Suspend() // other clients' commands must not wait for this delay
 		s.server.attempts.Delay(s.remote.String(), s.server.options.Logger, nil, s.server.ctx.Done())
 		s.input.arrivals.Resume()
 		return errWrongPass
@@ -126,11 +128,12 @@ func quit(s *session, _ *job, _ []string) reply {
 	return ok
 }
 
-// maxOutage is how long the service may be unable to serve before this server says so to health checks. Another server
-// can lead after a moment, and a client that connects again would gain nothing.
+// maxOutage is how long an outage must last before health checks report it. A shorter one is
+// usually a leader election, during which a client gains nothing by reconnecting.
 const maxOutage = 10 * time.Second
 
-// outage returns for how long no lock could be granted; 0 if that is shorter than maxOutage.
+// outage returns how long the service has been unable to grant locks, or 0 if that is less than
+// maxOutage.
 func (s *Server) outage() time.Duration {
 	if s.options.Outage == nil {
 		return 0
@@ -145,7 +148,7 @@ func ping(s *session, _ *job, args []string) reply {
 	lasts := s.server.outage()
 	switch {
 	case lasts > 0:
-		return failure(fmt.Sprintf("MASTERDOWN this server has been unable to grant locks for %d s; its log says why", int(lasts.Seconds())))
+		return errorReply(fmt.Sprintf("MASTERDOWN this server has been unable to grant locks for %d s; its log says why", int(lasts.Seconds())))
 	case s.subscriber.count() > 0 && s.protocol == 2:
 		return list{"pong", strings.Join(args, "")}
 	case len(args) > 0:
@@ -157,15 +160,15 @@ func ping(s *session, _ *job, args []string) reply {
 func useDatabase(s *session, _ *job, args []string) reply {
 	n, err := readDatabase(args[0])
 	if err != nil {
-		return refusalOf(err)
+		return toErrorReply(err)
 	}
 	s.database = n
 	return ok
 }
 
-// reset is RESET: the connection is as after it was opened.
+// reset implements RESET, which returns the session to its initial state.
 func reset(s *session, _ *job, _ []string) reply {
-	s.subscriber.end()
+	s.subscriber.unsubscribeAll()
 	s.begin()
 	return status("RESET")
 }

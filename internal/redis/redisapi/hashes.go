@@ -7,13 +7,14 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// Hashes count how often an owner has taken a lock.
+// This file implements the hash commands. Reentrant locks use a hash to count how many times an
+// owner has acquired the lock.
 
-func setFields(v *view, args []string) (reply, error) {
+func setFields(tx *txn, args []string) (reply, error) {
 	if len(args)%2 == 0 {
-		return nil, wrongNumber("hset")
+		return nil, wrongArity("hset")
 	}
-	answer, err := v.changeMembers(args[0], hash, func(fields []member) ([]member, reply) {
+	result, err := tx.changeMembers(args[0], hash, func(fields []member) ([]member, reply) {
 		before := len(fields)
 		for pair := range slices.Chunk(args[1:], 2) {
 			fields = put(fields, pair[0], pair[1])
@@ -21,37 +22,37 @@ func setFields(v *view, args []string) (reply, error) {
 		return fields, count(len(fields) - before)
 	})
 	if err == nil {
-		v.known(lockKey(v.database, args[0])).written = true
+		tx.cached(lockKey(tx.database, args[0])).written = true
 	}
-	return answer, err
+	return result, err
 }
 
-func setFieldsOK(v *view, args []string) (reply, error) {
+func setFieldsOK(tx *txn, args []string) (reply, error) {
 	if len(args)%2 == 0 {
-		return nil, wrongNumber("hmset")
+		return nil, wrongArity("hmset")
 	}
-	_, err := setFields(v, args)
+	_, err := setFields(tx, args)
 	return ok, err
 }
 
-func setNewField(v *view, args []string) (reply, error) {
-	_, fields, err := v.members(args[0], hash)
+func setNewField(tx *txn, args []string) (reply, error) {
+	_, fields, err := tx.members(args[0], hash)
 	if err != nil || indexOf(fields, args[1]) >= 0 {
 		return boolReply(false), err
 	}
-	return setFields(v, args)
+	return setFields(tx, args)
 }
 
-func addToField(v *view, args []string) (reply, error) {
-	by, err := integer(args[2])
+func addToField(tx *txn, args []string) (reply, error) {
+	by, err := parseInteger(args[2])
 	if err != nil {
 		return nil, err
 	}
-	return v.changeMembers(args[0], hash, func(fields []member) ([]member, reply) {
+	return tx.changeMembers(args[0], hash, func(fields []member) ([]member, reply) {
 		before := int64(0)
 		if i := indexOf(fields, args[1]); i >= 0 {
-			if before, err = integer(fields[i].value); err != nil {
-				return nil, failf("hash value is not an integer")
+			if before, err = parseInteger(fields[i].value); err != nil {
+				return nil, errorf("hash value is not an integer")
 			}
 		}
 		after, err := sum(before, by)
@@ -78,7 +79,7 @@ func getValues(fields []member, _ []string) reply {
 }
 
 func getFields(fields []member, _ []string) reply {
-	all := make(dict, 0, 2*len(fields))
+	all := make(mapReply, 0, 2*len(fields))
 	for _, f := range fields {
 		all = append(all, f.name, f.value)
 	}

@@ -10,59 +10,61 @@ import (
 // NewTracker returns a tracker for the listeners of a Server. Without one, a command can overtake
 // an earlier command that the server has not read yet.
 func NewTracker() *arrival.Tracker {
-	// A long pipeline delays other clients for one span. Redis reads 16 KiB of a client at a time.
+	// Span bounds how long one pipeline can delay other clients. Like Redis, read 16 KiB from a
+	// client at a time.
 	return arrival.NewTracker(arrival.Options{Span: 16 << 10, Ordered: true})
 }
 
 // input tells other connections whether this one has received commands that may change a held lock
-// and have not taken their turns yet. Commands that take a lock wait for those; see order.go.
+// and have not yet queued for their latches. Commands that acquire a lock wait for those; see
+// order.go.
 //
-// They do not wait for a command that is queued behind another command of its connection which
-// waits for the store, unless its client has closed the connection. Otherwise each client that
-// pipelines would add its commits to the latency of all others.
+// They do not wait for a command that is stuck behind an earlier command of the same connection
+// that is waiting for the store, unless the client has closed the connection. Otherwise every
+// client that pipelines would add the time of its commits to the latency of all other clients.
 type input struct {
 	conn     net.Conn      // nil in some tests
 	arrivals *arrival.Conn // nil if the connection is not tracked
 
 	caughtUp atomic.Bool  // catchUp has waited since the last read
-	unplaced atomic.Int32 // the jobs of the batch that still need a turn, plus one if more input follows
+	unqueued atomic.Int32 // jobs in the batch that have yet to queue, plus one if more input follows
 
-	// starting counts the jobs that were started and still need a turn, minus one while the reader
-	// is in whileBusy.
+	// starting counts the jobs that have started but have not yet queued for their latches, minus
+	// one while the connection's goroutine is in whileBusy.
 	starting atomic.Int32
 }
 
-// expect must be called before a batch runs. more says that further input has been read already.
+// expect must be called before batch runs. more says whether further input has already been read.
 func (i *input) expect(batch []*job, more bool) {
-	var unplaced int32
+	var unqueued int32
 	if more {
-		unplaced++
+		unqueued++
 	}
 	for _, j := range batch {
-		if j.needsTurn {
-			unplaced++
+		if j.needsLatch {
+			unqueued++
 		}
 	}
-	i.unplaced.Store(unplaced)
-	if unplaced == 0 {
+	i.unqueued.Store(unqueued)
+	if unqueued == 0 {
 		i.arrivals.Settle()
 	}
 }
 
-// start must be called before a job is started.
+// start must be called before j is started.
 func (i *input) start(j *job) {
-	if j.needsTurn {
+	if j.needsLatch {
 		i.starting.Add(1)
 	}
 }
 
-// placed must be called when a job has taken its turn or has ended. It may be called repeatedly.
-func (i *input) placed(j *job) {
-	if !j.needsTurn {
+// markQueued must be called when j has queued for its latches or has finished. It is idempotent.
+func (i *input) markQueued(j *job) {
+	if !j.needsLatch {
 		return
 	}
-	j.needsTurn = false
-	if i.unplaced.Add(-1) == 0 {
+	j.needsLatch = false
+	if i.unqueued.Add(-1) == 0 {
 		i.arrivals.Settle()
 	}
 	i.started()
@@ -74,8 +76,8 @@ func (i *input) started() {
 	}
 }
 
-// whileBusy calls wait, which returns when all started jobs have ended. The connection is busy from
-// the moment at which these jobs have their turns.
+// whileBusy calls wait, which must return once all started jobs have finished. The connection is
+// marked as busy from the moment those jobs have queued for their latches until wait returns.
 func (i *input) whileBusy(wait func()) {
 	i.started()
 	wait()
@@ -83,8 +85,8 @@ func (i *input) whileBusy(wait func()) {
 	i.arrivals.SetBusy(false)
 }
 
-// catchUp waits until the commands that arrived on other connections before the last read have taken
-// their turns. It calls beforeWait first if it has to wait.
+// catchUp waits until the commands that arrived on other connections before this connection's last
+// read have queued for their latches. If it has to block, it calls beforeWait first.
 func (i *input) catchUp(beforeWait func()) {
 	if !i.caughtUp.Load() {
 		i.arrivals.WaitEarlier(beforeWait)

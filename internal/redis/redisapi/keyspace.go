@@ -13,56 +13,62 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// Redis tells of changes of its keys on two channels for each: __keyspace@0__:job, whose message is an event such as "expired", and
-// __keyevent@0__:expired, whose message is the key. Here they tell of locks, also of those that are taken over HTTP. A client gets the
-// events of the keys that it may lock.
+// This file implements keyspace notifications. Redis publishes each change on two channels: one
+// such as __keyspace@0__:job, where the message is the event, and one such as
+// __keyevent@0__:expired, where the message is the key. Here the notifications describe locks,
+// including those acquired over HTTP. A client receives them only for keys that it is permitted to
+// lock.
 //
-// While there are subscriptions to such channels, the server follows the events of the service. If it may have missed some, for example
-// after a change of the leader, it says "del" where a client follows a single key that is free; it disconnects the others.
+// The server watches the service's events while any client subscribes to these channels. It may
+// miss events, for example after a leader change. It then sends "del" to the subscribers of a
+// single key if that key is free, and disconnects the subscribers that follow more than one key.
 const (
 	keyspacePrefix = "__keyspace@"
 	keyeventPrefix = "__keyevent@"
 )
 
-// watchPause is the pause before the server follows the events again, after a failure.
+// watchPause is the delay before a failed watch is restarted.
 const watchPause = 250 * time.Millisecond
 
-// valueMark is the time to live in the event "extended" of a lock that has got a new value, but no new end.
-const valueMark = time.Millisecond
+// valueOnlyTTL is the TTL reported in the "extended" event of a lock whose value has changed but
+// whose TTL has not.
+const valueOnlyTTL = time.Millisecond
 
-// keyspaceWords has the events of Redis for all that happens to a lock.
-var keyspaceWords = []string{"set", "expire", "del", "expired"}
+// keyspaceEvents lists the Redis events that can occur for a lock.
+var keyspaceEvents = []string{"set", "expire", "del", "expired"}
 
-// wordsOf returns the events of Redis for one of a lock. endlessTTL is the time to live of a lock that was set without one; one that loses
-// its end has a little more. If a lock gets a new value and a new end at once, only the second is told.
-func wordsOf(e *holdfast.Event, endlessTTL time.Duration) []string {
+// redisEvents translates a lock event to Redis keyspace events. implicitTTL is the TTL given to
+// locks that are set without one. A lock that only loses its TTL produces no event, and a lock
+// whose value and TTL change together produces only "expire".
+func redisEvents(e *holdfast.Event, implicitTTL time.Duration) []string {
 	switch {
-	case (e.Type == holdfast.EventGranted || e.Type == holdfast.EventExtended) && e.Exp == endlessTTL, e.Type == holdfast.EventExtended && e.Exp == valueMark:
-		return keyspaceWords[:1]
+	case (e.Type == holdfast.EventGranted || e.Type == holdfast.EventExtended) && e.Exp == implicitTTL, e.Type == holdfast.EventExtended && e.Exp == valueOnlyTTL:
+		return keyspaceEvents[:1]
 	case e.Type == holdfast.EventGranted:
-		return keyspaceWords[:2]
-	case e.Type == holdfast.EventExtended && e.Exp != endlessTTL+endedMark:
-		return keyspaceWords[1:2]
+		return keyspaceEvents[:2]
+	case e.Type == holdfast.EventExtended && e.Exp != implicitTTL+persistOffset:
+		return keyspaceEvents[1:2]
 	case e.Type == holdfast.EventReleased, e.Type == holdfast.EventForced:
-		return keyspaceWords[2:3]
+		return keyspaceEvents[2:3]
 	case e.Type == holdfast.EventExpired:
-		return keyspaceWords[3:]
+		return keyspaceEvents[3:]
 	}
 	return nil
 }
 
-const errNoSuchEvent = failure("UNSUPPORTED no message ever comes on this channel: locks have the events set, expire, del and expired")
+const errNoSuchEvent = errorReply("UNSUPPORTED no message ever comes on this channel: locks have the events set, expire, del and expired")
 
-// followsKeys reports whether a subscription gets events of keys. A pattern such as * gets other messages, too.
+// followsKeys reports whether s can receive keyspace notifications. A pattern such as * receives
+// other messages too.
 func (s subscription) followsKeys() bool {
 	if s.pattern {
-		return mayBegin(s.name, keyspacePrefix) || mayBegin(s.name, keyeventPrefix)
+		return canMatchPrefix(s.name, keyspacePrefix) || canMatchPrefix(s.name, keyeventPrefix)
 	}
 	return strings.HasPrefix(s.name, keyspacePrefix) || strings.HasPrefix(s.name, keyeventPrefix)
 }
 
-// mayBegin reports whether a text that matches the pattern can begin with prefix.
-func mayBegin(pattern, prefix string) bool {
+// canMatchPrefix reports whether pattern can match a string that starts with prefix.
+func canMatchPrefix(pattern, prefix string) bool {
 	for ; prefix != "" && !strings.HasPrefix(pattern, "*"); prefix = prefix[1:] {
 		size, is := matchesByte(pattern, prefix[0])
 		if !is {
@@ -81,16 +87,16 @@ func keyeventChannel(database int, event string) string {
 	return keyeventPrefix + strconv.Itoa(database) + "__:" + event
 }
 
-// locks returns the locks that a subscription such as __keyspace@*__:job is about, if it names a key. happens is false if its events never
-// happen.
+// locks returns the names of the locks that s follows if it names a single key, as
+// __keyspace@*__:job does, and nil otherwise. happens is false if no notification can ever match s.
 func (s subscription) locks() (names []string, happens bool) {
 	begin, key, complete := strings.Cut(s.name, ":")
 	if s.pattern && !complete {
 		return nil, true
 	}
-	named := !s.pattern || strings.HasPrefix(begin, "__keyspace") && !strings.ContainsAny(key, special)
+	named := !s.pattern || strings.HasPrefix(begin, "__keyspace") && !strings.ContainsAny(key, globChars)
 	for database := range databases {
-		for _, event := range keyspaceWords {
+		for _, event := range keyspaceEvents {
 			happens = happens || matches(s.name, keyeventChannel(database, event))
 		}
 		if channel := keyspaceChannel(database, ""); begin+":" == channel || s.pattern && matches(begin+":", channel) {
@@ -103,58 +109,60 @@ func (s subscription) locks() (names []string, happens bool) {
 	return names, happens
 }
 
-// mayFollowKeys refuses a subscription to events that never happen, or whose only key the caller may not lock.
+// mayFollowKeys returns an error if the subscription can never receive a notification, or if it
+// names a single key that caller is not permitted to lock.
 func mayFollowKeys(caller *auth.Caller, to subscription) error {
 	locks, happens := to.locks()
 	if !happens {
 		return errNoSuchEvent
 	}
-	var refused error
+	var rejected error
 	for _, lock := range locks {
-		if refused = mayUse(caller, auth.Lock, lock); refused == nil {
+		if rejected = mayUse(caller, auth.Lock, lock); rejected == nil {
 			return nil
 		}
 	}
-	return refused
+	return rejected
 }
 
-// keyspace follows the events of the service while clients have subscriptions to events of keys.
+// keyspace watches the service's events while any client subscribes to keyspace notifications.
 type keyspace struct {
-	service    storeapi.Store
-	broker     *broker
-	endlessTTL time.Duration
+	service     storeapi.Store
+	broker      *broker
+	implicitTTL time.Duration
 
 	mu            sync.Mutex
 	subscriptions int
-	stop          context.CancelFunc // ends follow; nil without subscriptions
-	begun         chan struct{}      // closed when the events are followed
+	stop          context.CancelFunc // stops follow; nil if there are no subscriptions
+	established   chan struct{}      // closed once the watch is established
 }
 
-// openTime is how long a subscription may wait for a leader.
-const openTime = 5 * time.Second
+// watchTimeout is how long a subscription waits for the watch to be established, for example during
+// a leader election.
+const watchTimeout = 5 * time.Second
 
-// begin counts a subscription, and returns when its events are followed.
+// begin registers a subscription, starts the watch if necessary, and waits until it is established.
 func (k *keyspace) begin(ctx context.Context) error {
 	k.mu.Lock()
 	if k.subscriptions++; k.subscriptions == 1 {
 		var following context.Context
 		following, k.stop = context.WithCancel(context.Background())
-		k.begun = make(chan struct{})
-		go k.follow(following, k.begun)
+		k.established = make(chan struct{})
+		go k.follow(following, k.established)
 	}
-	begun := k.begun
+	established := k.established
 	k.mu.Unlock()
 	select {
-	case <-begun:
+	case <-established:
 		return nil
-	case <-time.After(openTime):
+	case <-time.After(watchTimeout):
 	case <-ctx.Done():
 	}
 	k.end()
 	return holdfast.Unavailable(nil, "the events of locks cannot be followed at present")
 }
 
-// end counts a subscription less.
+// end unregisters a subscription, and stops the watch after the last one.
 func (k *keyspace) end() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -164,14 +172,15 @@ func (k *keyspace) end() {
 	}
 }
 
-// follow delivers the events of the service until ctx ends. It closes begun when it misses no more of them.
-func (k *keyspace) follow(ctx context.Context, begun chan struct{}) {
+// follow publishes the service's events as notifications until ctx is done. It closes established
+// once the first watch has started.
+func (k *keyspace) follow(ctx context.Context, established chan struct{}) {
 	last, first := uint64(0), true
 	for {
 		events, err := k.service.Watch(ctx, holdfast.WatchRequest{After: last})
 		if err == nil {
 			if first {
-				close(begun)
+				close(established)
 			} else if last == 0 {
 				k.catchUp(ctx)
 			}
@@ -184,8 +193,8 @@ func (k *keyspace) follow(ctx context.Context, begun chan struct{}) {
 					k.catchUp(ctx)
 					continue
 				}
-				for _, word := range wordsOf(&e, k.endlessTTL) {
-					k.tell(e.Key, word)
+				for _, word := range redisEvents(&e, k.implicitTTL) {
+					k.notify(e.Key, word)
 				}
 			}
 		}
@@ -195,8 +204,8 @@ func (k *keyspace) follow(ctx context.Context, begun chan struct{}) {
 	}
 }
 
-// tell sends the two messages about an event of a lock.
-func (k *keyspace) tell(name, event string) {
+// notify publishes event for the lock called name, on its keyspace and keyevent channels.
+func (k *keyspace) notify(name, event string) {
 	database, key, ok := redisKey(name)
 	if !ok {
 		return
@@ -205,16 +214,17 @@ func (k *keyspace) tell(name, event string) {
 	k.broker.deliver(message{channel: keyeventChannel(database, event), text: key, lock: name})
 }
 
-// catchUp is called when events may have been missed.
+// catchUp compensates for missed events by sending "del" for each followed key that is free.
 func (k *keyspace) catchUp(ctx context.Context) {
 	for _, name := range k.broker.keysToCheck() {
 		if lock, err := k.service.Get(ctx, name); err == nil && len(lock.Holders) == 0 {
-			k.tell(name, "del")
+			k.notify(name, "del")
 		}
 	}
 }
 
-// keysToCheck returns the locks that clients follow alone. It disconnects the clients that follow others.
+// keysToCheck returns the locks that clients follow individually. It disconnects the clients with
+// broader keyspace subscriptions, because their missed events cannot be reconstructed.
 func (b *broker) keysToCheck() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()

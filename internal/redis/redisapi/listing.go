@@ -10,15 +10,16 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// KEYS and SCAN list the keys that the client may list, all in one answer.
-const maxListed = 10_000 // keys that begin with the text before the first special character of the pattern
+// maxListed limits the keys that KEYS and SCAN examine, which are those that start with the literal
+// prefix of the pattern. Both commands return all matches in one reply.
+const maxListed = 10_000
 
-// scan is SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]. The first answer has all keys, so every other cursor
-// is at the end.
-func scan(v *view, args []string) (reply, error) {
+// scan implements SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]. Cursor 0 returns all keys,
+// so any other cursor returns none.
+func scan(tx *txn, args []string) (reply, error) {
 	cursor, err := strconv.ParseUint(args[0], 10, 64)
 	if err != nil {
-		return nil, failf("invalid cursor")
+		return nil, errorf("invalid cursor")
 	}
 	pattern, kind := "*", ""
 	for options := args[1:]; len(options) > 0; options = options[2:] {
@@ -43,30 +44,31 @@ func scan(v *view, args []string) (reply, error) {
 	if cursor != 0 {
 		return list{"0", list{}}, nil
 	}
-	found, err := v.matching(pattern, kind)
+	found, err := tx.matching(pattern, kind)
 	return list{"0", found}, err
 }
 
-// matching returns the keys of the database that match a pattern, and whose values have a type, unless kind is empty.
-func (v *view) matching(pattern, kind string) (list, error) {
+// matching returns the keys of the current database that match pattern. If kind is not empty, it
+// returns only keys of that type.
+func (tx *txn) matching(pattern, kind string) (list, error) {
 	found := list{}
 	add := func(name string) {
-		if database, key, ok := redisKey(name); ok && database == v.database && matches(pattern, key) {
+		if database, key, ok := redisKey(name); ok && database == tx.database && matches(pattern, key) {
 			found = append(found, key)
 		}
 	}
-	hasKind := func(value string) bool { return kind == "" || typeOfText(value) == kind }
-	locks, err := v.listed(literal(pattern))
+	hasKind := func(value string) bool { return kind == "" || valueType(value) == kind }
+	locks, err := tx.listed(literalPrefix(pattern))
 	if err != nil {
 		return nil, err
 	}
 	for _, lock := range locks {
-		if e := v.known(lock.name); e == nil && hasKind(lock.value) || e != nil && e.exists && hasKind(e.value) {
+		if e := tx.cached(lock.name); e == nil && hasKind(lock.value) || e != nil && e.exists && hasKind(e.value) {
 			add(lock.name)
 		}
 	}
-	for _, e := range v.entries { // which a script has taken before
-		if e.change() == taken && hasKind(e.value) {
+	for _, e := range tx.entries { // add the keys that this txn has created
+		if e.change() == acquired && hasKind(e.value) {
 			add(e.key)
 		}
 	}
@@ -76,17 +78,17 @@ func (v *view) matching(pattern, kind string) (list, error) {
 // listedLock is the part of a lock that KEYS and SCAN need.
 type listedLock struct{ name, value string }
 
-// listed returns the locks of the database whose keys begin with prefix.
-func (v *view) listed(prefix string) ([]listedLock, error) {
-	encoded := encodedKey(v.database, prefix)
-	if v.database != 0 || strings.HasPrefix(prefix, keyMark) || prefix != "" && !isText(prefix) {
-		return v.appendListed(nil, encoded, prefix)
+// listed returns the locks in the current database whose keys start with prefix.
+func (tx *txn) listed(prefix string) ([]listedLock, error) {
+	encoded := encodedKey(tx.database, prefix)
+	if tx.database != 0 || strings.HasPrefix(prefix, keyMark) || prefix != "" && !isText(prefix) {
+		return tx.appendListed(nil, encoded, prefix)
 	}
-	locks, err := v.appendListed(nil, prefix, prefix)
+	locks, err := tx.appendListed(nil, prefix, prefix)
 	if err != nil {
 		return nil, err
 	}
-	all, err := v.appendListed(locks, encoded, prefix)
+	all, err := tx.appendListed(locks, encoded, prefix)
 	if holdfast.ErrorCode(err) == holdfast.CodeForbidden {
 		return locks, nil
 	}
@@ -96,15 +98,15 @@ func (v *view) listed(prefix string) ([]listedLock, error) {
 // plainNames is the set of lock names that are not encoded; see keyMark.
 var plainNames = storeapi.Scope{{Prefix: keyMark, Allowed: false}, {Prefix: "", Allowed: true}}
 
-// appendListed appends the locks whose names begin with start. Unless start is encoded itself, it
-// skips the encoded names, which include all keys of other databases.
-func (v *view) appendListed(locks []listedLock, start, prefix string) ([]listedLock, error) {
+// appendListed appends the locks whose names start with start. Unless start is itself an encoded
+// name, it skips the encoded names, which include all keys of other databases.
+func (tx *txn) appendListed(locks []listedLock, start, prefix string) ([]listedLock, error) {
 	var scope storeapi.Scope
 	if !strings.HasPrefix(start, keyMark) {
 		scope = plainNames
 	}
 	req := holdfast.ListRequest{Prefix: start, Limit: holdfast.MaxPage, Waiters: 1}
-	for lock, err := range scope.Locks(v.ctx, v.server.service, req) {
+	for lock, err := range scope.Locks(tx.ctx, tx.server.service, req) {
 		if err != nil {
 			return nil, err
 		}
@@ -112,29 +114,31 @@ func (v *view) appendListed(locks []listedLock, start, prefix string) ([]listedL
 			continue
 		}
 		if len(locks) == maxListed {
-			return nil, redislua.Unsupportedf("more than %d keys begin with '%s': use a pattern with a longer beginning", maxListed, shown(prefix))
+			return nil, redislua.Unsupportedf("more than %d keys begin with '%s': use a pattern with a longer beginning", maxListed, excerpt(prefix))
 		}
 		locks = append(locks, listedLock{lock.Key, valueIn(&lock.Holders[0])})
 	}
 	return locks, nil
 }
 
-const special = `*?[\` // the special characters of patterns
+const globChars = `*?[\` // the metacharacters of glob patterns
 
-// literal returns the prefix that every key matching pattern has. The prefix ends before a byte
-// that is not valid UTF-8: in a key, that byte may begin a character, which is encoded differently.
-func literal(pattern string) string {
-	end := strings.IndexFunc(pattern, func(r rune) bool { return strings.ContainsRune(special, r) || r == utf8.RuneError })
+// literalPrefix returns the prefix shared by all keys that match pattern. The prefix stops before
+// any byte that is not valid UTF-8, because in a key that byte may start a valid character, which
+// is encoded differently.
+func literalPrefix(pattern string) string {
+	end := strings.IndexFunc(pattern, func(r rune) bool { return strings.ContainsRune(globChars, r) || r == utf8.RuneError })
 	if end < 0 {
 		return pattern
 	}
 	return pattern[:end]
 }
 
-// matches reports whether a key matches a pattern, in which * stands for any text, ? for any byte, [a-c] and [^a-c] for a byte
-// in or out of a set, and \ makes the next character an ordinary one.
+// matches reports whether key matches a Redis glob pattern. In the pattern, * matches any string, ?
+// matches any byte, [a-c] and [^a-c] match a byte in or outside a set, and \ escapes the next
+// character.
 func matches(pattern, key string) bool {
-	star, taken := -1, 0 // the last * in the pattern, and the end of what it stands for
+	star, taken := -1, 0 // index of the last * in pattern, and the end of its match in key
 	p, k := 0, 0
 	for k < len(key) {
 		if p < len(pattern) && pattern[p] == '*' {
@@ -155,7 +159,8 @@ func matches(pattern, key string) bool {
 	return strings.Trim(pattern[p:], "*") == ""
 }
 
-// matchesByte reports whether a byte matches the first element of a pattern, and returns the size of the element.
+// matchesByte reports whether c matches the first element of pattern, and returns the length of
+// that element.
 func matchesByte(pattern string, c byte) (size int, is bool) {
 	switch {
 	case pattern == "":
@@ -170,7 +175,8 @@ func matchesByte(pattern string, c byte) (size int, is bool) {
 	return 1, pattern[0] == c
 }
 
-// matchesSet is matchesByte for a set. A set without an end ends with the pattern.
+// matchesSet is matchesByte for a pattern that starts with a set. An unterminated set extends to
+// the end of the pattern.
 func matchesSet(pattern string, c byte) (size int, is bool) {
 	i := 1
 	excluded := strings.HasPrefix(pattern[i:], "^")

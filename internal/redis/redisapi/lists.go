@@ -5,12 +5,13 @@ import (
 	"strconv"
 )
 
-// Lists wake clients that wait for a lock; see [popWaiting]. Sets have the owners of a lock that is shared.
+// This file implements the list and set commands. Lock libraries use lists to wake waiting clients
+// (see [blockingPop]), and sets to record the owners of a shared lock.
 
-// pushElements adds elements, each at the left or the right end.
-func pushElements(left bool) func(*view, []string) (reply, error) {
-	return func(v *view, args []string) (reply, error) {
-		return v.changeMembers(args[0], listType, func(all []member) ([]member, reply) {
+// pushElements returns the implementation of LPUSH if left is set, and of RPUSH otherwise.
+func pushElements(left bool) func(*txn, []string) (reply, error) {
+	return func(tx *txn, args []string) (reply, error) {
+		return tx.changeMembers(args[0], listType, func(all []member) ([]member, reply) {
 			for _, element := range args[1:] {
 				at := len(all)
 				if left {
@@ -23,17 +24,17 @@ func pushElements(left bool) func(*view, []string) (reply, error) {
 	}
 }
 
-// popElements is LPOP key [count] or RPOP key [count].
-func popElements(left bool) func(*view, []string) (reply, error) {
-	return func(v *view, args []string) (reply, error) {
+// popElements returns the implementation of LPOP key [count] if left is set, and of RPOP otherwise.
+func popElements(left bool) func(*txn, []string) (reply, error) {
+	return func(tx *txn, args []string) (reply, error) {
 		limit, err := 1, error(nil)
 		if len(args) > 1 {
 			limit, err = strconv.Atoi(args[1])
 		}
 		if err != nil || limit < 0 {
-			return nil, failf("value is out of range, must be positive")
+			return nil, errorf("value is out of range, must be positive")
 		}
-		return v.changeMembers(args[0], listType, func(all []member) ([]member, reply) {
+		return tx.changeMembers(args[0], listType, func(all []member) ([]member, reply) {
 			n := min(limit, len(all))
 			popped, rest := all[:n], all[n:]
 			if !left {
@@ -42,7 +43,7 @@ func popElements(left bool) func(*view, []string) (reply, error) {
 			}
 			switch {
 			case len(args) > 1 && len(all) == 0:
-				return nil, noList
+				return nil, nilArray
 			case len(args) > 1:
 				return rest, names(popped)
 			case n == 0:
@@ -53,13 +54,13 @@ func popElements(left bool) func(*view, []string) (reply, error) {
 	}
 }
 
-// moveElement is RPOPLPUSH source destination, which may be the same list.
-func moveElement(v *view, keys []string) (reply, error) {
-	from, all, err := v.members(keys[0], listType)
+// moveElement implements RPOPLPUSH source destination. The two may be the same list.
+func moveElement(tx *txn, keys []string) (reply, error) {
+	from, all, err := tx.members(keys[0], listType)
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
-	to, others, err := v.members(keys[1], listType)
+	to, others, err := tx.members(keys[1], listType)
 	if err != nil {
 		return nil, err
 	}
@@ -68,22 +69,23 @@ func moveElement(v *view, keys []string) (reply, error) {
 	if from == to {
 		others = all
 	}
-	if err := v.setMembers(to, listType, slices.Insert(others, 0, last)); err != nil {
-		return nil, err // the element stays where it is
+	if err := tx.setMembers(to, listType, slices.Insert(others, 0, last)); err != nil {
+		return nil, err // the source is unchanged
 	}
 	if from == to {
 		return last.name, nil
 	}
-	return last.name, v.setMembers(from, listType, all)
+	return last.name, tx.setMembers(from, listType, all)
 }
 
-// removeElements is LREM key count element. A negative count begins at the end, and 0 removes all equal elements.
-func removeElements(v *view, args []string) (reply, error) {
+// removeElements implements LREM key count element. A negative count removes from the tail, and 0
+// removes all occurrences.
+func removeElements(tx *txn, args []string) (reply, error) {
 	limit, err := strconv.Atoi(args[1])
 	if err != nil {
 		return nil, errNoInteger
 	}
-	return v.changeMembers(args[0], listType, func(all []member) ([]member, reply) {
+	return tx.changeMembers(args[0], listType, func(all []member) ([]member, reply) {
 		if limit < 0 {
 			slices.Reverse(all)
 		}
@@ -102,13 +104,13 @@ func removeElements(v *view, args []string) (reply, error) {
 	})
 }
 
-// getElement is LINDEX key position. A negative position counts from the end.
-func getElement(v *view, args []string) (reply, error) {
+// getElement implements LINDEX key index. A negative index counts from the tail.
+func getElement(tx *txn, args []string) (reply, error) {
 	at, err := strconv.Atoi(args[1])
 	if err != nil {
 		return nil, errNoInteger
 	}
-	_, all, err := v.members(args[0], listType)
+	_, all, err := tx.members(args[0], listType)
 	if at < 0 {
 		at += len(all)
 	}
@@ -118,19 +120,19 @@ func getElement(v *view, args []string) (reply, error) {
 	return all[at].name, nil
 }
 
-func getElements(v *view, args []string) (reply, error) {
+func getElements(tx *txn, args []string) (reply, error) {
 	first, err1 := strconv.Atoi(args[1])
 	last, err2 := strconv.Atoi(args[2])
 	if err1 != nil || err2 != nil {
 		return nil, errNoInteger
 	}
-	_, all, err := v.members(args[0], listType)
+	_, all, err := tx.members(args[0], listType)
 	from, to := span(len(all), first, last)
 	return names(all[from:to]), err
 }
 
-func addToSet(v *view, args []string) (reply, error) {
-	return v.changeMembers(args[0], plainSet, func(all []member) ([]member, reply) {
+func addToSet(tx *txn, args []string) (reply, error) {
+	return tx.changeMembers(args[0], plainSet, func(all []member) ([]member, reply) {
 		before := len(all)
 		for _, name := range args[1:] {
 			all = put(all, name, "")

@@ -50,10 +50,10 @@ func send(s *session, command string) reply {
 
 // later starts a command. The function that it returns waits for the answer.
 func (q *queue) later(format string, args ...any) func() reply {
-	answer := make(chan reply, 1)
-	go func() { answer <- q.do(format, args...) }()
+	result := make(chan reply, 1)
+	go func() { result <- q.do(format, args...) }()
 	synctest.Wait()
-	return func() reply { return <-answer }
+	return func() reply { return <-result }
 }
 
 const ( // owners
@@ -62,10 +62,10 @@ const ( // owners
 	cleo = "cleo-0123456789abcdef"
 )
 
-func (q *queue) wantLocked(who string, answer reply, keys int) {
+func (q *queue) wantLocked(who string, result reply, keys int) {
 	q.t.Helper()
-	if versions, ok := answer.(list); !ok || len(versions) != keys {
-		q.t.Errorf("%s got %v, want %d versions", who, answer, keys)
+	if versions, ok := result.(list); !ok || len(versions) != keys {
+		q.t.Errorf("%s got %v, want %d versions", who, result, keys)
 	}
 }
 
@@ -76,12 +76,12 @@ func TestLockWaitsInTheQueue(t *testing.T) {
 		if again := q.do("LOCK %s 60000 0 a b", anna); fmt.Sprint(again) != fmt.Sprint(first) {
 			t.Errorf("the same command returned %v, then %v", first, again)
 		}
-		if answer := q.do("LOCK %s 60000 10000 c b", ben); answer != nil {
-			t.Errorf("Ben got %v, want nil", answer)
+		if result := q.do("LOCK %s 60000 10000 c b", ben); result != nil {
+			t.Errorf("Ben got %v, want nil", result)
 		}
 		time.Sleep(keepPosition + time.Millisecond)
-		if answer := q.do("SET c x NX PX 1000"); answer != ok {
-			t.Errorf("after Ben's wait, c is not free: %v", answer)
+		if result := q.do("SET c x NX PX 1000"); result != ok {
+			t.Errorf("after Ben's wait, c is not free: %v", result)
 		}
 		benWaits := q.later("LOCK %s 60000 50000 b", ben)
 		overHTTP := make(chan error, 1)
@@ -90,8 +90,8 @@ func TestLockWaitsInTheQueue(t *testing.T) {
 			overHTTP <- err
 		}()
 		synctest.Wait()
-		if answer := q.do("DELEX b IFEQ %s", anna); answer != int64(1) {
-			t.Errorf("Anna's release returned %v", answer)
+		if result := q.do("DELEX b IFEQ %s", anna); result != int64(1) {
+			t.Errorf("Anna's release returned %v", result)
 		}
 		q.wantLocked("Ben", benWaits(), 1)
 		if len(overHTTP) > 0 {
@@ -120,8 +120,8 @@ func TestRepeatedLockKeepsItsPosition(t *testing.T) {
 	inQueue(t, func(q *queue) {
 		q.do("LOCK %s 60000 0 a", anna)
 		for round := range 5 {
-			if answer := q.do("LOCK %s 60000 400 a", ben); answer != nil {
-				t.Fatalf("Ben got %v, want nil", answer)
+			if result := q.do("LOCK %s 60000 400 a", ben); result != nil {
+				t.Fatalf("Ben got %v, want nil", result)
 			}
 			if round == 0 {
 				defer q.later("LOCK %s 60000 60000 a", cleo)()
@@ -132,8 +132,8 @@ func TestRepeatedLockKeepsItsPosition(t *testing.T) {
 		q.do("DELEX a IFEQ %s", anna)
 		q.wantLocked("Ben", benWaits(), 1)
 		time.Sleep(2 * keepPosition)
-		if answer := q.do("GET a"); answer != ben {
-			t.Errorf("later, the key belongs to %v, want Ben", answer)
+		if result := q.do("GET a"); result != ben {
+			t.Errorf("later, the key belongs to %v, want Ben", result)
 		}
 		q.do("DELEX a IFEQ %s", ben)
 	})
@@ -146,7 +146,7 @@ func TestKeyGoesToTheNextOwnerWhileAClientIsAway(t *testing.T) {
 			client := q.client()
 			go send(client, "LOCK "+ben+" 60000 60000 a")
 			synctest.Wait()
-			client.hangUp(errLeft)
+			client.hangUp(errDisconnected)
 			synctest.Wait()
 		},
 	} {
@@ -183,8 +183,8 @@ func TestShutdownEndsWaitingLocks(t *testing.T) {
 		if err := q.server.Shutdown(q.t.Context()); err != nil || time.Since(began) > 0 {
 			t.Errorf("the shutdown took %v: %v", time.Since(began), err)
 		}
-		if answer := fmt.Sprint(waits()); !strings.HasPrefix(answer, "TRYAGAIN ") {
-			t.Errorf("got %s, want TRYAGAIN", answer)
+		if result := fmt.Sprint(waits()); !strings.HasPrefix(result, "TRYAGAIN ") {
+			t.Errorf("got %s, want TRYAGAIN", result)
 		}
 	})
 }

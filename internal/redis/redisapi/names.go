@@ -11,16 +11,17 @@ import (
 	"holdfast"
 )
 
-// A key of Redis is any bytes, in one of several databases; a key of Holdfast is text without control characters. Most keys are
-// the same on both sides. The others, and all of databases other than 0, are written as
+// A Redis key is an arbitrary byte string in one of several databases, whereas a Holdfast key is
+// UTF-8 text without control characters. Most keys of database 0 are used unchanged. All other keys
+// are encoded as
 //
 //	redis-DATABASE:KEY
 //
-// where "%", control characters, and bytes that are not valid UTF-8, are two hexadecimal digits after a "%". So that no two keys
-// share a name, keys of database 0 that begin with "redis-" themselves are written in this way, too.
+// where "%", control characters and invalid UTF-8 in KEY are percent-encoded. To avoid collisions,
+// keys of database 0 that start with "redis-" are encoded as well.
 const keyMark = "redis-"
 
-// lockKey returns the key of Holdfast for one of Redis.
+// lockKey returns the lock name, which is the Holdfast key, for a Redis key.
 func lockKey(database int, key string) string {
 	if database == 0 && !strings.HasPrefix(key, keyMark) && isText(key) {
 		return key
@@ -28,7 +29,7 @@ func lockKey(database int, key string) string {
 	return encodedKey(database, key)
 }
 
-// encodedKey is lockKey for a key that does not keep its name.
+// encodedKey returns the lock name of a Redis key in the encoded form.
 func encodedKey(database int, key string) string {
 	b := make([]byte, 0, len(keyMark)+4+len(key))
 	b = append(b, keyMark...)
@@ -37,8 +38,8 @@ func encodedKey(database int, key string) string {
 	return string(appendEscaped(b, key, "%"))
 }
 
-// appendEscaped writes a text without control characters. They, the characters in special, and bytes that are not valid
-// UTF-8, become two hexadecimal digits after a "%".
+// appendEscaped appends text to b. It percent-encodes control characters, invalid UTF-8 and the
+// characters in special.
 func appendEscaped(b []byte, text, special string) []byte {
 	for i := 0; i < len(text); {
 		r, size := utf8.DecodeRuneInString(text[i:])
@@ -54,7 +55,7 @@ func appendEscaped(b []byte, text, special string) []byte {
 	return b
 }
 
-// redisKey returns the database and the key of Redis for the name of a lock. ok is false for a name that stands for no key.
+// redisKey is the inverse of lockKey. ok is false if name does not correspond to any Redis key.
 func redisKey(name string) (database int, key string, ok bool) {
 	encoded, marked := strings.CutPrefix(name, keyMark)
 	if !marked {
@@ -70,8 +71,10 @@ func isText(key string) bool {
 	return key != "" && utf8.ValidString(key) && !strings.ContainsFunc(key, unicode.IsControl)
 }
 
-// The value of a lock can be any bytes, and a note is text. A value that is text is its own note; the others, and those that
-// begin with noteMark, are written in Base64 after it. No note is empty, since an empty one would not replace the one before.
+// A Redis value is an arbitrary byte string, but the note that stores it must be text. A value that
+// is valid UTF-8 is stored unchanged. Any other value, and a value that starts with noteMark, is
+// stored as noteMark followed by Base64. So is the empty value, because an empty note would leave
+// the previous note in place.
 const noteMark = "base64:"
 
 func noteOf(value string) string {
@@ -92,18 +95,19 @@ func valueOf(note string) string {
 		}
 	}
 	if isStructure(note) {
-		return needlessEscape.ReplaceAllStringFunc(note, unescaped) // without the mark of expiry.go
+		return needlessEscape.ReplaceAllStringFunc(note, unescaped) // remove the no-TTL mark; see expiry.go
 	}
 	return note
 }
 
-// uidMark is in the uid of every lock that was taken over the Redis protocol, after the prefix that the client's token asks for.
-// Locks without it were taken over HTTP: their notes are not values, and a client of Redis must not release them by chance.
+// uidMark appears in the UID of every lock acquired over the Redis protocol, after any prefix that
+// the client's access token requires. Locks without it were acquired over HTTP. Their notes are not
+// Redis values, and a Redis client must not release them by accident.
 const uidMark = "redis-client/"
 
 func takenByRedisClient(uid string) bool { return strings.Contains(uid, uidMark) }
 
-// valueIn returns the value that a client of Redis reads from a lock.
+// valueIn returns the value that Redis clients see for the holder h.
 func valueIn(h *holdfast.Holder) string {
 	if takenByRedisClient(h.UID) {
 		return valueOf(h.Note)
@@ -113,5 +117,6 @@ func valueIn(h *holdfast.Holder) string {
 
 func valueOfHTTPLock(uid string) string { return "holdfast uid " + uid }
 
-// versionKey returns a key that only the owner `uid` locks, to get a version. No key of Redis has such a name.
+// versionKey returns a key that only uid locks, in order to obtain a version. No Redis key maps to
+// this name.
 func versionKey(uid string) string { return keyMark + "version:" + uid }

@@ -13,32 +13,34 @@ import (
 )
 
 const (
-	maxUnread    = 64 << 20         // bytes of answers that are kept for a client that does not read them yet
-	maxUnreadAll = 256 << 20        // bytes of answers that are kept for all clients together
-	writeTimeout = 40 * time.Second // how long a client may neither read nor send while answers are kept for it
+	maxUnread    = 64 << 20         // bytes of replies queued for one client
+	maxUnreadAll = 256 << 20        // bytes of replies queued for all clients
+	writeTimeout = 40 * time.Second // how long a client with queued replies may neither read nor send
 )
 
-// outbox is the connection to a client below TLS. Its Write does not wait for the client to read: some clients send a
-// long pipeline first, and read the answers afterwards. Usually the system takes an answer at once. Otherwise the
-// answers are queued, and a goroutine writes them, until the queue is empty.
+// outbox wraps a client's socket, below TLS, so that a client that does not read cannot block the
+// server indefinitely. Some clients send a long pipeline before they read any reply. Usually the
+// kernel accepts a write immediately. If it does not, unblock moves the data to a queue, which a
+// goroutine writes in the background until it is empty.
 //
-// Reading stops while the queue is full, since Write waits then. It also waits, until the client has read everything
-// from before, while the queues of all clients are full.
+// Write blocks while the queue is full, which stops the server from reading more commands. While
+// the combined queues of all clients are full, Write blocks until this client has read its queued
+// replies.
 type outbox struct {
 	net.Conn
 	hangup.Counter
 	unread *atomic.Int64 // bytes in the queues of all clients
 
-	paused   bool        // Read fails with a timeout, without reading
-	written  uint64      // bytes that Write was given
-	direct   atomic.Bool // Write is passing its data to the system itself
-	queueing atomic.Bool // the goroutine runs, and uses the following fields except queue
-	received atomic.Bool // the client has sent something since it was last asked
+	paused   bool        // makes Read fail with a timeout instead of reading
+	written  uint64      // total bytes passed to Write
+	direct   atomic.Bool // Write is writing to the socket itself
+	queueing atomic.Bool // flush is running, and owns failure
+	received atomic.Bool // the client has sent data since push last checked
 
 	mu      sync.Mutex
-	changed sync.Cond // the queue is shorter, or the connection has failed
+	changed sync.Cond // signaled when the queue shrinks or the connection fails
 	queue   [][]byte
-	queued  int // bytes
+	queued  int // bytes in queue
 	failure error
 }
 
@@ -50,7 +52,8 @@ func newOutbox(conn net.Conn, unread *atomic.Int64) *outbox {
 
 func (o *outbox) NetConn() net.Conn { return o.Conn }
 
-// Read notes that the client still sends.
+// Read reads from the socket, and records the activity so that push does not time out a client that
+// is still sending.
 func (o *outbox) Read(p []byte) (int, error) {
 	if o.paused {
 		return 0, os.ErrDeadlineExceeded
@@ -63,7 +66,8 @@ func (o *outbox) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write sends p, or queues what the system does not take. After an error it fails.
+// Write sends p, and queues whatever remains if it is interrupted by unblock. Once a write has
+// failed, all later writes fail.
 func (o *outbox) Write(p []byte) (int, error) {
 	o.written += uint64(len(p))
 	if o.queueing.Load() {
@@ -86,8 +90,9 @@ func (o *outbox) Write(p []byte) (int, error) {
 	return len(p), o.enqueue(p[n:])
 }
 
-// release makes a Write that waits for the client queue the rest and return.
-func (o *outbox) release() {
+// unblock interrupts a Write that is blocked on the client, so that it queues the remaining data
+// and returns.
+func (o *outbox) unblock() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.direct.Load() && !o.queueing.Load() {
@@ -95,9 +100,10 @@ func (o *outbox) release() {
 	}
 }
 
-const pieceSize = 64 << 10 // bytes up to which answers are written together
+const pieceSize = 64 << 10 // queued replies are coalesced into writes of up to this size
 
-// enqueue adds a copy of p to the queue once there is room. It starts the goroutine that writes the queue.
+// enqueue appends a copy of p to the queue, waiting for room if necessary, and starts flush if it
+// is not running.
 func (o *outbox) enqueue(p []byte) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -140,14 +146,14 @@ func (o *outbox) flush() {
 	o.unread.Add(-int64(o.queued))
 	o.queue, o.queued = nil, 0
 	if errors.Is(o.failure, os.ErrDeadlineExceeded) {
-		o.Conn.Close() // which ends the read, too
+		o.Conn.Close() // also interrupts the reader
 	}
 	o.Conn.SetWriteDeadline(time.Time{})
 	o.queueing.Store(false)
 	o.changed.Broadcast()
 }
 
-// push writes p. It fails if the client neither reads nor sends for writeTimeout.
+// push writes p to the socket. It fails if the client neither reads nor sends for writeTimeout.
 func (o *outbox) push(p []byte) error {
 	for {
 		o.received.Store(false)

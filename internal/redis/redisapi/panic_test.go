@@ -40,7 +40,7 @@ func TestPanicInTransactionAbortsIt(t *testing.T) {
 		t.Fatalf("got %v, want a panic", j.reply)
 	}
 	s.access = access
-	if j := s.prepare([]string{"EXEC"}); !strings.HasPrefix(string(j.reply.(failure)), "EXECABORT") {
+	if j := s.prepare([]string{"EXEC"}); !strings.HasPrefix(string(j.reply.(errorReply)), "EXECABORT") {
 		t.Errorf("got %v, want the transaction to be aborted", j.reply)
 	}
 }

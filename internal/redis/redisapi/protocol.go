@@ -11,14 +11,15 @@ import (
 )
 
 const (
-	maxCommand  = 256 << 10 // bytes of a command
-	firstBuffer = 4 << 10   // bytes that are read ahead, unless a command is larger
+	maxCommand  = 256 << 10 // maximum size of a command, in bytes
+	firstBuffer = 4 << 10   // initial size of the read buffer; it grows for larger commands
 )
 
-// reader takes commands from a connection. A failure that it returns is sent to the client before the connection is closed.
+// reader parses commands from a connection. If it returns an errorReply, the caller sends that to
+// the client and closes the connection.
 type reader struct {
 	from     io.Reader
-	maxBytes int // of a command
+	maxBytes int // maximum size of a command
 	buf      []byte
 	rest     []byte // the part of buf that next has not returned yet
 	args     [][]byte
@@ -26,7 +27,7 @@ type reader struct {
 
 func newReader(from io.Reader) *reader { return &reader{from: from, maxBytes: maxCommand} }
 
-// next returns the next command, if all of it has been read.
+// next returns the next buffered command, or nil if no complete command is buffered.
 func (r *reader) next() (args []string, err error) {
 	for len(r.rest) > 0 {
 		complete, err := r.parse()
@@ -41,19 +42,20 @@ func (r *reader) next() (args []string, err error) {
 	return nil, nil
 }
 
-// parse reads a command of rest. The library panics on lengths below zero.
+// parse parses one command from r.rest into r.args. It recovers from the panic that redcon raises
+// on a negative length.
 func (r *reader) parse() (complete bool, err error) {
 	defer func() {
 		if recover() != nil {
-			complete, err = false, failf("Protocol error: invalid length")
+			complete, err = false, errorf("Protocol error: invalid length")
 		}
 	}()
 	complete, args, kind, rest, err := redcon.ReadNextCommand(r.rest, r.args[:0])
 	switch {
 	case err != nil:
-		return false, failf("%v", err)
+		return false, errorf("%v", err)
 	case kind == redcon.Tile38:
-		return false, failf("Protocol error: expected '*'")
+		return false, errorf("Protocol error: expected '*'")
 	case complete:
 		r.args, r.rest = args, rest
 	}
@@ -62,7 +64,7 @@ func (r *reader) parse() (complete bool, err error) {
 
 func (r *reader) fill() error {
 	if len(r.rest) >= r.maxBytes {
-		return failf("Protocol error: the command is too long")
+		return errorf("Protocol error: the command is too long")
 	}
 	read := len(r.rest)
 	if read == 0 && len(r.buf) != firstBuffer {
@@ -80,30 +82,30 @@ func (r *reader) fill() error {
 	return err
 }
 
-// A reply is the answer to a command: nil, an int64, a string (of any bytes), a
-// status, a failure, a list, noList, or a type that only version 3 of the protocol has; see [flat].
+// A reply is the result of a command: nil, an int64, a string of arbitrary bytes, a status, an
+// errorReply, a list (possibly nilArray), or one of the RESP3 types that [toRESP2] converts.
 type reply = any
 
 type (
-	status  = redislua.Status
-	failure = redislua.Error
-	list    = redislua.List
-	dict    []reply // a map: each name is followed by its value
-	loose   []reply // several replies, one after the other
+	status     = redislua.Status
+	errorReply = redislua.Error
+	list       = redislua.List
+	mapReply   []reply // alternating keys and values
+	multiReply []reply // several top-level replies to one command
 )
 
 const ok = status("OK")
 
-// noList is nil in place of a list. Some clients distinguish it from another nil.
-var noList = list(nil)
+// nilArray is the RESP2 null array, which some clients distinguish from the null bulk string.
+var nilArray = list(nil)
 
-// failf returns a failure with the code ERR.
-func failf(format string, args ...any) failure { return redislua.Errorf(format, args...) }
+// errorf returns an error reply with the code ERR.
+func errorf(format string, args ...any) errorReply { return redislua.Errorf(format, args...) }
 
-// appendReply writes a reply in the version of the protocol that the client has chosen: 2 or 3.
+// appendReply appends the encoding of r to b. protocol is the client's RESP version, 2 or 3.
 func appendReply(b []byte, protocol int, r reply) []byte {
 	if protocol != 3 {
-		r = flat(r)
+		r = toRESP2(r)
 	}
 	switch r := r.(type) {
 	case nil:
@@ -113,7 +115,7 @@ func appendReply(b []byte, protocol int, r reply) []byte {
 		return redcon.AppendNull(b)
 	case status:
 		return redcon.AppendString(b, string(r))
-	case failure:
+	case errorReply:
 		return redcon.AppendError(b, string(r))
 	case int64:
 		return redcon.AppendInt(b, r)
@@ -127,11 +129,11 @@ func appendReply(b []byte, protocol int, r reply) []byte {
 			return appendReply(b, protocol, nil)
 		}
 		return append(b, "*-1\r\n"...)
-	case dict:
+	case mapReply:
 		return appendAll(fmt.Appendf(b, "%%%d\r\n", len(r)/2), protocol, r)
 	case push:
 		return appendAll(fmt.Appendf(b, ">%d\r\n", len(r)), protocol, r)
-	case unordered:
+	case setReply:
 		return appendAll(fmt.Appendf(b, "~%d\r\n", len(r)), protocol, r)
 	case double:
 		return fmt.Appendf(b, ",%s\r\n", r)
@@ -148,10 +150,10 @@ func appendAll(b []byte, protocol int, replies []reply) []byte {
 	return b
 }
 
-// count is the reply of commands that answer with a number.
+// count returns n as an integer reply.
 func count(n int) reply { return int64(n) }
 
-// boolReply is the reply of commands that answer with 1 or 0.
+// boolReply returns the integer reply 1 for true, and 0 for false.
 func boolReply(is bool) reply {
 	if is {
 		return int64(1)
@@ -159,5 +161,5 @@ func boolReply(is bool) reply {
 	return int64(0)
 }
 
-// shown returns a client's word for an error message: shortened, and on one line.
-func shown(word string) string { return redislua.OneLine(word, 64) }
+// excerpt shortens client input to one short line, for use in an error message.
+func excerpt(word string) string { return redislua.OneLine(word, 64) }

@@ -9,32 +9,35 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-const errNoScript = failure("NOSCRIPT No matching script. Please use EVAL.")
+const errNoScript = errorReply("NOSCRIPT No matching script. Please use EVAL.")
 
-// readKeys splits the arguments after a script: the number of keys, the keys, and the rest.
+// readKeys splits the arguments that follow the script in EVAL, "numkeys [key ...] [arg ...]", into
+// the keys and the rest.
 func readKeys(args []string) (keys, rest []string, err error) {
 	n, err := strconv.Atoi(args[0])
 	switch {
 	case err != nil:
 		return nil, nil, errNoInteger
 	case n < 0:
-		return nil, nil, failf("Number of keys can't be negative")
+		return nil, nil, errorf("Number of keys can't be negative")
 	case n > len(args)-1:
-		return nil, nil, failf("Number of keys can't be greater than number of args")
+		return nil, nil, errorf("Number of keys can't be greater than number of args")
 	}
 	return args[1 : 1+n], args[1+n:], nil
 }
 
-// release has the effect of a [redislua.Script] that releases a lock.
-func release(v *view, key []string, expected string) (reply, error) {
-	value, err := get(v, key)
+// release is the fast path for the standard compare-and-delete script; see the Releases field of
+// [redislua.Script].
+func release(tx *txn, key []string, expected string) (reply, error) {
+	value, err := get(tx, key)
 	if err != nil || value != expected {
 		return int64(0), err
 	}
-	return del(v, key)
+	return del(tx, key)
 }
 
-// scriptCommands run a script. Those that end in readOnlySuffix refuse commands that change something.
+// scriptCommands lists the commands that run a script. Those that end in readOnlySuffix reject
+// writes.
 var scriptCommands = []string{"EVAL", "EVALSHA", "EVAL_RO", "EVALSHA_RO"}
 
 const readOnlySuffix = "_RO"
@@ -45,7 +48,7 @@ func isScript(name string) bool {
 
 func (s *session) scriptStep(name string, args []string) (step, error) {
 	if len(args) < 2 {
-		return step{}, wrongNumber(name)
+		return step{}, wrongArity(name)
 	}
 	command := name
 	keys, rest, err := readKeys(args[1:])
@@ -63,22 +66,22 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 	}
 	one := step{keys: s.names(keys), effect: changes, values: rest}
 	switch {
-	case read == nil: // a command before it in the transaction may load it
-		one.run = func(v *view) (reply, error) {
+	case read == nil: // an earlier command in the same MULTI may load the script
+		one.run = func(tx *txn) (reply, error) {
 			loaded, err := s.scriptStep(command, args)
 			if err != nil {
 				return nil, err
 			}
-			return loaded.run(v)
+			return loaded.run(tx)
 		}
 	case read.Releases && !readOnly && len(keys) > 0 && len(rest) > 0:
-		one.run = func(v *view) (reply, error) { return release(v, keys[:1], rest[0]) }
+		one.run = func(tx *txn) (reply, error) { return release(tx, keys[:1], rest[0]) }
 	default:
-		one.others = len(keys) == 0 || read.Selects
-		one.run = func(v *view) (reply, error) {
-			defer func(database int) { v.database, v.readOnly = database, false }(v.database)
-			v.readOnly = readOnly
-			return read.Run(v.do, keys, rest)
+		one.anyKey = len(keys) == 0 || read.Selects
+		one.run = func(tx *txn) (reply, error) {
+			defer func(database int) { tx.database, tx.readOnly = database, false }(tx.database)
+			tx.readOnly = readOnly
+			return read.Run(tx.do, keys, rest)
 		}
 	}
 	return one, nil
@@ -89,7 +92,7 @@ func manageScripts(s *session, _ *job, args []string) reply {
 	case word == "LOAD" && len(args) == 2:
 		read, err := s.server.scripts.Load(args[1])
 		if err != nil {
-			return refusalOf(err)
+			return toErrorReply(err)
 		}
 		return read.SHA
 	case word == "EXISTS" && len(args) > 1:
@@ -98,5 +101,5 @@ func manageScripts(s *session, _ *job, args []string) reply {
 		s.server.scripts.Flush()
 		return ok
 	}
-	return failf("unknown subcommand '%s' of SCRIPT", shown(args[0]))
+	return errorf("unknown subcommand '%s' of SCRIPT", excerpt(args[0]))
 }

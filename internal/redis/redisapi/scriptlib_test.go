@@ -38,7 +38,7 @@ func TestFunctionsOfScriptsAreThoseOfRedis(t *testing.T) {
 		}
 		got := ours.eval("return type(" + name + ")")
 		documented := strings.Contains(missing, "`"+name+"`") || strings.Contains(missing, "`"+module+"`")
-		if refused := strings.HasPrefix(got, "-UNSUPPORTED"); refused && !documented || !refused && got != want {
+		if rejected := strings.HasPrefix(got, "-UNSUPPORTED"); rejected && !documented || !rejected && got != want {
 			t.Errorf("%s: got %s, and Redis has a %s; the manual names it: %v", name, got, want, documented)
 		}
 	}

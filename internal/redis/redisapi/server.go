@@ -1,37 +1,38 @@
 /*
-Package redisapi lets code that locks with Redis use a [holdfast.Service]: it
-speaks as much of the Redis protocol as such code needs, and keeps nothing
-itself.
+Package redisapi serves a [holdfast.Service] over the Redis protocol, so that programs that lock
+with Redis can use Holdfast unchanged. It implements the subset of Redis that lock libraries need,
+and stores no lock state of its own.
 
-	connection   commands of a client, answered in their order; see outbox for
-	    │        clients that do not read, and grants.go for those that have gone
+A command passes through these layers:
+
+	connection   reads commands and sends their replies in order; outbox.go handles
+	    │        clients that do not read, and grants.go clients that disconnect
 	    ▼
-	session      HELLO, AUTH, SELECT, MULTI: what belongs to the connection
+	session      per-connection state: HELLO, AUTH, SELECT, MULTI
 	    │
 	    ▼
-	command      SET, DEL, PEXPIRE…, or a script or a transaction of them
+	command      SET, DEL, PEXPIRE and so on, or a script or MULTI block of them
 	    │
 	    ▼
-	view         what they read and want to change
+	txn          caches the reads and buffers the writes
 	    │
 	    ▼
-	Service      one Lock, Unlock, Extend or Transact for all changes, or a refusal
+	Service      applies all writes in one Lock or Transact call
 
-A command never changes a lock directly. It reads from a [view], which notes what
-it would write, and later reads see that. At the end all changes together are one
-step of the service. If something has changed since it was read, the service
-refuses, and the command runs again. See transact.go.
+Commands never change a lock directly. They run in a [txn], which buffers their writes and makes
+them visible to later reads. The txn then commits all writes in one atomic call of the service. If
+a lock has changed since it was read, the service rejects the commit and the commands run again.
+See txn.go and transact.go.
 
-# How a lock looks on both sides
+# Mapping Redis keys to locks
 
-Each SET that takes a key is an owner of its own, with a uid that is never used
-again, so two clients that write the same value exclude each other. The uid of a
-LOCK is made of its value, so that the same command again has the same owner. The
-value is the note of the hold; see [noteOf]. Keys that are no valid text, and keys of
-databases other than 0, have names of their own; see [lockKey].
+Each SET that acquires a key creates a new owner with a unique UID, so two clients that write the
+same value still exclude each other. LOCK instead derives the UID from its value, so that a retry
+has the same owner. The value is stored in the note of the hold; see [noteOf]. Keys that are not
+valid text, and keys in databases other than 0, are encoded; see [lockKey].
 
-The value may also be a hash, a sorted set, a set or a list, in which libraries keep several owners: see structure.go.
-Messages between clients go through the [broker].
+A value can also be a hash, a sorted set, a set or a list, which libraries use to record several
+owners; see structure.go. Pub/sub messages go through the [broker].
 */
 package redisapi
 
@@ -61,46 +62,52 @@ import (
 
 // Options configure a Server. The zero value is valid.
 type Options struct {
-	// Keyring authenticates clients. Nil allows everything to every client.
+	// Keyring authenticates clients. If it is nil, every client has all permissions.
 	Keyring *auth.Keyring
 
-	// TLS secures the connections; nil means no encryption.
+	// TLS is the configuration for client connections. If it is nil, they are not encrypted.
 	TLS *tls.Config
 
-	// DefaultTTL is the time to live of keys that are set without one; zero means holdfast.MaxExp.
+	// DefaultTTL is the TTL for keys that are set without one. Zero means holdfast.MaxExp.
 	DefaultTTL time.Duration
 
-	// NonBlocking says that the service answers at once, so that commands that came together need no goroutines.
+	// NonBlocking declares that the service never waits for I/O, so that pipelined commands can run
+	// serially instead of in separate goroutines.
 	NonBlocking bool
 
-	// Enter counts a connection from an address, or returns why there are too many.
-	// leave must be called when the connection ends. Nil admits all connections.
+	// Enter is called for each new connection. It admits the connection and returns leave, which is
+	// called when the connection ends, or it rejects the connection with a reason in tooMany. If
+	// Enter is nil, all connections are admitted.
 	Enter func(address string) (leave func(), tooMany string)
 
-	// Outage returns for how long the service has been unable to serve; 0 if it can. Nil means that it always can.
+	// Outage returns how long the service has been unavailable, or 0 if it is available. If Outage
+	// is nil, the service is assumed to be always available.
 	Outage func() time.Duration
 
-	// Replicas returns on how many other nodes every change is that was answered. Nil means none.
+	// Replicas returns the number of other nodes that store every acknowledged change, for the
+	// reply to WAIT. If Replicas is nil, the number is 0.
 	Replicas func(ctx context.Context) int
 
-	// RequestTime is how long a client may take to authenticate, and to send the rest of a command; zero means 10 s.
+	// RequestTime limits how long a client may take to authenticate, and to finish sending a
+	// command that it has started. Zero means 10 s.
 	RequestTime time.Duration
 
+	// AccessLog enables a log line for each command.
 	AccessLog bool
 
-	// Logger is for failures; nil means slog.Default.
+	// Logger receives errors and the access log. If it is nil, slog.Default is used.
 	Logger *slog.Logger
 
-	halfClosedTime time.Duration // the constant, unless a test sets it
+	halfClosedTime time.Duration // overrides the constant halfClosedTime in tests
 }
 
-// Server serves a service to clients of Redis.
+// Server serves a lock service over the Redis protocol.
 type Server struct {
-	service storeapi.Store // checks the rights of the caller in the ctx
+	service storeapi.Store // checks the permissions of the caller in the context
 	trusted storeapi.Store // the same service without access control
 	options Options
 
-	endlessTTL time.Duration // the time to live of a key that is set without one: see expiry.go
+	implicitTTL time.Duration // the TTL given to keys that are set without one; see expiry.go
 
 	revoker      delivery.Revoker
 	counters     stats.Outcomes
@@ -108,23 +115,23 @@ type Server struct {
 	scripts      redislua.Cache
 	broker       *broker
 	attempts     auth.Attempts
-	process      string // random part of the uids of this process
+	process      string // random string that makes this process's UIDs unique
 	uids         atomic.Uint64
-	clients      atomic.Int64 // the last number of a connection
+	clients      atomic.Int64 // ID of the most recent connection
 	unread       atomic.Int64 // see outbox
 	handshakeLog logs.Throttle
-	warnOnce     sync.Once // about keys without a time to live
+	warnOnce     sync.Once // for the warning about keys without a TTL
 
-	stopped     context.Context // ends when Shutdown is called
+	stopped     context.Context // canceled when Shutdown is called
 	stop        context.CancelFunc
-	ctx         context.Context // ends with the last command
+	ctx         context.Context // canceled when Shutdown finishes or times out
 	cancel      context.CancelFunc
 	mu          sync.Mutex
 	connections map[*connection]struct{}
 	running     sync.WaitGroup
 }
 
-// New returns a server of a service. Serve starts it.
+// New returns a Server for service. Call [Server.Serve] to accept connections.
 func New(service storeapi.Store, options Options) *Server {
 	options.DefaultTTL = cmp.Or(options.DefaultTTL, holdfast.MaxExp)
 	options.RequestTime = cmp.Or(options.RequestTime, 10*time.Second)
@@ -133,10 +140,10 @@ func New(service storeapi.Store, options Options) *Server {
 		options.Replicas = func(context.Context) int { return 0 }
 	}
 	options.Logger = cmp.Or(options.Logger, slog.Default())
-	endlessTTL := options.DefaultTTL - endlessMark
+	implicitTTL := options.DefaultTTL - noTTLOffset
 	s := &Server{
-		service: service, trusted: service, options: options, endlessTTL: endlessTTL, counters: newCounters(), process: strings.ToLower(rand.Text()[:13]),
-		connections: map[*connection]struct{}{}, broker: newBroker(service, endlessTTL),
+		service: service, trusted: service, options: options, implicitTTL: implicitTTL, counters: newCounters(), process: strings.ToLower(rand.Text()[:13]),
+		connections: map[*connection]struct{}{}, broker: newBroker(service, implicitTTL),
 	}
 	if options.Keyring != nil {
 		s.service = auth.Guard(service)
@@ -147,10 +154,11 @@ func New(service storeapi.Store, options Options) *Server {
 	return s
 }
 
-// Serve answers the clients that connect to l until Shutdown, and then returns nil.
+// Serve accepts and serves connections on l. It returns nil after [Server.Shutdown] has been
+// called.
 func (s *Server) Serve(l net.Listener) error {
 	context.AfterFunc(s.stopped, func() { l.Close() })
-	go s.look()
+	go s.watchdog()
 	for {
 		accepted, err := l.Accept()
 		switch {
@@ -159,14 +167,14 @@ func (s *Server) Serve(l net.Listener) error {
 		case s.stopped.Err() != nil:
 			return nil
 		case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
-			time.Sleep(50 * time.Millisecond) // a file may be free soon
+			time.Sleep(50 * time.Millisecond) // wait for a file descriptor to be freed
 		default:
 			return err
 		}
 	}
 }
 
-// serveConn serves a connection, unless there are too many.
+// serveConn starts serving accepted, or rejects it if there are too many connections.
 func (s *Server) serveConn(accepted net.Conn) {
 	leave := func() {}
 	if s.options.Enter != nil {
@@ -174,7 +182,7 @@ func (s *Server) serveConn(accepted net.Conn) {
 		if leave, tooMany = s.options.Enter(accepted.RemoteAddr().String()); tooMany != "" {
 			if s.options.TLS == nil {
 				accepted.SetWriteDeadline(time.Now().Add(time.Second))
-				accepted.Write(appendReply(nil, 2, failure("ERR max number of clients reached: "+tooMany)))
+				accepted.Write(appendReply(nil, 2, errorReply("ERR max number of clients reached: "+tooMany)))
 			}
 			accepted.Close()
 			return
@@ -197,15 +205,15 @@ func (s *Server) serveConn(accepted net.Conn) {
 			defer s.mu.Unlock()
 			delete(s.connections, c)
 		}()
-		s.panics(c.serve)
+		s.recoverPanic(c.serve)
 	})
 }
 
-const errPanicked = failure("ERR an unexpected failure; the log of the server has more")
+const errPanicked = errorReply("ERR an unexpected failure; the log of the server has more")
 
-// panics calls f, and reports whether it has panicked. What a client sends must not end the server for all others, so each goroutine that
-// reads or carries out commands calls it.
-func (s *Server) panics(f func()) (panicked bool) {
+// recoverPanic calls f, and logs and reports any panic. Every goroutine that parses or executes
+// commands uses it, so that one client's input cannot crash the server.
+func (s *Server) recoverPanic(f func()) (panicked bool) {
 	defer func() {
 		if value := recover(); value != nil {
 			s.options.Logger.Error("a command of a Redis client panicked", "panic", value, "stack", string(debug.Stack()))
@@ -216,8 +224,9 @@ func (s *Server) panics(f func()) (panicked bool) {
 	return false
 }
 
-// Shutdown accepts no more connections, and closes each when its commands are answered.
-// When ctx ends first it closes them all, and returns the error of ctx. Locks stay.
+// Shutdown stops accepting connections, and closes each open connection once its commands have been
+// replied to. If ctx is done first, Shutdown closes all connections and returns ctx.Err(). It does
+// not release any locks.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	s.stop()

@@ -16,30 +16,31 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// session is the state of a connection that commands change: the caller, the database, the protocol and so on.
+// session is the per-connection state that commands can change, such as the caller, the database
+// and the protocol version.
 type session struct {
-	*access  // of the commands that follow
-	server   *Server
-	remote   net.Addr
-	input    input
-	id       int64
-	protocol int
-	name     string
-	database int
-	quit     bool
-	answers  answers
+	*access   // the identity for subsequent commands
+	server    *Server
+	remote    net.Addr
+	input     input
+	id        int64
+	protocol  int
+	name      string
+	database  int
+	quit      bool
+	replyMode replyMode
 
-	disconnected context.Context // ends when the client disconnects
+	disconnected context.Context // canceled when the client disconnects
 	hangUp       context.CancelCauseFunc
 
-	certificate string // of the client
+	certificate string // name in the client's TLS certificate, if any
 	began       time.Time
-	errNoAuth   reply // to a command without a caller
+	errNoAuth   reply // the reply to commands sent before authentication
 
 	subscriber *subscriber // nil until the first SUBSCRIBE
 
-	queued  *transaction      // after MULTI
-	watched map[string]*entry // by key of Holdfast
+	queued  *multiState       // non-nil between MULTI and EXEC
+	watched map[string]*entry // the state at WATCH, by lock name
 }
 
 func newSession(s *Server, id int64, remote net.Addr, certificate string) *session {
@@ -49,14 +50,14 @@ func newSession(s *Server, id int64, remote net.Addr, certificate string) *sessi
 	return session
 }
 
-// begin sets what commands can change to the state of a new connection.
+// begin resets the session to the state of a new connection.
 func (s *session) begin() {
-	s.protocol, s.database, s.answers, s.errNoAuth = 2, 0, answers{}, errNoAuth
+	s.protocol, s.database, s.replyMode, s.errNoAuth = 2, 0, replyMode{}, errNoAuth
 	s.queued, s.watched = nil, nil
 	var caller *auth.Caller
 	if keyring := s.server.options.Keyring; keyring != nil && s.certificate != "" {
 		if caller = keyring.Certificate(s.certificate); caller == nil {
-			s.errNoAuth = failure("NOAUTH Authentication required. " + auth.UnknownCertificate(s.certificate).Message)
+			s.errNoAuth = errorReply("NOAUTH Authentication required. " + auth.UnknownCertificate(s.certificate).Message)
 		}
 	}
 	s.identify(caller, "")
@@ -73,162 +74,167 @@ func (s *session) identify(caller *auth.Caller, name string) {
 // authenticated reports whether the client may send commands about locks.
 func (s *session) authenticated() bool { return s.caller != nil || s.server.options.Keyring == nil }
 
-// job is a command that has been received. run carries it out; if run is nil, the job has its reply already.
+// job is a received command. If run is nil, reply is already set; otherwise run executes the
+// command.
 type job struct {
-	name     string // in capitals
+	name     string // in upper case
 	began    time.Time
 	protocol int
 	reply    reply
-	keys     []string // of Holdfast, that it names
+	keys     []string // the lock names of the command's keys
 	run      func() (reply, holdfast.UnlockRequest)
 	granted  holdfast.UnlockRequest
-	silent   bool // the client wants no answer
-	waits    bool // it may wait in the queue of a lock
-	barrier  bool // it is carried out after all commands before it, and before the next one is read
+	silent   bool // the reply is suppressed; see replyMode
+	waits    bool // the command may block
+	barrier  bool // runs after all earlier commands, and before the next one is read
 
-	needsTurn bool // it may change a lock that is held, and has not taken its turn yet; see input
+	needsLatch bool // can change a held lock and has not yet queued for its latches; see input
 }
 
-// prepare makes a job of a command. Commands that change only the session are carried out at once.
+// prepare converts a command to a job. Commands that affect only the session are executed
+// immediately.
 func (s *session) prepare(args []string) *job {
 	name, args := strings.ToUpper(args[0]), args[1:]
 	j := &job{name: name, began: monotonic.Now()}
-	if s.server.panics(func() { s.read(j, name, args) }) {
+	if s.server.recoverPanic(func() { s.dispatch(j, name, args) }) {
 		j.reply, j.run = errPanicked, nil
 		s.failTransaction()
 	}
 	j.protocol = s.protocol
-	j.silent = j.reply == noReply || s.answers.silent()
-	s.answers.next()
+	j.silent = j.reply == noReply || s.replyMode.silent()
+	s.replyMode.next()
 	return j
 }
 
-// read sets the function or the reply of a job.
-func (s *session) read(j *job, name string, args []string) {
+// dispatch sets j.reply or j.run for the command called name.
+func (s *session) dispatch(j *job, name string, args []string) {
 	h, own := handlers[name]
 	switch {
 	case name == "POST" || name == "HOST:":
-		// A web page may have made a browser send this.
+		// This may be a cross-protocol attack from a web page.
 		s.quit = true
-		j.reply = failf("this port speaks the protocol of Redis, not HTTP")
-	case !s.authenticated() && !h.first:
+		j.reply = errorf("this port speaks the protocol of Redis, not HTTP")
+	case !s.authenticated() && !h.beforeAuth:
 		j.reply = s.errNoAuth
-	case s.subscriber != nil && s.onlySubscribes(name) != nil:
-		j.reply = s.onlySubscribes(name)
-	case own && !argumentsFit(args, h.minArgs, h.maxArgs):
-		j.reply = wrongNumber(name)
+	case s.subscriber != nil && s.checkSubscribedMode(name) != nil:
+		j.reply = s.checkSubscribedMode(name)
+	case own && !arityOK(args, h.minArgs, h.maxArgs):
+		j.reply = wrongArity(name)
 		s.failTransaction()
-	case own && (s.queued == nil || h.control):
+	case own && (s.queued == nil || h.immediate):
 		j.reply = h.run(s, j, args)
 	default:
 		s.prepareStep(j, name, args)
 	}
 }
 
-// step is a command that can be carried out on a view.
+// step is a parsed command or script that can run in a txn.
 type step struct {
-	keys   []string // of Holdfast
-	values []string // the arguments of a script after its keys
+	keys   []string // lock names
+	values []string // a script's ARGV
 	effect effect
-	others bool // the command may use other keys, too
-	blind  bool // see [view]
-	run    func(v *view) (reply, error)
+	anyKey bool // the command may also access keys that it does not declare
+	blind  bool // see [txn]
+	run    func(tx *txn) (reply, error)
 }
 
-// prepareStep makes the job carry out a command or, after MULTI, queues the command for EXEC.
+// prepareStep sets j.run to execute the command. After MULTI, it queues the command for EXEC
+// instead.
 func (s *session) prepareStep(j *job, name string, args []string) {
 	one, err := s.step(name, args)
 	switch {
 	case err != nil:
-		j.reply = refusalOf(err)
+		j.reply = toErrorReply(err)
 		s.failTransaction()
 	case s.queued != nil:
 		s.queued.steps = append(s.queued.steps, one)
 		j.reply = status("QUEUED")
 	default:
-		j.keys, j.barrier = one.keys, one.others
+		j.keys, j.barrier = one.keys, one.anyKey
 		j.run = s.withRetries(j, one)
 	}
 }
 
-// step reads a command that is about keys, or a script.
+// step parses a key command or a script call.
 func (s *session) step(name string, args []string) (step, error) {
 	if isScript(name) {
 		return s.scriptStep(name, args)
 	}
-	if h, own := handlers[name]; own { // between MULTI and EXEC
-		return step{run: func(*view) (reply, error) { return h.run(s, new(job), args), nil }}, nil
+	if h, own := handlers[name]; own { // only between MULTI and EXEC
+		return step{run: func(*txn) (reply, error) { return h.run(s, new(job), args), nil }}, nil
 	}
-	c, err := find(name, args)
+	c, err := lookupCommand(name, args)
 	if err != nil {
 		return step{}, err
 	}
-	others := name == "KEYS" || name == "SCAN" || name == "PUBLISH" // a message may say that a lock is free
+	anyKey := name == "KEYS" || name == "SCAN" || name == "PUBLISH" // a message may announce a release
 	keys := s.names(c.keys.of(args))
-	return step{keys: keys, effect: c.effect.with(args), others: others, blind: true, run: func(v *view) (reply, error) { return c.run(v, args) }}, nil
+	return step{keys: keys, effect: c.effect.with(args), anyKey: anyKey, blind: true, run: func(tx *txn) (reply, error) { return c.run(tx, args) }}, nil
 }
 
-// names returns the keys of Holdfast for some keys of Redis.
+// names converts Redis keys in the current database to lock names.
 func (s *session) names(keys []string) []string {
 	return lists.Map(keys, func(key string) string { return lockKey(s.database, key) })
 }
 
-// maxAttempts limits how often a command runs while other clients keep changing the locks that it reads.
+// maxAttempts limits how often a command is run while other clients keep changing the locks that it
+// reads.
 const maxAttempts = 20
 
-// views are kept for reuse: they are the largest part of what a command allocates.
-var views = sync.Pool{New: func() any { return new(view) }}
+// txnPool recycles txns, which would otherwise be a command's largest allocation.
+var txnPool = sync.Pool{New: func() any { return new(txn) }}
 
-// withRetries returns a function that carries out a step and commits its changes. If a lock has changed in the meantime, it does so
-// again.
+// withRetries returns a function that runs one in a txn and commits it. The function starts over if
+// a lock has changed since it was read.
 func (s *session) withRetries(j *job, one step) func() (reply, holdfast.UnlockRequest) {
 	access, database := s.access, s.database
-	j.needsTurn = one.effect == changes && len(one.keys) > 0
+	j.needsLatch = one.effect == changes && len(one.keys) > 0
 	return func() (reply, holdfast.UnlockRequest) {
-		turn := s.server.order.begin(access.ctx, &s.input, j, one)
-		defer turn.end()
-		v := views.Get().(*view)
+		ticket := s.server.order.begin(access.ctx, &s.input, j, one)
+		defer ticket.end()
+		tx := txnPool.Get().(*txn)
 		defer func() {
-			*v = view{}
-			views.Put(v)
+			*tx = txn{}
+			txnPool.Put(tx)
 		}()
 		var known attempt
 		for range maxAttempts {
-			*v = view{access: access, database: database, blind: one.blind, attempt: known}
-			answer, err := reply(nil), v.expect(one.keys)
-			if holdfast.ErrorCode(err) != holdfast.CodeUnavailable { // other errors count only if the commands use the key
-				answer, err = one.run(v)
+			*tx = txn{access: access, database: database, blind: one.blind, attempt: known}
+			result, err := reply(nil), tx.prefetch(one.keys)
+			if holdfast.ErrorCode(err) != holdfast.CodeUnavailable { // other errors matter only if the key is used
+				result, err = one.run(tx)
 			}
-			switch err = v.conclude(err, &turn); err {
+			switch err = tx.finish(err, &ticket); err {
 			case nil:
-				return answer, v.granted
+				return result, tx.granted
 			case errChanged:
-				v.token, v.beyond = 0, ""
+				tx.token, tx.floorKey = 0, ""
 			case errAgain:
 			default:
-				return refusalOf(err), holdfast.UnlockRequest{}
+				return toErrorReply(err), holdfast.UnlockRequest{}
 			}
-			known = v.attempt
+			known = tx.attempt
 		}
-		return failure("TRYAGAIN other clients keep changing the keys"), holdfast.UnlockRequest{}
+		return errorReply("TRYAGAIN other clients keep changing the keys"), holdfast.UnlockRequest{}
 	}
 }
 
-// errUnknown says that a change may have been made, or not. Clients throw at this code, and do not send the command
-// again: phpredis returns false for ERR, as for the lock of another client, and go-redis repeats TRYAGAIN.
-const errUnknown = failure("UNKNOWN the outcome of the command is not known: the lock may still be held")
+// errUnknown reports that a change may or may not have been made. It has its own code so that
+// clients raise an exception and do not retry: phpredis returns false for ERR, which looks like a
+// held lock, and go-redis retries after TRYAGAIN.
+const errUnknown = errorReply("UNKNOWN the outcome of the command is not known: the lock may still be held")
 
-// refusalOf turns an error into the reply to a Redis client.
-func refusalOf(err error) failure {
-	if f, ready := errors.AsType[failure](err); ready {
+// toErrorReply converts err to an error reply for a Redis client.
+func toErrorReply(err error) errorReply {
+	if f, ready := errors.AsType[errorReply](err); ready {
 		return f
 	}
-	refusal, known := errors.AsType[*holdfast.Error](err)
-	if !known || refusal.OutcomeUnknown {
+	rejection, known := errors.AsType[*holdfast.Error](err)
+	if !known || rejection.OutcomeUnknown {
 		return errUnknown
 	}
 	code := "ERR"
-	switch refusal.Code {
+	switch rejection.Code {
 	case holdfast.CodeUnauthenticated:
 		code = "NOAUTH"
 	case holdfast.CodeForbidden:
@@ -238,5 +244,5 @@ func refusalOf(err error) failure {
 	case holdfast.CodeInvalid, holdfast.CodeTooLarge, holdfast.CodeLimit:
 		code = "UNSUPPORTED" // the request exceeds a limit that Redis does not have
 	}
-	return failure(code + " " + redislua.OneLine(refusal.Message, 1024))
+	return errorReply(code + " " + redislua.OneLine(rejection.Message, 1024))
 }

@@ -10,28 +10,28 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// setting has the options of SET.
-type setting struct {
-	exp     time.Duration // zero without an end
-	keepTTL bool
-	missing bool // NX: only if the key does not exist
-	present bool // XX: only if the key exists
-	equal   bool // IFEQ: only if it has the value match
-	match   string
-	get     bool // GET: answer with the value from before
+// setOptions holds the parsed options of SET.
+type setOptions struct {
+	exp      time.Duration // zero if no TTL is given
+	keepTTL  bool
+	ifAbsent bool // NX: set only if the key does not exist
+	ifExists bool // XX: set only if the key exists
+	ifEqual  bool // IFEQ: set only if the current value equals match
+	match    string
+	get      bool // GET: return the previous value
 }
 
-// lifetimeOptions are the options of SET and GETEX that a time follows.
-var lifetimeOptions = []string{"EX", "PX", "EXAT", "PXAT"}
+// ttlOptions lists the options of SET and GETEX that take a time as their argument.
+var ttlOptions = []string{"EX", "PX", "EXAT", "PXAT"}
 
-func readSetting(options []string) (s setting, err error) {
+func parseSetOptions(options []string) (s setOptions, err error) {
 	for i := 0; i < len(options); i++ {
 		option, timed := strings.ToUpper(options[i]), s.keepTTL || s.exp != 0
 		switch {
 		case option == "NX":
-			s.missing = true
+			s.ifAbsent = true
 		case option == "XX":
-			s.present = true
+			s.ifExists = true
 		case option == "GET":
 			s.get = true
 		case option == "KEEPTTL" && !timed:
@@ -40,42 +40,43 @@ func readSetting(options []string) (s setting, err error) {
 			return s, errSyntax
 		case option == "IFEQ":
 			i++
-			s.equal, s.match = true, options[i]
-		case slices.Contains(lifetimeOptions, option) && !timed:
+			s.ifEqual, s.match = true, options[i]
+		case slices.Contains(ttlOptions, option) && !timed:
 			i++
-			if s.exp, err = readLifetime("set", option, options[i]); err != nil {
+			if s.exp, err = parseTTLOption("set", option, options[i]); err != nil {
 				return s, err
 			}
 		default:
 			return s, errSyntax
 		}
 	}
-	if s.missing && s.present || s.equal && (s.missing || s.present) {
+	if s.ifAbsent && s.ifExists || s.ifEqual && (s.ifAbsent || s.ifExists) {
 		return s, errSyntax
 	}
 	return s, nil
 }
 
-// readLifetime reads the argument of the option EX, PX, EXAT or PXAT.
-func readLifetime(command, option, text string) (time.Duration, error) {
-	unit, moment := time.Second, strings.HasSuffix(option, "AT")
+// parseTTLOption parses text, the argument of option, which is one of ttlOptions. command is used
+// in the error message.
+func parseTTLOption(command, option, text string) (time.Duration, error) {
+	unit, absolute := time.Second, strings.HasSuffix(option, "AT")
 	if option[0] == 'P' {
 		unit = time.Millisecond
 	}
-	exp, err := duration(text, unit, moment)
+	exp, err := parseTTL(text, unit, absolute)
 	if err != nil {
 		return 0, err
 	}
-	if n, _ := integer(text); n <= 0 {
-		return 0, failf("invalid expire time in '%s' command", command)
+	if n, _ := parseInteger(text); n <= 0 {
+		return 0, errorf("invalid expire time in '%s' command", command)
 	}
-	return max(exp, time.Millisecond), nil // a lock whose moment has passed ends as soon as it can
+	return max(exp, time.Millisecond), nil // a deadline in the past expires as soon as possible
 }
 
-const errOverwrite = failure("ERR the key is locked with another value, and SET without NX, XX, IFEQ or GET would take the lock away " +
+const errOverwrite = errorReply("ERR the key is locked with another value, and SET without NX, XX, IFEQ or GET would take the lock away " +
 	"from its owner; DEL releases it. " + redislua.OtherData)
 
-// checkValue refuses a value that has no room in a note.
+// checkValue returns an error if value is too long to be stored in a note.
 func checkValue(value string) error {
 	if len(value) <= maxBytes || len(noteOf(value)) <= holdfast.MaxNote {
 		return nil
@@ -84,46 +85,46 @@ func checkValue(value string) error {
 		len(value), holdfast.MaxNote, maxBytes)
 }
 
-// maxBytes is the length up to which any value fits into a note, also in Base64.
+// maxBytes is the greatest length at which every value fits in a note, even if it needs Base64.
 const maxBytes = (holdfast.MaxNote - len(noteMark)) / 4 * 3
 
-func set(v *view, args []string) (reply, error) {
+func set(tx *txn, args []string) (reply, error) {
 	if err := checkValue(args[1]); err != nil {
 		return nil, err
 	}
-	s, err := readSetting(args[2:])
+	s, err := parseSetOptions(args[2:])
 	if err != nil {
 		return nil, err
 	}
-	if s.missing && !s.get {
-		e, err := v.free(args[0])
+	if s.ifAbsent && !s.get {
+		e, err := tx.loadIfFree(args[0])
 		if err != nil || e == nil {
 			return nil, err
 		}
-		return ok, v.set(e, args[1], s.exp)
+		return ok, tx.set(e, args[1], s.exp)
 	}
-	e, err := v.at(args[0])
+	e, err := tx.load(args[0])
 	if err != nil {
 		return nil, err
 	}
 	var before reply
 	if e.exists && s.get {
-		if typeOfText(e.value) != plainText {
+		if valueType(e.value) != plainText {
 			return nil, errWrongType
 		}
 		before = e.value
 	}
 	switch {
-	case s.missing && e.exists, s.present && !e.exists, s.equal && (!e.exists || e.value != s.match):
+	case s.ifAbsent && e.exists, s.ifExists && !e.exists, s.ifEqual && (!e.exists || e.value != s.match):
 		return before, nil
-	case !s.present && !s.equal && !s.get && e.isOfAnother(args[1]):
+	case !s.ifExists && !s.ifEqual && !s.get && e.heldByAnother(args[1]):
 		return nil, errOverwrite
 	case s.keepTTL && e.exists:
-		if err = e.changeable(); err == nil {
+		if err = e.checkWritable(); err == nil {
 			e.value = args[1]
 		}
 	default:
-		err = v.set(e, args[1], s.exp)
+		err = tx.set(e, args[1], s.exp)
 	}
 	if s.get {
 		return before, err
@@ -131,90 +132,92 @@ func set(v *view, args []string) (reply, error) {
 	return ok, err
 }
 
-// isOfAnother reports whether the key is locked by a client other than the one that sets this value: an owner renews
-// its lock with the value that it wrote, and may replace a value that it has read.
-func (e *entry) isOfAnother(value string) bool { return e.held && !e.compared && e.value != value }
+// heldByAnother reports whether setting e to value would overwrite another client's lock. It would
+// not if the value is unchanged, which is how an owner renews its lock, or if the txn has already
+// read the value.
+func (e *entry) heldByAnother(value string) bool { return e.held && !e.compared && e.value != value }
 
-func setNX(v *view, args []string) (reply, error) {
-	answer, err := set(v, []string{args[0], args[1], "NX"})
-	return boolReply(answer == ok), err
+func setNX(tx *txn, args []string) (reply, error) {
+	result, err := set(tx, []string{args[0], args[1], "NX"})
+	return boolReply(result == ok), err
 }
 
-func setEX(command, option string) func(*view, []string) (reply, error) {
-	return func(v *view, args []string) (reply, error) {
-		if _, err := readLifetime(command, option, args[1]); err != nil {
+func setEX(command, option string) func(*txn, []string) (reply, error) {
+	return func(tx *txn, args []string) (reply, error) {
+		if _, err := parseTTLOption(command, option, args[1]); err != nil {
 			return nil, err
 		}
-		return set(v, []string{args[0], args[2], option, args[1]})
+		return set(tx, []string{args[0], args[2], option, args[1]})
 	}
 }
 
-// setAll is MSET key value [key value ...], or with missing MSETNX, which takes all keys or none.
-func setAll(command string, missing bool) func(*view, []string) (reply, error) {
-	return func(v *view, args []string) (reply, error) {
+// setAll returns the implementation of MSET key value [key value ...]. If ifAbsent is set, it
+// implements MSETNX, which acquires all keys or none.
+func setAll(command string, ifAbsent bool) func(*txn, []string) (reply, error) {
+	return func(tx *txn, args []string) (reply, error) {
 		if len(args)%2 != 0 {
-			return nil, wrongNumber(command)
+			return nil, wrongArity(command)
 		}
-		for pair := range slices.Chunk(args, 2) { // nothing is set if one of them is refused
-			e, err := v.at(pair[0])
+		for pair := range slices.Chunk(args, 2) { // validate first, so that all keys are set or none
+			e, err := tx.load(pair[0])
 			if err = cmp.Or(err, checkValue(pair[1])); err != nil {
 				return nil, err
 			}
 			switch {
-			case missing && e.exists:
+			case ifAbsent && e.exists:
 				return boolReply(false), nil
-			case e.isOfAnother(pair[1]):
+			case e.heldByAnother(pair[1]):
 				return nil, errOverwrite
 			}
-			if err := e.changeable(); err != nil {
+			if err := e.checkWritable(); err != nil {
 				return nil, err
 			}
 		}
 		for pair := range slices.Chunk(args, 2) { // neither at nor set fails after the first loop
-			e, _ := v.at(pair[0])
-			e.claimed = e.claimed || missing
-			_ = v.set(e, pair[1], 0)
+			e, _ := tx.load(pair[0])
+			e.claimed = e.claimed || ifAbsent
+			_ = tx.set(e, pair[1], 0)
 		}
-		if missing {
+		if ifAbsent {
 			return boolReply(true), nil
 		}
 		return ok, nil
 	}
 }
 
-// getSet is GETSET key value. It replaces the value of another client, too: some programs take over a lock whose value says
-// that it is stale.
-func getSet(v *view, args []string) (reply, error) { return set(v, []string{args[0], args[1], "GET"}) }
+// getSet implements GETSET key value. It may overwrite another client's value, because some
+// programs take over a lock whose value shows that it is stale.
+func getSet(tx *txn, args []string) (reply, error) { return set(tx, []string{args[0], args[1], "GET"}) }
 
-func getDel(v *view, args []string) (reply, error) {
-	value, err := get(v, args)
+func getDel(tx *txn, args []string) (reply, error) {
+	value, err := get(tx, args)
 	if err != nil || value == nil {
 		return nil, err
 	}
-	_, err = del(v, args)
+	_, err = del(tx, args)
 	return value, err
 }
 
-// getEX is GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST].
-func getEX(v *view, args []string) (reply, error) {
+// getEX implements GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST].
+func getEX(tx *txn, args []string) (reply, error) {
 	options := args[1:]
 	persist := len(options) == 1 && strings.ToUpper(options[0]) == "PERSIST"
 	if !persist && len(options) > 0 {
-		if len(options) != 2 || !slices.Contains(lifetimeOptions, strings.ToUpper(options[0])) {
+		if len(options) != 2 || !slices.Contains(ttlOptions, strings.ToUpper(options[0])) {
 			return nil, errSyntax
 		}
 	}
-	value, err := get(v, args)
+	value, err := get(tx, args)
 	if err != nil || value == nil || len(options) == 0 {
 		return value, err
 	}
-	e, _ := v.at(args[0]) // which get has read
+	e, _ := tx.load(args[0]) // which get has read
 	if persist {
-		return value, v.removeEnd(e)
+		return value, tx.removeTTL(e)
 	}
-	exp, err := readLifetime("getex", strings.ToUpper(options[0]), options[1])
+	exp, err := parseTTLOption("getex", strings.ToUpper(options[0]), options[1])
 	if err != nil {
 		return nil, err
 	}
-	return value, v.set(e, e.value, exp)
+	return value, tx.set(e, e.value, exp)
 }

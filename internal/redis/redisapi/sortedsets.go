@@ -10,30 +10,33 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// Sorted sets have the owners of a lock, each with its end as the score.
+// This file implements the sorted set commands. Lock libraries use a sorted set for the owners of a
+// lock, with each owner's expiry time as its score.
 
 func (m *member) score() float64 {
 	score, _ := strconv.ParseFloat(m.value, 64)
 	return score
 }
 
-// readAddOptions returns the options of ZADD, and the arguments after them.
+// readAddOptions splits the arguments of ZADD after the key into its flags and its score-member
+// pairs.
 func readAddOptions(args []string) (o options, pairs []string, err error) {
 	o, pairs = readOptions(args, "NX", "XX", "GT", "LT", "CH", "INCR")
 	switch {
 	case len(pairs) == 0 || len(pairs)%2 != 0:
 		err = errSyntax
 	case o["NX"] && o["XX"]:
-		err = failf("XX and NX options at the same time are not compatible")
+		err = errorf("XX and NX options at the same time are not compatible")
 	case o["GT"] && o["LT"] || o["NX"] && (o["GT"] || o["LT"]):
-		err = failf("GT, LT, and/or NX options at the same time are not compatible")
+		err = errorf("GT, LT, and/or NX options at the same time are not compatible")
 	case o["INCR"] && len(pairs) > 2:
-		err = failf("INCR option supports a single increment-element pair")
+		err = errorf("INCR option supports a single increment-element pair")
 	}
 	return o, pairs, err
 }
 
-// mayAdd reports whether the options of ZADD let a member have a score. before has its score if it exists.
+// mayAdd reports whether the ZADD flags in o allow a member to be given score. before is the
+// existing member, or nil.
 func mayAdd(o options, before *member, score float64) bool {
 	if before == nil {
 		return !o["XX"]
@@ -41,8 +44,8 @@ func mayAdd(o options, before *member, score float64) bool {
 	return !o["NX"] && !(o["GT"] && score <= before.score()) && !(o["LT"] && score >= before.score())
 }
 
-// addScores is ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...].
-func addScores(v *view, args []string) (reply, error) {
+// addScores implements ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...].
+func addScores(tx *txn, args []string) (reply, error) {
 	options, pairs, err := readAddOptions(args[1:])
 	if err != nil {
 		return nil, err
@@ -53,8 +56,8 @@ func addScores(v *view, args []string) (reply, error) {
 			return nil, err
 		}
 	}
-	return v.changeMembers(args[0], sortedSet, func(all []member) ([]member, reply) {
-		added, answer := 0, reply(nil) // with CH, members that have changed count, too
+	return tx.changeMembers(args[0], sortedSet, func(all []member) ([]member, reply) {
+		added, result := 0, reply(nil) // with CH, added also counts updated members
 		for i, score := range scores {
 			name, before := pairs[2*i+1], (*member)(nil)
 			if known := indexOf(all, name); known >= 0 {
@@ -64,7 +67,7 @@ func addScores(v *view, args []string) (reply, error) {
 				}
 			}
 			if math.IsNaN(score) {
-				return nil, failf("resulting score is not a number (NaN)")
+				return nil, errorf("resulting score is not a number (NaN)")
 			}
 			if !mayAdd(options, before, score) {
 				continue
@@ -73,30 +76,30 @@ func addScores(v *view, args []string) (reply, error) {
 			if before == nil || options["CH"] && before.value != text {
 				added++
 			}
-			all, answer = put(all, name, text), double(text)
+			all, result = put(all, name, text), double(text)
 		}
 		if !options["INCR"] {
-			answer = count(added)
+			result = count(added)
 		}
-		return all, answer
+		return all, result
 	})
 }
 
-// readScore reads the score of a member, or a number to be added to one.
+// readScore parses a score or an increment.
 func readScore(text string) (float64, error) {
 	score, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(score) {
-		return 0, failf("value is not a valid float")
+		return 0, errorf("value is not a valid float")
 	}
 	return score, nil
 }
 
-// addToScore is ZINCRBY key increment member.
-func addToScore(v *view, args []string) (reply, error) {
-	return addScores(v, []string{args[0], "INCR", args[1], args[2]})
+// addToScore implements ZINCRBY key increment member.
+func addToScore(tx *txn, args []string) (reply, error) {
+	return addScores(tx, []string{args[0], "INCR", args[1], args[2]})
 }
 
-// formatScore writes a score as Redis does.
+// formatScore formats score as Redis does.
 func formatScore(score float64) string {
 	switch {
 	case math.IsInf(score, 1):
@@ -116,14 +119,15 @@ func getScore(all []member, names []string) reply {
 	return nil
 }
 
-// getRank returns ZRANK key member [WITHSCORE], or ZREVRANK.
-func getRank(reversed bool) func(*view, []string) (reply, error) {
-	return func(v *view, args []string) (reply, error) {
+// getRank returns the implementation of ZRANK key member [WITHSCORE], or of ZREVRANK if reversed is
+// set.
+func getRank(reversed bool) func(*txn, []string) (reply, error) {
+	return func(tx *txn, args []string) (reply, error) {
 		scored := len(args) > 2
 		if scored && !strings.EqualFold(args[2], "WITHSCORE") {
 			return nil, errSyntax
 		}
-		_, all, err := v.members(args[0], sortedSet)
+		_, all, err := tx.members(args[0], sortedSet)
 		if reversed {
 			slices.Reverse(all)
 		}
@@ -132,7 +136,7 @@ func getRank(reversed bool) func(*view, []string) (reply, error) {
 		case err != nil || i < 0 && !scored:
 			return nil, err
 		case i < 0:
-			return noList, nil
+			return nilArray, nil
 		case scored:
 			return list{count(i), double(all[i].value)}, nil
 		}
@@ -140,14 +144,15 @@ func getRank(reversed bool) func(*view, []string) (reply, error) {
 	}
 }
 
-// readRange returns a function that reports whether a score is in a range, such as -inf to (5.
+// readRange parses a score range such as -inf to (5, and returns a function that reports whether a
+// member is within it.
 func readRange(minScore, maxScore string) (func(m member) bool, error) {
 	minScore, above := strings.CutPrefix(minScore, "(")
 	maxScore, below := strings.CutPrefix(maxScore, "(")
 	from, err1 := strconv.ParseFloat(minScore, 64)
 	to, err2 := strconv.ParseFloat(maxScore, 64)
 	if err1 != nil || err2 != nil || math.IsNaN(from) || math.IsNaN(to) {
-		return nil, failf("min or max is not a float")
+		return nil, errorf("min or max is not a float")
 	}
 	return func(m member) bool {
 		score := m.score()
@@ -155,32 +160,33 @@ func readRange(minScore, maxScore string) (func(m member) bool, error) {
 	}, nil
 }
 
-func countScores(v *view, args []string) (reply, error) {
+func countScores(tx *txn, args []string) (reply, error) {
 	within, err := readRange(args[1], args[2])
 	if err != nil {
 		return nil, err
 	}
-	_, all, err := v.members(args[0], sortedSet)
+	_, all, err := tx.members(args[0], sortedSet)
 	return count(len(slices.DeleteFunc(all, func(m member) bool { return !within(m) }))), err
 }
 
-func removeScores(v *view, args []string) (reply, error) {
+func removeScores(tx *txn, args []string) (reply, error) {
 	within, err := readRange(args[1], args[2])
 	if err != nil {
 		return nil, err
 	}
-	return v.removeIf(args[0], sortedSet, within)
+	return tx.removeIf(args[0], sortedSet, within)
 }
 
-// ranging has the options of ZRANGE and its siblings.
-type ranging struct {
+// rangeOptions holds the options of ZRANGE and of its variants, such as ZREVRANGE.
+type rangeOptions struct {
 	byScore, reversed, scored, limited bool
-	offset, count                      int // if limited
+	offset, count                      int // set if limited is true
 }
 
-// read reads options. Those that the siblings of ZRANGE have in their names are allowed only for itself.
-func (o *ranging) read(words []string) error {
-	unnamed := *o == ranging{}
+// read parses words into o. BYSCORE and REV are accepted only for ZRANGE itself, because the
+// variants imply them in their names.
+func (o *rangeOptions) read(words []string) error {
+	unnamed := *o == rangeOptions{}
 	for ; len(words) > 0; words = words[1:] {
 		switch word := strings.ToUpper(words[0]); {
 		case word == "WITHSCORES":
@@ -204,15 +210,16 @@ func (o *ranging) read(words []string) error {
 		}
 	}
 	if o.limited && !o.byScore {
-		return failf("syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX")
+		return errorf("syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX")
 	}
 	return nil
 }
 
-// getRangeOf is ZRANGE key first last [BYSCORE] [REV] [LIMIT offset count] [WITHSCORES]. named has the options in the name of a sibling.
-func getRangeOf(named ranging) func(*view, []string) (reply, error) {
-	return func(v *view, args []string) (reply, error) {
-		o := named
+// getRangeOf returns the implementation of ZRANGE key start stop [BYSCORE] [REV] [LIMIT offset
+// count] [WITHSCORES], or of a variant. implied holds the options that the variant's name implies.
+func getRangeOf(implied rangeOptions) func(*txn, []string) (reply, error) {
+	return func(tx *txn, args []string) (reply, error) {
+		o := implied
 		if err := o.read(args[3:]); err != nil {
 			return nil, err
 		}
@@ -230,13 +237,13 @@ func getRangeOf(named ranging) func(*view, []string) (reply, error) {
 		if err != nil {
 			return nil, err
 		}
-		_, all, err := v.members(args[0], sortedSet)
+		_, all, err := tx.members(args[0], sortedSet)
 		all = slices.DeleteFunc(all, func(m member) bool { return !within(m) })
 		if o.reversed {
 			slices.Reverse(all)
 		}
 		switch {
-		case o.limited: // a negative offset is beyond the end, and a negative count means all
+		case o.limited: // a negative offset selects nothing, and a negative count selects all
 			all = all[min(uint(o.offset), uint(len(all))):]
 			all = all[:min(uint(o.count), uint(len(all)))]
 		case !o.byScore:

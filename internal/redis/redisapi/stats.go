@@ -10,18 +10,20 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
-// The outcomes of a command.
+// Command outcomes, as reported in metrics and in the access log.
 const (
 	outcomeOK     = "ok"
-	outcomeNone   = "none"   // nil or 0: mostly a lock that is held, or that is not the client's
-	outcomeFailed = "failed" // an error
+	outcomeNone   = "none"   // nil or 0; usually the lock belongs to another client
+	outcomeFailed = "failed" // an error reply
 )
 
-// otherCommand stands for the commands that are not supported, whose names clients choose.
+// otherCommand is the name recorded for all unsupported commands, so that clients cannot create
+// arbitrary label values.
 const otherCommand = "other"
 
+// Stats is a snapshot of a server's metrics.
 type Stats struct {
-	Commands    []stats.Outcome // by name, in capitals
+	Commands    []stats.Outcome // by upper-case command name
 	Connections int
 }
 
@@ -31,7 +33,7 @@ func newCounters() stats.Outcomes {
 }
 
 func outcomeOf(r reply) string {
-	_, failed := r.(failure)
+	_, failed := r.(errorReply)
 	all, isList := r.(list)
 	switch {
 	case failed:
@@ -42,7 +44,7 @@ func outcomeOf(r reply) string {
 	return outcomeOK
 }
 
-// record counts a command that has been answered, and writes its line in the access log.
+// record counts a finished command and writes it to the access log.
 func (s *Server) record(from *session, j *job, took time.Duration) {
 	name, outcome := j.name, outcomeOf(j.reply)
 	byOutcome, known := s.counters[name]
@@ -54,7 +56,8 @@ func (s *Server) record(from *session, j *job, took time.Duration) {
 	if !s.options.AccessLog {
 		return
 	}
-	// Keys do not belong into logs, and a token may be sent by mistake. So there are neither arguments nor the names of unknown commands.
+	// Arguments and the names of unknown commands are never logged, because they may contain keys,
+	// or an access token that was sent by mistake.
 	s.options.Logger.LogAttrs(s.ctx, slog.LevelInfo, "Redis command",
 		slog.String("command", strings.ToLower(name)),
 		slog.Int("keys", len(j.keys)),
@@ -64,6 +67,7 @@ func (s *Server) record(from *session, j *job, took time.Duration) {
 		slog.String("remote", from.remote.String()))
 }
 
+// Stats returns the current metrics.
 func (s *Server) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()

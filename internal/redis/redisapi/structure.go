@@ -12,15 +12,16 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// The value of a lock may also be a small hash, sorted set, set or list. All of it is one text, which is the note of the
-// hold, so it is compared and replaced like any other value:
+// The value of a lock can also be a structure: a small hash, sorted set, set or list. The whole
+// structure is serialized into the hold's note, so it is compared and replaced like any other
+// value:
 //
 //	redis-hash FIELD=VALUE …
 //	redis-zset CLOCK MEMBER=SCORE …    for CLOCK, see clock.go
 //	redis-set MEMBER …
 //	redis-list ELEMENT …
 //
-// Spaces, "%", control characters, and bytes that are not valid UTF-8, are written as in the names of keys.
+// Spaces, "%", control characters and invalid UTF-8 are percent-encoded.
 const (
 	hash      = "hash"
 	sortedSet = "zset"
@@ -29,18 +30,20 @@ const (
 	plainText = "string"
 )
 
-// queues matches the type, the name and the first member of what Sidekiq, Resque, RQ and Celery note before the first job of a queue, or
-// as a job for later. The jobs themselves may be small enough for a lock, and would be lost after a day. A semaphore may have such a
-// name, but not such members.
-var queues = regexp.MustCompile(`^set (.*:)?queues |^set _kombu\.binding\.|^zset (.*:)?schedule \{`)
+// jobQueues matches "TYPE KEY FIRST-MEMBER" for the keys that Sidekiq, Resque, RQ and Celery write
+// before they enqueue the first job, or when they schedule one. These writes are rejected, because
+// the jobs may be small enough to fit in a lock, and would then be lost when it expires. A
+// semaphore may have a matching name, but not a matching member.
+var jobQueues = regexp.MustCompile(`^set (.*:)?queues |^set _kombu\.binding\.|^zset (.*:)?schedule \{`)
 
-const errWrongType = failure("WRONGTYPE Operation against a key holding the wrong kind of value")
+const errWrongType = errorReply("WRONGTYPE Operation against a key holding the wrong kind of value")
 
-// member is a member of a structure. Its value is that of a field of a hash, or the score in a sorted set.
+// member is one element of a structure. value is the value of a hash field or the score in a sorted
+// set, and is empty for sets and lists.
 type member struct{ name, value string }
 
-// typeOfText returns the type of a value, as the command TYPE names it.
-func typeOfText(value string) string {
+// valueType returns the type of value, as reported by the TYPE command.
+func valueType(value string) string {
 	if rest, marked := strings.CutPrefix(value, keyMark); marked {
 		name, _, complete := strings.Cut(rest, " ")
 		switch name {
@@ -53,16 +56,16 @@ func typeOfText(value string) string {
 	return plainText
 }
 
-func isStructure(value string) bool { return typeOfText(value) != plainText }
+func isStructure(value string) bool { return valueType(value) != plainText }
 
-// members returns the entry of a key and the members of its value, which must be of a type. There are none if the key does
-// not exist, or was locked over HTTP.
-func (v *view) members(key, kind string) (*entry, []member, error) {
-	e, err := v.at(key)
+// members returns the entry for key and the members of its structure, which must be of type kind.
+// There are no members if the key does not exist or was locked over HTTP.
+func (tx *txn) members(key, kind string) (*entry, []member, error) {
+	e, err := tx.load(key)
 	if err != nil || !e.exists || e.held && !takenByRedisClient(e.uid) {
 		return e, nil, err
 	}
-	if typeOfText(e.value) != kind {
+	if valueType(e.value) != kind {
 		return nil, nil, errWrongType
 	}
 	e.compared = true
@@ -81,12 +84,12 @@ func (v *view) members(key, kind string) (*entry, []member, error) {
 	return e, all, nil
 }
 
-// setMembers replaces the members. A structure without members does not exist. The time to live
-// stays; a new structure without one gets the default.
-func (v *view) setMembers(e *entry, kind string, all []member) error {
-	err := e.changeable()
+// setMembers replaces the members of e with all, and deletes the key if all is empty. An existing
+// structure keeps its TTL, and a new one gets the default.
+func (tx *txn) setMembers(e *entry, kind string, all []member) error {
+	err := e.checkWritable()
 	switch {
-	case len(all) == 0 && (err != nil || !e.exists): // there were none before
+	case len(all) == 0 && (err != nil || !e.exists): // it was already empty
 		return nil
 	case len(all) == 0:
 		return e.remove()
@@ -99,7 +102,7 @@ func (v *view) setMembers(e *entry, kind string, all []member) error {
 			return cmp.Or(cmp.Compare(a.score(), b.score()), strings.Compare(a.name, b.name))
 		})
 		text = append(text, ' ')
-		text = append(text, v.clockOf(e)...)
+		text = append(text, tx.clockOf(e)...)
 	}
 	head := len(text)
 	for _, m := range all {
@@ -116,33 +119,34 @@ func (v *view) setMembers(e *entry, kind string, all []member) error {
 			"locks over HTTP. "+redislua.OtherData, len(all), len(text), holdfast.MaxNote)
 	}
 	if !e.exists {
-		if _, name, _ := redisKey(e.key); queues.MatchString(kind + " " + name + " " + all[0].name) {
-			return redislua.Unsupportedf("'%s' is about the jobs of a queue. "+redislua.OtherData, shown(name))
+		if _, name, _ := redisKey(e.key); jobQueues.MatchString(kind + " " + name + " " + all[0].name) {
+			return redislua.Unsupportedf("'%s' is about the jobs of a queue. "+redislua.OtherData, excerpt(name))
 		}
-		e.exp = v.defaultTTL()
-		e.claimed = kind == hash || kind == sortedSet // it has the owners of a lock
+		e.exp = tx.defaultTTL()
+		e.claimed = kind == hash || kind == sortedSet // these types list the owners of a lock
 		if kind == listType {
-			v.messages = append(v.messages, message{channel: pushChannel + e.key}) // clients wait only for lists that do not exist
+			tx.messages = append(tx.messages, message{channel: pushChannel + e.key}) // clients block only on empty lists
 		}
 	}
 	e.exists, e.value = true, string(text)
 	return nil
 }
 
-// changeMembers replaces the members of a value. change returns the new ones and the answer; if that is a failure, nothing changes.
-func (v *view) changeMembers(key, kind string, change func(all []member) ([]member, reply)) (reply, error) {
-	e, all, err := v.members(key, kind)
+// changeMembers applies change to the members of the structure at key. change returns the new
+// members and the reply. If the reply is an errorReply, the structure is left unchanged.
+func (tx *txn) changeMembers(key, kind string, change func(all []member) ([]member, reply)) (reply, error) {
+	e, all, err := tx.members(key, kind)
 	if err != nil {
 		return nil, err
 	}
-	all, answer := change(all)
-	if refusal, refused := answer.(failure); refused {
-		return nil, refusal
+	all, result := change(all)
+	if rejection, rejected := result.(errorReply); rejected {
+		return nil, rejection
 	}
-	return answer, v.setMembers(e, kind, all)
+	return result, tx.setMembers(e, kind, all)
 }
 
-// unescaped reads what appendEscaped has written.
+// unescaped is the inverse of appendEscaped.
 func unescaped(text string) string {
 	if plain, err := url.PathUnescape(text); err == nil {
 		return plain
@@ -154,7 +158,7 @@ func indexOf(all []member, name string) int {
 	return slices.IndexFunc(all, func(m member) bool { return m.name == name })
 }
 
-// put adds a member or replaces its value.
+// put adds a member to all, or replaces its value if it exists.
 func put(all []member, name, value string) []member {
 	if i := indexOf(all, name); i >= 0 {
 		all[i].value = value
@@ -163,26 +167,28 @@ func put(all []member, name, value string) []member {
 	return append(all, member{name, value})
 }
 
-// removeIf removes the members for which remove returns true, and returns their number.
-func (v *view) removeIf(key, kind string, remove func(member) bool) (reply, error) {
-	return v.changeMembers(key, kind, func(all []member) ([]member, reply) {
+// removeIf removes the members for which remove returns true, and returns how many it removed.
+func (tx *txn) removeIf(key, kind string, remove func(member) bool) (reply, error) {
+	return tx.changeMembers(key, kind, func(all []member) ([]member, reply) {
 		rest := slices.DeleteFunc(all, remove)
 		return rest, count(len(all) - len(rest))
 	})
 }
 
-// removeMembers returns a command that removes members, such as HDEL.
-func removeMembers(kind string) func(*view, []string) (reply, error) {
-	return func(v *view, args []string) (reply, error) {
-		return v.removeIf(args[0], kind, func(m member) bool { return slices.Contains(args[1:], m.name) })
+// removeMembers returns the implementation of a command such as HDEL, which removes the named
+// members from a structure of type kind.
+func removeMembers(kind string) func(*txn, []string) (reply, error) {
+	return func(tx *txn, args []string) (reply, error) {
+		return tx.removeIf(args[0], kind, func(m member) bool { return slices.Contains(args[1:], m.name) })
 	}
 }
 
-// reading returns a command that reads the members of a value. answer also gets the arguments after the key.
-func reading(kind string, answer func(all []member, args []string) reply) func(*view, []string) (reply, error) {
-	return func(v *view, args []string) (reply, error) {
-		_, all, err := v.members(args[0], kind)
-		return answer(all, args[1:]), err
+// readCommand returns the implementation of a read-only command for structures of type kind. result
+// computes the reply from the members and from the arguments after the key.
+func readCommand(kind string, result func(all []member, args []string) reply) func(*txn, []string) (reply, error) {
+	return func(tx *txn, args []string) (reply, error) {
+		_, all, err := tx.members(args[0], kind)
+		return result(all, args[1:]), err
 	}
 }
 
@@ -192,36 +198,36 @@ func hasMember(all []member, names []string) reply { return boolReply(indexOf(al
 
 func getNames(all []member, _ []string) reply { return names(all) }
 
-func getUnordered(all []member, _ []string) reply { return unordered(names(all)) }
+func getUnordered(all []member, _ []string) reply { return setReply(names(all)) }
 
 func names(all []member) list { return lists.Map(all, func(m member) reply { return m.name }) }
 
-// Replies that differ between the versions of the protocol.
+// Reply types that are encoded differently in RESP2 and RESP3.
 type (
-	double    string  // a score
-	scores    []reply // for each member, a list with its name and score
-	unordered []reply // the members of a set
+	double   string  // a score
+	scores   []reply // one list of name and score per member
+	setReply []reply // the members of a set
 )
 
-// flat returns a reply as scripts see it, and clients that speak version 2.
-func flat(r reply) reply {
+// toRESP2 converts r to the RESP2 types, which scripts and RESP2 clients expect.
+func toRESP2(r reply) reply {
 	switch r := r.(type) {
 	case double:
 		return string(r)
-	case dict:
+	case mapReply:
 		return list(r)
 	case push:
 		return list(r)
-	case unordered:
+	case setReply:
 		return list(r)
 	case list:
 		for i := range r {
-			r[i] = flat(r[i])
+			r[i] = toRESP2(r[i])
 		}
 	case scores:
 		all := make(list, 0, 2*len(r))
 		for _, pair := range r {
-			all = append(all, flat(pair).(list)...)
+			all = append(all, toRESP2(pair).(list)...)
 		}
 		return all
 	}

@@ -58,8 +58,8 @@ func TestSharedLockInSortedSet(t *testing.T) {
 func TestMembersMayHaveAnyBytes(t *testing.T) {
 	odd := []string{"", " ", "a b", "a=b=", "%20", "\x00\xff", "ü", "redis-hash "}
 	for _, kind := range []string{hash, plainSet, listType} {
-		v := &view{access: accessTo(New(newMemory(t), Options{}))}
-		e, err := v.at("key")
+		tx := &txn{access: accessTo(New(newMemory(t), Options{}))}
+		e, err := tx.load("key")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,13 +71,13 @@ func TestMembersMayHaveAnyBytes(t *testing.T) {
 			}
 			all = append(all, m)
 		}
-		if err := v.setMembers(e, kind, all); err != nil {
+		if err := tx.setMembers(e, kind, all); err != nil {
 			t.Fatal(err)
 		}
 		if noteOf(e.value) != e.value {
 			t.Errorf("the note of %q is not readable", e.value)
 		}
-		if _, got, err := v.members("key", kind); err != nil || !slices.Equal(got, all) {
+		if _, got, err := tx.members("key", kind); err != nil || !slices.Equal(got, all) {
 			t.Errorf("%s: got %q, %v, want %q", kind, got, err, all)
 		}
 	}

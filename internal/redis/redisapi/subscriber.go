@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	maxUndelivered   = 1024    // messages; a client that is slower is disconnected
-	maxUndeliveredIn = 1 << 20 // the same in bytes
-	maxSubscriptions = 4096    // of one client
-	maxChannel       = holdfast.MaxKey + len("__keyspace@15__:")
+	maxUndelivered      = 1024    // queued messages; a client with more is disconnected
+	maxUndeliveredBytes = 1 << 20 // the corresponding limit in bytes
+	maxSubscriptions    = 4096    // per client
+	maxChannel          = holdfast.MaxKey + len("__keyspace@15__:")
 )
 
 // subscriber writes messages to a client that has subscribed to channels.
@@ -25,28 +25,28 @@ type subscriber struct {
 	broker   *broker
 	conn     net.Conn
 	queue    chan []byte
-	queued   atomic.Int64 // bytes
+	queued   atomic.Int64 // bytes in queue
 	closing  sync.Once    // closes the connection
-	protocol int          // changed with the lock of the broker
+	protocol int          // guarded by broker.mu
 
-	// callers has the caller of each subscription; nil without an auth file. Only the goroutine of the connection changes the map, with
-	// the lock of the broker.
-	callers        map[subscription]*auth.Caller
-	ignoreAuthFile func() // ends the calls of checkRights
+	// callers maps each subscription to the caller that made it, which is nil without an auth file.
+	// Only the connection's goroutine modifies the map, and it holds broker.mu to do so.
+	callers       map[subscription]*auth.Caller
+	stopAuthWatch func() // unregisters checkPermissions
 
-	// writing is locked while data is written to the connection. A SUBSCRIBE keeps it until its answer is written: no message
-	// of the channel comes before that.
+	// writing is held while data is written to the connection. SUBSCRIBE holds it until its reply
+	// has been written, so that no message from the channel precedes the reply.
 	writing sync.Mutex
-	kept    bool // only for the goroutine of the connection
+	paused  bool // whether the connection's goroutine holds writing
 }
 
 func newSubscriber(b *broker, keyring *auth.Keyring, conn net.Conn, protocol int) *subscriber {
 	s := &subscriber{
 		broker: b, conn: conn, protocol: protocol, queue: make(chan []byte, maxUndelivered),
-		callers: map[subscription]*auth.Caller{}, ignoreAuthFile: func() {},
+		callers: map[subscription]*auth.Caller{}, stopAuthWatch: func() {},
 	}
 	if keyring != nil {
-		s.ignoreAuthFile = keyring.OnChange(s.checkRights)
+		s.stopAuthWatch = keyring.OnChange(s.checkPermissions)
 	}
 	go func() {
 		for text := range s.queue {
@@ -55,14 +55,15 @@ func newSubscriber(b *broker, keyring *auth.Keyring, conn net.Conn, protocol int
 			s.writing.Unlock()
 			s.queued.Add(-int64(len(text)))
 			if err != nil {
-				s.conn.Close() // the goroutine of the connection calls leave
+				s.conn.Close() // the connection's goroutine then calls close
 			}
 		}
 	}()
 	return s
 }
 
-// receive queues a message for the client. pattern is empty if the client has subscribed to the channel itself.
+// receive queues m for the client, or disconnects the client if its queue is full. pattern is the
+// pattern that matched, or empty for a subscription to the channel itself.
 func (s *subscriber) receive(m message, pattern string) {
 	caller := s.callers[subscription{cmp.Or(pattern, m.channel), pattern != ""}]
 	if (m.lock != "" || pattern != "") && mayUse(caller, auth.Lock, cmp.Or(m.lock, m.channel)) != nil {
@@ -73,7 +74,7 @@ func (s *subscriber) receive(m message, pattern string) {
 		words = push{"pmessage", pattern, m.channel, m.text}
 	}
 	text := appendReply(nil, s.protocol, words)
-	if s.queued.Add(int64(len(text))) <= maxUndeliveredIn {
+	if s.queued.Add(int64(len(text))) <= maxUndeliveredBytes {
 		select {
 		case s.queue <- text:
 			return
@@ -86,13 +87,14 @@ func (s *subscriber) receive(m message, pattern string) {
 // disconnect closes the connection. It does not block.
 func (s *subscriber) disconnect() { s.closing.Do(func() { go s.conn.Close() }) }
 
-// checkRights disconnects a client that may not have one of its subscriptions any more, as Redis does.
-func (s *subscriber) checkRights() {
+// checkPermissions runs when the auth file changes. Like Redis, it disconnects a client that has
+// lost the permission for one of its subscriptions.
+func (s *subscriber) checkPermissions() {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
 	for to, caller := range s.callers {
 		if mayReceive(caller, to) != nil {
-			for from := range s.callers { // at once: closing may take a while
+			for from := range s.callers { // stop delivery now, because closing can take a while
 				s.unsubscribeFrom(from)
 			}
 			s.disconnect()
@@ -101,7 +103,7 @@ func (s *subscriber) checkRights() {
 	}
 }
 
-// count returns the number of subscriptions. The answers to all commands for them have it.
+// count returns the number of subscriptions, which every subscribe and unsubscribe reply includes.
 func (s *subscriber) count() int {
 	if s == nil {
 		return 0
@@ -109,32 +111,34 @@ func (s *subscriber) count() int {
 	return len(s.callers)
 }
 
-// keep keeps the connection until release: only answers are written to it. It may be called for nil.
-func (s *subscriber) keep() {
-	if s != nil && !s.kept {
+// pause suspends the delivery of messages until resume, so that replies can be written. s may be
+// nil.
+func (s *subscriber) pause() {
+	if s != nil && !s.paused {
 		s.writing.Lock()
-		s.kept = true
+		s.paused = true
 	}
 }
 
-// release lets messages be written again. It may be called for nil.
-func (s *subscriber) release() {
-	if s != nil && s.kept {
-		s.kept = false
+// resume allows messages to be written again. s may be nil.
+func (s *subscriber) resume() {
+	if s != nil && s.paused {
+		s.paused = false
 		s.writing.Unlock()
 	}
 }
 
-// end ends all subscriptions. It may be called for nil.
-func (s *subscriber) end() {
+// unsubscribeAll cancels all subscriptions. s may be nil.
+func (s *subscriber) unsubscribeAll() {
 	if s != nil {
 		for from := range s.callers {
-			s.endOne(from)
+			s.unsubscribe(from)
 		}
 	}
 }
 
-// unsubscribeFrom ends one subscription, if the broker still has it. The caller has locked the broker.
+// unsubscribeFrom removes one subscription from the broker, if it is still there. The caller must
+// hold broker.mu.
 func (s *subscriber) unsubscribeFrom(from subscription) {
 	if s.broker.table(from.pattern)[from.name][s] && from.followsKeys() {
 		s.broker.keyspace.end()
@@ -142,37 +146,38 @@ func (s *subscriber) unsubscribeFrom(from subscription) {
 	s.broker.unsubscribe(s, from)
 }
 
-func (s *subscriber) endOne(from subscription) {
+func (s *subscriber) unsubscribe(from subscription) {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
 	s.unsubscribeFrom(from)
 	delete(s.callers, from)
 }
 
-// leave ends the goroutine that writes messages. It may be called for nil.
-func (s *subscriber) leave() {
+// close cancels all subscriptions and stops the goroutine that writes messages. s may be nil.
+func (s *subscriber) close() {
 	if s != nil {
-		s.ignoreAuthFile()
-		s.end()
+		s.stopAuthWatch()
+		s.unsubscribeAll()
 		close(s.queue)
-		s.release()
+		s.resume()
 	}
 }
 
-// subscriptions returns a handler of SUBSCRIBE, UNSUBSCRIBE, and the same for patterns.
+// subscriptions returns the handler for word, which is subscribe, unsubscribe, psubscribe or
+// punsubscribe.
 func subscriptions(word string) func(*session, *job, []string) reply {
 	pattern, ends := strings.HasPrefix(word, "p"), strings.HasSuffix(word, "unsubscribe")
 	return func(s *session, j *job, names []string) reply {
 		j.barrier = true
 		if s.queued != nil {
 			s.failTransaction()
-			return failf("%s is not allowed in transactions", strings.ToUpper(word))
+			return errorf("%s is not allowed in transactions", strings.ToUpper(word))
 		}
 		if s.subscriber == nil {
 			s.subscriber = newSubscriber(s.server.broker, s.server.options.Keyring, s.input.conn, s.protocol)
 		}
 		r := s.subscriber
-		r.keep()
+		r.pause()
 		r.broker.mu.Lock()
 		r.protocol = s.protocol
 		r.broker.mu.Unlock()
@@ -184,20 +189,20 @@ func subscriptions(word string) func(*session, *job, []string) reply {
 			}
 			slices.Sort(names)
 		}
-		answers := loose{}
+		results := multiReply{}
 		if len(names) == 0 {
-			answers = append(answers, push{word, nil, count(r.count())})
+			results = append(results, push{word, nil, count(r.count())})
 		}
 		for _, name := range names {
 			if one := (subscription{name, pattern}); ends {
-				r.endOne(one)
+				r.unsubscribe(one)
 			} else if err := s.subscribe(one); err != nil {
-				answers = append(answers, refusalOf(err))
+				results = append(results, toErrorReply(err))
 				continue
 			}
-			answers = append(answers, push{word, name, count(r.count())})
+			results = append(results, push{word, name, count(r.count())})
 		}
-		return answers
+		return results
 	}
 }
 
@@ -213,9 +218,9 @@ func (s *session) subscribe(to subscription) error {
 	}
 	r.broker.mu.Lock()
 	defer r.broker.mu.Unlock()
-	err := s.maySubscribe(to) // with the lock, so that checkRights sees the subscription later
+	err := s.maySubscribe(to) // under the lock, so that checkPermissions cannot miss the subscription
 	if followsKeys && (err != nil || r.broker.table(to.pattern)[to.name][r]) {
-		r.broker.keyspace.end() // there is no new subscription
+		r.broker.keyspace.end() // undo begin, since no subscription is added
 	}
 	if err == nil {
 		r.callers[to] = s.caller
@@ -224,7 +229,8 @@ func (s *session) subscribe(to subscription) error {
 	return err
 }
 
-// maySubscribe refuses a channel or a pattern that the client may not receive, or that would be one too many.
+// maySubscribe returns an error if the subscription exceeds a limit or the client lacks the
+// permission for it.
 func (s *session) maySubscribe(to subscription) error {
 	if len(to.name) > maxChannel || s.subscriber.count() >= maxSubscriptions {
 		return redislua.Unsupportedf("at most %d channels are allowed, with names of at most %d bytes", maxSubscriptions, maxChannel)
@@ -232,8 +238,8 @@ func (s *session) maySubscribe(to subscription) error {
 	return mayReceive(s.caller, to)
 }
 
-// mayReceive refuses a channel on whose name the caller may not lock. A pattern needs the right on all names that begin
-// with its fixed part.
+// mayReceive returns an error unless caller has the lock permission for the channel's name. A
+// pattern requires that permission for all names that start with its literal prefix.
 func mayReceive(caller *auth.Caller, to subscription) error {
 	switch {
 	case strings.HasPrefix(to.name, "__key") && to.followsKeys():
@@ -243,11 +249,12 @@ func mayReceive(caller *auth.Caller, to subscription) error {
 	case caller == nil:
 		return nil
 	}
-	return caller.AuthorizePrefix(auth.Lock, literal(to.name))
+	return caller.AuthorizePrefix(auth.Lock, literalPrefix(to.name))
 }
 
-// onlySubscribes refuses commands that clients with subscriptions cannot send in version 2 of the protocol.
-func (s *session) onlySubscribes(name string) reply {
+// checkSubscribedMode returns an error reply if a RESP2 client with subscriptions sends a command
+// that is not allowed in that state, and nil otherwise.
+func (s *session) checkSubscribedMode(name string) reply {
 	if s.protocol == 3 || s.subscriber.count() == 0 {
 		return nil
 	}
@@ -255,17 +262,17 @@ func (s *session) onlySubscribes(name string) reply {
 	case "SUBSCRIBE", "UNSUBSCRIBE", "PSUBSCRIBE", "PUNSUBSCRIBE", "PING", "QUIT", "RESET":
 		return nil
 	}
-	return failf("Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", shown(strings.ToLower(name)))
+	return errorf("Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", excerpt(strings.ToLower(name)))
 }
 
-// publish is PUBLISH channel text. Its answer counts only the subscribers of this server.
-func publish(v *view, args []string) (reply, error) {
-	if err := mayUse(v.caller, auth.Lock, args[0]); err != nil {
+// publish implements PUBLISH channel message. The reply counts only the subscribers at this server.
+func publish(tx *txn, args []string) (reply, error) {
+	if err := mayUse(tx.caller, auth.Lock, args[0]); err != nil {
 		return nil, err
 	}
-	v.messages = append(v.messages, message{channel: args[0], text: args[1]})
-	return count(v.server.broker.subscribers(args[0])), nil
+	tx.messages = append(tx.messages, message{channel: args[0], text: args[1]})
+	return count(tx.server.broker.subscribers(args[0])), nil
 }
 
-// push is an array that is not the answer to a command.
+// push is a RESP3 push message, which RESP2 encodes as an array.
 type push []reply

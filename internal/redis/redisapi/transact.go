@@ -8,18 +8,22 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// transact makes all changes of a script or a transaction in one step of the service, if everything that was read is still the same.
-func (v *view) transact(read, free, held []*entry) error {
-	ctx := v.lockCtx
+// transact applies the changes of tx in one atomic call of the service, provided that nothing it
+// has read has changed. read are the unchanged entries, free those to acquire, and held those to
+// renew or release.
+func (tx *txn) transact(read, free, held []*entry) error {
+	ctx := tx.lockCtx
 	if !slices.ContainsFunc(free, (*entry).isLock) && slices.ContainsFunc(held, (*entry).isLock) && !slices.ContainsFunc(held, (*entry).hasNewOwner) {
-		ctx = v.ctx // the free keys become marks, which stay even if the client has gone: it may ask again
+		// The new keys are only markers (see isLock). Write them even if the client has
+		// disconnected, because it may retry and look for them.
+		ctx = tx.ctx
 	}
-	t := storeapi.Transaction{Owner: v.newUID(), Keep: ctx == v.ctx}
-	if v.beyond != "" {
-		t.Floor = v.token
+	t := storeapi.Transaction{Owner: tx.newUID(), Keep: ctx == tx.ctx}
+	if tx.floorKey != "" {
+		t.Floor = tx.token
 	}
 	for _, e := range read {
-		if !e.held || e.uid != "" { // otherwise it is promised to a request in the queue
+		if !e.held || e.uid != "" { // skip keys that are reserved for a waiter
 			t.Changes = append(t.Changes, storeapi.Update{UID: e.uid, Token: holdfast.Token{Key: e.key, Version: e.version}, Note: e.note})
 		}
 	}
@@ -30,35 +34,38 @@ func (v *view) transact(read, free, held []*entry) error {
 	if err := t.CheckSize(); err != nil {
 		return err
 	}
-	done, err := v.server.service.Transact(ctx, t)
+	done, err := tx.server.service.Transact(ctx, t)
 	if err == nil && !done.Done {
-		v.refuse(true, done.Queued...)
+		tx.markRejected(true, done.Queued...)
 		return errChanged
 	}
-	if err == nil && ctx == v.lockCtx {
-		v.granted = holdfast.UnlockRequest{UID: t.Owner, Tokens: done.Tokens}
+	if err == nil && ctx == tx.lockCtx {
+		tx.granted = holdfast.UnlockRequest{UID: t.Owner, Tokens: done.Tokens}
 	}
 	return err
 }
 
-// isLock reports whether a change is about a lock. A counter is none, and neither is a key that is taken without NX: some scripts end a
-// lock and leave a mark for others under another key, such as a record of the release, or a list that wakes a client which waits.
+// isLock reports whether the change to e concerns a lock, as opposed to a counter or a marker. A
+// marker is a key that is created without NX. Some scripts release a lock and leave a marker under
+// another key, such as a record of the release or a list that wakes a waiting client.
 func (e *entry) isLock() bool { return !e.counted && (e.held || e.claimed) }
 
-// hasNewOwner reports whether a hash or a sorted set has got another member.
+// hasNewOwner reports whether e is a held structure that has grown, which is taken to mean that it
+// has gained an owner.
 func (e *entry) hasNewOwner() bool {
-	return e.exists && e.held && !e.counted && typeOfText(e.value) != plainText && len(e.value) > len(e.before)
+	return e.exists && e.held && !e.counted && valueType(e.value) != plainText && len(e.value) > len(e.before)
 }
 
-// changeHeld releases or extends locks, or replaces their values, unless an owner, a version or a value has changed. It compares no other
-// keys.
-func (v *view) changeHeld(entries []*entry) error {
-	ctx := v.ctx
+// changeHeld releases, renews or replaces the values of the held locks in entries. It returns
+// errChanged if the owner, version or value of any of them has changed. No other keys are compared.
+func (tx *txn) changeHeld(entries []*entry) error {
+	ctx := tx.ctx
 	if slices.ContainsFunc(entries, (*entry).hasNewOwner) {
-		ctx = v.lockCtx
+		ctx = tx.lockCtx
 	}
-	// The owner gets no hold. But leaders of 6b439c89 refuse a transaction without one.
-	done, err := v.server.service.Transact(ctx, storeapi.Transaction{Owner: v.newUID(), Changes: lists.Map(entries, (*entry).update), Keep: true})
+	// Owner acquires nothing, but a leader built from commit 6b439c89 rejects a transaction without
+	// one.
+	done, err := tx.server.service.Transact(ctx, storeapi.Transaction{Owner: tx.newUID(), Changes: lists.Map(entries, (*entry).update), Keep: true})
 	if err == nil && !done.Done {
 		return errChanged
 	}

@@ -33,7 +33,7 @@ func TestUnknownOutcomeHasACodeOfItsOwn(t *testing.T) {
 		}
 	}
 	for _, err := range []error{errors.New("x"), context.Canceled} {
-		if got := refusalOf(err); got != errUnknown {
+		if got := toErrorReply(err); got != errUnknown {
 			t.Errorf("%v: got %s", err, got)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// toNumber reads a number as Lua does where it needs one.
+// toNumber converts v to a number with Lua's coercion rules, and reports whether that is possible.
 func toNumber(v value) (float64, bool) {
 	switch v := v.(type) {
 	case float64:
@@ -23,7 +23,7 @@ func toNumber(v value) (float64, bool) {
 	return 0, false
 }
 
-// toText returns the text of a string or a number.
+// toText converts a string or a number to a string. It reports false for other types.
 func toText(v value) (string, bool) {
 	switch v := v.(type) {
 	case string:
@@ -34,15 +34,16 @@ func toText(v value) (string, bool) {
 	return "", false
 }
 
-// formatNumber writes a number with up to this many digits, as %g does in C, but whole numbers below 2^53 in full: fencing tokens have
-// 16 digits here, and few in Redis.
+// formatNumber formats n with up to the given number of significant digits, like %g in C. Unlike
+// Redis, it formats integers below 2^53 in full: Holdfast's fencing tokens have 16 digits, so
+// exponent notation would corrupt them.
 func formatNumber(n float64, digits int) string {
 	switch {
 	case n == 0 && math.Signbit(n):
 		return "-0"
 	case n == math.Trunc(n) && math.Abs(n) < 1<<53:
 		return strconv.FormatInt(int64(n), 10)
-	case n != n && math.Signbit(n): // as that of 0/0 on most processors
+	case n != n && math.Signbit(n): // the result of 0/0 on most processors
 		return "-nan"
 	case math.IsInf(n, 0) || n != n:
 		return strings.ToLower(strings.TrimPrefix(strconv.FormatFloat(n, 'g', digits, 64), "+"))

@@ -2,8 +2,8 @@ package redislua
 
 import "fmt"
 
-// luaError is an error that a script raises or causes. Scripts compare the errors that they catch,
-// so value follows Redis.
+// luaError is an error that a script raises or causes. Scripts inspect the errors that they catch,
+// so value matches what Redis produces.
 type luaError struct {
 	value value // what pcall and xpcall catch
 	reply Error // what the client receives if the script does not catch the error
@@ -19,7 +19,8 @@ func (e *evaluator) errorReply(message string) Error {
 	return Errorf("script, line %d: %s", e.line, OneLine(message, 512))
 }
 
-// withPosition prefixes a message with its line as Redis does. Line 0 is outside of the script.
+// withPosition prefixes message with a line number, as Redis does. Line 0 means that there is no
+// position.
 func withPosition(line int, message string) string {
 	if line == 0 {
 		return message
@@ -27,8 +28,8 @@ func withPosition(line int, message string) string {
 	return fmt.Sprintf("user_script:%d: %s", line, message)
 }
 
-// lineAt returns the current line of the function at a level of the call stack, or 0 if there is no
-// such line. Level 1 is the running function, and level 2 is its caller.
+// lineAt returns the current line of the function at the given level of the call stack, or 0 if
+// there is no such level. Level 1 is the running function, and level 2 is its caller.
 func (e *evaluator) lineAt(level float64) int {
 	switch {
 	case level == 1:
@@ -39,14 +40,15 @@ func (e *evaluator) lineAt(level float64) int {
 	return 0
 }
 
-// raise is error(value, level). A string or a number gets the position of level, unless that is 0.
+// raise implements error(value, level). A string or a number is prefixed with the position at
+// level, unless level is 0.
 func raise(e *evaluator, args []value) value {
 	raised := at(args, 0)
 	level := e.integerOr(at(args, 1), 1)
 	text, isText := toText(raised)
 	failure := &luaError{value: raised, reply: e.errorReply(text)}
 	if isText && level > 0 {
-		e.use(len(text))
+		e.allocate(len(text))
 		failure.value = withPosition(e.lineAt(level), text)
 	}
 	if reply, isReply := errField(raised).(string); isReply {
@@ -55,8 +57,8 @@ func raise(e *evaluator, args []value) value {
 	panic(failure)
 }
 
-// errField returns the field "err" of a table, which makes it an error reply. It returns nil for
-// other values.
+// errField returns the field "err" of v, which marks a table as an error reply. It returns nil if v
+// is not a table.
 func errField(v value) value {
 	if t, isTable := v.(*table); isTable {
 		return t.get("err")
@@ -64,11 +66,11 @@ func errField(v value) value {
 	return nil
 }
 
-// assert is assert(value, message, ...). It returns its arguments, or fails with the message if the
-// value is nil or false.
+// assert implements assert(value, message, ...). It raises message if value is nil or false, and
+// returns its arguments otherwise.
 func assert(e *evaluator, args []value) value {
 	if isTrue(at(args, 0)) {
-		return &unpacked{args}
+		return &multiValue{args}
 	}
 	e.check(len(args) > 0, "bad argument: a value is needed")
 	message := at(args, 1)
@@ -78,8 +80,8 @@ func assert(e *evaluator, args []value) value {
 	return raise(e, []value{message})
 }
 
-// catch calls run, and returns its result or the error that it raises. An [Error], such as that of
-// a command, is caught as a table with the field "err".
+// catch calls run, and returns its result or the error that it raises. An [Error], such as a
+// command's error reply, is caught as a table with the field "err".
 func (e *evaluator) catch(run func() value) (result value, failure *luaError) {
 	depth, line, callers := e.depth, e.line, len(e.callers)
 	defer func() {
@@ -111,17 +113,17 @@ func (e *evaluator) callProtected(called value, args []value) (value, *luaError)
 	})
 }
 
-// succeeded returns the results of a protected call without an error.
+// succeeded prepends true to result, as a successful protected call does.
 func succeeded(result value) value {
-	if several, unpacks := result.(*unpacked); unpacks {
-		return &unpacked{append([]value{true}, several.values...)}
+	if multi, isMulti := result.(*multiValue); isMulti {
+		return &multiValue{append([]value{true}, multi.values...)}
 	}
-	return &unpacked{[]value{true, result}}
+	return &multiValue{[]value{true, result}}
 }
 
-// protect is pcall(f, ...). As in Redis, it returns the field "err" of an error reply instead of the
-// table.
-func protect(e *evaluator, args []value) value {
+// pcall implements pcall(f, ...). As in Redis, it returns the field "err" of an error reply instead
+// of the table.
+func pcall(e *evaluator, args []value) value {
 	e.check(len(args) > 0, "bad argument: a value is needed")
 	result, failure := e.callProtected(args[0], args[1:])
 	if failure == nil {
@@ -131,11 +133,11 @@ func protect(e *evaluator, args []value) value {
 	if _, isText := toText(errField(caught)); isText {
 		caught = errField(caught)
 	}
-	return &unpacked{[]value{false, caught}}
+	return &multiValue{[]value{false, caught}}
 }
 
-// protectWith is xpcall(f, handler). The handler turns the error into the second result.
-func protectWith(e *evaluator, args []value) value {
+// xpcall implements xpcall(f, handler). The handler converts the error to the second result.
+func xpcall(e *evaluator, args []value) value {
 	result, failure := e.callProtected(at(args, 0), nil)
 	if failure == nil {
 		return succeeded(result)
@@ -144,5 +146,5 @@ func protectWith(e *evaluator, args []value) value {
 	if failure != nil {
 		handled = "error in error handling"
 	}
-	return &unpacked{[]value{false, first(handled)}}
+	return &multiValue{[]value{false, first(handled)}}
 }

@@ -9,24 +9,26 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// The evaluator runs the part of Lua that scripts for locks use. There are no coroutines and metatables,
-// and no libraries beyond those in lua.go. All that a script can use is limited.
+// The evaluator supports the subset of Lua that lock scripts use. It has no coroutines, no
+// metatables, and only the libraries listed in lua.go. These constants limit the resources of one
+// run.
 const (
-	maxSteps  = 10_000   // statements and expressions that are evaluated
-	maxMemory = 1 << 20  // bytes of strings and tables that are made
-	maxString = 64 << 10 // bytes of one string
-	maxDepth  = 100      // nested expressions and blocks
+	maxSteps  = 10_000   // statements and expressions evaluated
+	maxMemory = 1 << 20  // total bytes allocated for strings and tables
+	maxString = 64 << 10 // bytes in one string
+	maxDepth  = 100      // nesting of expressions and blocks
 )
 
 // value is a Lua value: nil, a bool, a float64, a string, a *table or a function.
 type value any
 
-// scope has the variables of a block. A block without variables of its own has none.
+// scope holds the local variables of a block. A block that declares none shares the enclosing
+// scope.
 type scope struct {
 	variables []variable
 	outer     *scope
 
-	captured bool // a function uses the scope: it must not see variables that are declared later
+	captured bool // a closure refers to the scope, so later declarations need a new one
 }
 
 type variable struct {
@@ -34,7 +36,7 @@ type variable struct {
 	value value
 }
 
-// capture marks the scope and all outer ones as captured.
+// capture marks s and all enclosing scopes as captured by a closure.
 func (s *scope) capture() {
 	for ; s != nil && !s.captured; s = s.outer {
 		s.captured = true
@@ -43,7 +45,7 @@ func (s *scope) capture() {
 
 func (s *scope) declare(name string, to value) { s.variables = append(s.variables, variable{name, to}) }
 
-// find returns the variable with a name; nil if there is none.
+// find returns a pointer to the innermost variable called name, or nil if there is none.
 func (s *scope) find(name string) *value {
 	for ; s != nil; s = s.outer {
 		for i, one := range slices.Backward(s.variables) {
@@ -55,38 +57,40 @@ func (s *scope) find(name string) *value {
 	return nil
 }
 
-// evaluator runs a script. A function that fails panics, as in text/template: with an [Error] or a
-// [*luaError], which pcall in a script recovers, or with aborted, which ends the script. Run returns
-// all of them as errors.
+// evaluator is the state of one run of a script. As in text/template, errors unwind by panicking.
+// The panic value is an [Error] or a [*luaError], which the script can catch with pcall, or an
+// aborted, which it cannot. Run converts all of them to errors.
 type evaluator struct {
 	do     Do
 	steps  int
 	memory int
 	depth  int
-	random randomNumbers
+	random randomState
 
 	line    int   // the line of the running statement; 0 while pcall itself is the running function
-	callers []int // the value of line in each function that waits for a call, the outermost first
+	callers []int // the line of each active call, outermost first
 
-	returned value // what the last return statement returns
+	returned value // the values of the last return statement
 }
 
-// end is the way in which a block has ended.
-type end int
+// completion says how a statement or block ended.
+type completion int
 
 const (
-	fellThrough end = iota
+	fellThrough completion = iota
 	broke
 	returned
 )
 
-// Do carries out a command of a script.
+// Do executes a Redis command on behalf of a script and returns its reply.
 type Do func(name string, args []string) (any, error)
 
-// aborted has an error of Do that is not an [Error].
+// aborted wraps an error from Do that is not an [Error], and that therefore ends the script.
 type aborted struct{ error }
 
-// Run runs the script, and returns its result. An error that do returns and that is not an [Error] ends the script.
+// Run runs the script with keys as KEYS and args as ARGV, and returns its result as a reply. It
+// calls do for each Redis command. If do returns an [Error], the script can catch it; any other
+// error ends the script and is returned unchanged.
 func (s *Script) Run(do Do, keys, args []string) (result any, err error) {
 	defer func() {
 		switch failure := recover().(type) {
@@ -131,38 +135,38 @@ func (e *evaluator) checkLength(bytes int) {
 	}
 }
 
-// lacks returns the error of a script that uses a part of Lua or of Redis which does not exist here.
-func (e *evaluator) lacks(format string, args ...any) Error {
+// unsupported returns the error for a Lua or Redis feature that is not implemented.
+func (e *evaluator) unsupported(format string, args ...any) Error {
 	return Unsupportedf("script, line %d: %s is not supported here: write the script without it", e.line, OneLine(fmt.Sprintf(format, args...), 512))
 }
 
-// exceeds returns the error of a script that exceeds a limit which Redis does not have.
+// exceeds returns the error for exceeding a limit that Redis does not have.
 func (e *evaluator) exceeds(format string, limit int) Error {
 	return Unsupportedf("script, line %d: "+format, e.line, limit)
 }
 
-// step counts a statement or an expression that is evaluated.
+// step charges one step against maxSteps.
 func (e *evaluator) step() {
 	if e.steps++; e.steps > maxSteps {
 		panic(e.exceeds("it takes more than %d steps", maxSteps))
 	}
 }
 
-// scan counts the bytes of a string that are looked at, many of them as one step.
+// scan charges for examining a string, at one step per 64 bytes.
 func (e *evaluator) scan(bytes int) {
 	if e.steps += bytes / 64; bytes >= 64 {
 		e.step()
 	}
 }
 
-// use counts memory that is taken.
-func (e *evaluator) use(bytes int) {
+// allocate charges bytes against maxMemory.
+func (e *evaluator) allocate(bytes int) {
 	if e.memory += bytes; e.memory > maxMemory {
 		panic(e.exceeds("it takes more than %d bytes of memory", maxMemory))
 	}
 }
 
-// enter counts a nested expression or block; leave must follow.
+// enter charges one step and one level of nesting. It must be paired with leave.
 func (e *evaluator) enter() {
 	if e.depth++; e.depth > maxDepth {
 		panic(e.exceeds("it is nested more than %d deep", maxDepth))
@@ -172,8 +176,8 @@ func (e *evaluator) enter() {
 
 func (e *evaluator) leave() { e.depth-- }
 
-// block runs a block, whose variables begin with those of outer.
-func (e *evaluator) block(body []ast.Stmt, outer *scope) end {
+// block runs body in a scope nested in outer.
+func (e *evaluator) block(body []ast.Stmt, outer *scope) completion {
 	e.enter()
 	defer e.leave()
 	s := outer
@@ -190,10 +194,10 @@ func (e *evaluator) block(body []ast.Stmt, outer *scope) end {
 	return fellThrough
 }
 
-func (e *evaluator) statement(statement ast.Stmt, s *scope) end {
+func (e *evaluator) statement(statement ast.Stmt, s *scope) completion {
 	switch st := statement.(type) {
 	case *ast.LocalAssignStmt:
-		values := e.all(st.Exprs, s)
+		values := e.evalList(st.Exprs, s)
 		for i, name := range st.Names {
 			s.declare(name, at(values, i))
 		}
@@ -216,31 +220,31 @@ func (e *evaluator) statement(statement ast.Stmt, s *scope) end {
 			return nil
 		})
 	case *ast.RepeatStmt:
-		until := &ast.IfStmt{Condition: st.Condition, Then: []ast.Stmt{&ast.BreakStmt{}}} // it sees the variables of the body
+		until := &ast.IfStmt{Condition: st.Condition, Then: []ast.Stmt{&ast.BreakStmt{}}} // the condition sees the body's locals
 		until.SetLine(st.Condition.Line())
 		return e.loop(append(slices.Clip(st.Stmts), until), func() *scope { return s })
 	case *ast.NumberForStmt:
-		return e.count(st, s)
+		return e.numericFor(st, s)
 	case *ast.GenericForStmt:
-		return e.iterate(st, s)
+		return e.genericFor(st, s)
 	case *ast.ReturnStmt:
-		e.returned = &unpacked{e.all(st.Exprs, s)}
+		e.returned = &multiValue{e.evalList(st.Exprs, s)}
 		return returned
 	case *ast.BreakStmt:
 		return broke
 	case *ast.FuncDefStmt:
 		if st.Name.Receiver != nil {
-			panic(e.lacks("the definition of the method '%s'", st.Name.Method))
+			panic(e.unsupported("the definition of the method '%s'", st.Name.Method))
 		}
 		e.assign(&ast.AssignStmt{Lhs: []ast.Expr{st.Name.Func}, Rhs: []ast.Expr{st.Func}}, s)
 	default:
-		panic(e.lacks("%s", nameOf(statement)))
+		panic(e.unsupported("%s", nodeName(statement)))
 	}
 	return fellThrough
 }
 
-// loop runs a body in each scope that next returns, until that is nil.
-func (e *evaluator) loop(body []ast.Stmt, next func() *scope) end {
+// loop runs body once in each scope that next returns, until next returns nil.
+func (e *evaluator) loop(body []ast.Stmt, next func() *scope) completion {
 	for s := next(); s != nil; s = next() {
 		switch e.block(body, s) {
 		case returned:
@@ -252,8 +256,8 @@ func (e *evaluator) loop(body []ast.Stmt, next func() *scope) end {
 	return fellThrough
 }
 
-// count is for i = first, last, step.
-func (e *evaluator) count(st *ast.NumberForStmt, s *scope) end {
+// numericFor runs the loop "for i = first, last, step".
+func (e *evaluator) numericFor(st *ast.NumberForStmt, s *scope) completion {
 	bounds := [3]float64{2: 1}
 	for i, x := range []ast.Expr{st.Init, st.Limit, st.Step} {
 		if x != nil {
@@ -274,11 +278,11 @@ func (e *evaluator) count(st *ast.NumberForStmt, s *scope) end {
 	})
 }
 
-// iterate is for … in ipairs(t), pairs(t) or string.gmatch(text, pattern).
-func (e *evaluator) iterate(st *ast.GenericForStmt, s *scope) end {
-	i, iterates := at(e.all(st.Exprs, s), 0).(*iterator)
+// genericFor runs a "for … in" loop over ipairs, pairs or string.gmatch.
+func (e *evaluator) genericFor(st *ast.GenericForStmt, s *scope) completion {
+	i, iterates := at(e.evalList(st.Exprs, s), 0).(*iterator)
 	if !iterates {
-		panic(e.lacks("'for … in' without ipairs, pairs or string.gmatch"))
+		panic(e.unsupported("'for … in' without ipairs, pairs or string.gmatch"))
 	}
 	return e.loop(st.Stmts, func() *scope {
 		key, item := i.next()
@@ -293,19 +297,21 @@ func (e *evaluator) iterate(st *ast.GenericForStmt, s *scope) end {
 	})
 }
 
-// iterator is the result of ipairs, pairs and string.gmatch. It returns the next key and its value; the last key is nil.
+// iterator is the result of ipairs, pairs and string.gmatch. next returns the next key and its
+// value, or a nil key at the end.
 type iterator struct{ next func() (key, value value) }
 
-// assign evaluates all expressions before it changes anything: i, t[i] = i + 1, 20 sets the field with the old i.
+// assign runs an assignment. It evaluates all expressions before it assigns anything, so "i, t[i] =
+// i + 1, 20" indexes t with the old i.
 func (e *evaluator) assign(st *ast.AssignStmt, s *scope) {
-	fields := make([]struct{ object, key value }, len(st.Lhs)) // those that are set; zero for a variable
+	fields := make([]struct{ object, key value }, len(st.Lhs)) // the target fields; zero for variables
 	for i, left := range st.Lhs {
 		if x, isField := left.(*ast.AttrGetExpr); isField {
 			fields[i].object, fields[i].key = e.expression(x.Object, s), e.expression(x.Key, s)
 		}
 	}
-	values := e.all(st.Rhs, s)
-	for i, left := range slices.Backward(st.Lhs) { // in the order of Redis: a, a = 1, 2 leaves 1
+	values := e.evalList(st.Rhs, s)
+	for i, left := range slices.Backward(st.Lhs) { // right to left, as in Redis: "a, a = 1, 2" leaves 1
 		x, isVariable := left.(*ast.IdentExpr)
 		if !isVariable {
 			e.setField(fields[i].object, fields[i].key, at(values, i))
@@ -329,13 +335,13 @@ func (e *evaluator) setField(object, key, to value) {
 	case nil:
 		panic(e.fail("table index is nil"))
 	default:
-		panic(e.lacks("a %s as the key of a table", typeName(key)))
+		panic(e.unsupported("a %s as the key of a table", typeName(key)))
 	}
 	t.set(key, to)
-	e.use(32)
+	e.allocate(32)
 }
 
-// at returns a value of a list; nil beyond its end.
+// at returns values[i], or nil if i is out of range.
 func at(values []value, i int) value {
 	if i < len(values) {
 		return values[i]

@@ -9,36 +9,37 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// unpacked has the values of an expression that can have any number of them: a call, or "...".
-type unpacked struct{ values []value }
+// multiValue is the result of an expression that can yield any number of values: a call or "...".
+type multiValue struct{ values []value }
 
-// first returns the value of an expression where only one is used.
+// first truncates v to a single value.
 func first(v value) value {
-	if several, unpacks := v.(*unpacked); unpacks {
-		return at(several.values, 0)
+	if multi, isMulti := v.(*multiValue); isMulti {
+		return at(multi.values, 0)
 	}
 	return v
 }
 
-// all evaluates a list of expressions. Each has one value, except for the last one, which may have several.
-func (e *evaluator) all(expressions []ast.Expr, s *scope) []value {
+// evalList evaluates a list of expressions. Each yields one value, except that the last may yield
+// any number.
+func (e *evaluator) evalList(expressions []ast.Expr, s *scope) []value {
 	values := make([]value, len(expressions))
 	for i, x := range expressions {
-		v := e.several(x, s)
-		if last, unpacks := v.(*unpacked); unpacks && i == len(expressions)-1 {
+		v := e.evalMulti(x, s)
+		if last, isMulti := v.(*multiValue); isMulti && i == len(expressions)-1 {
 			values = append(values[:i], last.values...)
 			break
 		}
 		values[i] = first(v)
 	}
-	e.use(16 * len(values))
+	e.allocate(16 * len(values))
 	return values
 }
 
-func (e *evaluator) expression(x ast.Expr, s *scope) value { return first(e.several(x, s)) }
+func (e *evaluator) expression(x ast.Expr, s *scope) value { return first(e.evalMulti(x, s)) }
 
-// several evaluates an expression. The result is unpacked if it may have several values.
-func (e *evaluator) several(x ast.Expr, s *scope) value {
+// evalMulti evaluates x. The result is a *multiValue if x can yield several values.
+func (e *evaluator) evalMulti(x ast.Expr, s *scope) value {
 	e.enter()
 	defer e.leave()
 	switch x := x.(type) {
@@ -60,7 +61,7 @@ func (e *evaluator) several(x ast.Expr, s *scope) value {
 	case *ast.AttrGetExpr:
 		return e.field(e.expression(x.Object, s), e.expression(x.Key, s))
 	case *ast.FuncCallExpr:
-		if x.AdjustRet { // it is in parentheses
+		if x.AdjustRet { // parentheses truncate the result to one value
 			return first(e.call(x, s))
 		}
 		return e.call(x, s)
@@ -68,7 +69,7 @@ func (e *evaluator) several(x ast.Expr, s *scope) value {
 		variable := s.find("...")
 		switch {
 		case variable == nil:
-			return &unpacked{}
+			return &multiValue{}
 		case x.AdjustRet:
 			return first(*variable)
 		}
@@ -90,13 +91,13 @@ func (e *evaluator) several(x ast.Expr, s *scope) value {
 	case *ast.UnaryNotOpExpr:
 		return !isTrue(e.expression(x.Expr, s))
 	case *ast.UnaryMinusOpExpr:
-		return e.calculate("*", -1.0, e.expression(x.Expr, s)) // not 0 - x, which is never the negative zero that Lua has
+		return e.calculate("*", -1.0, e.expression(x.Expr, s)) // unlike 0 - x, this can yield negative zero
 	case *ast.UnaryLenOpExpr:
 		return length(e, e.expression(x.Expr, s))
 	case *ast.FunctionExpr:
 		return e.define(x, s)
 	}
-	panic(e.lacks("%s", nameOf(x)))
+	panic(e.unsupported("%s", nodeName(x)))
 }
 
 func (e *evaluator) variable(name string, s *scope) value {
@@ -106,14 +107,14 @@ func (e *evaluator) variable(name string, s *scope) value {
 	if global, known := library[name]; known {
 		return global
 	}
-	if missing[name] {
-		panic(e.lacks("%s", name))
+	if unsupportedGlobals[name] {
+		panic(e.unsupported("%s", name))
 	}
 	panic(e.fail("Script attempted to access nonexistent global variable '%s'", name))
 }
 
-// nameOf returns the name of a part of the language in the parser, for want of another name.
-func nameOf(node any) string {
+// nodeName returns the parser's name for a syntax node, for use in error messages.
+func nodeName(node any) string {
 	return strings.TrimSuffix(strings.TrimSuffix(reflect.TypeOf(node).Elem().Name(), "Expr"), "Stmt")
 }
 
@@ -168,7 +169,7 @@ func (e *evaluator) calculate(operator string, left, right value) value {
 	case "^":
 		return math.Pow(a, b)
 	}
-	panic(e.lacks("the operator %s", operator))
+	panic(e.unsupported("the operator %s", operator))
 }
 
 func (e *evaluator) concatenate(a, b value) value {
@@ -177,7 +178,7 @@ func (e *evaluator) concatenate(a, b value) value {
 	right, isText := toText(b)
 	e.checkType(isText, "concatenate", b)
 	e.checkLength(len(left) + len(right))
-	e.use(len(left) + len(right))
+	e.allocate(len(left) + len(right))
 	return left + right
 }
 
@@ -194,32 +195,32 @@ func (e *evaluator) field(object, key value) value {
 		if f, known := object.functions[name]; known {
 			return f
 		}
-		panic(e.lacks("%s.%s", object.name, name))
+		panic(e.unsupported("%s.%s", object.name, name))
 	}
 	panic(e.fail("attempt to index a %s value", typeName(object)))
 }
 
 func (e *evaluator) table(x *ast.TableExpr, s *scope) value {
 	t := &table{}
-	e.use(64)
-	var keys, values []value // of the fields with a key
+	e.allocate(64)
+	var keys, values []value // the fields that have explicit keys
 	for i, field := range x.Fields {
 		if field.Key != nil {
 			keys, values = append(keys, e.expression(field.Key, s)), append(values, e.expression(field.Value, s))
 			continue
 		}
-		item := e.several(field.Value, s)
-		if several, unpacks := item.(*unpacked); unpacks && i == len(x.Fields)-1 {
-			t.items = append(t.items, several.values...)
+		item := e.evalMulti(field.Value, s)
+		if multi, isMulti := item.(*multiValue); isMulti && i == len(x.Fields)-1 {
+			t.items = append(t.items, multi.values...)
 		} else {
 			t.items = append(t.items, first(item))
 		}
 	}
 	items := float64(len(t.items))
 	t.trim()
-	e.use(16 * len(t.items))
+	e.allocate(16 * len(t.items))
 	for i, key := range keys {
-		if n, isNumber := key.(float64); !isNumber || n < 1 || n > items || n != math.Trunc(n) { // {7, [1] = 8} has 7
+		if n, isNumber := key.(float64); !isNumber || n < 1 || n > items || n != math.Trunc(n) { // positional items win: {7, [1] = 8} is {7}
 			e.setField(t, key, values[i])
 		}
 	}

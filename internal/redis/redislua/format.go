@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// formatPart matches a part of the first argument of string.format: a directive, or the text between
-// two directives. The groups are the flags, the width and the precision with its dot.
+// formatPart matches one token of a string.format template: a directive, or the text between
+// directives. Its groups are the flags, the width, and the precision including its dot.
 var formatPart = regexp.MustCompile(`%([-+ #0]{0,5})([0-9]{0,2})(\.[0-9]{0,2})?[a-zA-Z%]|[^%]+|%`)
 
-// directive is a conversion such as %-5d. Redis passes it to the sprintf of C, which differs from
+// directive is a conversion such as %-5d. Redis passes it to C's sprintf, which differs from
 // package fmt: widths count bytes, and flags apply to fewer conversions.
 type directive struct {
 	flags     string
@@ -20,7 +20,7 @@ type directive struct {
 	verb      byte
 }
 
-// format is string.format.
+// format implements string.format.
 func format(e *evaluator, args []value) value {
 	parts := formatPart.FindAllStringSubmatch(e.text(at(args, 0)), -1)
 	var b strings.Builder
@@ -41,13 +41,13 @@ func format(e *evaluator, args []value) value {
 		}
 		text, supported := d.format(at(args, 0))
 		if !supported {
-			panic(e.lacks("string.format with %s for a %s value", part, typeName(at(args, 0))))
+			panic(e.unsupported("string.format with %s for a %s value", part, typeName(at(args, 0))))
 		}
 		b.WriteString(text)
 		args = args[1:]
 		e.checkLength(b.Len())
 	}
-	e.use(b.Len())
+	e.allocate(b.Len())
 	return b.String()
 }
 
@@ -147,7 +147,7 @@ func (d directive) formatFloat(n float64) string {
 	return fmt.Sprintf("%"+d.flags+"*.*"+string(d.verb), d.width, precision, n)
 }
 
-// pad fills text with spaces up to the width.
+// pad pads text with spaces to the directive's width.
 func (d directive) pad(text string) string {
 	if d.has("-") {
 		return text + strings.Repeat(" ", max(0, d.width-len(text)))
@@ -165,5 +165,5 @@ func beforeNUL(text string) string {
 	return before
 }
 
-// quoted writes a string as Lua reads it in a script, for %q.
+// quoted escapes a string for %q, so that Lua can parse it as a string literal.
 var quoted = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", "\\\n", "\r", `\r`, "\x00", `\000`).Replace

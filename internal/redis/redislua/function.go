@@ -8,7 +8,7 @@ type call = func(e *evaluator, args []value) value
 
 func (e *evaluator) define(x *ast.FunctionExpr, s *scope) value {
 	s.capture()
-	e.use(64)
+	e.allocate(64)
 	names := x.ParList.Names
 	return &function{func(e *evaluator, args []value) value {
 		inner := &scope{outer: s}
@@ -16,35 +16,35 @@ func (e *evaluator) define(x *ast.FunctionExpr, s *scope) value {
 			inner.declare(name, at(args, i))
 		}
 		if x.ParList.HasVargs {
-			inner.declare("...", &unpacked{args[min(len(names), len(args)):]})
+			inner.declare("...", &multiValue{args[min(len(names), len(args)):]})
 		}
 		e.enterFunction()
 		how := e.block(x.Stmts, inner)
 		e.leaveFunction()
 		if how != returned {
-			return &unpacked{}
+			return &multiValue{}
 		}
 		return e.returned
 	}}
 }
 
-// enterFunction records the line of a call, for leaveFunction and for the level of error().
+// enterFunction pushes the line of a call onto the call stack.
 func (e *evaluator) enterFunction() { e.callers = append(e.callers, e.line) }
 
-// leaveFunction returns to the line of the call.
+// leaveFunction pops the call stack and restores the line of the call.
 func (e *evaluator) leaveFunction() {
 	last := len(e.callers) - 1
 	e.line, e.callers = e.callers[last], e.callers[:last]
 }
 
-// method calls the method of a string, such as s:sub(1, 2). No other value has any.
+// method evaluates a method call such as s:sub(1, 2). Only strings have methods.
 func (e *evaluator) method(x *ast.FuncCallExpr, s *scope) value {
 	object := e.expression(x.Receiver, s)
 	run, known := stringFunctions[x.Method]
 	if _, isString := object.(string); !isString || !known {
-		panic(e.lacks("the method '%s' of a %s", x.Method, typeName(object)))
+		panic(e.unsupported("the method '%s' of a %s", x.Method, typeName(object)))
 	}
-	return run(e, append([]value{object}, e.all(x.Args, s)...))
+	return run(e, append([]value{object}, e.evalList(x.Args, s)...))
 }
 
 func (e *evaluator) call(x *ast.FuncCallExpr, s *scope) value {
@@ -52,14 +52,14 @@ func (e *evaluator) call(x *ast.FuncCallExpr, s *scope) value {
 		return e.method(x, s)
 	}
 	called := e.expression(x.Func, s)
-	if i, iterates := called.(*iterator); iterates { // string.gmatch(text, pattern)()
+	if i, iterates := called.(*iterator); iterates { // a direct call, as in string.gmatch(text, pattern)()
 		key, item := i.next()
 		if item == nil {
 			return key
 		}
-		return &unpacked{[]value{key, item}}
+		return &multiValue{[]value{key, item}}
 	}
 	f, isFunction := called.(*function)
 	e.checkType(isFunction, "call", called)
-	return f.call(e, e.all(x.Args, s))
+	return f.call(e, e.evalList(x.Args, s))
 }

@@ -19,7 +19,7 @@ func FuzzScript(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		body, err := readScript(text)
+		body, err := parseScript(text)
 		if err != nil {
 			return
 		}

@@ -11,7 +11,7 @@ import (
 
 var jsonFunctions = map[string]call{"encode": encodeJSON, "decode": decodeJSON}
 
-// null is cjson.null, which stands for null in tables.
+// null is the type of cjson.null, which represents JSON null in tables.
 type null struct{}
 
 func encodeJSON(e *evaluator, args []value) value {
@@ -19,7 +19,7 @@ func encodeJSON(e *evaluator, args []value) value {
 	var b strings.Builder
 	e.writeJSON(&b, args[0], 0)
 	e.checkLength(b.Len())
-	e.use(b.Len())
+	e.allocate(b.Len())
 	return b.String()
 }
 
@@ -45,7 +45,8 @@ func (e *evaluator) writeJSON(b *strings.Builder, v value, depth int) {
 	}
 }
 
-// writeTable writes a list as an array, and every other table as an object. The keys of an object are in a fixed order.
+// writeTable encodes t as a JSON array if it is a non-empty sequence, and as an object otherwise.
+// The order of an object's keys is deterministic.
 func (e *evaluator) writeTable(b *strings.Builder, t *table, depth int) {
 	if len(t.items) > 0 && len(t.fields) == 0 {
 		for i, item := range t.items {
@@ -70,7 +71,7 @@ func (e *evaluator) writeTable(b *strings.Builder, t *table, depth int) {
 		i++
 	}
 	if i > 0 && !names {
-		panic(e.lacks("cjson.encode for a list with gaps"))
+		panic(e.unsupported("cjson.encode for a list with gaps"))
 	}
 	b.WriteByte('}')
 }
@@ -82,7 +83,7 @@ func separator(first string, i int) string {
 	return ","
 }
 
-// quoteJSON writes a string as cjson does: bytes that are not valid UTF-8 stay as they are.
+// quoteJSON writes text as a JSON string. Like cjson, it passes invalid UTF-8 through unchanged.
 func quoteJSON(b *strings.Builder, text string) {
 	b.WriteByte('"')
 	for _, c := range []byte(text) {
@@ -103,9 +104,9 @@ func decodeJSON(e *evaluator, args []value) value {
 	text, isText := toText(at(args, 0))
 	e.check(isText && len(args) == 1, "cjson.decode needs one string")
 	if !utf8.ValidString(text) {
-		panic(e.lacks("cjson.decode with bytes that are not valid UTF-8"))
+		panic(e.unsupported("cjson.decode with bytes that are not valid UTF-8"))
 	}
-	e.use(16 * len(text))
+	e.allocate(16 * len(text))
 	var decoded any
 	if err := json.Unmarshal([]byte(text), &decoded); err != nil {
 		panic(e.fail("cjson.decode: %v", err))

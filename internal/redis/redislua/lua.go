@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// library has the global variables of scripts, except KEYS and ARGV.
+// library holds the global variables of scripts, except KEYS and ARGV.
 var library map[string]value
 
-// module is a part of the library, such as redis.
+// module is a named group of library functions and constants, such as redis or math.
 type module struct {
 	name      string
 	functions map[string]value
 }
 
-func init() { // redis.call leads back to the evaluator, which looks here
+func init() { // assigned here to avoid an initialization cycle through the evaluator
 	library = map[string]value{
 		"redis":    newModule("redis", redisFunctions),
 		"string":   newModule("string", stringFunctions),
@@ -31,8 +31,8 @@ func init() { // redis.call leads back to the evaluator, which looks here
 		"unpack":   &function{unpack},
 		"assert":   &function{assert},
 		"error":    &function{raise},
-		"pcall":    &function{protect},
-		"xpcall":   &function{protectWith},
+		"pcall":    &function{pcall},
+		"xpcall":   &function{xpcall},
 		"next":     &function{next},
 		"select":   &function{selectArguments},
 		"rawequal": &function{func(_ *evaluator, args []value) value { return at(args, 0) == at(args, 1) }},
@@ -46,8 +46,8 @@ func init() { // redis.call leads back to the evaluator, which looks here
 	maps.Copy(library["redis"].(*module).functions, redisConstants)
 }
 
-// missing has the global variables of scripts in Redis that are not in library.
-var missing = map[string]bool{
+// unsupportedGlobals lists the globals that Redis provides and library does not.
+var unsupportedGlobals = map[string]bool{
 	"bit": true, "cmsgpack": true, "collectgarbage": true, "coroutine": true, "gcinfo": true, "getmetatable": true, "load": true,
 	"loadstring": true, "os": true, "setmetatable": true, "struct": true, "_G": true,
 }
@@ -60,7 +60,8 @@ func newModule(name string, functions map[string]call) *module {
 	return m
 }
 
-// needsValue returns a function that fails without an argument; nil is one.
+// needsValue wraps run so that it fails if it is called without arguments. An explicit nil counts
+// as an argument.
 func needsValue(run call) call {
 	return func(e *evaluator, args []value) value {
 		e.check(len(args) > 0, "bad argument: a value is needed")
@@ -82,7 +83,7 @@ func (e *evaluator) number(arg value) float64 {
 
 func (e *evaluator) integer(arg value) float64 { return math.Trunc(e.number(arg)) }
 
-// integerOr is integer for an argument that may be missing.
+// integerOr is like integer, but returns otherwise if arg is nil.
 func (e *evaluator) integerOr(arg value, otherwise float64) float64 {
 	if arg == nil {
 		return otherwise
@@ -90,8 +91,8 @@ func (e *evaluator) integerOr(arg value, otherwise float64) float64 {
 	return e.integer(arg)
 }
 
-// tableIn returns the first argument of a function, which must be a table.
-func (e *evaluator) tableIn(args []value) *table {
+// tableArg returns the first of args, which must be a table.
+func (e *evaluator) tableArg(args []value) *table {
 	t, isTable := at(args, 0).(*table)
 	e.check(isTable, "bad argument: a table is needed")
 	return t
@@ -131,7 +132,7 @@ func tostring(_ *evaluator, args []value) value {
 func typeOfValue(_ *evaluator, args []value) value { return typeName(args[0]) }
 
 func ipairs(e *evaluator, args []value) value {
-	t, i := e.tableIn(args), 0
+	t, i := e.tableArg(args), 0
 	return &iterator{func() (key, value value) {
 		if i >= len(t.items) || t.items[i] == nil {
 			return nil, nil
@@ -142,13 +143,13 @@ func ipairs(e *evaluator, args []value) value {
 }
 
 func pairs(e *evaluator, args []value) value {
-	t := e.tableIn(args)
+	t := e.tableArg(args)
 	keys := make([]value, len(t.items), len(t.items)+len(t.fields))
 	for i := range keys {
 		keys[i] = float64(i + 1)
 	}
 	keys = append(keys, t.keys()...)
-	e.use(16 * len(keys))
+	e.allocate(16 * len(keys))
 	return &iterator{func() (key, value value) {
 		for len(keys) > 0 {
 			key, keys = keys[0], keys[1:]
@@ -160,34 +161,36 @@ func pairs(e *evaluator, args []value) value {
 	}}
 }
 
-func rawGet(e *evaluator, args []value) value { return e.tableIn(args).get(at(args, 1)) }
+func rawGet(e *evaluator, args []value) value { return e.tableArg(args).get(at(args, 1)) }
 
 func rawSet(e *evaluator, args []value) value {
 	e.setField(at(args, 0), at(args, 1), at(args, 2))
 	return at(args, 0)
 }
 
-// next returns the first key of a table and its value; scripts ask in this way whether a table is empty.
+// next implements next(t), which returns the first key of t and its value. Scripts use it to test
+// whether a table is empty. The two-argument form is not supported.
 func next(e *evaluator, args []value) value {
 	if len(args) != 1 {
-		panic(e.lacks("next with two arguments"))
+		panic(e.unsupported("next with two arguments"))
 	}
 	key, item := pairs(e, args).(*iterator).next()
 	if key == nil {
 		return nil
 	}
-	return &unpacked{[]value{key, item}}
+	return &multiValue{[]value{key, item}}
 }
 
-// selectArguments is select(n, ...): the arguments from the nth one on, or their number if n is "#".
+// selectArguments implements select(n, ...), which returns the arguments starting at the nth, or
+// their number if n is "#".
 func selectArguments(e *evaluator, args []value) value {
 	if at(args, 0) == "#" {
 		return float64(len(args) - 1)
 	}
 	n := e.integer(at(args, 0))
-	if n < 0 { // it counts from the end
+	if n < 0 { // count from the end
 		n += float64(len(args))
 	}
 	e.check(n >= 1, "bad argument to 'select'")
-	return &unpacked{args[int(min(n, float64(len(args)))):]}
+	return &multiValue{args[int(min(n, float64(len(args)))):]}
 }

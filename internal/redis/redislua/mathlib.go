@@ -6,59 +6,59 @@ import (
 )
 
 var mathFunctions = map[string]call{
-	"floor": calculated(math.Floor),
-	"ceil":  calculated(math.Ceil),
-	"abs":   calculated(math.Abs),
-	"sqrt":  calculated(math.Sqrt),
-	"exp":   calculated(math.Exp),
-	"log":   calculated(math.Log),
-	"log10": calculated(math.Log10),
-	"sin":   calculated(math.Sin),
-	"cos":   calculated(math.Cos),
-	"tan":   calculated(math.Tan),
-	"asin":  calculated(math.Asin),
-	"acos":  calculated(math.Acos),
-	"atan":  calculated(math.Atan),
-	"sinh":  calculated(math.Sinh),
-	"cosh":  calculated(math.Cosh),
-	"tanh":  calculated(math.Tanh),
-	"deg":   calculated(func(n float64) float64 { return n / (math.Pi / 180) }),
-	"rad":   calculated(func(n float64) float64 { return n * (math.Pi / 180) }),
-	"max":   chosen(math.Max),
-	"min":   chosen(math.Min),
-	"pow":   calculatedFromTwo(math.Pow),
-	"fmod":  calculatedFromTwo(math.Mod),
-	"mod":   calculatedFromTwo(math.Mod),
-	"atan2": calculatedFromTwo(math.Atan2),
-	"ldexp": calculatedFromTwo(func(n, exponent float64) float64 { return math.Ldexp(n, int(exponent)) }),
+	"floor": unary(math.Floor),
+	"ceil":  unary(math.Ceil),
+	"abs":   unary(math.Abs),
+	"sqrt":  unary(math.Sqrt),
+	"exp":   unary(math.Exp),
+	"log":   unary(math.Log),
+	"log10": unary(math.Log10),
+	"sin":   unary(math.Sin),
+	"cos":   unary(math.Cos),
+	"tan":   unary(math.Tan),
+	"asin":  unary(math.Asin),
+	"acos":  unary(math.Acos),
+	"atan":  unary(math.Atan),
+	"sinh":  unary(math.Sinh),
+	"cosh":  unary(math.Cosh),
+	"tanh":  unary(math.Tanh),
+	"deg":   unary(func(n float64) float64 { return n / (math.Pi / 180) }),
+	"rad":   unary(func(n float64) float64 { return n * (math.Pi / 180) }),
+	"max":   fold(math.Max),
+	"min":   fold(math.Min),
+	"pow":   binary(math.Pow),
+	"fmod":  binary(math.Mod),
+	"mod":   binary(math.Mod),
+	"atan2": binary(math.Atan2),
+	"ldexp": binary(func(n, exponent float64) float64 { return math.Ldexp(n, int(exponent)) }),
 
 	"modf": func(e *evaluator, args []value) value {
 		whole, fraction := math.Modf(e.number(at(args, 0)))
 		if math.IsInf(whole, 0) {
 			fraction = 0
 		}
-		return &unpacked{[]value{whole, fraction}}
+		return &multiValue{[]value{whole, fraction}}
 	},
 	"frexp": func(e *evaluator, args []value) value {
 		fraction, exponent := math.Frexp(e.number(at(args, 0)))
-		return &unpacked{[]value{fraction, float64(exponent)}}
+		return &multiValue{[]value{fraction, float64(exponent)}}
 	},
 	"random": random,
 	"randomseed": func(e *evaluator, args []value) value {
 		e.random.seed(uint32(int64(e.number(at(args, 0)))))
-		return &unpacked{}
+		return &multiValue{}
 	},
 }
 
-func calculated(calculate func(float64) float64) call {
+func unary(calculate func(float64) float64) call {
 	return func(e *evaluator, args []value) value { return calculate(e.number(at(args, 0))) }
 }
 
-func calculatedFromTwo(calculate func(a, b float64) float64) call {
+func binary(calculate func(a, b float64) float64) call {
 	return func(e *evaluator, args []value) value { return calculate(e.number(at(args, 0)), e.number(at(args, 1))) }
 }
 
-func chosen(choose func(a, b float64) float64) call {
+func fold(choose func(a, b float64) float64) call {
 	return func(e *evaluator, args []value) value {
 		best := e.number(at(args, 0))
 		for i := range args {
@@ -68,13 +68,13 @@ func chosen(choose func(a, b float64) float64) call {
 	}
 }
 
-// randomNumbers has the state of math.random, as that of lrand48 in POSIX: after math.randomseed, scripts get the numbers that they
-// get in Redis. It is zero before the first number.
-type randomNumbers uint64
+// randomState is the state of math.random. It uses the algorithm of POSIX lrand48, so that a script
+// that calls math.randomseed gets the same numbers as in Redis. The zero value is unseeded.
+type randomState uint64
 
-func (r *randomNumbers) seed(n uint32) { *r = randomNumbers(n)<<16 | 0x330E }
+func (r *randomState) seed(n uint32) { *r = randomState(n)<<16 | 0x330E }
 
-func (r *randomNumbers) next() float64 {
+func (r *randomState) next() float64 {
 	if *r == 0 {
 		r.seed(rand.Uint32())
 	}
@@ -82,7 +82,7 @@ func (r *randomNumbers) next() float64 {
 	return float64(*r>>17%math.MaxInt32) / math.MaxInt32
 }
 
-// random is math.random(), math.random(last) or math.random(first, last).
+// random implements math.random(), math.random(last) and math.random(first, last).
 func random(e *evaluator, args []value) value {
 	n := e.random.next()
 	if len(args) == 0 {

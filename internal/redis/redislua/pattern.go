@@ -2,26 +2,27 @@ package redislua
 
 import "strings"
 
-// matcher matches a text with a pattern of Lua, such as ^(%w+):(%d*)$. Each attempt counts as a step of the script.
+// matcher matches text against a Lua pattern, such as ^(%w+):(%d*)$. Each attempt is charged to the
+// script as a step.
 type matcher struct {
 	e             *evaluator
 	text, pattern string
 	captures      []capture
-	picks         bool // the caller may use only some of the captures
+	lazy          bool // the caller may ignore some captures, so unfinished ones fail only when used
 }
 
-// capture is a part of the text that parentheses in the pattern name.
+// capture is the part of the text that a parenthesized subpattern matched.
 type capture struct{ start, length int }
 
-// In place of the length of a capture.
+// Special values of capture.length.
 const (
 	unfinished   = -1
-	positionOnly = -2 // (), whose value is the position
+	positionOnly = -2 // the empty capture (), whose value is its position
 )
 
 const maxCaptures = 32
 
-// find returns the first match that begins at start or later. end is -1 if there is none.
+// find returns the bounds of the first match at or after start. end is -1 if there is none.
 func (m *matcher) find(start int) (begin, end int) {
 	anchored := strings.HasPrefix(m.pattern, "^")
 	from := 0
@@ -37,7 +38,7 @@ func (m *matcher) find(start int) (begin, end int) {
 	return 0, -1
 }
 
-// match matches the pattern from p on with the text from s on. It returns the end of the match, or -1.
+// match matches m.pattern[p:] at the start of m.text[s:]. It returns the end of the match, or -1.
 func (m *matcher) match(s, p int) int {
 	m.e.enter()
 	defer m.e.leave()
@@ -64,7 +65,7 @@ func (m *matcher) match(s, p int) int {
 		if end < len(m.pattern) && strings.IndexByte("*+-?", m.pattern[end]) >= 0 {
 			return m.repeat(s, p, end)
 		}
-		if !m.fits(s, p, end) {
+		if !m.matchesAt(s, p, end) {
 			return -1
 		}
 		if s, p = s+1, end; s%64 == 0 {
@@ -74,7 +75,8 @@ func (m *matcher) match(s, p int) int {
 	return s
 }
 
-// repeat matches an element of the pattern, which is followed by a quantifier, and then the rest.
+// repeat matches the element m.pattern[p:end] with the quantifier that follows it, and then the
+// rest of the pattern.
 func (m *matcher) repeat(s, p, end int) int {
 	minCount, maxCount := 0, len(m.text)-s
 	switch m.pattern[end] {
@@ -85,7 +87,7 @@ func (m *matcher) repeat(s, p, end int) int {
 	}
 	n := 0
 	if m.pattern[end] != '-' {
-		for n < maxCount && m.fits(s+n, p, end) {
+		for n < maxCount && m.matchesAt(s+n, p, end) {
 			n++
 		}
 		m.e.scan(n)
@@ -100,7 +102,7 @@ func (m *matcher) repeat(s, p, end int) int {
 		if found := m.match(s+n, end+1); found >= 0 {
 			return found
 		}
-		if !m.fits(s+n, p, end) {
+		if !m.matchesAt(s+n, p, end) {
 			return -1
 		}
 		n++
@@ -137,13 +139,14 @@ func (m *matcher) close(s, p int) int {
 	return end
 }
 
-// special matches %b(), %f[set] or %1. It returns the length of the match, or -1, and where the pattern goes on.
+// special matches %b(), %f[set] or a back-reference such as %1. It returns the length of the match,
+// or -1, and the index at which the pattern continues.
 func (m *matcher) special(s, p int) (length, next int) {
 	switch m.pattern[p] {
 	case 'b':
 		m.e.check(p+2 < len(m.pattern), "unbalanced pattern")
 		length = balanced(m.text[s:], m.pattern[p+1], m.pattern[p+2])
-		if length < 0 && s < len(m.text) && m.text[s] == m.pattern[p+1] { // it has looked at the whole text
+		if length < 0 && s < len(m.text) && m.text[s] == m.pattern[p+1] { // balanced scanned the rest of the text
 			m.e.scan(len(m.text) - s)
 		}
 		m.e.scan(length)
@@ -173,7 +176,8 @@ func (m *matcher) special(s, p int) (length, next int) {
 	return c.length, p + 1
 }
 
-// balanced returns the length of the text up to the close that belongs to its first byte, which must be open.
+// balanced returns the length of the prefix of text that starts with open and ends with the
+// matching close, or -1 if there is none.
 func balanced(text string, open, close byte) int {
 	if text == "" || text[0] != open {
 		return -1
@@ -192,7 +196,8 @@ func balanced(text string, open, close byte) int {
 	return -1
 }
 
-// elementEnd returns the end of the element that begins at p: a character, a class such as %d, or a set in brackets.
+// elementEnd returns the end of the pattern element that starts at p: a character, a class such as
+// %d, or a set in brackets.
 func (m *matcher) elementEnd(p int) int {
 	switch m.pattern[p] {
 	case '%':
@@ -218,8 +223,8 @@ func (m *matcher) elementEnd(p int) int {
 	panic(m.e.fail("malformed pattern (missing ']')"))
 }
 
-// fits reports whether the byte of the text at s matches an element of the pattern.
-func (m *matcher) fits(s, p, end int) bool {
+// matchesAt reports whether m.text[s] matches the element m.pattern[p:end].
+func (m *matcher) matchesAt(s, p, end int) bool {
 	if s >= len(m.text) {
 		return false
 	}
@@ -236,7 +241,7 @@ func (m *matcher) fits(s, p, end int) bool {
 	}
 }
 
-// inSet reports whether a set such as [^a-z%d] has a byte.
+// inSet reports whether c is in a set such as [^a-z%d].
 func inSet(set string, c byte) bool {
 	set = set[1 : len(set)-1]
 	set, excluded := strings.CutPrefix(set, "^")
@@ -258,7 +263,8 @@ func inSet(set string, c byte) bool {
 	return excluded
 }
 
-// inClass reports whether a byte is in a class: for example, d stands for digits, and D for all other bytes.
+// inClass reports whether c is in the character class %class. An upper-case class is the
+// complement: %d matches digits, and %D all other bytes.
 func inClass(class, c byte) bool {
 	letter := 'a' <= c|0x20 && c|0x20 <= 'z'
 	digit := isDigit(c)

@@ -6,23 +6,25 @@ import (
 	"strings"
 )
 
-// The functions of string that take a pattern.
+// This file implements the string functions that take a pattern.
 
-// newMatcher reads the text and the pattern, which are the first arguments of a function.
+// newMatcher returns a matcher for the first two of args, the text and the pattern.
 func newMatcher(e *evaluator, args []value) *matcher {
 	return &matcher{e: e, text: e.text(at(args, 0)), pattern: e.text(at(args, 1))}
 }
 
-// startOf returns the position, from 0, at which a search begins.
+// startOf returns the zero-based offset in text at which a search starts, given by the optional
+// third argument.
 func (e *evaluator) startOf(args []value, text string) int {
 	return max(1, position(text, e.integerOr(at(args, 2), 1))) - 1
 }
 
-// values returns the captures of a match, or the whole match if the pattern has none. In place of an unfinished capture there is an
-// [Error]: see used.
+// values returns the captures of a match, or the whole match if the pattern has none. An unfinished
+// capture raises an error. If m.lazy is set, it is returned as a *luaError instead; see
+// checkCapture.
 func (m *matcher) values(begin, end int) []value {
 	if len(m.captures) == 0 {
-		m.e.use(16)
+		m.e.allocate(16)
 		return []value{m.text[begin:end]}
 	}
 	values := make([]value, len(m.captures))
@@ -35,23 +37,23 @@ func (m *matcher) values(begin, end int) []value {
 		default:
 			values[i] = m.text[c.start:][:c.length]
 		}
-		if !m.picks {
-			used(values[i])
+		if !m.lazy {
+			checkCapture(values[i])
 		}
 	}
-	m.e.use(16 * len(values))
+	m.e.allocate(16 * len(values))
 	return values
 }
 
-// used returns a capture that is needed. It fails if the capture is unfinished.
-func used(capture value) value {
+// checkCapture returns capture, or raises its error if it is unfinished.
+func checkCapture(capture value) value {
 	if failure, failed := capture.(*luaError); failed {
 		panic(failure)
 	}
 	return capture
 }
 
-// findPattern is string.find(text, pattern, first, plain).
+// findPattern implements string.find(text, pattern, first, plain).
 func findPattern(e *evaluator, args []value) value {
 	m := newMatcher(e, args)
 	start := e.startOf(args, m.text)
@@ -62,7 +64,7 @@ func findPattern(e *evaluator, args []value) value {
 			return nil
 		}
 		e.scan(i)
-		return &unpacked{[]value{float64(start + i + 1), float64(start + i + len(m.pattern))}}
+		return &multiValue{[]value{float64(start + i + 1), float64(start + i + len(m.pattern))}}
 	}
 	begin, end := m.find(start)
 	if end < 0 {
@@ -72,17 +74,17 @@ func findPattern(e *evaluator, args []value) value {
 	if len(m.captures) > 0 {
 		found = append(found, m.values(begin, end)...)
 	}
-	return &unpacked{found}
+	return &multiValue{found}
 }
 
-// matchPattern is string.match(text, pattern, first).
+// matchPattern implements string.match(text, pattern, first).
 func matchPattern(e *evaluator, args []value) value {
 	m := newMatcher(e, args)
 	begin, end := m.find(e.startOf(args, m.text))
 	if end < 0 {
 		return nil
 	}
-	return &unpacked{m.values(begin, end)}
+	return &multiValue{m.values(begin, end)}
 }
 
 type match struct {
@@ -90,7 +92,7 @@ type match struct {
 	values     []value
 }
 
-// all returns the matches, one after the other.
+// all iterates over the successive matches in the text.
 func (m *matcher) all() iter.Seq[match] {
 	return func(yield func(match) bool) {
 		for at := 0; at <= len(m.text); {
@@ -105,16 +107,16 @@ func (m *matcher) all() iter.Seq[match] {
 	}
 }
 
-// iterateMatches is string.gmatch(text, pattern), for loops with one or two variables.
+// iterateMatches implements string.gmatch(text, pattern), for patterns with at most two captures.
 func iterateMatches(e *evaluator, args []value) value {
 	m := newMatcher(e, args)
 	if strings.HasPrefix(m.pattern, "^") {
-		panic(e.lacks("string.gmatch with ^"))
+		panic(e.unsupported("string.gmatch with ^"))
 	}
 	var all [][]value
 	for found := range m.all() {
 		if len(found.values) > 2 {
-			panic(e.lacks("string.gmatch with more than two captures"))
+			panic(e.unsupported("string.gmatch with more than two captures"))
 		}
 		all = append(all, found.values)
 	}
@@ -128,14 +130,15 @@ func iterateMatches(e *evaluator, args []value) value {
 	}}
 }
 
-// replaceMatches is string.gsub(text, pattern, replacement, limit). The replacement is a text, a table or a function.
+// replaceMatches implements string.gsub(text, pattern, replacement, limit). The replacement is a
+// string, a table or a function.
 func replaceMatches(e *evaluator, args []value) value {
 	m := newMatcher(e, args)
 	with := at(args, 2)
 	switch with.(type) {
-	case *function: // it takes all captures
+	case *function: // receives all captures
 	case string, float64, *table:
-		m.picks = true
+		m.lazy = true
 	default:
 		panic(e.fail("bad argument to 'string.gsub': a string, a table or a function is needed"))
 	}
@@ -153,15 +156,15 @@ func replaceMatches(e *evaluator, args []value) value {
 		}
 	}
 	b.WriteString(m.text[copied:])
-	e.use(b.Len())
-	return &unpacked{[]value{b.String(), n}}
+	e.allocate(b.Len())
+	return &multiValue{[]value{b.String(), n}}
 }
 
 func (m *matcher) replacement(with value, found match) string {
 	var result value
 	switch with := with.(type) {
 	case *table:
-		result = with.get(used(found.values[0]))
+		result = with.get(checkCapture(found.values[0]))
 	case *function:
 		result = first(with.call(m.e, found.values))
 	default:
@@ -178,7 +181,7 @@ func (m *matcher) replacement(with value, found match) string {
 	return text
 }
 
-// expand replaces %0 in a text with the match, and %1 and so on with its captures.
+// expand returns text with %0 replaced by the match, and %1 to %9 by its captures.
 func (m *matcher) expand(text string, found match) string {
 	var b strings.Builder
 	for i := 0; i < len(text); i++ {
@@ -194,11 +197,11 @@ func (m *matcher) expand(text string, found match) string {
 			b.WriteByte(text[i])
 		default:
 			m.e.check(n < len(found.values), "invalid capture index")
-			captured, _ := toText(used(found.values[n]))
+			captured, _ := toText(checkCapture(found.values[n]))
 			b.WriteString(captured)
 		}
 		m.e.checkLength(b.Len())
 	}
-	m.e.use(b.Len())
+	m.e.allocate(b.Len())
 	return b.String()
 }

@@ -29,23 +29,23 @@ var redisFunctions = map[string]call{
 	},
 	"sha1hex": func(e *evaluator, args []value) value {
 		text, _ := toText(at(args, 0))
-		e.use(len(text))
+		e.allocate(len(text))
 		return sha1Hex(text)
 	},
 	"setresp": func(e *evaluator, args []value) value {
 		if e.number(at(args, 0)) != 2 {
-			panic(e.lacks("redis.setresp(3)"))
+			panic(e.unsupported("redis.setresp(3)"))
 		}
-		return &unpacked{}
+		return &multiValue{}
 	},
-	"log":                nothing,                                          // the log is for the operator
-	"replicate_commands": func(*evaluator, []value) value { return true },  // only effects are replicated here
-	"set_repl":           nothing,                                          // to all servers, always
-	"breakpoint":         func(*evaluator, []value) value { return false }, // no debugger is connected
-	"debug":              nothing,
+	"log":                noop,                                             // scripts may not write to the server's log
+	"replicate_commands": func(*evaluator, []value) value { return true },  // effects are always replicated
+	"set_repl":           noop,                                             // replication cannot be turned off
+	"breakpoint":         func(*evaluator, []value) value { return false }, // there is no debugger
+	"debug":              noop,
 }
 
-func nothing(*evaluator, []value) value { return &unpacked{} }
+func noop(*evaluator, []value) value { return &multiValue{} }
 
 // Version is the version of Redis whose commands and scripts are supported.
 const Version = "7.2.0"
@@ -60,7 +60,7 @@ func errorTable(text string) *table {
 	return &table{fields: map[value]value{"err": strings.TrimPrefix(text, "-")}}
 }
 
-// callRedis is redis.call.
+// callRedis implements redis.call.
 func callRedis(e *evaluator, args []value) value {
 	words := make([]string, len(args))
 	for i, arg := range args {
@@ -77,13 +77,13 @@ func callRedis(e *evaluator, args []value) value {
 		panic(Errorf("Please specify at least one argument for this redis.call() call"))
 	}
 	r, err := e.do(words[0], words[1:])
-	if refusal, isError := err.(Error); isError {
-		panic(refusal)
+	if reply, isError := err.(Error); isError {
+		panic(reply)
 	}
 	if err != nil {
 		panic(aborted{err})
 	}
-	e.use(64)
+	e.allocate(64)
 	return fromReply(r)
 }
 
@@ -97,7 +97,7 @@ func fromReply(r any) value {
 	case Status:
 		return &table{fields: map[value]value{"ok": string(r)}}
 	case List:
-		if r == nil { // LPOP with a count returns this if there is no list
+		if r == nil { // a null array, as LPOP with a count returns for a missing key
 			return false
 		}
 		return &table{items: lists.Map(r, fromReply)}
@@ -115,7 +115,7 @@ func (e *evaluator) toReply(v value, depth int) any {
 		if v >= math.MinInt64 && v < -math.MinInt64 {
 			return int64(v)
 		}
-		return int64(math.MinInt64) // as in C
+		return int64(math.MinInt64) // the result of an out-of-range cast in C on x86-64
 	case bool:
 		if v {
 			return int64(1)

@@ -21,7 +21,7 @@ func TestReleaseScriptsAreRecognized(t *testing.T) {
 		`return 0`: false,
 		``:         false,
 	} {
-		if _, err := readScript(script); err != nil {
+		if _, err := parseScript(script); err != nil {
 			t.Fatal(err)
 		}
 		if got := releaseScript.MatchString(script); got != want {

@@ -6,28 +6,32 @@ import (
 	"unicode"
 )
 
-// A command and a script return nil, an int64, a string (of any bytes), a Status, an Error or a List.
+// The reply of a command or a script is nil, an int64, a string of arbitrary bytes, a Status, an
+// Error or a List.
 type (
-	Status string // a word such as OK
-	Error  string // begins with its code in capitals
+	Status string // a simple string, such as OK
+	Error  string // an error reply, which starts with its upper-case code
 	List   []any
 )
 
-// Error implements error, so that commands return an Error as their error.
+// Error implements the error interface, so that commands can return an error reply as their error.
 func (e Error) Error() string { return string(e) }
 
+// Errorf returns an Error with the code ERR.
 func Errorf(format string, args ...any) Error { return Error("ERR " + fmt.Sprintf(format, args...)) }
 
-// Unsupportedf returns an Error for what Redis has and this server lacks. Its code is not ERR: phpredis returns false for ERR, as for
-// a lock that is held, and throws for other codes.
+// Unsupportedf returns an Error with the code UNSUPPORTED, for a Redis feature that this server
+// lacks. The code is not ERR because phpredis returns false for ERR, which looks like a held lock,
+// whereas it throws an exception for other codes.
 func Unsupportedf(format string, args ...any) Error {
 	return Error("UNSUPPORTED " + fmt.Sprintf(format, args...))
 }
 
-// OtherData is what a program is told that keeps more than locks here.
+// OtherData is the advice given to a program that tries to store data other than locks.
 const OtherData = "Holdfast keeps locks, and no other data; leave that in Redis, and use a second client for the locks"
 
-// OneLine returns a client's text for an error message: shortened to a number of bytes, and on one line.
+// OneLine prepares client input for an error message. It truncates text to limit bytes, and
+// replaces control characters and invalid UTF-8.
 func OneLine(text string, limit int) string {
 	if len(text) > limit {
 		text = text[:limit] + "…"

@@ -1,3 +1,9 @@
+// Package redislua runs the Lua scripts that Redis clients send with EVAL. It implements the subset
+// of Lua 5.1 and of the Redis scripting API that lock libraries use, and limits the steps and the
+// memory of each run.
+//
+// A [Cache] parses scripts and stores them by SHA-1, and [Script.Run] evaluates one. The package
+// knows nothing about commands or locks: redis.call invokes a function that the caller provides.
 package redislua
 
 import (
@@ -14,43 +20,47 @@ import (
 )
 
 const (
-	maxScript  = 16 << 10  // bytes in a script
-	maxScripts = 512 << 10 // bytes in the scripts of a generation; once read, they take up to 40 times as much
-	scriptCost = 256       // bytes that count for each script in addition to its text
+	maxScript  = 16 << 10  // bytes in one script
+	maxScripts = 512 << 10 // bytes of source per cache generation; parsed, up to 40 times more
+	scriptCost = 256       // bytes of overhead charged for each cached script
 )
 
-// Script is a parsed script, which can run any number of times.
+// Script is a parsed script. It can be run any number of times, including concurrently.
 type Script struct {
 	SHA      string
-	Releases bool // it releases a lock, and has no other effect
-	Selects  bool // it may change to another database
+	Releases bool // it is the standard compare-and-delete script that releases a lock
+	Selects  bool // it may call SELECT to change the database
 
 	size int
 	body []ast.Stmt
 }
 
-// releaseScript matches the script that releases a lock in the ways in which clients write it. Evaluating it takes longer than releasing
-// the lock. A blank stands for any white space, or none: without white space that Lua needs, the script
-// does not compile.
+// releaseScript matches the common spellings of the compare-and-delete script that releases a lock.
+// It enables a fast path, because evaluating the script takes longer than the release itself. Each
+// space in the expression stands for optional white space. That is safe because a script that omits
+// required white space does not compile.
 var releaseScript = regexp.MustCompile("^" + strings.ReplaceAll(
 	` if redis\.call \( ["'](get|GET)["'] , KEYS \[ 1 \] \) == ARGV \[ 1 \] then `+
 		`return redis\.call \( ["'](del|DEL)["'] , KEYS \[ 1 \] \) (else return 0 end|end return 0) `,
 	" ", `\s*`) + "$")
 
-// Cache has the scripts that clients have sent, by their SHA-1. If a client names a script that is missing, it has to send the
-// text. When the cache is full, it drops the scripts that were not used since it was last full.
+// Cache stores parsed scripts by their SHA-1. A client that names a missing script must send its
+// source again. When the cache fills up, it evicts the scripts that have not been used since it
+// last filled up.
+//
+// The zero value is an empty cache, and it is safe for concurrent use.
 type Cache struct {
-	mu     sync.RWMutex
-	bySHA  map[string]*Script // used since then
-	size   int                // of them
-	before map[string]*Script // used only before
+	mu       sync.RWMutex
+	current  map[string]*Script // scripts used since the last eviction
+	size     int                // total size of the scripts in current
+	previous map[string]*Script // the preceding generation, which is evicted next
 }
 
-// Get returns the script with a SHA-1; nil if it is missing.
+// Get returns the script with the SHA-1 sha, or nil if it is not cached.
 func (c *Cache) Get(sha string) *Script {
 	sha = strings.ToLower(sha)
 	c.mu.RLock()
-	found, old := c.bySHA[sha], c.before[sha]
+	found, old := c.current[sha], c.previous[sha]
 	c.mu.RUnlock()
 	if found == nil && old != nil {
 		c.keep(old)
@@ -62,23 +72,23 @@ func (c *Cache) Get(sha string) *Script {
 func (c *Cache) keep(used *Script) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bySHA[used.SHA] != nil {
+	if c.current[used.SHA] != nil {
 		return
 	}
-	if c.bySHA == nil || c.size+used.size > maxScripts {
-		c.bySHA, c.before, c.size = map[string]*Script{}, c.bySHA, 0
+	if c.current == nil || c.size+used.size > maxScripts {
+		c.current, c.previous, c.size = map[string]*Script{}, c.current, 0
 	}
-	c.bySHA[used.SHA] = used
+	c.current[used.SHA] = used
 	c.size += used.size
 }
 
-// Load returns the script with a text, and keeps it.
+// Load parses text, unless it is already cached, and adds the script to the cache.
 func (c *Cache) Load(text string) (*Script, error) {
 	sha := sha1Hex(text)
 	if known := c.Get(sha); known != nil {
 		return known, nil
 	}
-	body, err := readScript(text)
+	body, err := parseScript(text)
 	if err != nil {
 		return nil, err
 	}
@@ -93,24 +103,26 @@ func (c *Cache) Load(text string) (*Script, error) {
 	return read, nil
 }
 
-// sha1Hex returns the SHA-1 of a text, by which Redis names scripts. The name protects nothing, so strict FIPS mode allows it, too.
+// sha1Hex returns the SHA-1 of text in hexadecimal, by which Redis identifies scripts. The hash is
+// not used for security, so it is exempt from strict FIPS mode.
 func sha1Hex(text string) string {
 	var sum [sha1.Size]byte
 	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(text)) })
 	return hex.EncodeToString(sum[:])
 }
 
+// Flush removes all scripts from the cache.
 func (c *Cache) Flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.bySHA, c.before, c.size = nil, nil, 0
+	c.current, c.previous, c.size = nil, nil, 0
 }
 
-func readScript(text string) ([]ast.Stmt, error) {
+func parseScript(text string) ([]ast.Stmt, error) {
 	if len(text) > maxScript {
 		return nil, Unsupportedf("a script of %d bytes; at most %d are allowed. "+OtherData, len(text), maxScript)
 	}
-	if strings.HasPrefix(text, "#!") { // which names the engine
+	if strings.HasPrefix(text, "#!") { // skip the shebang line, which names the engine
 		_, text, _ = strings.Cut(text, "\n")
 	}
 	body, err := parse.Parse(strings.NewReader(text), "script")
@@ -118,10 +130,10 @@ func readScript(text string) ([]ast.Stmt, error) {
 		return body, nil
 	}
 	if wrong, known := errors.AsType[*parse.Error](err); known {
-		return nil, Errorf("Error compiling script: line %d: %s near '%s'", wrong.Pos.Line, shown(wrong.Message), shown(wrong.Token))
+		return nil, Errorf("Error compiling script: line %d: %s near '%s'", wrong.Pos.Line, excerpt(wrong.Message), excerpt(wrong.Token))
 	}
-	return nil, Errorf("Error compiling script: %s", shown(err.Error()))
+	return nil, Errorf("Error compiling script: %s", excerpt(err.Error()))
 }
 
-// shown returns a part of a script for an error message.
-func shown(text string) string { return OneLine(text, 64) }
+// excerpt shortens a fragment of a script for an error message.
+func excerpt(text string) string { return OneLine(text, 64) }

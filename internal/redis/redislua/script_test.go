@@ -21,7 +21,7 @@ func TestScriptsThatAreKeptHaveALimit(t *testing.T) {
 			t.Fatalf("after %d scripts one is lost that is in use", i)
 		}
 		size := 0
-		for _, generation := range []map[string]*Script{kept.bySHA, kept.before} {
+		for _, generation := range []map[string]*Script{kept.current, kept.previous} {
 			for _, one := range generation {
 				size += one.size
 			}

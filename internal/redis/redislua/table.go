@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// table is a Lua table: items have the keys 1, 2 and so on, fields all others.
+// table is a Lua table. items holds the values for the keys 1, 2 and so on, and fields holds all
+// others.
 type table struct {
 	items  []value
 	fields map[value]value
@@ -19,7 +20,7 @@ func (t *table) get(key value) value {
 	return t.fields[key]
 }
 
-// set sets a field. An item that is nil ends the table for its length.
+// set stores a value under key. Setting the last item to nil shortens the table.
 func (t *table) set(key, to value) {
 	i, isNumber := key.(float64)
 	switch n := len(t.items); {
@@ -38,7 +39,7 @@ func (t *table) set(key, to value) {
 	}
 }
 
-// append adds an item. Fields whose keys follow become items, too.
+// append adds item to t.items, and then moves over any fields whose keys continue the sequence.
 func (t *table) append(item value) {
 	for item != nil {
 		t.items = append(t.items, item)
@@ -50,14 +51,14 @@ func (t *table) append(item value) {
 	}
 }
 
-// trim removes nil from the end of the items.
+// trim removes trailing nils from t.items.
 func (t *table) trim() {
 	for n := len(t.items); n > 0 && t.items[n-1] == nil; n-- {
 		t.items = t.items[:n-1]
 	}
 }
 
-// keys returns the keys of the fields, always in the same order.
+// keys returns the keys of t.fields in a deterministic order.
 func (t *table) keys() []value {
 	return slices.SortedFunc(maps.Keys(t.fields), func(a, b value) int {
 		left, _ := toText(a)

@@ -14,7 +14,7 @@ var tableFunctions = map[string]call{
 	"getn":   func(e *evaluator, args []value) value { return length(e, at(args, 0)) },
 	"setn":   func(e *evaluator, _ []value) value { panic(e.fail("'setn' is obsolete")) },
 	"maxn": func(e *evaluator, args []value) value {
-		t := e.tableIn(args)
+		t := e.tableArg(args)
 		greatest := float64(len(t.items))
 		e.scan(len(t.fields))
 		for key := range t.fields {
@@ -28,7 +28,8 @@ var tableFunctions = map[string]call{
 	"foreachi": forEach(ipairs),
 }
 
-// forEach returns table.foreach(t, f) or table.foreachi(t, f), which call f until it returns a value.
+// forEach returns the implementation of table.foreach(t, f) or table.foreachi(t, f), which call f
+// for each element until it returns a value other than nil.
 func forEach(iterate call) call {
 	return func(e *evaluator, args []value) value {
 		f, isFunction := at(args, 1).(*function)
@@ -40,13 +41,13 @@ func forEach(iterate call) call {
 				return result
 			}
 		}
-		return &unpacked{}
+		return &multiValue{}
 	}
 }
 
-// sortTable is table.sort(t, less).
+// sortTable implements table.sort(t, less).
 func sortTable(e *evaluator, args []value) value {
-	t := e.tableIn(args)
+	t := e.tableArg(args)
 	less, isFunction := at(args, 1).(*function)
 	isLess := func(a, b value) bool {
 		if isFunction {
@@ -64,7 +65,7 @@ func sortTable(e *evaluator, args []value) value {
 		}
 		return 0
 	})
-	return &unpacked{}
+	return &multiValue{}
 }
 
 func length(e *evaluator, v value) value {
@@ -77,25 +78,25 @@ func length(e *evaluator, v value) value {
 	panic(e.fail("attempt to get length of a %s value", typeName(v)))
 }
 
-// unpack is unpack(t, first, last).
+// unpack implements unpack(t, first, last).
 func unpack(e *evaluator, args []value) value {
-	t := e.tableIn(args)
+	t := e.tableArg(args)
 	if len(args) == 1 {
-		return &unpacked{t.items}
+		return &multiValue{t.items}
 	}
 	first, last := e.integerOr(at(args, 1), 1), e.integerOr(at(args, 2), float64(len(t.items)))
 	e.check(last-first < maxSteps, "too many results to unpack")
 	var values []value
-	for i := 0.0; i <= last-first; i++ { // not from first on: from 2^53 on, adding 1 changes nothing
+	for i := 0.0; i <= last-first; i++ { // count from 0, because incrementing a float above 2^53 has no effect
 		values = append(values, t.get(first+i))
 	}
-	e.use(16 * len(values))
-	return &unpacked{values}
+	e.allocate(16 * len(values))
+	return &multiValue{values}
 }
 
-// insert is table.insert(t, position, item); without a position, it adds the item at the end.
+// insert implements table.insert(t, position, item). Without a position, it appends the item.
 func insert(e *evaluator, args []value) value {
-	t := e.tableIn(args)
+	t := e.tableArg(args)
 	end := float64(len(t.items) + 1)
 	switch len(args) {
 	case 2:
@@ -103,7 +104,7 @@ func insert(e *evaluator, args []value) value {
 	case 3:
 		position := e.integer(args[1])
 		if position < 1 {
-			panic(e.lacks("table.insert before the first item"))
+			panic(e.unsupported("table.insert before the first item"))
 		}
 		for i := end; i > position; i-- {
 			e.step()
@@ -116,13 +117,13 @@ func insert(e *evaluator, args []value) value {
 	return nil
 }
 
-// remove is table.remove(t, position); without a position, it removes the last item.
+// remove implements table.remove(t, position). Without a position, it removes the last item.
 func remove(e *evaluator, args []value) value {
-	t := e.tableIn(args)
+	t := e.tableArg(args)
 	end := float64(len(t.items))
 	position := e.integerOr(at(args, 1), end)
 	if !(position >= 1 && position <= end) {
-		return &unpacked{}
+		return &multiValue{}
 	}
 	removed := t.get(position)
 	for i := position; i < end; i++ {
@@ -133,9 +134,9 @@ func remove(e *evaluator, args []value) value {
 	return removed
 }
 
-// concat is table.concat(t, separator, first, last).
+// concat implements table.concat(t, separator, first, last).
 func concat(e *evaluator, args []value) value {
-	t := e.tableIn(args)
+	t := e.tableArg(args)
 	separator, _ := toText(at(args, 1))
 	first, last := e.integerOr(at(args, 2), 1), e.integerOr(at(args, 3), float64(len(t.items)))
 	var texts []string
@@ -149,6 +150,6 @@ func concat(e *evaluator, args []value) value {
 		size += len(text) + len(separator)
 		e.checkLength(size)
 	}
-	e.use(size)
+	e.allocate(size)
 	return strings.Join(texts, separator)
 }

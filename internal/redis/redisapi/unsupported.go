@@ -7,8 +7,9 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// dataCommands are commands of Redis about data that this server lacks, up to [redislua.Version]. Clients find out with "ERR unknown
-// command" whether a server has newer ones.
+// dataCommands lists the data commands of Redis [redislua.Version] that this server does not
+// implement. Newer commands are omitted on purpose, because clients probe for them and expect "ERR
+// unknown command".
 const dataCommands = `
 	APPEND BITCOUNT BITFIELD BITFIELD_RO BITOP BITPOS BLMOVE BLMPOP BZMPOP BZPOPMAX BZPOPMIN COPY DUMP EXPIRETIME GEOADD GEODIST GEOHASH
 	GEOPOS GEORADIUS GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO GEORADIUS_RO GEOSEARCH GEOSEARCHSTORE GETBIT HINCRBYFLOAT HRANDFIELD HSCAN
@@ -20,8 +21,8 @@ const dataCommands = `
 
 const clusterCommands = "CLUSTER READONLY READWRITE ASKING"
 
-// insteadOf says what to do in place of other commands.
-var insteadOf = map[string]string{
+// alternatives maps unsupported commands to advice on what to use instead.
+var alternatives = map[string]string{
 	"ACL":          "the file of --auth-file has the rights of clients",
 	"BGSAVE":       "holdfast backup copies the locks of a server with a disk",
 	"DBSIZE":       "KEYS lists the locks",
@@ -41,20 +42,21 @@ var insteadOf = map[string]string{
 	"SUNSUBSCRIBE": "channels have no shards here; use UNSUBSCRIBE",
 }
 
-// unknownCommand returns the refusal of an unknown command, in the words that clients look for, with what to do instead.
-func unknownCommand(name string, args []string) failure {
+// unknownCommand returns the error reply for an unsupported command. The reply starts with the
+// wording that client libraries check for, and then suggests an alternative.
+func unknownCommand(name string, args []string) errorReply {
 	switch {
 	case slices.Contains(strings.Fields(clusterCommands), name):
-		return failf("This instance has cluster support disabled: configure the client for a single server")
+		return errorf("This instance has cluster support disabled: configure the client for a single server")
 	case slices.Contains(strings.Fields(dataCommands), name):
 		return redislua.Unsupportedf("unknown command '%s': "+redislua.OtherData, name)
-	case insteadOf[name] != "":
-		return failf("unknown command '%s': %s", name, insteadOf[name])
+	case alternatives[name] != "":
+		return errorf("unknown command '%s': %s", name, alternatives[name])
 	}
 	var with strings.Builder
 	for _, arg := range args[:min(len(args), 3)] {
-		with.WriteString("'" + shown(arg) + "' ")
+		with.WriteString("'" + excerpt(arg) + "' ")
 	}
-	return failf("unknown command '%s', with args beginning with: %s(Holdfast has the commands that locks need; "+
-		"send others to Redis, with a second client)", shown(name), with.String())
+	return errorf("unknown command '%s', with args beginning with: %s(Holdfast has the commands that locks need; "+
+		"send others to Redis, with a second client)", excerpt(name), with.String())
 }

@@ -19,7 +19,7 @@ func TestEveryCommandOfRedisIsKnownOrRefusedWithAdvice(t *testing.T) {
 	}
 	for _, name := range names {
 		_, known := commands[name]
-		if _, own := handlers[name]; strings.Contains(name, "|") || known || own || isScript(name) || insteadOf[name] != "" || slices.Contains(forServers, name) {
+		if _, own := handlers[name]; strings.Contains(name, "|") || known || own || isScript(name) || alternatives[name] != "" || slices.Contains(forServers, name) {
 			continue
 		}
 		if got := ours.do(name + " a b"); !strings.HasPrefix(got, "-UNSUPPORTED ") || !strings.HasSuffix(got, advice) {

@@ -13,8 +13,9 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// client is CLIENT, with which clients describe themselves when they connect. TRACKING is
-// refused: after an OK, a client waits for messages that never come.
+// client implements CLIENT, which libraries use to identify themselves when they connect. TRACKING
+// is rejected, because a client that received OK would rely on invalidation messages that are never
+// sent.
 func client(s *session, _ *job, args []string) reply {
 	switch word := strings.ToUpper(args[0]); {
 	case word == "SETNAME" && len(args) == 2:
@@ -38,16 +39,16 @@ func client(s *session, _ *job, args []string) reply {
 	case word == "TRACKING" && len(args) == 2 && strings.EqualFold(args[1], "OFF"):
 		return ok
 	case word == "TRACKING":
-		return failf("unknown subcommand 'TRACKING' of CLIENT: turn off client-side caching")
+		return errorf("unknown subcommand 'TRACKING' of CLIENT: turn off client-side caching")
 	case word == "REPLY" && len(args) == 2:
-		return s.answers.set(args[1])
+		return s.replyMode.set(args[1])
 	case word == "REPLY":
-		return wrongNumber("client|reply")
+		return wrongArity("client|reply")
 	}
-	return failf("unknown subcommand '%s' of CLIENT", shown(args[0]))
+	return errorf("unknown subcommand '%s' of CLIENT", excerpt(args[0]))
 }
 
-// describe returns the answer to CLIENT INFO.
+// describe returns the reply to CLIENT INFO.
 func (s *session) describe() string {
 	user, local := "default", ""
 	if s.caller != nil {
@@ -60,7 +61,7 @@ func (s *session) describe() string {
 		s.id, s.remote, local, s.name, int(time.Since(s.began).Seconds()), s.database, user, s.protocol)
 }
 
-// role is ROLE, which agrees with INFO.
+// role implements ROLE, consistently with INFO.
 func role(s *session, _ *job, _ []string) reply {
 	if s.server.outage() > 0 {
 		return list{"slave", "", int64(0), "connect", int64(-1)}
@@ -68,24 +69,25 @@ func role(s *session, _ *job, _ []string) reply {
 	return list{"master", int64(0), list{}}
 }
 
-// parameters are what clients ask for with CONFIG GET. Each name is followed by its value.
+// parameters lists the settings that clients query with CONFIG GET, as alternating names and
+// values.
 var parameters = []string{
 	"databases", strconv.Itoa(databases), "maxmemory", "0", "maxmemory-policy", "noeviction", "notify-keyspace-events", "g$xKE", "replica-read-only", "no", "timeout", "0",
 }
 
-// config is CONFIG GET pattern [pattern ...].
+// config implements CONFIG GET pattern [pattern ...].
 func config(_ *session, _ *job, args []string) reply {
 	switch {
 	case strings.EqualFold(args[0], "SET") && len(args) == 3 && strings.EqualFold(args[1], "notify-keyspace-events"):
-		return ok // clients get what they subscribe to
+		return ok // keyspace notifications are always enabled
 	case strings.EqualFold(args[0], "SET"):
-		return failf("unknown subcommand 'SET' of CONFIG: the settings are flags of holdfast serve")
+		return errorf("unknown subcommand 'SET' of CONFIG: the settings are flags of holdfast serve")
 	case !strings.EqualFold(args[0], "GET"):
-		return failf("unknown subcommand '%s' of CONFIG", shown(args[0]))
+		return errorf("unknown subcommand '%s' of CONFIG", excerpt(args[0]))
 	case len(args) == 1:
-		return wrongNumber("config|get")
+		return wrongArity("config|get")
 	}
-	found := dict{}
+	found := mapReply{}
 	for i := 0; i < len(parameters); i += 2 {
 		if slices.ContainsFunc(args[1:], func(pattern string) bool { return matches(strings.ToLower(pattern), parameters[i]) }) {
 			found = append(found, parameters[i], parameters[i+1])
@@ -94,22 +96,24 @@ func config(_ *session, _ *job, args []string) reply {
 	return found
 }
 
-// setName returns a failure if the name cannot stand in a uid.
+// setName sets the client name. It returns an error reply if name cannot be used in a UID, and nil
+// otherwise.
 func (s *session) setName(name string) reply {
 	if !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == ' ' || unicode.IsControl(r) }) {
-		return failf("Client names cannot contain spaces, newlines or special characters.")
+		return errorf("Client names cannot contain spaces, newlines or special characters.")
 	}
 	s.identify(s.caller, name)
 	return nil
 }
 
-const maxName = 64 // bytes of the name of a client in uids and logs
+const maxName = 64 // bytes of a client name that appear in UIDs and logs
 
 func (s *session) shortName() string {
 	return strings.ToValidUTF8(s.name[:min(len(s.name), maxName)], "")
 }
 
-// info is INFO. During an outage, the server describes itself as a replica that has lost its master.
+// info implements INFO. During an outage, the server describes itself as a replica that has lost
+// its master.
 func info(s *session, _ *job, _ []string) reply {
 	replication := "role:master\r\nconnected_slaves:0\r\n"
 	if lasts := s.server.outage(); lasts > 0 {

@@ -10,27 +10,28 @@ import (
 	"holdfast/internal/platform/hangup"
 )
 
-// pushChannel is the beginning of the channels on which servers tell of new elements in a list.
+// pushChannel is the prefix of the internal channels on which servers announce that a list has new
+// elements.
 const pushChannel = "\x00push:"
 
-// lookAgain is how long a client that waits for an element may wait in vain: a message may be lost.
-const lookAgain = time.Second
+// pollInterval is how often a blocked client checks its lists, in case a notification was lost.
+const pollInterval = time.Second
 
-// wakeUp tells a client that waits that there may be an element for it.
+// wakeUp signals a blocked client that an element may be available.
 type wakeUp chan struct{}
 
-// popWaiting returns the handler of a command that waits for an element of a list, but not in a transaction. The last argument is a
-// time in seconds, and the others are keys. pop tries once to take an element from one of the keys in from, and returns nil or noList if
-// there is none.
-func popWaiting(from keys, pop func(v *view, keys []string) (reply, error)) func(*session, *job, []string) reply {
+// blockingPop returns the handler for a command such as BLPOP, whose arguments are keys followed by
+// a timeout in seconds. Within MULTI, the command does not block. from selects the keys to wait on.
+// pop makes one attempt to take an element, and returns nil or nilArray if there is none.
+func blockingPop(from keySpec, pop func(tx *txn, keys []string) (reply, error)) func(*session, *job, []string) reply {
 	return func(s *session, j *job, args []string) reply {
 		keys := args[:len(args)-1]
 		seconds, err := readTimeout(args[len(args)-1])
-		one := step{keys: s.names(keys), effect: changes, run: func(v *view) (reply, error) {
+		one := step{keys: s.names(keys), effect: changes, run: func(tx *txn) (reply, error) {
 			if err != nil {
 				return nil, err
 			}
-			return pop(v, keys)
+			return pop(tx, keys)
 		}}
 		if s.queued != nil {
 			s.queued.steps = append(s.queued.steps, one)
@@ -45,27 +46,27 @@ func popWaiting(from keys, pop func(v *view, keys []string) (reply, error)) func
 			if seconds > 0 {
 				over = time.After(time.Duration(min(seconds, holdfast.MaxWait.Seconds()) * float64(time.Second)))
 			}
-			answer, _ := try()
-			for outcomeOf(answer) == outcomeNone {
+			result, _ := try()
+			for outcomeOf(result) == outcomeNone {
 				select {
 				case <-woken:
 					if hangup.Ended(s.input.conn) {
-						return noList, holdfast.UnlockRequest{} // the element is for the next client
+						return nilArray, holdfast.UnlockRequest{} // leave the element for the next client
 					}
-					answer, _ = try()
-				case <-time.After(lookAgain):
+					result, _ = try()
+				case <-time.After(pollInterval):
 					if s.server.broker.isNext(woken, lists) {
-						answer, _ = try()
+						result, _ = try()
 					}
 				case <-over:
-					return noList, holdfast.UnlockRequest{}
+					return nilArray, holdfast.UnlockRequest{}
 				case <-s.lockCtx.Done():
-					return noList, holdfast.UnlockRequest{}
+					return nilArray, holdfast.UnlockRequest{}
 				case <-s.server.stopped.Done():
-					return failure("UNBLOCKED the server is shutting down"), holdfast.UnlockRequest{}
+					return errorReply("UNBLOCKED the server is shutting down"), holdfast.UnlockRequest{}
 				}
 			}
-			return answer, holdfast.UnlockRequest{}
+			return result, holdfast.UnlockRequest{}
 		}
 		return nil
 	}
@@ -75,28 +76,29 @@ func readTimeout(text string) (seconds float64, err error) {
 	seconds, err = strconv.ParseFloat(text, 64)
 	switch {
 	case err != nil || math.IsNaN(seconds):
-		return 0, failf("timeout is not a float or out of range")
+		return 0, errorf("timeout is not a float or out of range")
 	case seconds < 0:
-		return 0, failf("timeout is negative")
+		return 0, errorf("timeout is negative")
 	}
 	return seconds, nil
 }
 
-// popFirst returns a command that pops an element of the first list that has any. It returns the key and the element.
-func popFirst(left bool) func(*view, []string) (reply, error) {
+// popFirst returns a function that pops an element from the first non-empty list among its keys,
+// and replies with that key and the element.
+func popFirst(left bool) func(*txn, []string) (reply, error) {
 	pop := popElements(left)
-	return func(v *view, keys []string) (reply, error) {
+	return func(tx *txn, keys []string) (reply, error) {
 		for i, key := range keys {
-			if element, err := pop(v, keys[i:i+1]); element != nil || err != nil {
+			if element, err := pop(tx, keys[i:i+1]); element != nil || err != nil {
 				return list{key, element}, err
 			}
 		}
-		return noList, nil
+		return nilArray, nil
 	}
 }
 
-// queueFor adds a client to the queues for elements of some lists, until the returned function is called. As in Redis, the client that has
-// waited longest gets the next element. Each server has its own queues.
+// queueFor queues client for elements of lists until leave is called. As in Redis, the client that
+// has waited longest gets the next element. Each server keeps its own queues.
 func (b *broker) queueFor(lists []string, client wakeUp) (leave func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -119,17 +121,18 @@ func (b *broker) queueFor(lists []string, client wakeUp) (leave func()) {
 	}
 }
 
-// wakeNext wakes the client that has waited longest for an element of a list. The caller has locked the broker.
+// wakeNext wakes the client that has waited longest for an element of list. The caller must hold
+// b.mu.
 func (b *broker) wakeNext(list string) {
 	if queue := b.waiting[list]; len(queue) > 0 {
 		select {
 		case queue[0] <- struct{}{}:
-		default: // it is awake
+		default: // a wake-up is already pending
 		}
 	}
 }
 
-// isNext reports whether a client is the first that waits for one of the lists.
+// isNext reports whether client is first in the queue of any of lists.
 func (b *broker) isNext(client wakeUp, lists []string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -34,8 +34,8 @@ func TestSeveralKeysAreReadAtOneMoment(t *testing.T) {
 						return
 					default:
 						mover.send([]string{"EVAL", `redis.call("del", KEYS[1]) return redis.call("set", KEYS[2], 1, "NX", "PX", 60000)`, "2", from, to})
-						if answer := mover.receive(); answer != "+OK" {
-							t.Errorf("the lock was not moved: %s", answer)
+						if result := mover.receive(); result != "+OK" {
+							t.Errorf("the lock was not moved: %s", result)
 							return
 						}
 					}
@@ -57,8 +57,8 @@ func TestSeveralKeysAreReadAtOneMoment(t *testing.T) {
 				for range 3 {
 					reader.receive()
 				}
-				if answer := reader.receive(); answer != "[0 1]" && answer != "[1 0]" {
-					t.Errorf("transaction: got %s", answer)
+				if result := reader.receive(); result != "[0 1]" && result != "[1 0]" {
+					t.Errorf("transaction: got %s", result)
 				}
 			}
 			close(stop)

@@ -248,7 +248,7 @@ func TestUnreadAnswersAreLimited(t *testing.T) {
 			o.drain()
 			done <- o.failure
 		}()
-		eventually(t, "nothing is queued", func() bool { o.release(); return o.queueing.Load() })
+		eventually(t, "nothing is queued", func() bool { o.unblock(); return o.queueing.Load() })
 		last := int64(-1)
 		eventually(t, "the answers do not fill the room, or there is no limit", func() bool {
 			now := written.Load()

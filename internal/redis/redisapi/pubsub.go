@@ -10,37 +10,40 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Clients that wait for a lock subscribe to a channel, on which its owner publishes the release. Messages pass between all
-// servers of the service. They are not stored, as in Redis: a client must also ask for the lock from time to time.
+// This file implements pub/sub. In many lock libraries, waiters subscribe to a channel on which the
+// owner announces the release. Messages are forwarded to all servers of the service. As in Redis,
+// they are not stored, so a waiter must also poll the lock.
 
 const (
-	maxOutgoing = 4096                  // messages that wait for being sent to the other servers
-	maxBundle   = 64 << 10              // bytes of channels and texts that are sent at once
-	bundleTime  = 30 * time.Millisecond // how long the next bundle waits for a server that does not answer
+	maxOutgoing   = 4096                  // messages queued for other servers
+	maxBundle     = 64 << 10              // bytes of channel names and payloads per announcement
+	bundleTimeout = 30 * time.Millisecond // how long an unresponsive server can delay the next bundle
 )
 
 type message struct {
 	channel, text string
-	lock          string // whose event this is; empty for other messages, which anybody may receive who has subscribed to the channel
+	// lock is the lock that a keyspace notification is about. It is empty for other messages, which
+	// every subscriber of the channel may receive.
+	lock string
 }
 
-// broker passes messages from publishers to subscribers.
+// broker routes messages from publishers to subscribers.
 type broker struct {
-	service  storeapi.Store // carries messages to the others
-	others   bool           // there may be other servers
+	service  storeapi.Store // carries messages to the other servers
+	others   bool           // whether there can be other servers
 	keyspace keyspace
 
 	mu       sync.Mutex
 	channels map[string]map[*subscriber]bool
-	patterns map[string]map[*subscriber]bool // by the pattern
-	waiting  map[string][]wakeUp             // by list: the clients that wait for an element; see queueFor
+	patterns map[string]map[*subscriber]bool // subscribers by pattern
+	waiting  map[string][]wakeUp             // blocked clients by list name; see queueFor
 	outgoing []message
-	sending  bool // the goroutine runs that sends outgoing
+	sending  bool // whether the send goroutine is running
 }
 
-func newBroker(service storeapi.Store, endlessTTL time.Duration) *broker {
+func newBroker(service storeapi.Store, implicitTTL time.Duration) *broker {
 	b := &broker{service: service, channels: map[string]map[*subscriber]bool{}, patterns: map[string]map[*subscriber]bool{}, waiting: map[string][]wakeUp{}}
-	b.keyspace = keyspace{service: service, broker: b, endlessTTL: endlessTTL}
+	b.keyspace = keyspace{service: service, broker: b, implicitTTL: implicitTTL}
 	b.others = service.OnAnnouncement(b.receiveBundle)
 	return b
 }
@@ -51,7 +54,8 @@ type subscription struct {
 	pattern bool
 }
 
-// table returns the subscribers by channel or by pattern. The caller has locked the broker.
+// table returns the map of pattern subscribers if pattern is set, and of channel subscribers
+// otherwise. The caller must hold b.mu.
 func (b *broker) table(pattern bool) map[string]map[*subscriber]bool {
 	if pattern {
 		return b.patterns
@@ -92,7 +96,7 @@ func (b *broker) publish(messages []message) {
 	}
 }
 
-// deliver passes a message to the subscribers of this server.
+// deliver passes m to the subscribers at this server.
 func (b *broker) deliver(m message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -103,8 +107,8 @@ func (b *broker) deliver(m message) {
 	b.eachSubscriber(m.channel, func(r *subscriber, pattern string) { r.receive(m, pattern) })
 }
 
-// eachSubscriber calls do for each subscription to a channel. pattern is empty for one to the channel itself. The caller has locked the
-// broker.
+// eachSubscriber calls do for each subscription that matches channel. pattern is empty for a
+// subscription to the channel itself. The caller must hold b.mu.
 func (b *broker) eachSubscriber(channel string, do func(r *subscriber, pattern string)) {
 	for r := range b.channels[channel] {
 		do(r, "")
@@ -125,11 +129,13 @@ func (b *broker) subscribers(channel string) (n int) {
 	return n
 }
 
-// send sends the outgoing messages to the other servers until there are none.
+// send forwards the queued messages to the other servers, and returns when the queue is empty.
 func (b *broker) send() {
 	for {
 		b.mu.Lock()
-		var bundle [][2][]byte // channel and text; other messages between servers are objects
+		// A bundle is a JSON array of [channel, text] pairs, which distinguishes it from other
+		// announcements: those are JSON objects.
+		var bundle [][2][]byte
 		size := 0
 		for len(b.outgoing) > 0 && size < maxBundle {
 			m := b.outgoing[0]
@@ -145,15 +151,16 @@ func (b *broker) send() {
 		b.mu.Unlock()
 		text, err := json.Marshal(bundle)
 		if err != nil {
-			panic(err) // the type can always be marshalled
+			panic(err) // byte slices always marshal
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), bundleTime)
+		ctx, cancel := context.WithTimeout(context.Background(), bundleTimeout)
 		b.service.Announce(ctx, text)
 		cancel()
 	}
 }
 
-// receiveBundle delivers the messages of another server.
+// receiveBundle delivers the messages in an announcement from another server. It ignores other
+// kinds of announcement.
 func (b *broker) receiveBundle(_ context.Context, text []byte) bool {
 	var bundle [][2][]byte
 	if json.Unmarshal(text, &bundle) != nil {

@@ -1,0 +1,144 @@
+package redisapi
+
+import (
+	"errors"
+	"slices"
+
+	"holdfast"
+)
+
+// multiState holds the commands queued between MULTI and EXEC.
+type multiState struct {
+	steps   []step
+	aborted bool // a command was invalid, so EXEC must fail
+}
+
+// failTransaction makes the pending EXEC, if any, fail because a command was invalid.
+func (s *session) failTransaction() {
+	if s.queued != nil {
+		s.queued.aborted = true
+	}
+}
+
+// sameAs reports whether e and before found the lock in the same state.
+func (e *entry) sameAs(before *entry) bool {
+	return e.uid == before.uid && e.version == before.version && e.before == before.before
+}
+
+// hasRead reports whether before is not empty and tx has read each of its locks in the same state.
+func (tx *txn) hasRead(before []*entry) bool {
+	return len(before) > 0 && !slices.ContainsFunc(before, func(one *entry) bool {
+		e := tx.cached(one.key)
+		return e == nil || !e.sameAs(one)
+	})
+}
+
+// watch implements WATCH. It records the state of keys, and EXEC does nothing if that state has
+// changed.
+func watch(s *session, j *job, keys []string) reply {
+	if s.queued != nil {
+		return errorf("WATCH inside MULTI is not allowed")
+	}
+	j.barrier, j.keys = true, s.names(keys)
+	j.run = s.withRetries(j, step{keys: j.keys, effect: reads, run: func(tx *txn) (reply, error) {
+		if s.watched == nil {
+			s.watched = map[string]*entry{}
+		}
+		for _, key := range keys {
+			e, err := tx.load(key)
+			if err != nil {
+				return nil, err
+			}
+			if _, already := s.watched[e.key]; !already {
+				s.watched[e.key] = e
+			}
+		}
+		return ok, nil
+	}})
+	return nil
+}
+
+func unwatch(s *session, _ *job, _ []string) reply {
+	s.watched = nil
+	return ok
+}
+
+func multi(s *session, _ *job, _ []string) reply {
+	if s.queued != nil {
+		return errorf("MULTI calls can not be nested")
+	}
+	s.queued = &multiState{}
+	return ok
+}
+
+func discard(s *session, _ *job, _ []string) reply {
+	if s.queued == nil {
+		return errorf("DISCARD without MULTI")
+	}
+	s.queued, s.watched = nil, nil
+	return ok
+}
+
+func execute(s *session, j *job, _ []string) reply {
+	t, watched := s.queued, s.watched
+	if t == nil {
+		return errorf("EXEC without MULTI")
+	}
+	s.queued, s.watched = nil, nil
+	if t.aborted {
+		return errorReply("EXECABORT Transaction discarded because of previous errors.")
+	}
+	j.barrier = true
+	for _, one := range t.steps {
+		j.keys = append(j.keys, one.keys...)
+	}
+	for key := range watched {
+		if !slices.Contains(j.keys, key) {
+			j.keys = append(j.keys, key)
+		}
+	}
+	database, mode := s.database, s.replyMode
+	run := s.withRetries(j, step{keys: j.keys, effect: changes, run: func(tx *txn) (reply, error) {
+		for key, before := range watched {
+			e, err := tx.loadName(key)
+			switch {
+			case err != nil:
+				return nil, err
+			case !e.sameAs(before):
+				return nilArray, nil
+			}
+			e.compared = true
+		}
+		results := list{}
+		s.database, s.replyMode = database, mode // undo the effects of an earlier attempt
+		for _, one := range t.steps {
+			result, err := one.run(tx)
+			tx.database = s.database // SELECT applies to later commands, and persists after EXEC
+			if err != nil {
+				rejection, rejected := errors.AsType[errorReply](err)
+				if !rejected {
+					return nil, err // a service error fails the whole transaction
+				}
+				result = rejection
+			}
+			if result != noReply && !s.replyMode.silent() {
+				results = append(results, result)
+			}
+		}
+		return results, nil
+	}})
+	j.run = func() (reply, holdfast.UnlockRequest) {
+		result, granted := run()
+		if _, failed := result.(errorReply); failed {
+			s.database, s.replyMode = database, mode
+		}
+		s.replyMode.next()
+		if all, done := result.(list); done && mode.silent() {
+			// If the transaction contains CLIENT REPLY ON, send the replies from that point on.
+			j.silent = len(all) == 0
+			result = multiReply(all)
+		}
+		return result, granted
+	}
+	return nil
+}

@@ -1,0 +1,412 @@
+package redisapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"holdfast"
+	"holdfast/internal/access/auth"
+	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/platform/lists"
+	"holdfast/internal/redis/redislua"
+)
+
+// access is the identity on whose behalf commands run. It is immutable: the session creates a new
+// one when the caller or the client name changes.
+type access struct {
+	server *Server
+	caller *auth.Caller // nil until the client has authenticated
+	client string       // used in UIDs: the name from CLIENT SETNAME, or else the address
+
+	// lockCtx is the context for requests that acquire a lock, and is canceled when the client
+	// disconnects. All other requests use ctx, so they complete even then.
+	ctx, lockCtx context.Context
+}
+
+func (a *access) newUID() string {
+	return a.uidPrefix() + a.client + "/" + a.server.process + strconv.FormatUint(a.server.uids.Add(1), 36)
+}
+
+func (a *access) uidPrefix() string {
+	if a.caller == nil {
+		return uidMark
+	}
+	return a.caller.UID() + uidMark // the prefix can change when the auth file is reloaded
+}
+
+// mayRead returns an error if the client is permitted neither to lock nor to list key.
+func (a *access) mayRead(key string) error { return mayUse(a.caller, auth.Lock|auth.List, key) }
+
+// mayUse is like caller.Key, but allows everything if caller is nil, as it is without an auth file.
+func mayUse(caller *auth.Caller, verbs auth.Verbs, key string) error {
+	if caller == nil {
+		return nil
+	}
+	return caller.AuthorizeKey(verbs, key)
+}
+
+func (a *access) read(key string) (holdfast.Lock, error) {
+	if err := a.mayRead(key); err != nil {
+		return holdfast.Lock{}, err
+	}
+	return a.server.trusted.Get(a.ctx, key)
+}
+
+// txn is an optimistic transaction in which one command, script or MULTI block runs. It caches the
+// locks that are read and buffers all changes, which commit then applies atomically.
+type txn struct {
+	*access
+	database int
+	entries  []*entry          // in order of first access
+	byKey    map[string]*entry // index of entries; nil while there are few
+
+	// blind is set if the txn consists of a single command. Such a command can acquire a key
+	// without reading it first, because the service checks that the key is free.
+	blind bool
+
+	attempt
+	separateReads int // number of keys that were read individually, outside the snapshot
+
+	readOnly bool // set while a read-only script runs
+
+	granted holdfast.UnlockRequest // the request that would release the acquired locks
+
+	messages []message // published after the commit
+}
+
+// attempt is the state that carries over when a txn is retried.
+type attempt struct {
+	snapshot map[string]holdfast.Lock // the states of several keys, read atomically
+
+	// token is the new value for counters that serve as fencing tokens, or zero if there are none.
+	token uint64
+
+	// floorKey is the key of a counter whose token is higher than any version so far. If it is set,
+	// the commit raises the version counter to the token.
+	floorKey string
+
+	plain []*entry // the entries of an attempt in which the token prevented acquiring a lock
+
+	// rejected contains the keys that could not be acquired. The value is true if the key is
+	// reserved for a waiter, in which case it may appear to be free.
+	rejected map[string]bool
+}
+
+// entry is the state of one key within a txn.
+type entry struct {
+	key string // the lock name
+
+	// The state of the lock when it was read.
+	held    bool
+	uid     string
+	version uint64
+	note    string
+	before  string        // the value, decoded from note
+	left    time.Duration // remaining TTL
+	age     time.Duration // time since the grant; see clock.go
+
+	// The state of the key as later commands in the txn see it.
+	exists      bool
+	value       string
+	exp         time.Duration // the new TTL; zero if unchanged
+	noTTL       bool          // the key was set without a TTL
+	compared    bool          // the txn has read or deleted the value, and so may overwrite it
+	counted     bool          // the key was used as a counter
+	incremented bool          // the counter was incremented with INCR
+	claimed     bool          // the key is created only if it does not exist, as with NX
+	written     bool          // a hash field was set, possibly to its existing value
+}
+
+// ttl returns the remaining TTL of the key.
+func (e *entry) ttl() time.Duration { return cmp.Or(e.exp, e.left) }
+
+// load returns the entry for a Redis key in the current database. The first call for a key reads
+// the lock from the store.
+func (tx *txn) load(key string) (*entry, error) { return tx.loadName(lockKey(tx.database, key)) }
+
+// loadName is like load, but takes a lock name; see lockKey.
+func (tx *txn) loadName(key string) (*entry, error) {
+	if e := tx.cached(key); e != nil {
+		return e, nil
+	}
+	lock, known := tx.snapshot[key]
+	if !known {
+		var err error
+		if lock, err = tx.read(key); err != nil {
+			return nil, err
+		}
+		tx.separateReads++
+	}
+	e := tx.add(key)
+	switch {
+	case len(lock.Holders) > 0:
+		h := &lock.Holders[0]
+		e.held, e.uid, e.version, e.note, e.before = true, h.UID, h.Version, h.Note, valueIn(h)
+		e.left, e.age = max(h.Exp, time.Millisecond), h.Held
+	case tx.rejected[key]:
+		e.held, e.left, e.before = true, time.Millisecond, valueOfHTTPLock("")
+	}
+	e.exists, e.value = e.held, e.before
+	e.noTTL = !e.held || tx.hasNoTTL(e)
+	return e, nil
+}
+
+// prefetch reads a snapshot of keys, which the txn is about to access.
+func (tx *txn) prefetch(keys []string) error {
+	if len(keys) < 2 || len(keys) > holdfast.MaxKeys || tx.entries != nil || tx.snapshot != nil {
+		return nil // isTorn detects inconsistent reads in this case
+	}
+	return tx.readSnapshot(keys)
+}
+
+// readSnapshot reads the states of keys atomically into tx.snapshot.
+func (tx *txn) readSnapshot(keys []string) error {
+	for _, key := range keys {
+		if err := tx.mayRead(key); err != nil {
+			return err
+		}
+	}
+	locks, err := tx.server.trusted.GetMulti(tx.ctx, keys)
+	if err != nil {
+		return err
+	}
+	tx.snapshot = make(map[string]holdfast.Lock, len(keys))
+	for i, key := range keys {
+		tx.snapshot[key] = locks[i]
+	}
+	return nil
+}
+
+// isTorn reports whether the result of tx, which ended with err, may be based on an inconsistent
+// view: its keys were read at different times, and no commit will validate them, because tx either
+// changes nothing or has failed with an error reply.
+func (tx *txn) isTorn(err error) bool {
+	if tx.separateReads == 0 || len(tx.entries) < 2 || len(tx.entries) > holdfast.MaxKeys {
+		return false
+	}
+	if err != nil {
+		_, rejected := errors.AsType[errorReply](err)
+		return rejected
+	}
+	return !slices.ContainsFunc(tx.entries, func(e *entry) bool { return e.change() != unchanged })
+}
+
+// manyEntries is the number of entries at which a txn builds byKey.
+const manyEntries = 16
+
+// cached returns the entry for the lock name key, or nil if tx has not accessed it.
+func (tx *txn) cached(key string) *entry {
+	if tx.byKey != nil {
+		return tx.byKey[key]
+	}
+	for _, e := range tx.entries {
+		if e.key == key {
+			return e
+		}
+	}
+	return nil
+}
+
+func (tx *txn) add(key string) *entry {
+	e := &entry{key: key}
+	tx.entries = append(tx.entries, e)
+	switch {
+	case tx.byKey != nil:
+		tx.byKey[key] = e
+	case len(tx.entries) == manyEntries:
+		tx.byKey = make(map[string]*entry, 2*manyEntries)
+		for _, e := range tx.entries {
+			tx.byKey[e.key] = e
+		}
+	}
+	return e
+}
+
+// loadIfFree returns the entry for key if the key can be acquired, and nil otherwise.
+func (tx *txn) loadIfFree(key string) (*entry, error) {
+	if !tx.blind {
+		e, err := tx.load(key)
+		if err != nil || e.exists {
+			return nil, err
+		}
+		e.claimed = true
+		return e, nil
+	}
+	name := lockKey(tx.database, key)
+	if _, rejected := tx.rejected[name]; rejected {
+		return nil, nil
+	}
+	return tx.add(name), nil
+}
+
+// set gives e a value and the TTL exp. An exp of zero means no TTL; see expiry.go.
+func (tx *txn) set(e *entry, value string, exp time.Duration) error {
+	noTTL := exp == 0 || exp >= infiniteTTL
+	if noTTL {
+		exp = tx.defaultTTL()
+	}
+	if exp > holdfast.MaxExp {
+		return redislua.Unsupportedf("invalid expire time: Holdfast keeps a lock for at most %v; extend it while you need it", holdfast.MaxExp)
+	}
+	if err := e.checkWritable(); err != nil {
+		return err
+	}
+	e.exists, e.value, e.exp, e.noTTL = true, value, exp, noTTL
+	return nil
+}
+
+func (e *entry) remove() error {
+	if err := e.checkWritable(); err != nil {
+		return err
+	}
+	e.exists, e.value, e.exp, e.noTTL, e.compared = false, "", 0, true, true
+	return nil
+}
+
+// checkWritable returns an error if e is locked over HTTP or reserved for a waiter, because Redis
+// clients must not change such a key.
+func (e *entry) checkWritable() error {
+	switch {
+	case !e.held || takenByRedisClient(e.uid):
+		return nil
+	case e.uid == "":
+		return errorf("the key %q is promised to a request in the queue", excerpt(e.key))
+	}
+	return errorf("the key %q is locked over HTTP, by %q: a client of Redis cannot change that", excerpt(e.key), excerpt(e.uid))
+}
+
+// These errors make withRetries run the txn again.
+var (
+	errChanged = errors.New("a lock has changed") // a conflict with another client
+	errAgain   = errors.New("more is known now")  // the next attempt has more information; see [attempt]
+)
+
+// finish commits tx and publishes its messages, unless err, the result of its commands, is non-nil.
+// It returns errChanged or errAgain if the commands must be run again.
+func (tx *txn) finish(err error, ticket *ticket) error {
+	if tx.isTorn(err) {
+		return cmp.Or(tx.readSnapshot(lists.Map(tx.entries, func(e *entry) string { return e.key })), errAgain)
+	}
+	tx.snapshot = nil
+	if err != nil {
+		return err
+	}
+	if ttl, relies := tx.reliesOnLock(ticket.values); relies && ticket.yield(tx.ctx, ttl) {
+		return errAgain
+	}
+	switch increments := tx.incrementsToken(); {
+	case !increments && tx.token != 0 && tx.incrementsCounter():
+		tx.token, tx.floorKey, tx.plain = 0, "", tx.entries
+		return errAgain
+	case increments && tx.token == 0 && !tx.hasRead(tx.plain):
+		tx.token, tx.floorKey, err = tx.newToken()
+		return cmp.Or(err, errAgain)
+	}
+	if err := tx.commit(); err != nil {
+		return err
+	}
+	if tx.messages != nil {
+		tx.server.broker.publish(tx.messages)
+	}
+	return nil
+}
+
+// commit applies all changes in one call of the service, so either all of them take effect or none
+// does. It returns errChanged if a lock has changed since it was read.
+func (tx *txn) commit() error {
+	tx.renewStructures()
+	if len(tx.entries) > 1 {
+		slices.SortStableFunc(tx.entries, func(a, b *entry) int { return cmp.Compare(a.change(), b.change()) })
+	}
+	read, rest := split(tx.entries, unchanged)
+	free, held := split(rest, acquired)
+	one := len(tx.entries) == 1
+	switch {
+	case len(rest) == 0:
+		return nil
+	case tx.floorKey != "": // only Transact can raise the version counter
+	case one && len(free) == 1:
+		return tx.acquire(free[0])
+	case one:
+		return tx.changeHeld(held)
+	}
+	return tx.transact(read, free, held)
+}
+
+// split divides entries after the leading run whose change is kind.
+func split(entries []*entry, kind change) (same, rest []*entry) {
+	n := 0
+	for n < len(entries) && entries[n].change() == kind {
+		n++
+	}
+	return entries[:n], entries[n:]
+}
+
+// change is the kind of change that commit makes to a lock.
+type change int
+
+const (
+	unchanged change = iota
+	acquired
+	released
+	renewed
+)
+
+func (e *entry) change() change {
+	switch {
+	case e.exists && !e.held:
+		return acquired
+	case e.held && !e.exists:
+		return released
+	case e.held && (e.exp != 0 || e.value != e.before):
+		return renewed
+	}
+	return unchanged
+}
+
+// acquiresOrRenews reports whether tx acquires or renews any lock.
+func (tx *txn) acquiresOrRenews() bool {
+	return slices.ContainsFunc(tx.entries, func(e *entry) bool { return e.change() == acquired || e.change() == renewed })
+}
+
+// acquire locks the key of e, which tx believes to be free.
+func (tx *txn) acquire(e *entry) error {
+	req := holdfast.LockRequest{UID: tx.newUID(), Keys: holdfast.Keys(e.key), Exp: e.exp, Note: e.newNote()}
+	grant, err := tx.server.service.Lock(tx.lockCtx, req)
+	if rejection, rejected := errors.AsType[*holdfast.Error](err); rejected && rejection.Code == holdfast.CodeLocked {
+		reserved := len(rejection.Blockers) == 0 || slices.ContainsFunc(rejection.Blockers, func(b holdfast.Blocker) bool { return b.Waiting })
+		tx.markRejected(reserved, e.key)
+		return errChanged
+	}
+	if err == nil {
+		tx.granted = holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens}
+	}
+	return err
+}
+
+// markRejected records that keys could not be acquired. reserved says whether that is because of a
+// waiter, as opposed to a holder.
+func (tx *txn) markRejected(reserved bool, keys ...string) {
+	if tx.rejected == nil {
+		tx.rejected = map[string]bool{}
+	}
+	for _, key := range keys {
+		tx.rejected[key] = reserved || tx.rejected[key]
+	}
+}
+
+// update returns the store update that applies the changes of e to a held lock.
+func (e *entry) update() storeapi.Update {
+	u := storeapi.Update{UID: e.uid, Token: holdfast.Token{Key: e.key, Version: e.version}, Note: e.note, Release: !e.exists, Exp: e.exp}
+	if u.Exp == valueOnlyTTL {
+		u.Exp = 2 * valueOnlyTTL
+	}
+	if note := e.newNote(); e.exists && note != e.note {
+		u.NewNote = note
+	}
+	return u
+}

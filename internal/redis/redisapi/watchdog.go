@@ -1,0 +1,77 @@
+package redisapi
+
+import (
+	"sync/atomic"
+	"time"
+
+	"holdfast"
+	"holdfast/internal/platform/hangup"
+)
+
+// Most commands finish immediately. A single watchdog goroutine monitors the connections whose
+// commands do not, for two reasons: a client that does not read its replies must not stop the
+// server from reading its commands, and no lock should be granted to a client that has closed its
+// connection.
+
+const (
+	checkInterval = 50 * time.Millisecond
+	// After eagerChecks checks, a connection is probed for a disconnect only on every tenth check,
+	// because thousands of clients may be waiting for a lock.
+	eagerChecks = 10
+
+	// halfClosedTime is how long a command may keep running after its client has closed its sending
+	// side. The client may still be waiting for the reply, but most such clients have given up, and
+	// a lock granted to them would go unused.
+	halfClosedTime = 250 * time.Millisecond
+)
+
+// errDisconnected cancels the lock requests of a client that has closed its sending side.
+var errDisconnected = holdfast.Unavailable(nil, "the client has closed its side of the connection")
+
+// progress lets the watchdog measure how long a connection's current batch has been running.
+type progress struct {
+	seq    atomic.Uint32 // incremented before and after each batch, so odd while one runs
+	seen   uint32        // the value of seq at the last check
+	checks int           // consecutive checks at which seq was unchanged
+}
+
+// watchdog checks the connections periodically until the server has shut down.
+func (s *Server) watchdog() {
+	ticker := time.NewTicker(checkInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			s.checkConnections()
+		case <-s.ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Server) checkConnections() {
+	var slow, probe []*connection
+	s.mu.Lock()
+	for c := range s.connections {
+		r := &c.progress
+		seq := r.seq.Load()
+		if seq != r.seen {
+			r.seen, r.checks = seq, 0
+		} else if seq%2 == 1 {
+			r.checks++
+			slow = append(slow, c)
+			if time.Duration(r.checks)*checkInterval >= s.options.halfClosedTime && (r.checks <= eagerChecks || r.checks%eagerChecks == 0) {
+				probe = append(probe, c)
+			}
+		}
+	}
+	s.mu.Unlock()
+	for _, c := range slow {
+		c.outbox.unblock()
+	}
+	for _, c := range probe {
+		if hangup.Ended(c.outbox) {
+			c.hangUp(errDisconnected)
+		}
+	}
+}
