@@ -16,22 +16,23 @@ import (
 )
 
 const (
-	announceTimeout       = time.Minute // how long a message to a node that does not answer is repeated
-	announceRetryInterval = time.Second // between two attempts
+	announceTimeout       = time.Minute // how long to keep retrying a node that does not respond
+	announceRetryInterval = time.Second // delay between two attempts
 
-	// maxAnnouncing limits the messages in flight. Further ones are not sent.
+	// maxAnnouncementsInFlight limits concurrent announcements. Messages beyond it are dropped.
 	maxAnnouncementsInFlight = 4096
 )
 
-// announcer sends messages to all other nodes.
+// announcer broadcasts messages to all other nodes and dispatches the messages that they send.
 type announcer struct {
-	handler  func(ctx context.Context, message []byte) bool // see storeapi.Store; nil for none
-	inFlight chan struct{}                                  // a semaphore; see maxAnnouncing
+	handler  func(ctx context.Context, message []byte) bool // nil until OnAnnouncement is called
+	inFlight chan struct{}                                  // semaphore of size maxAnnouncementsInFlight
 
 	mu    sync.Mutex
 	nodes byMember[*nodeClient]
 }
 
+// OnAnnouncement implements [storeapi.Store].
 func (s *Store) OnAnnouncement(handler func(ctx context.Context, message []byte) bool) (others bool) {
 	s.announcer.mu.Lock()
 	defer s.announcer.mu.Unlock()
@@ -39,6 +40,7 @@ func (s *Store) OnAnnouncement(handler func(ctx context.Context, message []byte)
 	return s.peers != nil
 }
 
+// Announce implements [storeapi.Store]. Delivery continues in the background after ctx is done.
 func (s *Store) Announce(ctx context.Context, message []byte) bool {
 	if s.peers == nil {
 		return false
@@ -70,7 +72,8 @@ func (s *Store) Announce(ctx context.Context, message []byte) bool {
 	return handled
 }
 
-// announceTo sends a message to a node until it answers.
+// announceTo sends message to node, retrying for up to announceTimeout until the node responds. It
+// reports whether the response was true.
 func (s *Store) announceTo(node *nodeClient, message []byte) bool {
 	ctx, cancel := context.WithTimeout(node.closing, announceTimeout)
 	defer cancel()
@@ -85,7 +88,8 @@ func (s *Store) announceTo(node *nodeClient, message []byte) bool {
 	}
 }
 
-// otherNodes returns a client for each other node. The store keeps the clients for the next message until it closes.
+// otherNodes returns a client for every other member. Clients are cached until their member leaves
+// or the store closes.
 func (s *Store) otherNodes() []*nodeClient {
 	a := &s.announcer
 	a.mu.Lock()

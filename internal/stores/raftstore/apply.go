@@ -11,9 +11,10 @@ import (
 	"holdfast/internal/stores/raftstore/disk"
 )
 
+// encode serializes the commands of b as the data of one log entry.
 func (s *Store) encode(b *pendingEntry) []byte {
 	entry := disk.NewEntry(s.disk.Process, b.number, len(b.proposals))
-	at, set := b.startedAt.UnixMilli(), b.clockSet // only the first command carries them
+	at, set := b.startedAt.UnixMilli(), b.clockSet // stored only in the first command
 	if b.floor != 0 {
 		entry.Add(&table.Command{Op: table.RaiseVersion, Floor: b.floor, Time: at, ClockSteps: set})
 		at, set = 0, 0
@@ -26,14 +27,16 @@ func (s *Store) encode(b *pendingEntry) []byte {
 	return entry.Finish()
 }
 
-// stateMachine is the lock table as raft's state machine. Raft calls Apply, Snapshot and
-// Restore from one goroutine, and Persist from another one, concurrently with Apply.
+// stateMachine adapts the lock table to [raft.FSM]. Raft calls Apply, Snapshot and Restore from a
+// single goroutine. It calls Persist from another goroutine, concurrently with Apply.
 type stateMachine struct{ s *Store }
 
-// Apply applies an entry. Commands of this process need no decoding.
+// Apply applies a committed entry to the table. If this process proposed the entry, its commands
+// are still in memory and are not decoded.
 //
-// An entry that cannot be decoded ends the process: without it, this table would differ from the tables of all other nodes.
-// Entries on disk are checked at the start, so only an entry from another node can cause this.
+// Apply panics if the entry cannot be decoded, because skipping it would make this table diverge
+// from the other replicas. Entries on disk are verified at startup, so only an entry received from
+// another node can cause the panic.
 func (m stateMachine) Apply(entry *raft.Log) any {
 	process, number, encoded, err := disk.ReadEntry(entry.Data)
 	if err == nil && process == m.s.disk.Process {
@@ -64,13 +67,13 @@ func (m stateMachine) Apply(entry *raft.Log) any {
 	}
 	m.s.revokeUnclaimed(entry.Term, undelivered)
 	if entry.Index >= m.s.disk.Last {
-		m.s.engine.EndReplay() // only the first call has anything to do
+		m.s.engine.EndReplay() // a no-op after the first call
 	}
 	return nil
 }
 
-// timeOf returns the time at which a leader appended an entry to its log; zero if it is not known. In entries of servers up to ab2d4f92
-// it stands for [table.Command.Time].
+// appendTime returns when the leader appended entry, in Unix milliseconds, or zero if that is
+// unknown. It substitutes for [table.Command.Time] in entries written by releases up to ab2d4f92.
 func appendTime(entry *raft.Log) int64 {
 	if entry.AppendedAt.IsZero() {
 		return 0
@@ -78,9 +81,11 @@ func appendTime(entry *raft.Log) int64 {
 	return entry.AppendedAt.UnixMilli()
 }
 
-// applyOwn applies and answers the commands of this process. If this node no longer leads, the holds may have expired at the next
-// leader, which may have started their time to live earlier. So the answer to locks and extensions is that the outcome is
-// unknown, and clients have to ask the new leader.
+// applyOwn applies an entry that this process proposed and completes its proposals.
+//
+// If this node is no longer the leader, locks, extensions and transactions fail with an unknown
+// outcome, and their clients must retry at the new leader. The new leader may have started the TTLs
+// earlier, so the holds could already have expired there.
 func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 	leads := m.s.raft.State() == raft.Leader
 	now := b.startedAt.UnixMilli()
@@ -115,13 +120,14 @@ func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 	}
 }
 
-// hasLedIn reports whether this node appended the entry to the log as the leader. If it applies the entry as a follower, it has
-// delivered none of the grants in it.
+// appendedAsLeader reports whether this node appended entry during its most recent term as leader.
+// If Apply has to decode such an entry, its proposals have already failed, so none of its grants
+// was delivered.
 func (m stateMachine) appendedAsLeader(entry *raft.Log) bool {
 	return m.s.peers != nil && entry.Term > 0 && entry.Term == m.s.term.Load()
 }
 
-// Restore replaces the table with that of a snapshot.
+// Restore replaces the table with the contents of a snapshot.
 func (m stateMachine) Restore(from io.ReadCloser) error {
 	defer from.Close()
 	t, err := table.ReadSnapshot(from)

@@ -18,10 +18,11 @@ import (
 	"holdfast/internal/stores/raftstore/disk"
 )
 
-// lostVersions is more than the number of versions that can be granted between a backup and the loss of the original (rule 5).
+// restoreVersionGap is added to the last fencing token of a backup on restore. It exceeds the
+// number of tokens that the original service can have issued after the backup (rule 5).
 const restoreVersionGap = 1 << 40
 
-// Backup writes the state at a moment after the call; see [Store.Backup].
+// Backup confirms that this node is the leader and writes its state to w; see [Store.Backup].
 func (l LocalLeader) Backup(ctx context.Context, w io.Writer) error {
 	if err := (replicatedLog{l.s}).Verify(ctx); err != nil {
 		return err
@@ -32,10 +33,11 @@ func (l LocalLeader) Backup(ctx context.Context, w io.Writer) error {
 	return err
 }
 
-// BackupDir writes the state in the data directory of a stopped store, in the same form. It is for a node of a cluster that has
-// lost its majority. The last entries of the log are applied, too, although their requests may never have been answered.
+// BackupDir writes a backup of the data directory of a stopped store, in the format of
+// [Store.Backup]. It rescues the state of a cluster that has lost its quorum. The whole log is
+// applied, including entries at its end that may never have been committed.
 func BackupDir(dir string, w io.Writer) (err error) {
-	// Opening the directory would create missing files, and the backup would have no state.
+	// Check before opening: disk.Open would create the missing files and yield an empty backup.
 	none := fmt.Errorf("%s is not a data directory with the state of a server", dir)
 	switch _, err := os.Stat(filepath.Join(dir, "log")); {
 	case errors.Is(err, os.ErrNotExist):
@@ -59,14 +61,14 @@ func BackupDir(dir string, w io.Writer) (err error) {
 		err = none
 	} else {
 		snapshot := s.engine.Snapshot()
-		identity, _ := disk.ReadIdentity(dir) // the locks matter more than the name
+		identity, _ := disk.ReadIdentity(dir) // an unreadable identity must not prevent the backup
 		snapshot.Service, _ = s.disk.Service(identity)
 		_, err = snapshot.WriteTo(w)
 	}
 	return errors.Join(err, s.disk.Close())
 }
 
-// replay applies the content of a data directory, for a store that does not run.
+// replay loads the state in dir into a Store without starting Raft. The caller must close s.disk.
 func replay(dir string) (*Store, error) {
 	options := Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)}
 	d, err := disk.Open(options.disk())
@@ -93,9 +95,11 @@ func (s *Store) replay() error {
 	})
 }
 
-// Restore creates the data directory of a single node from a backup. New versions are higher than all versions that the original
-// can have granted since: they begin at the larger of the wall clock in µs and the last version in the backup + 2^40. When the
-// store is opened, each hold gets its full time to live again.
+// Restore creates a single-node data directory from a backup.
+//
+// Fencing tokens continue above any that the original service can have issued since the backup:
+// they start at the wall clock in microseconds or at the backup's last token plus 2^40, whichever
+// is larger. Every hold starts a full TTL when the store is opened.
 func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	t, err := table.ReadSnapshot(backup)
 	if err != nil {
@@ -108,7 +112,8 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	if floor >= engine.LastVersion {
 		return errors.New("the backup cannot be used: its versions are used up; start with an empty data directory")
 	}
-	// Raise the version before writing anything: a crash must not leave a directory that continues the versions of the backup.
+	// Raise the fencing token before writing anything, so that a crash cannot leave a directory
+	// that would reissue tokens.
 	t.Apply(&table.Command{Op: table.RaiseVersion, Floor: floor})
 	var raised bytes.Buffer
 	if _, err := t.Snapshot().WriteTo(&raised); err != nil {
@@ -133,11 +138,12 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	return nil
 }
 
-// IsEmpty reports whether a directory is missing, or has only what mkfs puts into the root of a new file system.
+// IsEmpty reports whether dir is missing or contains nothing but lost+found.
 func IsEmpty(dir string) (bool, error) { return disk.IsEmpty(dir) }
 
-// IsNode reports whether a directory belongs to a node of a cluster, which no longer needs [Node.Join].
+// IsNode reports whether dir belongs to a cluster node. Such a node can restart without
+// [Node.Join].
 func IsNode(dir string) bool {
 	identity, err := disk.ReadIdentity(dir)
-	return identity != nil || err != nil // opening reports the error
+	return identity != nil || err != nil // Open will report the error
 }

@@ -10,19 +10,20 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// A node that starts with an empty disk and without Join bootstraps a new cluster. But it may also be the first node of an
-// existing cluster, restarted after its disk was lost. Its own cluster would then grant locks that the existing cluster has
-// granted to other owners. The members of the existing cluster keep calling the node, so it listens for them before it leads.
+// A node that starts with an empty disk and no Join setting bootstraps a new cluster. However, it
+// might be the founder of an existing cluster that has lost its disk, and a second cluster would
+// grant locks that the first has already granted to other owners. The members of an existing
+// cluster keep trying to connect to the node, so it listens for them before it bootstraps.
 //
-// The existing cluster may be down or disconnected at that time, and call only later. The new cluster then ends itself, if it
-// still has no other member.
+// The existing cluster may be down or partitioned during that wait and connect only later. In that
+// case the new cluster shuts down, provided that it still has only one member.
 
 const (
-	// bootstrapTimeouts is the number of election timeouts for which a node listens. A cluster that has just lost its leader
-	// calls it within three timeouts, and any other cluster within half a timeout.
+	// bootstrapTimeouts is the listening period in election timeouts. A cluster that has just lost
+	// its leader connects within three timeouts, and a cluster with a leader within half of one.
 	bootstrapTimeouts = 5
 
-	// minBootstrapWait is the minimum time for which a node listens: the others retry connections after a second.
+	// minBootstrapWait is the shortest listening period. Other nodes reconnect once per second.
 	minBootstrapWait = 2 * time.Second
 )
 
@@ -31,7 +32,8 @@ func (n *Node) bootstrapWait() time.Duration {
 	return cmp.Or(n.bootstrapWaitOverride, max(bootstrapTimeouts*n.electionTimeout(), minBootstrapWait))
 }
 
-// bootstrap makes this node the first one of a new cluster, unless an existing cluster calls it.
+// bootstrap makes this node the founder of a new cluster. It fails if an existing cluster connects
+// during the listening period.
 func (m *membership) bootstrap(ctx context.Context) (*disk.Identity, error) {
 	empty := m.store.disk.Last == 0
 	if err := m.checkNoCluster(ctx, empty); err != nil {
@@ -46,8 +48,8 @@ func (m *membership) bootstrap(ctx context.Context) (*disk.Identity, error) {
 	return founder, founder.Write(m.store.options.Dir)
 }
 
-// resumeBootstrap restarts the first node of a cluster. If its log is empty, or an existing cluster has called it since, it
-// listens for that cluster as before the first start.
+// resumeBootstrap handles the restart of a founder. If its log is empty, or another cluster has
+// claimed the node in the past, it listens for an existing cluster again, as on the first start.
 func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) (*disk.Identity, error) {
 	if m.store.disk.Last > 0 && found.Rival == "" {
 		return found, nil
@@ -62,8 +64,9 @@ func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) 
 	return found, found.Write(m.store.options.Dir)
 }
 
-// checkNoCluster returns an error if an existing cluster calls this node. An empty directory then belongs to that cluster for
-// good: even after the cluster has removed the node, and no longer calls it, the node must not bootstrap.
+// checkNoCluster listens for an existing cluster and returns an error if one connects. If the data
+// directory is empty, it is permanently assigned to that cluster. This keeps the node from
+// bootstrapping later, when the cluster has removed it and stopped connecting.
 func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 	node, dir := m.store.options.Node, m.store.options.Dir
 	m.store.options.Logger.Info("listening for an existing cluster before beginning a new one", "node", node.ID, "for", node.bootstrapWait().String())
@@ -86,23 +89,25 @@ func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 		"If that cluster is given up, stop its nodes and delete %s", call.From, call.Cluster, emptyVoterMessage(node.ID, node.PeerAddr), dir)
 }
 
-// emptyVoter returns the refusal for a node that has the ID of a voter, but an empty disk. It might vote twice in a term, and has
-// lost the entries that it has confirmed.
+// emptyVoterMessage explains why a node with a voter's ID and an empty disk is rejected. Such a
+// node has lost the entries that it acknowledged and could vote twice in one term.
 func emptyVoterMessage(id, address string) string {
 	return fmt.Sprintf("there is a node %s in the cluster, at %s, and the data directory of this one is empty; "+
 		"choose another ID, or, if that node has lost its data, remove it first: holdfast cluster remove %[1]s", id, address)
 }
 
-// errTwoClusters returns the error for a node that has its own state, and is called by a cluster with another state.
+// errTwoClusters returns the error for a node that has its own state and is claimed as a member by
+// a different cluster.
 func errTwoClusters(call *peers.Handshake, dir string) error {
 	return fmt.Errorf("two clusters have a node %s: node %s of cluster %s calls this one, which has begun a cluster of its own in %s. "+
 		"Give up one of them: stop the nodes of that cluster; or remove this node there (holdfast cluster remove %[1]s), "+
 		"and start it with --join and an empty data directory", call.To, call.From, call.Cluster, dir)
 }
 
-// handleOtherCluster ends this process when a node of another cluster calls it, if this node has bootstrapped its cluster with an
-// empty disk and is still its only member. The other cluster is older, and could not call in time. Once this cluster has other
-// members, both continue, and refuse each other's connections.
+// handleOtherCluster is called when a node of a different cluster connects. If this node
+// bootstrapped from an empty disk and is still the only member, the other cluster is the original
+// one and merely missed the listening period, so the store fails. Once this cluster has more
+// members, both clusters keep running and reject each other's connections.
 func (m *membership) handleOtherCluster(call *peers.Handshake) {
 	if !m.yieldsTo(call, m.identity) {
 		return
@@ -117,7 +122,8 @@ func (m *membership) handleOtherCluster(call *peers.Handshake) {
 	})
 }
 
-// yieldsTo reports whether a node with this identity must end when another cluster calls it.
+// yieldsTo reports whether the node with identity i must shut down when it receives the given
+// handshake from another cluster.
 func (m *membership) yieldsTo(call *peers.Handshake, i *disk.Identity) bool {
 	return call.To == i.ID && i.Founder && i.Empty && len(m.servers()) == 1
 }

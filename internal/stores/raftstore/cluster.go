@@ -13,7 +13,8 @@ import (
 	"holdfast/internal/stores/raftstore/raftfix"
 )
 
-// Cluster returns the members as this node knows them, and asks each for its state. A single node refuses with CodeNotFound.
+// Cluster returns the members known to this node and queries each for its state. On a single node
+// it fails with CodeNotFound.
 func (s *Store) Cluster(ctx context.Context) (holdfast.Cluster, error) {
 	if s.peers == nil {
 		return holdfast.Cluster{}, errNoCluster
@@ -40,7 +41,7 @@ func (s *Store) Cluster(ctx context.Context) (holdfast.Cluster, error) {
 		node := &c.Nodes[i]
 		*node = holdfast.Node{ID: string(member.ID), Peer: address, Role: holdfast.RoleAway}
 		if node.ID == c.ID {
-			node.Peer = s.peers.Address() // the log may have an earlier address
+			node.Peer = s.peers.Address() // the log may contain an outdated address
 		}
 		if r := replies[i]; r != nil {
 			node.Role, node.API, node.Lag = roleOf(member, leader), r.API, furthest-r.Applied
@@ -60,8 +61,9 @@ func roleOf(member raft.Server, leader raft.ServerID) holdfast.Role {
 	return holdfast.RoleJoining
 }
 
-// StepDown lets another node lead. The call succeeds as soon as another node leads: nodes soon stop listening to a former leader,
-// so its answer may be lost.
+// StepDown transfers leadership to another node. If the outcome is unknown but the leader has
+// changed, StepDown succeeds: followers disconnect from a former leader quickly, so its response is
+// often lost.
 func (s *Store) StepDown(ctx context.Context) error {
 	_, before := s.raft.LeaderWithID()
 	err := callLeaderOnce(ctx, s, func(l leader) error { return l.StepDown(ctx) })
@@ -73,9 +75,10 @@ func (s *Store) StepDown(ctx context.Context) error {
 	return err
 }
 
+// Cluster calls [Store.Cluster].
 func (l LocalLeader) Cluster(ctx context.Context) (holdfast.Cluster, error) { return l.s.Cluster(ctx) }
 
-// StepDown lets another node lead, if this one does.
+// StepDown transfers leadership to another node. It fails if this node is not the leader.
 func (l LocalLeader) StepDown(ctx context.Context) error {
 	switch {
 	case !l.s.leading.Load():
@@ -93,6 +96,7 @@ func (l LocalLeader) StepDown(ctx context.Context) error {
 	}
 }
 
+// handlePeerRequest serves an RPC from another node, or from this node itself.
 func (s *Store) handlePeerRequest(q peers.Request) peers.Response {
 	if s.dataDirLost.Load() && (q.Op == peers.OpState || q.Op == peers.OpTerm) {
 		return peers.Response{Error: errDataDirLost().Message, Retry: true}
@@ -106,7 +110,7 @@ func (s *Store) handlePeerRequest(q peers.Request) peers.Response {
 		return s.members.isMember(q.ID)
 	case peers.OpTerm:
 		if !s.members.logHasAdmission() {
-			return peers.Response{Error: raftfix.ErrNotAdmitted.Error(), Retry: true} // before it lost its disk, the node may have known a later term
+			return peers.Response{Error: raftfix.ErrNotAdmitted.Error(), Retry: true} // it may have seen a later term before losing its disk
 		}
 		return peers.Response{Term: s.raft.CurrentTerm()}
 	case peers.OpRevoke:

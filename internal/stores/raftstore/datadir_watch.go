@@ -10,17 +10,18 @@ import (
 	"holdfast/internal/stores/raftstore/disk"
 )
 
-// When the data directory is gone, nothing that this node writes outlasts its process, so it must not promise that. It grants nothing
-// new. Holds can be extended and unlocked, and a backup has all of them. In a cluster, the node no longer counts for a majority: it
-// neither leads nor votes, and accepts no entries.
+// If the data directory is removed, moved or covered by a mount, nothing that this node writes will
+// survive a restart. The node therefore stops granting new locks. Existing holds can still be
+// extended, released and backed up. A cluster node also stops counting toward the quorum: it does
+// not lead, vote or accept entries.
 
-// goneInterval is the time between two checks of the data directory.
+// dataDirCheckInterval is the time between two checks of the data directory.
 const dataDirCheckInterval = time.Second
 
-// watchDir returns when the data directory is gone, or the store is closed.
+// watchDataDir checks the data directory until it is lost or the store is closed.
 func (s *Store) watchDataDir() {
 	for timing.Sleep(s.ctx, dataDirCheckInterval) {
-		// Twice, since a file system may be away for a moment.
+		// Require two failed checks, because a file system can be briefly unavailable.
 		if !s.disk.IsLost() || !timing.Sleep(s.ctx, dataDirCheckInterval) || !s.disk.IsLost() {
 			continue
 		}
@@ -42,12 +43,14 @@ func errDataDirLost() *holdfast.Error {
 	return holdfast.Unavailable(nil, "the data directory of this server was removed, moved, or covered by a mount; its log says what to do")
 }
 
-// refusesNew reports whether a command must be refused, since it would grant new holds after the data directory is gone.
+// blockedByLostDataDir reports whether cmd must be rejected because it would create holds after the
+// data directory was lost.
 func (s *Store) blockedByLostDataDir(cmd *table.Command) bool {
 	return s.dataDirLost.Load() && (cmd.Op == table.Lock && !s.engine.HoldsAll(cmd) || cmd.Op == table.Transact && cmd.CreatesHolds())
 }
 
-// writeIdentity writes the identity of this node, but not into a directory that has taken the place of its own.
+// writeIdentity persists the node's identity. It fails if the data directory is lost, because the
+// path may now lead to another server's directory.
 func (m *membership) writeIdentity(i *disk.Identity) error {
 	if m.store.disk.IsLost() {
 		return errDataDirLost()

@@ -8,23 +8,25 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// Connections between nodes can last for months. If a certificate expires, or a firewall rule changes, the connections of raft
-// stay open, and only new connections fail. The leader can still serve, but a follower cannot forward requests for long.
+// Connections between nodes can stay open for months. When a certificate expires or a firewall rule
+// changes, Raft's connections keep working and only new ones fail. The leader can still serve
+// requests, but followers soon become unable to forward them.
 
 const (
-	dialProbeInterval = 5 * time.Second // the time between two attempts of a follower to open a new connection to the leader
-	dialRetryInterval = time.Second     // the same after a failure
+	dialProbeInterval = 5 * time.Second // how often a follower tests a new connection to the leader
+	dialRetryInterval = time.Second     // the interval after a failed test
 
-	// refusalsUntilNotReady is the number of failed attempts after which the node is not ready. Before that, the leader may just
-	// have ended.
+	// dialFailuresUntilNotReady is the number of consecutive failed tests after which the node is
+	// not ready. Fewer failures may only mean that the leader has just exited.
 	dialFailuresUntilNotReady = 3
 )
 
-// refusedConnections has the reason why new connections to other nodes fail, although those of raft still work; nil if they
-// succeed.
+// dialFailure holds the reason why new connections to other nodes fail while Raft's existing ones
+// still work. The reason is nil if new connections succeed.
 type dialFailure struct{ reason atomic.Pointer[string] }
 
-// setRefused records why new connections fail, or "" if they succeed, and logs a change.
+// setDialFailure records why new connections fail, or that they succeed if reason is empty. It logs
+// each transition, using effect to describe the consequences.
 func (s *Store) setDialFailure(reason, effect string) {
 	before := s.dialFailure.reason.Load()
 	switch {
@@ -37,7 +39,8 @@ func (s *Store) setDialFailure(reason, effect string) {
 	}
 }
 
-// watchConnections checks whether a follower can connect to the leader.
+// probeLeaderDials periodically checks that this node, as a follower, can open a new connection to
+// the leader.
 func (s *Store) probeLeaderDials() {
 	for failures := 0; ; {
 		every := dialProbeInterval
@@ -50,7 +53,7 @@ func (s *Store) probeLeaderDials() {
 		leader, id := s.raft.LeaderWithID()
 		if string(id) == s.members.identity.ID {
 			failures = 0
-			continue // see noteRefusals
+			continue // the leader uses recordDialFailures instead
 		}
 		var err error
 		if leader != "" {
@@ -68,7 +71,8 @@ func (s *Store) probeLeaderDials() {
 	}
 }
 
-// noteRefusals records whether the nodes that did not confirm the term of this leader have refused a connection.
+// recordDialFailures updates the leader's dial failure after a round of term requests. unconfirmed
+// means that the round did not reach a quorum.
 func (s *Store) recordDialFailures(unconfirmed bool, others []*confirmer) {
 	reason := ""
 	if unconfirmed {
@@ -80,7 +84,7 @@ func (s *Store) recordDialFailures(unconfirmed bool, others []*confirmer) {
 		}
 		s.confirmations.mu.Unlock()
 		if reason == "" {
-			return // the answers are only late
+			return // no request failed; the responses are just slow
 		}
 	}
 	s.setDialFailure(reason, "this leader writes an entry to the log for each read and each extension, and the other nodes cannot forward requests to it")

@@ -6,47 +6,55 @@ import (
 )
 
 const (
-	// slowWrite is the shortest write after which the next entry waits. On a faster disk, clients send their next request too late.
+	// slowWrite is the write latency from which pausing pays off. On a faster disk, the clients'
+	// next requests would arrive too late.
 	slowWrite = time.Millisecond
 
-	// stalledWrite is the time after which a disk counts as stalled: the next entry then does not wait for the last one.
+	// stalledWrite is the longest time that the next entry waits for the previous one on a slow
+	// disk.
 	stalledWrite = 100 * time.Millisecond
 
-	// maxPause is the longest wait for clients, even if a disk has stalled.
+	// maxPause limits the wait for clients, even after a very slow write.
 	maxPause = 20 * time.Millisecond
 
-	// maxFutile limits entryPause.futile, and so the entries between two attempts to wait to 64.
+	// maxMisses caps entryPause.misses, so that at most 64 entries skip the pause in a row.
 	maxMisses = 6
 )
 
-// entryPause lets the next entry wait for the clients that were just answered. Otherwise they miss that entry, and on a slow disk
-// two groups of clients take turns: each also waits for the write of the other group. The zero value is ready for use. Only wrote
-// may be called concurrently.
+// entryPause delays the next log entry briefly, so that clients that have just received a response
+// can get their next request into it. Without the pause, clients on a slow disk split into two
+// groups that alternate, and every request waits for two writes. Pauses that collect too few
+// commands cause an exponential backoff.
+//
+// The zero value is ready for use. Only recordWrite may be called concurrently with other methods.
 type entryPause struct {
-	lastWrite atomic.Int64 // how long the last entry took, in ns
+	lastWrite atomic.Int64 // latency of the previous entry, in nanoseconds
 
-	expected int // the number of commands if all clients that were answered send their next request at once
+	expected int // number of commands if every client of the previous entry sends another
 	timeout  *time.Timer
-	initial  int // the number of commands when the wait began
+	initial  int // number of commands when the pause started
 
-	misses int // the number of futile waits minus that of useful ones; from 0 to maxFutile
-	skip   int // the number of next entries that do not wait, after futile waits
+	misses int // unsuccessful pauses minus successful ones, from 0 to maxMisses
+	skip   int // number of upcoming entries that will not pause
 }
 
-// wrote records how long an entry took, from its beginning to the answers.
+// recordWrite records the time from the creation of an entry to the completion of its proposals.
 func (p *entryPause) recordWrite(took time.Duration) { p.lastWrite.Store(int64(took)) }
 
-// slow reports whether the next entry may wait. If so, it should not begin before the last one is answered.
+// slow reports whether the disk is slow enough for pausing. If so, the next entry should not start
+// until the previous one has completed.
 func (p *entryPause) slow() bool { return time.Duration(p.lastWrite.Load()) >= slowWrite }
 
+// begin starts a new entry, for which expected commands are anticipated.
 func (p *entryPause) begin(expected int) {
-	if p.timeout != nil { // the last entry was full before the end of its wait
+	if p.timeout != nil { // the previous entry filled up during its pause
 		p.end(p.expected)
 	}
 	p.expected = expected
 }
 
-// next waits for another command for an entry that has some already. It returns nil if the entry should be written.
+// next waits for another proposal for an entry that already has count commands. It returns nil when
+// the entry should be written.
 func (p *entryPause) next(queue <-chan *proposal, count int) *proposal {
 	if p.timeout == nil {
 		if count >= p.expected || !p.slow() {
@@ -69,7 +77,8 @@ func (p *entryPause) next(queue <-chan *proposal, count int) *proposal {
 	return nil
 }
 
-// end ends a wait. The wait was useful if at least half of the expected commands have arrived.
+// end finishes a pause that left the entry with count commands. The pause was successful if at
+// least half of the missing commands arrived.
 func (p *entryPause) end(count int) {
 	p.timeout.Stop()
 	p.timeout = nil

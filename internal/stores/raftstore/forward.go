@@ -14,19 +14,21 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Any node accepts any request. A follower forwards it to the leader as a client of the leader would send it. When the leader changes,
-// the follower sends it to the new one.
+// Every node accepts every request. A follower forwards requests to the leader through the ordinary
+// client, and retries them at the new leader when the leader changes.
 
-// retryInterval is the pause before the leader is asked again, unless it changes before.
+// retryInterval is the delay before a retry. A leader change cuts it short.
 const retryInterval = 50 * time.Millisecond
 
-// askLeader sends a request to the leader. While there is none, it tries again until the timeout. A request that may have had an
-// effect is repeated only if that is harmless. Requests about the same hold are sent in the order of their arrival.
+// callLeader runs call against the current leader, which may be this node. While no leader is
+// available, it retries for up to Options.Timeout. An attempt with an unknown outcome is retried
+// only if r is idempotent. Requests for the same hold are sent in arrival order.
 func callLeader[T any](ctx context.Context, s *Store, r request, call func(leader) (T, error)) (T, error) {
 	return resumeLeaderCall(ctx, s, r, nil, call)
 }
 
-// askLeaderAfter is askLeader for a request that was already sent while this node led: sent, which may be nil, returns the answer.
+// resumeLeaderCall is callLeader for a request whose first attempt may already be in flight at this
+// node. If sent is not nil, it returns the result of that attempt.
 func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, sent func() (T, error), call func(leader) (T, error)) (result T, err error) {
 	r.arrived = cmp.Or(r.arrived, time.Now())
 	a := retryState{sequencer: sequencer{s: s, r: &r, guard: latch.FromContext(ctx)}, since: r.arrived}
@@ -62,20 +64,22 @@ func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, sent func
 	}
 }
 
-// attempts are those to get the answer to one request.
+// retryState is the state of one request across its attempts.
 type retryState struct {
 	sequencer
-	unknown bool      // one of them got no answer, and may have had an effect
-	since   time.Time // when there was a leader last; at first, when the request arrived
+	unknown bool      // an attempt has failed with an unknown outcome
+	since   time.Time // start of the retry timeout: the arrival, or the end of a long attempt
 }
 
-// conclude reports whether an attempt that ended with err must be repeated. Otherwise it returns the error for the caller.
+// shouldRetry reports whether to retry after an attempt at l that lasted took and returned err. If
+// not, it also returns the error for the caller.
 func (a *retryState) shouldRetry(ctx context.Context, l leader, took time.Duration, err error) (retry bool, _ error) {
 	timeout := a.s.options.Timeout
 	apiErr, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || apiErr.Code != holdfast.CodeUnavailable {
-		// If ctx has ended, its cause may be an error of ours, too. It says nothing of an earlier attempt unless this
-		// attempt has reached a leader, as after a long wait.
+		// If ctx is done, err may be its cause, which can also be a *holdfast.Error. That leaves
+		// the outcome of an earlier attempt unknown, unless this attempt lasted long enough to have
+		// reached a leader.
 		gaveUp := err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx))
 		return false, markUnknownIf(err, a.unknown && gaveUp && took < timeout)
 	}
@@ -84,7 +88,7 @@ func (a *retryState) shouldRetry(ctx context.Context, l leader, took time.Durati
 		a.since = time.Now()
 	}
 	switch {
-	case ctx.Err() != nil || a.s.route.isClosed(): // the request may not have been withdrawn at another node
+	case ctx.Err() != nil || a.s.route.isClosed(): // a remote leader may still be processing the request
 		return false, markUnknownIf(err, a.unknown || l != nil && !isLocal(l))
 	case time.Since(a.since) > timeout || apiErr.OutcomeUnknown && !a.r.idempotent:
 		last := *apiErr
@@ -106,12 +110,13 @@ func markUnknownIf(err error, unknown bool) error {
 	return err
 }
 
-// askLeaderOnce is askLeader for a request that has no result and must not be repeated.
+// callLeaderOnce is callLeader for a request that has no result and is not idempotent.
 func callLeaderOnce(ctx context.Context, s *Store, do func(leader) error) error {
 	_, err := callLeader(ctx, s, request{}, func(l leader) (struct{}, error) { return struct{}{}, do(l) })
 	return err
 }
 
+// Lock implements [holdfast.Service].
 func (s *Store) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	if s.canSkipRouting(latch.ForKeys(req.UID, req.Keys)) {
 		return s.Service.Lock(ctx, req)
@@ -123,7 +128,8 @@ func (s *Store) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Gr
 	return s.resumeLock(ctx, req, time.Now(), nil)
 }
 
-// lockAfter is the Lock of a node of a cluster, as askLeaderAfter says.
+// resumeLock sends a lock request to the leader; see resumeLeaderCall for sent. Each attempt waits
+// only for the part of req.Wait that has not elapsed since began.
 func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, began time.Time, sent func() (holdfast.Grant, error)) (holdfast.Grant, error) {
 	wait := req.Wait
 	r := request{arrived: began, idempotent: true, wait: wait, holds: latch.ForKeys(req.UID, req.Keys)}
@@ -133,8 +139,8 @@ func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, began 
 	})
 }
 
-// StartLock implements [storeapi.Store]. The node accepts the request if it leads. If it loses the leadership before it
-// answers, the request goes to the next leader.
+// StartLock implements [storeapi.Store]. The leader queues the command for its log immediately. If
+// it loses leadership before responding, the request is retried at the next leader.
 func (s *Store) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
 	began := time.Now()
 	var receive func(context.Context) (storeapi.Call[holdfast.Grant], error)
@@ -163,7 +169,7 @@ func (s *Store) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi
 	}}, nil
 }
 
-// StartUnlock implements [storeapi.Store], as StartLock does.
+// StartUnlock implements [storeapi.Store] in the same way as StartLock.
 func (s *Store) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
 	began := time.Now()
 	holds := latch.ForTokens(req.UID, req.Tokens)
@@ -176,7 +182,7 @@ func (s *Store) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (stor
 	}
 	var turn *latch.Guard
 	if s.peers != nil {
-		turn = s.latches.Enqueue(began, holds()...) // see needed
+		turn = s.latches.Enqueue(began, holds()...) // see sequencer.needed
 	}
 	return storeapi.Call[[]string]{Receive: func(ctx context.Context) (unlock storeapi.Call[[]string], err error) {
 		if turn == nil {
@@ -233,7 +239,8 @@ func (s *Store) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, e
 	return callLeader(ctx, s, request{idempotent: true}, func(l leader) ([]holdfast.Lock, error) { return l.GetMulti(ctx, keys) })
 }
 
-// Watch follows events from leader to leader. Each leader numbers events by itself, so a change of the leader is a gap.
+// Watch streams events across leader changes. Each leader numbers its events independently, so a
+// leader change appears as a gap.
 func (s *Store) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2[holdfast.Event, error], error) {
 	open := func() (iter.Seq2[holdfast.Event, error], error) {
 		return callLeader(ctx, s, request{idempotent: true}, func(l leader) (iter.Seq2[holdfast.Event, error], error) { return l.Watch(ctx, req) })
@@ -266,14 +273,15 @@ func (s *Store) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2
 				return
 			}
 			if req.After == 0 && !yield(holdfast.Event{Type: holdfast.EventGap}, nil) {
-				return // without an earlier event, there is no ID from which to continue
+				return // no event was received, so there is no ID to resume from
 			}
 		}
 	}, nil
 }
 
-// Backup writes the state as it is at some moment after the call. It includes everything that was answered before. Clients can
-// lock in the meantime. The data has a checksum; Restore makes a data directory from it.
+// Backup writes a checksummed snapshot of the state to w. The snapshot includes every change that
+// was acknowledged before the call, and writing it does not block other requests. [Restore] creates
+// a data directory from it.
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 	return callLeaderOnce(ctx, s, func(l leader) error { return l.Backup(ctx, w) })
 }

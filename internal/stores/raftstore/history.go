@@ -11,14 +11,14 @@ import (
 	"holdfast/internal/platform/durable"
 )
 
-// Each node keeps the history of locks in a file, in addition to the log and the snapshots. It writes the file with each
-// snapshot, and when the store closes. After a restart, the rest of the history comes from the log, which has all entries since
-// the last snapshot. Only the history depends on the file.
+// Each node saves the lock history to a separate file whenever it takes a snapshot and when it
+// closes. After a restart, the newer part of the history is rebuilt from the log, which contains
+// every entry since the last snapshot. Losing the file affects nothing but the history.
 
 func (s *Store) historyFile() string { return filepath.Join(s.options.Dir, "history") }
 
-// readHistory reads the file. It must be called before the table is read, so that the history knows which commands are applied
-// again.
+// readHistory loads the history file. It must run before the table is restored, so that the history
+// can recognize replayed commands that it already contains.
 func (s *Store) readHistory() {
 	if s.options.Dir == "" || s.options.HistoryBytes < 0 {
 		return

@@ -12,14 +12,15 @@ import (
 	"holdfast/internal/stores/raftstore/disk"
 )
 
-// identify returns the identity of this node. A new node joins or bootstraps a cluster.
+// identify returns the identity of this node, given the one found in the data directory (or nil). A
+// node without an identity joins or bootstraps a cluster.
 func (m *membership) identify(ctx context.Context, found *disk.Identity) (*disk.Identity, error) {
 	node, dir := m.store.options.Node, m.store.options.Dir
 	switch {
 	case found != nil && found.Removed:
 		return nil, errRemoved(found)
 	case found != nil && node.Join != nil && found.ID != node.ID && !found.Founder && !found.Admitted && m.store.disk.Last == 0:
-		// The node was never a member under the earlier ID.
+		// The node never became a member under its previous ID, so it may change the ID.
 		return m.beginJoin(ctx)
 	case found != nil && found.ID != node.ID:
 		return nil, fmt.Errorf("the data directory %s belongs to node %s, not to %s", dir, found.ID, node.ID)
@@ -38,13 +39,15 @@ func (m *membership) identify(ctx context.Context, found *disk.Identity) (*disk.
 	return m.beginJoin(ctx)
 }
 
-// errOwnState is the refusal for a node that is to join a cluster, but has a state without one, such as a restored backup.
+// errOwnState returns the error for a node that should join a cluster but already has single-node
+// state, such as a restored backup.
 func errOwnState(dir string) error {
 	return fmt.Errorf("the data directory %s has a state of its own; a node that joins a cluster begins with an empty one "+
 		"(to begin a cluster with this state, leave out --join, or name this node with --first-node)", dir)
 }
 
-// beginJoin gives this node the identity of a node of the cluster to join, or bootstraps that cluster.
+// beginJoin writes an identity for the cluster that this node is about to join. If there is no
+// cluster yet and this node is the designated first node, it bootstraps one.
 func (m *membership) beginJoin(ctx context.Context) (*disk.Identity, error) {
 	name, err := m.clusterToJoin(ctx)
 	switch {
@@ -59,9 +62,11 @@ func (m *membership) beginJoin(ctx context.Context) (*disk.Identity, error) {
 	return joining, joining.Write(m.store.options.Dir)
 }
 
-// checkCluster returns an error if --join names a cluster other than the node's own, unless the node's cluster has other members:
-// the server in --join may have been one of them, lost its disk, and bootstrapped another cluster while the others were down.
-// checkCluster also returns nil if no server answers.
+// checkCluster returns an error if --join leads to a different cluster than the one in found.
+//
+// If the node's own cluster has other members, the mismatch is only logged: the server in --join
+// may be a former member that lost its disk and bootstrapped a new cluster while the others were
+// down. The check also passes if no server responds.
 func (m *membership) checkCluster(ctx context.Context, found *disk.Identity) error {
 	if m.store.options.Node.Join == nil {
 		return nil
@@ -80,7 +85,8 @@ func (m *membership) checkCluster(ctx context.Context, found *disk.Identity) err
 	return nil
 }
 
-// clusterToJoin returns the name of the cluster to join, or "" if this node is to begin one. It asks until a server answers.
+// clusterToJoin returns the name of the cluster to join, or "" if this node should bootstrap one.
+// It retries until a server responds.
 func (m *membership) clusterToJoin(ctx context.Context) (string, error) {
 	for logged := false; ; logged = true {
 		c, err := m.store.options.Node.Join.Cluster(ctx)
@@ -104,12 +110,13 @@ func (m *membership) clusterToJoin(ctx context.Context) (string, error) {
 				"begins it once all other servers in --join wait, too", "servers",
 				strings.TrimPrefix(m.store.options.Node.Join.String(), "client of "), "error", err)
 		}
-		timing.Sleep(ctx, joinInterval) // a server that waits, too, refuses at once
+		timing.Sleep(ctx, joinInterval) // a server that is also waiting rejects the call immediately
 	}
 }
 
-// othersWait reports whether every other server in --join is in no cluster yet, and leaves it to this node to begin one. A server that
-// does not answer may be in a cluster.
+// othersAreWaiting reports whether every other server in --join has confirmed that it belongs to no
+// cluster and leaves bootstrapping to this node. An unreachable server might belong to a cluster,
+// so it makes the result false.
 func (m *membership) othersAreWaiting(ctx context.Context) bool {
 	for _, other := range m.store.options.Node.JoinEach {
 		_, err := other.Cluster(ctx)

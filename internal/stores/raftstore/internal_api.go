@@ -15,19 +15,19 @@ import (
 	"holdfast/internal/wire"
 )
 
-// The paths of requests that only other nodes send. They are not part of the API.
+// HTTP paths that only other nodes call. They are not part of the public API.
 const (
 	updatePath   = "/node/update"
 	transactPath = "/node/transact"
 	getMultiPath = "/node/get"
 	revokePath   = "/node/revoke"
-	announcePath = "/node/announce" // to a node, whether it leads or not
+	announcePath = "/node/announce" // served by followers as well as the leader
 )
 
-// maxInternal is the maximum size of the body of such a request in bytes.
+// maxInternalBody limits the body of an internal request, in bytes.
 const maxInternalBody = 16 << 20
 
-// Internal returns the handlers of these requests, by path.
+// InternalHandlers returns the handlers for requests between nodes, keyed by path.
 func (l LocalLeader) InternalHandlers() map[string]http.HandlerFunc {
 	return map[string]http.HandlerFunc{
 		updatePath:   leaderHandler(l, "updates", l.update),
@@ -41,13 +41,15 @@ func (l LocalLeader) InternalHandlers() map[string]http.HandlerFunc {
 	}
 }
 
-// update makes changes for a node of 6b439c89, which sends those that need no owner to updatePath.
+// update serves updatePath, which followers running release 6b439c89 use for changes that create no
+// new hold.
 func (l LocalLeader) update(ctx context.Context, updates []storeapi.Update) (bool, error) {
 	t, err := l.Transact(ctx, storeapi.Transaction{Changes: updates, Keep: true})
 	return t.Done, err
 }
 
-// leaderHandler returns the handler of a request to the leader. Its body and its answer are the JSON of Q and A.
+// leaderHandler adapts call to an HTTP handler that only the leader serves. The request body is the
+// JSON encoding of Q, and the response body that of A. name labels decoding errors.
 func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Context, Q) (A, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var request Q
@@ -65,13 +67,13 @@ func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Conte
 			writeError(w, err)
 			return
 		}
-		text, _ := json.Marshal(response) // without a line break, which other nodes do not expect after a bool
+		text, _ := json.Marshal(response) // not an Encoder: peers expect no newline after a bool
 		w.Write(text)
 	}
 }
 
-// post sends an internal request with a JSON body, and returns the answer and its status. The error is a refusal with
-// CodeUnavailable.
+// post sends body as JSON to an internal path and returns the response body and status. Network
+// failures are returned as errors with CodeUnavailable.
 func (l *nodeClient) post(ctx context.Context, path string, body any) (data []byte, status int, err error) {
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -95,11 +97,11 @@ func (l *nodeClient) post(ctx context.Context, path string, body any) (data []by
 	return data, response.StatusCode, nil
 }
 
-// errNoTransactions is the response of a leader of 6b439c89 to a transaction while it cannot raise
-// the level of the table, which it does only when every node is reachable.
+// errNoTransactions means that a leader running release 6b439c89 rejected a transaction because it
+// cannot raise the table's level yet. It does so only when every node is reachable.
 var errNoTransactions = errors.New("the leader does not accept transactions yet")
 
-// ask is post for a request whose answer is JSON too.
+// postJSON calls post and decodes the JSON response into result.
 func (l *nodeClient) postJSON(ctx context.Context, path string, body, result any) error {
 	text, status, err := l.post(ctx, path, body)
 	switch {
@@ -118,7 +120,7 @@ func (l *nodeClient) postJSON(ctx context.Context, path string, body, result any
 	return nil
 }
 
-// refuse answers an internal request with an error.
+// writeError writes err as the response to an internal request.
 func writeError(w http.ResponseWriter, err error) {
 	apiErr, ok := errors.AsType[*holdfast.Error](err)
 	if !ok {

@@ -14,22 +14,24 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// A node with an empty disk may be a member that has lost its disk. It no longer knows its votes, nor the entries that it
-// confirmed. If it took part in raft, answered locks could be lost. So it neither votes nor accepts entries until a leader has
-// admitted it. A leader admits no node while a voter with the same ID is a member; see objection. The identity on disk records
-// the admission.
+// A node with an empty disk may be a former member that lost its data, and with it its votes and
+// the entries that it acknowledged. If it took part in Raft, acknowledged locks could be lost. It
+// therefore neither votes nor accepts entries until a leader has admitted it, and the leader admits
+// no empty node whose ID belongs to a voter (see rejectionReason). The admission is recorded in the
+// node's identity file.
 
 const (
-	// maxLagForVote is the number of entries that a node may lack when it becomes a voter. A new leader applies this many in a
-	// moment.
+	// maxLagForVote is how many entries a node may be behind when it is promoted to voter. The
+	// backlog is small enough to apply quickly if the node is elected.
 	maxLagForVote = 256
 
-	joinInterval    = 200 * time.Millisecond // between two requests to join
-	removalInterval = time.Second            // between two checks whether this node was removed
-	noLeaderWarning = 5 * time.Second        // after this time, a node that joins logs that no leader has reached it
+	joinInterval    = 200 * time.Millisecond // delay between join requests
+	removalInterval = time.Second            // delay between checks for this node's removal
+	noLeaderWarning = 5 * time.Second        // when a joining node warns that no leader has contacted it
 )
 
-// admission returns the index of a log entry after which this node is a member, if it was admitted.
+// admission reports whether this node has been admitted, and the log index from which it is a
+// member.
 func (m *membership) admission() (since uint64, admitted bool) {
 	if !m.admitted.Load() {
 		return 0, false
@@ -37,7 +39,8 @@ func (m *membership) admission() (since uint64, admitted bool) {
 	return m.identity.Since, true
 }
 
-// recordAdmission lets this node take part in raft from now on. It is a member since the log entry with the index since.
+// recordAdmission persists that this node is a member from log index since, and allows it to take
+// part in Raft.
 func (m *membership) recordAdmission(since uint64) error {
 	if m.admitted.Load() {
 		return nil
@@ -50,23 +53,26 @@ func (m *membership) recordAdmission(since uint64) error {
 	return nil
 }
 
-// An admitted node gets the log from its beginning. At that time, an earlier node with its ID may have been a voter, perhaps the
-// only one. Raft would assume that this is still so, and elect this node alone when the leader is silent. So until the log has
-// reached the entry of the admission, the election timeout is endless, and the node cannot be elected. It does not vote either: a
-// candidate that does not know of the removal of the earlier node would count the vote, but the entries that the earlier node
-// confirmed may still be missing here.
+// A newly admitted node receives the log from the beginning. In those early entries, a previous
+// node with the same ID may be a voter, perhaps the only one. Raft would treat that configuration
+// as current and let this node elect itself as soon as the leader is silent. Elections are
+// therefore disabled until the log reaches the admission entry.
+//
+// The node does not vote before then either. A candidate unaware of the previous node's removal
+// would count the vote, although entries that the previous node acknowledged may be missing here.
 
-// endlessTimeout is longer than this node ever waits for the leader.
+// disabledElectionTimeout is an election timeout so long that it never expires in practice.
 const disabledElectionTimeout = 1000 * time.Hour
 
-// logHasAdmission reports whether the log has reached the entry with which this node was admitted. An earlier node with the same
-// ID is then no longer a member in this log.
+// logHasAdmission reports whether the local log has reached this node's admission entry. From that
+// entry on, a previous node with the same ID is no longer in the configuration.
 func (m *membership) logHasAdmission() bool {
 	since, admitted := m.admission()
 	return admitted && m.store.raft.LastIndex() >= since
 }
 
-// mayStand is logHasAdmission, and also lets this node stand for election once the log has reached that entry.
+// enableElections restores the normal election timeout once the log has reached the admission
+// entry. It reports whether this node may stand for election.
 func (m *membership) enableElections() bool {
 	if !m.logHasAdmission() {
 		return false
@@ -79,13 +85,13 @@ func (m *membership) enableElections() bool {
 		c.ElectionTimeout = c.HeartbeatTimeout
 	})
 	if err != nil {
-		m.store.fail(err) // these timeouts are valid at every other start
+		m.store.fail(err) // unexpected: an ordinary start uses the same timeouts
 	}
 	return err == nil
 }
 
-// joinCluster makes this node a voter at its current address. It tries until that succeeds, and returns false if the cluster
-// refuses or the store is closed.
+// joinCluster retries until this node is a voter at its current address. It returns false if the
+// cluster rejects the node or the store is closed.
 func (m *membership) joinCluster() bool {
 	q := peers.Request{Op: peers.OpJoin, ID: m.identity.ID, Peer: m.store.peers.Address(), Level: m.store.knownLevel()}
 	lastError := ""
@@ -132,16 +138,17 @@ func (m *membership) joinCluster() bool {
 	}
 }
 
-// isVoter reports whether this node is a voter at its current address, according to its log.
+// isVoter reports whether the local log lists this node as a voter at its current address.
 func (m *membership) isVoter() bool {
 	me, ok := m.member(m.identity.ID)
 	return ok && me.Suffrage == raft.Voter && me.Address == m.store.peers.Self()
 }
 
-// joinTargets returns the address of the leader or, if that is not known, those of all other members. The error says why it can
-// ask no node.
+// joinTargets returns where to send a join request: the leader if it is known, and otherwise all
+// other members. If there is no target, the error explains why.
 func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
-	// With an endless timeout, raft does not notice that a leader has stopped.
+	// While elections are disabled, Raft does not notice that its leader has stopped, so prefer to
+	// look up the leader through --join.
 	if leader, _ := m.store.raft.LeaderWithID(); leader != "" && (m.enableElections() || m.store.options.Node.Join == nil) {
 		return []raft.ServerAddress{leader}, nil
 	}
@@ -162,7 +169,8 @@ func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
 	if !m.enableElections() {
 		return nil, err
 	}
-	// A leader does not reach a node that has moved, and a member needs no --join to find the others.
+	// A member whose address changed hears nothing from the leader, but its log lists the other
+	// members, so it needs no --join.
 	others := lists.Map(m.others(), func(member raft.Server) raft.ServerAddress { return member.Address })
 	if len(others) > 0 {
 		err = nil
@@ -170,8 +178,9 @@ func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
 	return others, err
 }
 
-// watchMembership checks whether this node is still a member, and stops it if not. It returns true if this node has to join
-// again: the change that made it a voter was only in the logs of a minority, and was lost.
+// watchMembership monitors this node's membership and fails the store if the node is removed. It
+// returns true if the node must join again, which happens when its promotion to voter reached only
+// a minority and was overwritten.
 func (m *membership) watchMembership() (again bool) {
 	for timing.Sleep(m.store.ctx, removalInterval) {
 		if _, in := m.member(m.identity.ID); in && !m.isVoter() {
@@ -193,8 +202,8 @@ func errRemoved(i *disk.Identity) error {
 	return fmt.Errorf("node %s was removed from cluster %s; to let it join again, start it with an empty data directory", i.ID, i.Cluster)
 }
 
-// wasRemoved reports whether this node was removed from the cluster. While a leader sends entries to it, it is a member.
-// Otherwise wasRemoved asks the other members.
+// wasRemoved reports whether this node has been removed from the cluster. A node that hears from a
+// leader is still a member. Without a leader, wasRemoved asks the other members.
 func (m *membership) wasRemoved() bool {
 	if leader, _ := m.store.raft.LeaderWithID(); leader != "" {
 		return false

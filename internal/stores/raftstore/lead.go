@@ -12,7 +12,7 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// watchLeadership starts and stops serving as the leader when this node gains or loses the leadership.
+// watchLeadership starts and stops the leader's duties as this node gains and loses leadership.
 func (s *Store) watchLeadership() {
 	notLeading := func() {}
 	stop := notLeading
@@ -28,7 +28,7 @@ func (s *Store) watchLeadership() {
 			}
 		case <-dataDirLost:
 			dataDirLost = nil
-			if s.leading.Load() { // requests that wait must not be granted
+			if s.leading.Load() { // restart, so that queued requests are not granted
 				stop()
 				stop = s.takeOver()
 			}
@@ -38,22 +38,23 @@ func (s *Store) watchLeadership() {
 	}
 }
 
-// takeOver begins to serve as the leader. It returns a function that stops serving.
+// takeOver starts serving as the leader and returns a function that stops serving.
 func (s *Store) takeOver() (stop func()) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var done sync.WaitGroup
 	done.Go(func() {
-		defer s.leading.Store(false) // also if takeOver is interrupted
-		// Everything that an earlier leader has answered is in the log, and in the table once this barrier is applied. That is
-		// only true for this term: before a later term of this node, another node may have led.
+		defer s.leading.Store(false) // in case stop ran before leading was set
+		// Every change that an earlier leader acknowledged is in the log, and it is in the table
+		// once the barrier has been applied. This holds only for the current term, because another
+		// node may lead between two terms of this one.
 		term, began := s.raft.CurrentTerm(), time.Now()
 		for {
 			err := s.barrier(ctx)
 			if err == nil {
 				break
 			}
-			// In hashicorp/raft v1.7.3 a leadership transfer that was in progress when this node led before may never end, and
-			// raft then refuses everything.
+			// In hashicorp/raft v1.7.3, a leadership transfer from a previous term may never
+			// finish. Raft then rejects every operation.
 			if errors.Is(err, raft.ErrLeadershipTransferInProgress) && time.Since(began) > 2*s.options.Timeout {
 				s.fail(errors.New("an earlier transfer of the leadership does not end, so this node cannot lead; start it again"))
 				return
@@ -70,7 +71,7 @@ func (s *Store) takeOver() (stop func()) {
 		s.updateRoute()
 		grace := s.options.GracePeriod
 		if s.dataDirLost.Load() {
-			grace = 10 * time.Millisecond // a request in the queue must not get a key that is released
+			grace = 10 * time.Millisecond // drop reserved queue positions before they can be granted
 		}
 		done.Go(func() { cancelUnclaimed(ctx, replicatedLog{s}, grace) })
 		s.engine.RunClock(ctx, replicatedLog{s})
@@ -86,22 +87,22 @@ func (s *Store) takeOver() (stop func()) {
 	}
 }
 
-// conflict ends this node after the leader has sent a snapshot that conflicts with the end of the log. That end was never
-// committed, and has been dropped. But raft would continue as if the entries were still there, and refuse all entries of the
-// leader.
+// failOnLogConflict fails the store after a snapshot from the leader conflicted with the tail of
+// the log. The tail was never committed and has been dropped, but Raft would behave as if it still
+// existed and reject all further entries. A restart clears that state.
 func (s *Store) failOnLogConflict(last, snapshot uint64) {
 	s.fail(fmt.Errorf("entries %d to %d of the log were never committed; start this node again", snapshot, last))
 }
 
-// leaderLogDelay is the time from a change of the leader to its log line. A node with a full
-// disk elects itself several times a second.
+// leaderLogDelay debounces the log line about a leader change. A node with a full disk elects
+// itself several times per second.
 const leaderLogDelay = 500 * time.Millisecond
 
-// watchLeader counts changes of the leader, and redirects requests to the new leader. It only logs other nodes as leaders: this
-// node logs its own leadership when it can serve.
+// watchLeader counts leader changes and reroutes requests after each one. It logs only other nodes'
+// leadership; takeOver logs this node's when it is ready to serve.
 func (s *Store) watchLeader(self raft.ServerID) {
-	// Raft drops observations if the channel is full. One is enough for any number of changes, since the receiver reads the
-	// current leader.
+	// Raft drops observations when the channel is full. One slot is enough, because the receiver
+	// looks up the current leader instead of using the observation.
 	changed := make(chan raft.Observation, 1)
 	s.raft.RegisterObserver(raft.NewObserver(changed, false, func(o *raft.Observation) bool {
 		_, isLeader := o.Data.(raft.LeaderObservation)
@@ -112,7 +113,7 @@ func (s *Store) watchLeader(self raft.ServerID) {
 	}))
 	s.running.Go(func() {
 		logged := self
-		var settled <-chan time.Time // nil while nothing has changed
+		var settled <-chan time.Time // nil while no change is waiting to be logged
 		for {
 			select {
 			case <-changed:
@@ -130,7 +131,7 @@ func (s *Store) watchLeader(self raft.ServerID) {
 	})
 }
 
-// logLeader logs the leader unless it was logged last, and returns it.
+// logLeader returns the current leader and logs it, unless it is self or was already logged.
 func (s *Store) logLeader(self, logged raft.ServerID) raft.ServerID {
 	_, leader := s.raft.LeaderWithID()
 	switch {
@@ -143,8 +144,8 @@ func (s *Store) logLeader(self, logged raft.ServerID) raft.ServerID {
 	return leader
 }
 
-// transferLeadership lets another node lead. It needs a timeout: raft never answers if it is shut down during the transfer, or if
-// its disk hangs.
+// transferLeadership hands leadership to another node. It applies a timeout, because Raft never
+// completes the future if it shuts down during the transfer or its disk hangs.
 func (s *Store) transferLeadership(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.options.Timeout)
 	defer cancel()
@@ -155,10 +156,10 @@ func (s *Store) transferLeadership(ctx context.Context) error {
 	return awaitFuture(ctx, func() raft.Future { return s.raft.LeadershipTransferToServer(next.ID, next.Address) })
 }
 
-// successor returns the voter that has applied the most entries, among those that answer. Raft would choose by the entries that
-// it has sent, and might choose a node that has died since.
+// successor returns the reachable voter that has applied the most entries. Raft's own choice is
+// based on replication progress alone and could be a node that has since died.
 func (s *Store) successor(ctx context.Context) (next raft.Server, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, min(s.options.Node.electionTimeout(), s.options.Timeout/2)) // the rest of the time is for raft
+	ctx, cancel := context.WithTimeout(ctx, min(s.options.Node.electionTimeout(), s.options.Timeout/2)) // leave time for the transfer
 	defer cancel()
 	voters := otherVoters(s.members.servers(), s.members.identity.ID)
 	var furthest uint64
@@ -170,7 +171,7 @@ func (s *Store) successor(ctx context.Context) (next raft.Server, ok bool) {
 	return next, ok
 }
 
-// wait waits for the answer of raft, or until ctx ends.
+// awaitFuture calls start and waits for the future that it returns, or until ctx is done.
 func awaitFuture[F raft.Future](ctx context.Context, start func() F) error {
 	done := make(chan error, 1)
 	go func() { done <- start().Error() }()
@@ -182,23 +183,23 @@ func awaitFuture[F raft.Future](ctx context.Context, start func() F) error {
 	}
 }
 
-// barrier returns when all entries written before the call are applied.
+// barrier waits until all entries appended before the call have been applied.
 func (s *Store) barrier(ctx context.Context) error {
 	return awaitFuture(ctx, func() raft.Future { return s.raft.Barrier(s.options.Timeout) })
 }
 
-// When a process ends, the system of its machine closes its connections and refuses new ones. So the other nodes notice the end
-// of the leader at once, and need not wait for the election timeout. The election timeout still applies if the machine or the
-// network of the leader fails.
+// When the leader's process exits, its operating system closes its connections and refuses new
+// ones. Followers detect that immediately and need not wait for the election timeout. The timeout
+// still covers a failure of the leader's machine or network.
 
-// succeed must be called when the connection to another node has ended, and cannot be opened again. If that node was the leader,
-// and is silent, this node stands for election. The voters do so one after the other, in the order of their IDs, to avoid split
-// votes.
+// campaignIfLeaderExited is called when the connection to the node with ID ended has closed and
+// cannot be reopened. If that node was the leader and stays silent, this node starts an election.
+// Voters stagger their attempts in ID order to avoid split votes.
 func (s *Store) campaignIfLeaderExited(ctx context.Context, ended string) {
 	if _, leader := s.raft.LeaderWithID(); string(leader) != ended || !s.members.isVoter() {
 		return
 	}
-	// Longer than the interval between two messages of a leader: this node hears a leader that still runs.
+	// The delay exceeds the heartbeat interval, so a live leader is heard before it ends.
 	stagger := s.options.Node.electionTimeout() / 4
 	began, wait := time.Now(), stagger
 	for _, other := range otherVoters(s.members.servers(), s.members.identity.ID) {

@@ -10,11 +10,12 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// The nodes of a cluster are upgraded one by one, and each node applies the same log. So the log must not have a command that a
-// member does not know: the leader raises the level of the table only after every member has said that it knows the new level. An
-// absent member delays that. Nodes of an earlier version can no longer join after it.
+// Nodes are upgraded one at a time, and all of them apply the same log, so the log must never
+// contain a command that some member does not understand. The table's level is its feature version.
+// The leader raises it only after every member has reported support for the new level, so an
+// unreachable member delays the change. Afterward, older releases can no longer join.
 
-// knownLevel returns the highest level that this node reports to the others.
+// knownLevel returns the highest level that this node supports, as reported to its peers.
 func (s *Store) knownLevel() table.Level {
 	if s.options.reportLevel0 {
 		return 0
@@ -22,7 +23,8 @@ func (s *Store) knownLevel() table.Level {
 	return table.KnownLevel
 }
 
-// leastLevel returns the level that every member knows, even an absent one: that of the last release before this one, 6b439c89.
+// minClusterLevel returns the level that every member, reachable or not, can be assumed to support.
+// It is the level of release 6b439c89, the oldest that may share a cluster with this one.
 func (s *Store) minClusterLevel() table.Level {
 	if s.options.allowLevel0Peers {
 		return 0
@@ -30,7 +32,8 @@ func (s *Store) minClusterLevel() table.Level {
 	return table.Level2
 }
 
-// refuseOlder ends this node if another one is of a release before the last. They would not understand each other.
+// failIfPeerTooOld fails the store if r shows that node runs a release below minClusterLevel, with
+// which this one cannot interoperate.
 func (s *Store) failIfPeerTooOld(node string, r peers.Response) {
 	if r.Error == "" && r.Level < s.minClusterLevel() {
 		s.fail(fmt.Errorf("node %s runs a version of holdfast from before 6b439c89, and this one cannot run beside it: upgrade it to that version first, "+
@@ -38,9 +41,9 @@ func (s *Store) failIfPeerTooOld(node string, r peers.Response) {
 	}
 }
 
-// raiseLevel writes a RaiseLevel command to the log. It refuses while a member does not know the level.
+// raiseLevel proposes a RaiseLevel command. It fails unless every member supports the new level.
 func (s *Store) raiseLevel(ctx context.Context, cmd table.Command) (engine.Result, error) {
-	free := s.members.lock() // no node joins in the meantime, and several requests raise the level once
+	free := s.members.lock() // keeps nodes from joining, and serializes concurrent raises
 	if free == nil {
 		return engine.Result{}, errNoLeader()
 	}

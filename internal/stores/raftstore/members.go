@@ -19,31 +19,26 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// changeTimeout is how long raft may take to write a change of the members to the log.
+// changeTimeout limits how long Raft may take to start a membership change.
 const changeTimeout = 5 * time.Second
 
-// errNoCluster is the refusal of calls that only a cluster can serve.
+// errNoCluster is returned when a cluster operation is called on a single node.
 var errNoCluster = &holdfast.Error{Code: holdfast.CodeNotFound, Message: "this server is not a node of a cluster"}
 
-// membership knows which nodes belong to the cluster, and adds and removes nodes:
-//
-//	identify.go   a node finds its cluster
-//	bootstrap.go  a node creates a cluster
-//	join.go       a node asks to become a member, and notices its removal
-//	members.go    the leader admits and removes nodes
-//	presence.go   each node checks which of the other voters answer
+// membership tracks which nodes belong to the cluster, and adds and removes nodes. The package
+// comment lists the files that implement it.
 type membership struct {
 	store *Store
 
-	identity *disk.Identity // of this node; nil for a single node
-	admitted atomic.Bool    // this node may take part in raft; see recordAdmission
-	changing chan struct{}  // see lock
+	identity *disk.Identity // this node's identity; nil for a single node
+	admitted atomic.Bool    // whether this node may take part in Raft; see recordAdmission
+	changing chan struct{}  // mutex for membership changes; see lock
 	health   peerHealth
 
-	rivalOnce sync.Once // for handleOtherCluster
+	rivalOnce sync.Once // makes handleOtherCluster fail the store only once
 }
 
-// servers returns the members that this node knows.
+// servers returns the members in this node's latest Raft configuration.
 func (m *membership) servers() []raft.Server {
 	return m.store.raft.GetConfiguration().Configuration().Servers
 }
@@ -52,14 +47,15 @@ func (m *membership) others() []raft.Server {
 	return slices.DeleteFunc(slices.Clone(m.servers()), func(s raft.Server) bool { return string(s.ID) == m.identity.ID })
 }
 
-// byMember has a value for each of some other members, by address.
+// byMember holds one value per member, keyed by the member's address.
 type byMember[T any] map[raft.ServerAddress]struct {
 	value T
 	stop  context.CancelFunc
 }
 
-// update returns the values of these members, and calls begin for the new ones. The context of a value ends with ctx, or when its
-// member is missing: it was removed, or has moved.
+// update reconciles the map with members and returns their values in the same order. It calls begin
+// to create the value for each new member. The context passed to begin is canceled when ctx is
+// done, or when a later update omits the member because it was removed or changed its address.
 func (b *byMember[T]) update(ctx context.Context, members []raft.Server, begin func(context.Context, raft.Server) T) []T {
 	left := *b
 	*b = make(byMember[T], len(members))
@@ -80,7 +76,8 @@ func (b *byMember[T]) update(ctx context.Context, members []raft.Server, begin f
 	return values
 }
 
-// askStates asks members for their state, all at the same time. The reply of a member that does not answer is nil.
+// queryStates requests the state of all members concurrently. The result is in the order of
+// members, with nil for each member that failed or did not respond within a second.
 func (m *membership) queryStates(ctx context.Context, members []raft.Server) []*peers.Response {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -113,13 +110,14 @@ func (m *membership) member(id string) (raft.Server, bool) {
 	return servers[i], true
 }
 
-// RemoveNode removes a node from the cluster. The node then stops.
+// RemoveNode removes a node from the cluster. The removed node shuts down when it notices.
 func (s *Store) RemoveNode(ctx context.Context, id string) error {
 	return callLeaderOnce(ctx, s, func(l leader) error { return l.RemoveNode(ctx, id) })
 }
 
-// RemoveNode removes a node, if this one leads. A leader cannot remove itself: it lets another node lead, and the caller has to
-// ask the new leader.
+// RemoveNode removes a node from the cluster. It fails if this node is not the leader. A leader
+// asked to remove itself transfers leadership and returns CodeUnavailable, so that the caller
+// retries at the new leader.
 func (l LocalLeader) RemoveNode(ctx context.Context, id string) error {
 	switch {
 	case !l.s.leading.Load():
@@ -150,9 +148,10 @@ func (l LocalLeader) RemoveNode(ctx context.Context, id string) error {
 	return membershipError(l.s.members.change(func() raft.IndexFuture { return l.s.raft.RemoveServer(raft.ServerID(id), 0, changeTimeout) }))
 }
 
-// checkMajorityWithout returns an error if a majority of the others would not be reachable after the removal of a node: they
-// could not even admit a node again. It also returns an error if no majority answers now, since raft would write the change to
-// its log and never commit it.
+// checkMajorityWithout returns an error unless a quorum of the remaining voters would be reachable
+// after removing node id. Without that quorum the change could not commit, and the cluster could
+// not even admit a replacement. The error is CodeUnavailable if the cluster already lacks a quorum,
+// and CodeInvalid if the removal would cause the loss.
 func (m *membership) checkMajorityWithout(ctx context.Context, id string) error {
 	voters := otherVoters(m.servers(), m.identity.ID)
 	replies := m.queryStates(ctx, voters)
@@ -188,7 +187,8 @@ func membershipError(err error) error {
 	return errUnknown(err, "the members may not have been changed: %v", err)
 }
 
-// admit makes a node a member, or a voter. Only the leader can do this.
+// admit handles a join request: it adds the node as a non-voter, promotes it to voter, or updates
+// its address. Only the leader can admit nodes.
 func (m *membership) admit(q peers.Request) peers.Response {
 	free := m.lock()
 	if free == nil {
@@ -218,7 +218,8 @@ func (m *membership) admit(q peers.Request) peers.Response {
 	return peers.Response{Last: m.store.raft.LastIndex(), Since: m.store.raft.CommitIndex()}
 }
 
-// objection returns the reason not to admit a node; "" if there is none.
+// rejectionReason returns why the join request q must be rejected, or "" if it is acceptable. If ok
+// is true, known is the existing member with the same ID.
 func (m *membership) rejectionReason(q peers.Request, known raft.Server, ok bool) string {
 	if q.Level < max(m.store.engine.Level(), m.store.minClusterLevel()) {
 		return fmt.Sprintf("node %s runs an earlier version of holdfast, which cannot read the state of the cluster; start it with the version of the other nodes", q.ID)
@@ -244,14 +245,15 @@ func (m *membership) rejectionReason(q peers.Request, known raft.Server, ok bool
 	return ""
 }
 
-// isUnreachable reports whether a member no longer answers at its address. Another node may answer there, if they have exchanged
-// their addresses.
+// isUnreachable reports whether member fails to respond at its recorded address. That includes the
+// case where a different node now listens there, as after two nodes swap addresses.
 func (m *membership) isUnreachable(member raft.Server) bool {
 	_, err := m.store.peers.Call(m.store.ctx, member.Address, peers.Request{Op: peers.OpState})
 	return err != nil
 }
 
-// isMember answers the question whether a node is in the cluster. Only the leader knows.
+// isMember handles a request that asks whether node id is a member. Only a confirmed leader can
+// give an authoritative response.
 func (m *membership) isMember(id string) peers.Response {
 	if err := (replicatedLog{m.store}).Verify(m.store.ctx); err != nil {
 		return peers.Response{Error: "this node does not lead", Retry: true}
@@ -265,8 +267,9 @@ func (m *membership) isMember(id string) peers.Response {
 	return peers.Response{Member: in}
 }
 
-// lock prevents changes of the members until free is called. It waits for a change in progress, which may still fail. It returns
-// nil if this node does not lead.
+// lock blocks other membership changes until free is called. It first waits for any change in
+// progress, whose effect is uncertain until it finishes. It returns nil if this node is not the
+// leader.
 func (m *membership) lock() (free func()) {
 	select {
 	case m.changing <- struct{}{}:
@@ -281,8 +284,9 @@ func (m *membership) lock() (free func()) {
 	return free
 }
 
-// change changes the members. In hashicorp/raft v1.7.3, a change that cannot be written still takes effect in this process, until
-// the next start. So the store fails then.
+// change runs a membership change and waits for the result. In hashicorp/raft v1.7.3, a change that
+// cannot be written to the log still takes effect in memory until the next restart, so that error
+// fails the store.
 func (m *membership) change(ask func() raft.IndexFuture) error {
 	err := awaitFuture(m.store.ctx, ask)
 	if err != nil && strings.HasPrefix(err.Error(), "unable to store logs") {

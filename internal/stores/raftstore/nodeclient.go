@@ -14,28 +14,31 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
+// nodeClient sends API requests and internal requests to another node through its peer port.
 type nodeClient struct {
 	*client.Client
 	node      raft.ServerAddress
-	transport http.RoundTripper // for requests that are not part of the API
+	transport http.RoundTripper // for internal requests, which bypass Client
 
-	closing context.Context // ended by close
+	closing context.Context // canceled by close
 	stop    context.CancelFunc
-	conns   sync.Map // the open connections, each a *forwardingConn
+	conns   sync.Map // set of open *forwardingConn
 }
 
+// forwardingConn is a connection that removes itself from nodeClient.conns when it is closed.
 type forwardingConn struct {
 	net.Conn
 	open *sync.Map // nodeClient.conns
 }
 
-// newNodeClient returns a client that connects with its first request.
+// newNodeClient returns a client for node. It connects lazily, on the first request.
 func newNodeClient(p *peers.Port, node raft.ServerAddress) *nodeClient {
 	l := &nodeClient{node: node}
 	l.closing, l.stop = context.WithCancel(context.Background())
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			// A paused node accepts the connection and never answers.
+			// Let close abort the dial: a paused node accepts the connection but never completes
+			// the handshake.
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			defer context.AfterFunc(l.closing, cancel)()
@@ -46,9 +49,9 @@ func newNodeClient(p *peers.Port, node raft.ServerAddress) *nodeClient {
 			resetOnClose(c)
 			added := &forwardingConn{c, &l.conns}
 			l.conns.Store(added, nil)
-			if l.closing.Err() != nil { // perhaps close has not seen it
+			if l.closing.Err() != nil { // close may have missed this connection
 				added.Close()
-				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: net.ErrClosed} // no request was sent over it
+				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: net.ErrClosed} // "dial" means that nothing was sent
 			}
 			return added, nil
 		},
@@ -56,13 +59,14 @@ func newNodeClient(p *peers.Port, node raft.ServerAddress) *nodeClient {
 		MaxIdleConnsPerHost: 256,
 		IdleConnTimeout:     time.Minute,
 	}
-	// The port for nodes accepts this name, as every service on the loopback interface does.
+	// The host name is a placeholder, since DialContext picks the node. Every server accepts
+	// "localhost".
 	l.transport = transport
 	l.Client, _ = client.Options{Patience: -1, Transport: forwardingTransport{transport}}.New("http://localhost")
 	return l
 }
 
-// close closes all connections abruptly. Their requests are sent to another leader.
+// close resets all connections. Requests in flight fail and can be retried at another leader.
 func (l *nodeClient) close() {
 	l.stop()
 	for c := range l.conns.Range {
@@ -71,8 +75,9 @@ func (l *nodeClient) close() {
 	l.Client.Close()
 }
 
-// endAbruptly makes a connection end with a reset when it is closed, or when this process is killed. That drops data in flight: the
-// request is sent to another leader, and must not take effect here after that leader has answered.
+// resetOnClose makes c send a TCP reset when it is closed or the process is killed. The reset
+// discards unsent data. That matters because the request will be retried at another leader, and a
+// delayed copy must not take effect after that leader has responded.
 func resetOnClose(c net.Conn) {
 	if secured, ok := c.(*tls.Conn); ok {
 		c = secured.NetConn()

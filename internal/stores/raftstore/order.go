@@ -10,22 +10,24 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Requests of one owner for one key take effect in the order of their arrival at this node:
+// Requests from one owner for one key take effect in the order in which they arrived at this node.
+// Two mechanisms ensure that:
 //
-//   - Commands in the log have that order anyway. Extensions usually need no entry, but are written to the log while a command
-//     that ends or shortens the same hold is in flight; see endings.
-//   - A request that is sent to another node, or that waits for a leader, takes a turn: it begins when earlier requests
-//     for the same hold have been answered.
+//  - The log orders commands. An extension normally bypasses the log, but goes through it while
+//    a command that may end or shorten the same hold is in flight; see pendingReleases.
+//  - A request that is forwarded, or that waits for a leader, takes a latch on its holds. It is
+//    not sent until earlier requests for those holds have completed; see sequencer.
 
-// endings counts the commands in flight that may end or shorten holds. The counters are chosen by hash: if two holds share a
-// counter, an extension may be written to the log needlessly.
+// pendingReleases counts the commands in flight that may end or shorten each hold. Holds are hashed
+// to a fixed set of counters. A collision only sends an extension through the log unnecessarily.
 type pendingReleases [1 << 14]atomic.Int32
 
 func (e *pendingReleases) counter(uid, key string) *atomic.Int32 {
 	return &e[latch.NameOf(uid, key)%latch.Name(len(e))]
 }
 
-// add counts a command if it may end holds. The lease clock already knows of commands that revoke or expire holds.
+// add adds n to the counter of each hold that cmd may end or shorten. Revoke commands are skipped,
+// because the lease clock already tracks its own revocations and expiries.
 func (e *pendingReleases) add(cmd *table.Command, n int32) {
 	if cmd.Op == table.Extend || cmd.Op == table.Revoke {
 		return
@@ -38,58 +40,62 @@ func (e *pendingReleases) add(cmd *table.Command, n int32) {
 	}
 }
 
-// any reports whether a command in flight may end or shorten a hold.
+// contains reports whether a command in flight may end or shorten uid's hold on key.
 func (e *pendingReleases) contains(uid, key string) bool { return e.counter(uid, key).Load() > 0 }
 
-// queuedAfter is the time after which a request that can wait counts as queued at the leader. Later requests of its owner for the
-// same keys then proceed.
+// queuedAfter is how long after sending a waiting lock request is assumed to be in the leader's
+// queue. Its latch is then released, so that it does not block the owner's later requests.
 const queuedAfter = 100 * time.Millisecond
 
+// request describes how callLeader orders and retries a request.
 type request struct {
 	arrived    time.Time
-	idempotent bool // repeating it is harmless, even if it has had an effect
+	idempotent bool // safe to retry after an unknown outcome
 	wait       time.Duration
 
-	// holds returns the names of the holds that the request may change, if its order matters. Nil means none.
+	// holds returns the holds that the request may change. It is nil if ordering does not matter.
 	holds latch.NamesFunc
 
-	// releases returns copies of the unlocks in the request, which continue in the background if the request fails. It is nil
-	// unless the request only releases holds.
+	// releases returns copies of the request's unlocks, to be retried in the background if the
+	// request fails. It is nil unless the request does nothing but release holds.
 	releases func() []lateRelease
 }
 
-// mustWait reports whether a request has to wait for an earlier one, even if this node could write it to its log.
+// mustWait reports whether an earlier request has latched one of holds. A new request must then
+// wait even if this node is the leader.
 func (s *Store) mustWait(holds latch.NamesFunc) bool {
 	return s.latches.AnyInUse() && s.latches.InUse(holds()...)
 }
 
-// isAlone reports whether this is a single node without an earlier request for the same holds.
+// canSkipRouting reports whether a request for holds can go straight to the local service: this is
+// a single node, and no earlier request has latched them.
 func (s *Store) canSkipRouting(holds latch.NamesFunc) bool {
 	return s.peers == nil && !s.mustWait(holds)
 }
 
 func (s *Store) Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func()) {
 	if s.peers == nil {
-		return nil, nil // the log keeps the order
+		return nil, nil // on a single node the log alone preserves the order
 	}
 	names := append(latch.ForKeys(uid, keys)(), latch.ForTokens(uid, tokens)()...)
 	turn := s.latches.Enqueue(time.Now(), names...)
 	return turn.Attach, turn.Release
 }
 
-// turn is the position of a request among those about the same holds.
+// sequencer orders one request relative to other requests for the same holds.
 type sequencer struct {
 	s         *Store
 	r         *request
-	guard     *latch.Guard // nil if there is none yet
-	ownsGuard bool         // the turn was taken in this call, not before it
+	guard     *latch.Guard // the request's latch; nil until it is taken
+	ownsGuard bool         // guard was taken here, not passed in by the caller
 
-	queued *time.Timer // ends the turn when the request counts as queued; nil before
+	queued *time.Timer // releases the latch after queuedAfter; nil until begin sets it
 }
 
-// needed reports whether the request has to wait for its turn before it asks the leader. If this node leads, its log keeps the
-// order, unless earlier requests are not in the log yet. A release always needs a turn: if this node stops leading, later
-// requests must not reach the next leader first.
+// needed reports whether the request must take its latch before it is sent to l. A local leader's
+// log preserves the order by itself, unless earlier requests have not reached the log yet. In a
+// cluster, a release always takes the latch, so that later requests cannot reach the next leader
+// first if this node loses leadership.
 func (t *sequencer) needed(l leader) bool {
 	if t.r.holds == nil {
 		return false
@@ -97,7 +103,7 @@ func (t *sequencer) needed(l leader) bool {
 	return t.guard != nil || !isLocal(l) || t.r.releases != nil && t.s.peers != nil || t.s.latches.AnyInUse()
 }
 
-// begin returns when earlier requests about the same holds have been answered.
+// begin waits until earlier requests for the same holds have completed.
 func (t *sequencer) begin(ctx context.Context) error {
 	if t.guard == nil {
 		t.take()
@@ -113,7 +119,7 @@ func (t *sequencer) take() {
 	t.guard, t.ownsGuard = t.s.latches.Enqueue(t.r.arrived, t.r.holds()...), true
 }
 
-// retreat lets earlier requests pass before this one is repeated.
+// yield lets earlier requests go first before this one is retried, and makes later ones wait.
 func (t *sequencer) yield() {
 	if t.queued != nil {
 		t.queued.Stop()
@@ -127,7 +133,8 @@ func (t *sequencer) yield() {
 	}
 }
 
-// end lets later requests begin, and returns the error for the caller. A failed release first continues in the background.
+// end releases the latch and returns the error for the caller. If a release has failed, end first
+// hands it to a background goroutine, which keeps its place in the order.
 func (t *sequencer) end(ctx context.Context, err error) error {
 	unavailable := holdfast.ErrorCode(err) == holdfast.CodeUnavailable
 	failed := unavailable || err != nil && ctx.Err() != nil

@@ -15,45 +15,45 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// Each node pings the other voters every second. So each node can report which voters are absent, and since when, even without a
-// leader.
+// Every node pings the other voters once per second. Any node can therefore report which voters are
+// unreachable and since when, even while there is no leader.
 
 const (
 	pingInterval = time.Second
 
-	// reconnectPause is the time from the end of a connection to the next attempt. When a process ends, its system may close the
-	// connections before the port.
+	// reconnectPause is the delay before reconnecting after a connection closes. When a process
+	// exits, the operating system may close its connections slightly before its listener.
 	reconnectPause = 10 * time.Millisecond
 
-	// minAbsence is the time without an answer after which a voter counts as absent.
+	// unreachableAfter is how long a voter may fail to respond before it counts as unreachable.
 	unreachableAfter = 3 * time.Second
 
-	// absenceNotice is how long nodes may be absent before this node warns that the cluster cannot lose another one. They may
-	// have been switched off for good, without being removed.
+	// quorumWarningDelay is how long voters may be unreachable before the leader warns that one
+	// more failure would lose the quorum. They may have been decommissioned without being removed.
 	quorumWarningDelay = time.Minute
 
-	// absenceInterval is the time between two of these warnings.
+	// quorumWarningInterval is the time between two such warnings.
 	quorumWarningInterval = time.Hour
 )
 
-// presence knows which of the other voters answer.
+// peerHealth tracks which of the other voters are reachable.
 type peerHealth struct {
 	mu     sync.Mutex
 	nodes  byMember[*voterHealth]
 	others []*voterHealth // the values of nodes
-	voters int            // the number of voters, including this node if it is one
+	voters int            // number of voters, including this node if it is one
 }
 
-// voter is another voter, as this node sees it. Each voter has a goroutine that pings it.
+// voterHealth is the ping state of another voter. It is guarded by peerHealth.mu.
 type voterHealth struct {
 	id               string
-	lastResponse     time.Time // the time of the last answer; before that, of the first question
-	err              error     // of the last question
+	lastResponse     time.Time // initially the time of the first ping
+	err              error     // result of the last ping
 	unreachable      bool
-	unreachableSince time.Time // when it became absent
+	unreachableSince time.Time // lastResponse when unreachable was last set
 }
 
-// list returns the absent voters, in the order of their IDs, and the number of all voters.
+// unreachable returns the unreachable voters, sorted by ID, and the total number of voters.
 func (p *peerHealth) unreachable() (away []UnreachableNode, voters int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,7 +70,8 @@ func formatNodes(away []UnreachableNode) string {
 	return strings.Join(lists.Map(away, UnreachableNode.String), ", ")
 }
 
-// errNoMajority returns the refusal while there is no leader. If too many nodes are absent, it names them.
+// errNoMajority returns the error for a request that finds no leader. If the quorum is lost, the
+// message names the unreachable nodes.
 func (m *membership) errNoMajority() *holdfast.Error {
 	away, voters := m.health.unreachable()
 	needed := voters/2 + 1
@@ -80,12 +81,12 @@ func (m *membership) errNoMajority() *holdfast.Error {
 	return holdfast.Unavailable(nil, "there is no leader: %d of %d nodes are needed, and these are away: %s", needed, voters, formatNodes(away))
 }
 
-// watchPresence logs when voters leave and return, until the store is closed.
+// watchPeerHealth logs when voters become unreachable or recover, until the store is closed.
 func (m *membership) watchPeerHealth() {
 	var warned, looked time.Time
 	for {
 		m.pingVoters()
-		// If this process was paused, the others had no time to answer.
+		// Skip the update after a pause of this process, during which no ping could complete.
 		if time.Since(looked) < 2*pingInterval {
 			m.updateReachability()
 		}
@@ -103,7 +104,8 @@ func (m *membership) watchPeerHealth() {
 	}
 }
 
-// isLastMajority reports whether the cluster cannot lose another node, because others have been absent for long.
+// isQuorumAtRisk reports whether one more failure would lose the quorum and some voter has been
+// unreachable for at least quorumWarningDelay.
 func isQuorumAtRisk(away []UnreachableNode, voters int) bool {
 	long := slices.ContainsFunc(away, func(a UnreachableNode) bool { return time.Since(a.Since) >= quorumWarningDelay })
 	return long && voters-len(away) == voters/2+1
@@ -115,7 +117,8 @@ func (m *membership) warnQuorumAtRisk(away []UnreachableNode, voters int) {
 		"away", formatNodes(away), "nodes", voters, "needed", voters/2+1, "remove", strings.Join(commands, "; "))
 }
 
-// pingVoters starts to ping new voters, and stops pinging voters that were removed or have moved.
+// pingVoters starts a ping goroutine for each new voter, and stops those of voters that were
+// removed or changed their address.
 func (m *membership) pingVoters() {
 	p := &m.health
 	p.mu.Lock()
@@ -129,8 +132,9 @@ func (m *membership) pingVoters() {
 	})
 }
 
-// ping pings a voter until ctx ends. It keeps its connection, since a node that only refuses new connections is not absent; see
-// refused.go. When the connection ends, it soon opens another one, to find out whether the process of the voter has ended, too.
+// ping pings a voter until ctx is done. It reuses one connection, because a node that only refuses
+// new connections is still reachable (see dial_failures.go). When the connection closes, ping
+// reconnects promptly to find out whether the voter's process has exited.
 func (m *membership) ping(ctx context.Context, v *voterHealth, node raft.ServerAddress) {
 	var conn *peers.RPCConn
 	defer func() { conn.Close() }()
@@ -159,7 +163,7 @@ func (m *membership) ping(ctx context.Context, v *voterHealth, node raft.ServerA
 	}
 }
 
-// noteAbsence records and logs which voters have become absent or returned.
+// updateReachability records and logs which voters have become unreachable or have recovered.
 func (m *membership) updateReachability() {
 	p := &m.health
 	p.mu.Lock()

@@ -18,34 +18,36 @@ import (
 )
 
 const (
-	queueLength       = 4096 // commands; when it is full, callers wait
-	maxEntryCommands  = 512  // commands in one entry
-	maxEntryKeys      = 4096 // the number of keys after which an entry is full: the log cannot read back more than 64 MiB
-	manyCommands      = 16   // applying and answering this many commands takes longer than waking another goroutine
-	maxPendingEntries = 2    // entries in flight: one is written while the one before is answered, or the next one is gathered
+	queueLength       = 4096 // commands; callers block when the queue is full
+	maxEntryCommands  = 512  // maximum number of commands in one entry
+	maxEntryKeys      = 4096 // an entry is full at this many keys; the log cannot read entries over 64 MiB
+	manyCommands      = 16   // completing this many commands costs more than waking a goroutine
+	maxPendingEntries = 2    // one entry is written while another is being completed or gathered
 )
 
-// log proposes commands of the engine to raft.
+// replicatedLog implements the engine's log interface by proposing commands to Raft.
 type replicatedLog struct{ s *Store }
 
 var _ engine.PipelinedLog = replicatedLog{}
 
-// proposal is a command in flight. Either it is answered or it times out; state says which happened first.
+// proposal is a command in flight. It either completes or times out, and state records which
+// happened first.
 type proposal struct {
 	store   *Store
 	cmd     table.Command
 	state   atomic.Int32
-	done    chan outcome // has a buffer of one
-	applied outcome      // the result of the state machine, set by applyOwn
-	tracked bool         // in inFlight and endings
-	late    bool         // its entry took so long that timeOut may still use it
+	done    chan outcome // buffered; receives exactly one outcome
+	applied outcome      // the state machine's result, set by applyOwn
+	tracked bool         // counted in Store.inFlight and Store.pendingReleases
+	late    bool         // timeOut may still refer to it, so it must not be reused
 }
 
-// keys returns the number of keys in the command, which determine its size.
+// keys returns the number of keys in the command, as an estimate of its size.
 func (p *proposal) keys() int {
 	return len(p.cmd.Keys) + len(p.cmd.Tokens) + len(p.cmd.Ended) + len(p.cmd.Changes)
 }
 
+// States of a proposal.
 const (
 	pending int32 = iota
 	completed
@@ -57,22 +59,23 @@ type outcome struct {
 	err    error
 }
 
+// pendingEntry is a batch of proposals that was submitted to Raft as one log entry.
 type pendingEntry struct {
 	number    uint64
 	startedAt time.Time
-	floor     uint64 // if not zero, the entry raises versions to it, before the proposals
+	floor     uint64 // if not zero, the entry first raises fencing tokens to this value
 	clockSet  int64  // see table.Command
 	proposals []*proposal
-	claimed   atomic.Bool   // a goroutine answers the proposals
-	done      chan struct{} // closed when claimed
-	onDone    func()        // called when the proposals are answered
+	claimed   atomic.Bool   // some goroutine has undertaken to complete the proposals
+	done      chan struct{} // closed when claimed is set
+	onDone    func()        // called after the proposals have been completed
 }
 
 func newPendingEntry(number uint64, proposals []*proposal, onDone func()) *pendingEntry {
 	return &pendingEntry{number: number, startedAt: time.Now(), proposals: proposals, done: make(chan struct{}), onDone: onDone}
 }
 
-// claim returns true for the first caller, which has to answer the proposals.
+// claim returns true to exactly one caller, which must then complete the proposals.
 func (b *pendingEntry) claim() bool {
 	first := b.claimed.CompareAndSwap(false, true)
 	if first {
@@ -81,9 +84,13 @@ func (b *pendingEntry) claim() bool {
 	return first
 }
 
-// Propose applies a command. A command that only renews holds, with the same or a shorter time to live, needs no entry in the
-// log: the leader confirms that it still leads, and moves the deadlines in its lease clock. A later leader restarts the time to
-// live of these holds, so they end even later there. A Lock that is refused without a wait needs no entry either.
+// Propose applies cmd and returns its result. Two kinds of commands bypass the log and only confirm
+// leadership:
+//
+//   - A command that only renews holds with the same or a shorter TTL. The leader moves the
+//     deadlines in its lease clock. A later leader restarts the full TTL, so it never expires
+//     these holds earlier.
+//   - A Lock that does not wait and is rejected.
 func (l replicatedLog) Propose(ctx context.Context, cmd table.Command) (engine.Result, error) {
 	if !l.s.leading.Load() {
 		return engine.Result{}, errNoLeader()
@@ -102,13 +109,13 @@ func (l replicatedLog) Propose(ctx context.Context, cmd table.Command) (engine.R
 			return r, nil
 		}
 	}
-	term := l.s.term.Load() // before the table is read
+	term := l.s.term.Load() // must be read before the table
 	if r, rejected := l.s.rejectLocally(&cmd); rejected {
 		if err := l.Verify(ctx); err != nil {
 			return engine.Result{}, err
 		}
 		if l.s.term.Load() == term {
-			return r, nil // no other node can have led when the table was read
+			return r, nil // the term is unchanged, so the table was current when it was read
 		}
 	}
 	if l.s.outOfVersions(&cmd) {
@@ -117,24 +124,25 @@ func (l replicatedLog) Propose(ctx context.Context, cmd table.Command) (engine.R
 	return l.s.propose(ctx, cmd)
 }
 
-// refuse refuses a Lock command without an entry, if no earlier command is in flight that might change the outcome. Otherwise the
-// command goes to the log with the others.
+// rejectLocally reports whether a Lock command can be rejected from the current table, without a
+// log entry. It returns false while any command in flight might change the outcome.
 func (s *Store) rejectLocally(cmd *table.Command) (engine.Result, bool) {
-	if s.inFlight.Load() > 0 { // before the table is read
+	if s.inFlight.Load() > 0 { // must be read before the table
 		return engine.Result{}, false
 	}
 	return s.engine.RejectLocally(cmd)
 }
 
-// Send queues a command for the log, and does not wait for its result. It returns nil if the caller has to use Propose: the
-// command may need no entry, or this node does not lead. Commands take effect in the order in which they were sent.
+// Send queues cmd for the log without waiting for the result. Commands take effect in the order in
+// which they were sent. Send returns nil if it would have to block or fail, for example to confirm
+// leadership; the caller must then use Propose.
 func (l replicatedLog) Send(cmd table.Command) engine.SentCommand {
 	if !l.s.leading.Load() || l.s.blockedByLostDataDir(&cmd) {
 		return nil
 	}
 	if l.s.engine.OnlyExtends(&cmd) {
 		if l.s.peers != nil || l.s.checkLatest() != nil {
-			return nil // confirming the leadership takes a round trip
+			return nil // confirming leadership takes a round trip
 		}
 		if r, done := l.s.engine.ExtendLocally(&cmd); done {
 			return readyResult(r)
@@ -161,14 +169,14 @@ func (l replicatedLog) Send(cmd table.Command) engine.SentCommand {
 	return p
 }
 
-// readyResult is the result of a command that needs no entry.
+// readyResult is the result of a command that bypassed the log.
 type readyResult engine.Result
 
 func (r readyResult) Receive() (engine.Result, error) { return engine.Result(r), nil }
 
 func (p *proposal) Receive() (engine.Result, error) { return p.store.result(p, <-p.done) }
 
-// proposal returns a proposal for a command. It reuses an old one if possible.
+// newProposal returns a pending proposal for cmd, from the pool if possible.
 func (s *Store) newProposal(cmd table.Command) *proposal {
 	p, ok := s.proposals.Get().(*proposal)
 	if !ok {
@@ -176,8 +184,8 @@ func (s *Store) newProposal(cmd table.Command) *proposal {
 	}
 	p.cmd = cmd
 	p.state.Store(pending)
-	// A Lock that does not wait makes no other request grantable, and does not count: otherwise clients that poll would write
-	// each other's refusals to the log.
+	// A Lock that does not wait cannot make another request grantable, so it is not tracked. If it
+	// were, polling clients would force each other's rejections into the log.
 	if p.tracked = cmd.Op != table.Lock || cmd.Wait; p.tracked {
 		s.inFlight.Add(1)
 		s.pendingReleases.add(&p.cmd, 1)
@@ -185,7 +193,7 @@ func (s *Store) newProposal(cmd table.Command) *proposal {
 	return p
 }
 
-// arrived records that the command is no longer in flight: it was applied, or never will be.
+// untrack records that the command is no longer in flight: it was applied or never will be.
 func (p *proposal) untrack() {
 	if p.tracked {
 		p.tracked = false
@@ -194,12 +202,13 @@ func (p *proposal) untrack() {
 	}
 }
 
-// propose writes a command to the log and applies it. Once the command is queued, propose waits for its result even if ctx ends,
-// up to the timeout of the store. So the caller can revoke the changes at once, and does not ask for the next key before that.
+// propose writes cmd to the log and returns the result of applying it. Once the command is queued,
+// propose ignores ctx and waits for up to Options.Timeout. That lets the caller revoke an unwanted
+// grant immediately, before it requests another key.
 func (s *Store) propose(ctx context.Context, cmd table.Command) (engine.Result, error) {
 	p := s.newProposal(cmd)
 	select {
-	case s.queue <- p: // the usual case; a select with three cases is slower
+	case s.queue <- p: // fast path; a three-way select is slower
 	default:
 		select {
 		case s.queue <- p:
@@ -215,7 +224,7 @@ func (s *Store) propose(ctx context.Context, cmd table.Command) (engine.Result, 
 	return p.Receive()
 }
 
-// answerIfStopped answers commands that were queued after the writer had stopped.
+// rejectQueuedIfStopped rejects commands that were queued after writeEntries exited.
 func (s *Store) rejectQueuedIfStopped() {
 	select {
 	case <-s.writerDone:
@@ -224,7 +233,7 @@ func (s *Store) rejectQueuedIfStopped() {
 	}
 }
 
-// result returns an answer, and keeps the proposal for reuse if nothing else refers to it.
+// result unpacks a and returns p to the pool if nothing else can refer to it.
 func (s *Store) result(p *proposal, a outcome) (engine.Result, error) {
 	if p.state.Load() == completed && !p.late {
 		p.cmd, p.applied = table.Command{}, outcome{}
@@ -233,7 +242,8 @@ func (s *Store) result(p *proposal, a outcome) (engine.Result, error) {
 	return a.result, a.err
 }
 
-// respond answers a proposal. If its caller has timed out, it revokes what the command has changed.
+// respond delivers a to the caller of p. If the caller has already timed out, respond revokes the
+// command's effects instead.
 func (s *Store) respond(p *proposal, a outcome) {
 	p.untrack()
 	switch {
@@ -245,9 +255,9 @@ func (s *Store) respond(p *proposal, a outcome) {
 	}
 }
 
-// watchWrites answers the commands of an entry that takes longer than the timeout: their outcome is unknown. It also refuses the
-// commands that are queued after them. If a leader's write to disk takes twice the timeout, the store fails, since raft would not
-// notice.
+// watchWrites enforces Options.Timeout. When an entry exceeds it, the entry's commands fail with an
+// unknown outcome and the queued commands are rejected. If a leader's disk write takes twice the
+// timeout, the store fails, because Raft itself would not notice the stall.
 func (s *Store) watchWrites() {
 	every := s.options.Timeout / 8
 	var watched, uncommitted disk.Stall
@@ -262,7 +272,7 @@ func (s *Store) watchWrites() {
 		})
 		s.commitStalled.Store(uncommitted.Observe(s.oldestUncommitted(), time.Now(), every) > 2*s.options.Timeout)
 		stalled := watched.Observe(s.disk.Log.WriteBegan.Load(), time.Now(), every)
-		// A single node with a full disk continues when there is space again.
+		// A single node with a full disk keeps running and resumes when space is freed.
 		waits := s.peers == nil && s.disk.WaitingForSpace != nil && s.disk.WaitingForSpace()
 		if stalled > 2*s.options.Timeout && s.raft.State() == raft.Leader && !waits {
 			s.fail(fmt.Errorf("the disk has not finished a write for %s", stalled.Round(time.Millisecond)))
@@ -270,8 +280,8 @@ func (s *Store) watchWrites() {
 	}
 }
 
-// oldestUncommitted returns the index of the first uncommitted entry in this leader's log; zero if there is none, or if this node
-// does not lead.
+// oldestUncommitted returns the index of the leader's first uncommitted entry. It returns zero if
+// all entries are committed or this node is not the leader.
 func (s *Store) oldestUncommitted() int64 {
 	if committed := s.raft.CommitIndex(); s.raft.State() == raft.Leader && s.raft.LastIndex() > committed {
 		return int64(committed) + 1
@@ -279,7 +289,7 @@ func (s *Store) oldestUncommitted() int64 {
 	return 0
 }
 
-// timeOut answers the commands of an entry: their outcome is unknown.
+// timeOut fails the pending proposals of b with an unknown outcome.
 func (s *Store) timeOut(b *pendingEntry) {
 	for _, p := range b.proposals {
 		if p.state.CompareAndSwap(pending, timedOut) {
@@ -288,7 +298,7 @@ func (s *Store) timeOut(b *pendingEntry) {
 	}
 }
 
-// fail reports that the store cannot go on; see Failed.
+// fail stops serving as the leader and reports err through Failed.
 func (s *Store) fail(err error) {
 	s.leading.Store(false)
 	select {
@@ -297,14 +307,16 @@ func (s *Store) fail(err error) {
 	}
 }
 
-// errUnknown returns the error for a change that may have happened.
+// errUnknown returns a CodeUnavailable error for a change that may or may not have taken effect.
 func errUnknown(cause error, format string, args ...any) error {
 	return holdfast.Unknown(holdfast.Unavailable(cause, format, args...))
 }
 
-// writeEntries combines commands from the queue into entries. All commands that arrive while earlier entries are written become
-// the next entry, so that one write to disk serves many of them. It ends with the store, after the entries in flight have been
-// answered: raft never answers an entry that it receives during its shutdown.
+// writeEntries batches queued commands into log entries. Commands that arrive while earlier entries
+// are being written form the next entry, so that they share one disk write.
+//
+// When the store closes, writeEntries waits for the entries in flight before it returns, because
+// Raft never completes an entry that it receives while shutting down.
 func (s *Store) writeEntries() {
 	defer s.rejectQueued(engine.ErrStopping())
 	defer close(s.writerDone)
@@ -314,8 +326,10 @@ func (s *Store) writeEntries() {
 	earlier.claim()
 	var pause entryPause
 	for {
-		// On a single node, raft would write the next entry before it applies the last one. If applying takes a while, it should
-		// happen while the next entry is written. On a slow disk, the next entry also waits for the clients that are answered.
+		// On a single node, Raft would write the next entry before applying the previous one. After
+		// a large entry, wait until its application starts, so that it overlaps with the next
+		// write. On a slow disk, also wait so that the previous entry's clients can join the next
+		// one.
 		expected := 0
 		if many := len(earlier.proposals) >= manyCommands; s.peers == nil && (many || pause.slow()) {
 			var stalled <-chan time.Time
@@ -365,7 +379,7 @@ func (s *Store) writeEntries() {
 	}
 }
 
-// awaitEntries waits until no entry is in flight, or the timeout has passed.
+// awaitEntries waits until no entry is in flight, for at most Options.Timeout.
 func (s *Store) awaitEntries(slots chan struct{}) {
 	timeout := time.After(s.options.Timeout)
 	for range maxPendingEntries {
@@ -377,9 +391,10 @@ func (s *Store) awaitEntries(slots chan struct{}) {
 	}
 }
 
-// gather collects the queued commands after the first one. It yields to other goroutines as long as more commands arrive: a
-// client that was just answered is about to send its next request, and a full entry costs no more than a short one. On a slow
-// disk, gather waits for such clients.
+// gather collects a batch of queued proposals, starting with first. It keeps yielding the processor
+// as long as more arrive, because clients that have just received a response are about to send
+// their next request, and a large entry costs no more to sync than a small one. On a slow disk it
+// also waits for those clients; see entryPause.
 func (s *Store) gather(first *proposal, pause *entryPause) []*proposal {
 	gathered := []*proposal{first}
 	keys := first.keys()
@@ -404,7 +419,7 @@ func (s *Store) gather(first *proposal, pause *entryPause) []*proposal {
 	return gathered
 }
 
-// refusal returns the error for commands whose entry failed.
+// entryError converts Raft's error for a failed entry into the error for its commands.
 func entryError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress),
@@ -413,11 +428,11 @@ func entryError(err error) error {
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return errUnknown(err, "the service is shutting down")
 	}
-	// The entry may be in the log of some nodes, and may still be applied.
+	// The entry may have reached some nodes and could still be committed.
 	return errUnknown(err, "it could not be written for certain")
 }
 
-// failEntry answers the commands of an entry, unless they were answered already.
+// failEntry completes the proposals of b with err, unless another goroutine has claimed b.
 func (s *Store) failEntry(b *pendingEntry, err error) {
 	if b.claim() {
 		s.completeEntry(b, func(*proposal) outcome { return outcome{err: err} })
@@ -433,7 +448,8 @@ func (s *Store) completeEntry(b *pendingEntry, outcomeOf func(*proposal) outcome
 	b.onDone()
 }
 
-// refuseQueue refuses the commands in the queue. The engine proposes those without a client again later, such as the end of a hold.
+// rejectQueued fails all queued commands with err. The engine proposes its own commands, such as
+// expiries, again later.
 func (s *Store) rejectQueued(err error) {
 	for range len(s.queue) {
 		select {
@@ -445,7 +461,8 @@ func (s *Store) rejectQueued(err error) {
 	}
 }
 
-// failEntries answers the entries in flight after raft has stopped. They may be in the log, and be applied at the next start.
+// failEntries fails the entries still in flight after Raft has shut down. Their outcome is unknown,
+// because they may be in the log and be applied at the next start.
 func (s *Store) failEntries() {
 	s.entries.Range(func(_, b any) bool {
 		s.failEntry(b.(*pendingEntry), entryError(raft.ErrRaftShutdown))

@@ -13,9 +13,10 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// Verify returns when the table has everything that was answered before the call. It does not write to the log: the leader
-// confirms that it still leads, and its table has all answered commands, since they are applied before the answer. One round trip
-// serves all requests that arrived before it. A single node needs none.
+// Verify waits until the table is known to reflect every change acknowledged before the call, so
+// that a following read is linearizable. The leader applies each command before acknowledging it,
+// so it only has to confirm that it is still the leader. One round trip serves all calls that were
+// waiting when it started. A single node needs no round trip.
 func (l replicatedLog) Verify(ctx context.Context) error {
 	if !l.s.leading.Load() {
 		return errNoLeader()
@@ -44,7 +45,7 @@ func (l replicatedLog) Verify(ctx context.Context) error {
 	}
 }
 
-// answerReads answers reads until the store is closed.
+// confirmReads serves calls of Verify in batches until the store is closed.
 func (s *Store) confirmReads() {
 	var waiting []chan<- error
 	for {
@@ -64,7 +65,7 @@ func (s *Store) confirmReads() {
 	}
 }
 
-// checkLatest returns an error if the table of this node may be outdated.
+// checkLatest returns an error if this node's table may be stale.
 func (s *Store) checkLatest() error {
 	err := s.confirmLeadership()
 	if err == nil && s.leading.Load() {
@@ -75,45 +76,47 @@ func (s *Store) checkLatest() error {
 	return e
 }
 
-// A leader that was disconnected or paused does not know whether another node has been elected in the meantime. So before it
-// answers a request without writing to the log, it asks the others for their term. If a majority answers a question that was sent
-// after the request arrived, and knows no later term, then no later leader had been elected by then, since that takes the votes
-// of a majority (Ongaro's thesis on Raft, section 6.4). VerifyLeader of hashicorp/raft is not enough, since it counts answers to
-// earlier messages.
+// A leader that was partitioned or paused cannot know whether it has been replaced. Before it
+// responds without writing to the log, it therefore asks the other voters for their term. Suppose
+// that a majority responds to an RPC sent after the client's request arrived, and none reports a
+// later term. Then no newer leader existed when the request arrived, because an election needs a
+// majority (Ongaro's dissertation, section 6.4). VerifyLeader in hashicorp/raft is not sufficient,
+// because it counts responses to messages that were sent earlier.
 
-// Questions use separate connections. If the others refuse new connections, for example because a certificate has expired, they
-// still follow this leader over the existing connections of raft. Then an entry of the log replaces the question: a majority that
-// accepts it had elected no later leader when it was sent.
+// These RPCs use their own connections. If the peers refuse new connections, for example because a
+// certificate has expired, they still follow the leader over Raft's existing connections. The
+// leader then commits a barrier entry instead, which proves the same thing.
 
-// confirmations are the answers of the other nodes.
+// confirmations tracks the other voters' responses to rounds of term requests.
 type confirmations struct {
 	mu      sync.Mutex
-	round   uint64 // the number of the last round of questions
+	round   uint64 // number of the latest round
 	nodes   byMember[*confirmer]
-	changed chan struct{} // closed at the next answer
+	changed chan struct{} // closed when the next response or failure is recorded
 
-	byEntry bool // the questions of the last round were not answered; only used by the goroutine of confirmLeadership
+	byEntry bool // the last round had no quorum, so use a barrier; owned by confirmLeadership
 }
 
-// confirmer is another voter. Each has a goroutine that asks it for its term.
+// confirmer is the state of one other voter, which a pollTerm goroutine keeps up to date.
 type confirmer struct {
 	id   string
-	wake chan struct{} // signals a new round; has a buffer of one
+	wake chan struct{} // signals a new round; buffered
 
-	confirmedRound uint64 // the last round in which it confirmed the term
+	confirmedRound uint64 // last round in which the voter reported its term
 	term           uint64
-	failedRound    uint64 // the last round in which the question failed
-	err            error  // why the question failed
+	failedRound    uint64 // last round in which the request failed
+	err            error  // error of that failure; nil if the voter rejected the request
 }
 
-// stateInterval is how often a leader that waits for a majority checks whether raft has stepped down.
+// stateInterval is the polling interval for changes of Raft's state, such as stepping down.
 const stateInterval = 20 * time.Millisecond
 
-// errNoAnswers means that no majority has confirmed the term.
+// errNotConfirmed means that no quorum confirmed the term in time.
 var errNotConfirmed = errors.New("the other nodes do not answer")
 
-// confirmLeadership returns nil if this node still leads in the term in which it began to serve, and no other node had become the
-// leader before the call. In a cluster, only one goroutine may call it at a time; on a single node, any number.
+// confirmLeadership returns nil if this node is still the leader of the term in which it started
+// serving, and no other node had been elected before the call. In a cluster it must not be called
+// concurrently. On a single node it is safe for concurrent use.
 func (s *Store) confirmLeadership() error {
 	term := s.term.Load()
 	if !s.leadsIn(term) {
@@ -142,10 +145,10 @@ func (s *Store) confirmLeadership() error {
 	return nil
 }
 
-// majorityWith returns the size of a majority of these nodes and this one.
+// majorityWith returns the quorum size of a cluster that consists of others and this node.
 func majorityWith(others []*confirmer) int { return (len(others)+1)/2 + 1 }
 
-// awaitTerms waits until a majority has confirmed a term in answer to a round.
+// awaitTerms waits until a quorum has confirmed term in the given round or a later one.
 func (s *Store) awaitTerms(others []*confirmer, round, term uint64) error {
 	end := time.Now().Add(s.options.Node.electionTimeout() / 2)
 	ticker := time.NewTicker(stateInterval)
@@ -169,12 +172,12 @@ func (s *Store) awaitTerms(others []*confirmer, round, term uint64) error {
 	}
 }
 
-// leadsIn reports whether this node leads in a term, as far as it knows.
+// leadsIn reports whether this node believes that it is the leader of term.
 func (s *Store) leadsIn(term uint64) bool {
 	return s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term
 }
 
-// askForTerms begins a round: it asks all other voters for their term.
+// startTermRound starts a new round, in which every other voter is asked for its term.
 func (s *Store) startTermRound() (others []*confirmer, round uint64) {
 	c := &s.confirmations
 	c.mu.Lock()
@@ -198,7 +201,8 @@ func otherVoters(members []raft.Server, self string) []raft.Server {
 	return slices.DeleteFunc(slices.Clone(members), func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == self })
 }
 
-// count returns the number of nodes that have confirmed a term in answer to a round, and the number that have or still may.
+// count returns how many of others have confirmed term since round started, and how many have
+// confirmed it or still could. changed is closed when the counts may have changed.
 func (c *confirmations) count(others []*confirmer, round, term uint64) (confirmed, possible int, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -217,7 +221,7 @@ func (c *confirmations) count(others []*confirmer, round, term uint64) (confirme
 	return confirmed, possible, c.changed
 }
 
-// askForTerm asks one node for its term each time it is woken, until ctx ends.
+// pollTerm requests the term of node each time other.wake is signaled, until ctx is done.
 func (s *Store) pollTerm(ctx context.Context, other *confirmer, node raft.ServerAddress) {
 	c := &s.confirmations
 	var conn *peers.RPCConn
@@ -229,7 +233,7 @@ func (s *Store) pollTerm(ctx context.Context, other *confirmer, node raft.Server
 			return
 		}
 		c.mu.Lock()
-		round := c.round // before the question is sent
+		round := c.round // must be read before the request is sent
 		c.mu.Unlock()
 		next, r, err := s.peers.CallOver(ctx, conn, node, peers.Request{Op: peers.OpTerm})
 		conn = next

@@ -9,9 +9,12 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// Ready returns nil if this node is ready, and otherwise the reason why clients should use other nodes, and a rolling update must
-// wait. A follower that has just started forwards requests, but still copies the state. If it counted as ready, a rolling update
-// would stop the next node, and the others could not grant locks until this one has the whole log.
+// Ready returns nil if this node is ready for traffic. Otherwise the error says why clients should
+// use other nodes and a rolling update should wait.
+//
+// A follower that has just started can forward requests, but is not ready until it has caught up.
+// If it were, a rolling update would stop the next node, and the cluster could not grant locks
+// until this node had received the whole log.
 func (s *Store) Ready(ctx context.Context) error {
 	if s.dataDirLost.Load() {
 		return errDataDirLost()
@@ -28,7 +31,7 @@ func (s *Store) Ready(ctx context.Context) error {
 	return nil
 }
 
-// CanServe returns why the store cannot answer requests at this moment, or nil.
+// CanServe returns nil if the store can serve requests now, and otherwise the reason why not.
 func (s *Store) CanServe(context.Context) error {
 	switch leader, _ := s.currentLeader(); {
 	case leader == nil:
@@ -45,12 +48,13 @@ func (s *Store) CanServe(context.Context) error {
 const (
 	catchUpInterval = 50 * time.Millisecond
 
-	// catchUpGoalFor is how long the node tries to reach the end of the leader's log before it asks for a new end. If the leader
-	// changes, the entries there may never be committed.
+	// catchUpGoalLifetime is how long catchUp aims for one log index before it asks the leader for
+	// a new one. After a leader change, the old index may never be committed.
 	catchUpGoalLifetime = time.Second
 )
 
-// catchUp returns when this node has applied everything that its cluster had committed at a moment after the start.
+// catchUp sets caughtUp once this node has applied everything that the cluster had committed at
+// some moment after the node started.
 func (s *Store) catchUp() {
 	var goal uint64
 	var asked time.Time
@@ -67,7 +71,7 @@ func (s *Store) catchUp() {
 	}
 }
 
-// endOfLeader returns the index of the last entry in the leader's log; 0 if it is not known.
+// leaderLastIndex returns the index of the last entry in the leader's log, or 0 if it is unknown.
 func (s *Store) leaderLastIndex() uint64 {
 	leader, _ := s.raft.LeaderWithID()
 	if leader == "" {

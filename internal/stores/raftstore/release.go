@@ -13,34 +13,36 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// A release that has reached this node takes effect, even if the leader dies, the disk of a single node is temporarily full, or
-// the client disconnects. It can be repeated, since no later hold has the same version. If the hold has ended after an attempt
-// without an answer, it counts as released.
+// A release that has reached this node is retried until it takes effect, even if the leader dies, a
+// single node's disk is temporarily full, or the client disconnects. Retrying is safe because no
+// later hold has the same fencing token. A hold that has ended after an attempt with an unknown
+// outcome counts as released.
 
-// releaseLonger is how long a node repeats a release in the background after the request has failed.
+// backgroundReleaseTimeout is how long a release is retried after its request has failed.
 const backgroundReleaseTimeout = 30 * time.Second
 
-// maxHoldsAsked is the number of holds that fit into one question to the leader, whatever the length of their keys.
+// maxHoldsPerRequest is the number of holds that fit in one peer RPC, even with the longest keys.
 const maxHoldsPerRequest = 16
 
 func errMayBeHeld(cause error) error {
 	return errUnknown(cause, "there is no answer from a leader, so the lock may still be held; the release goes on for %s", backgroundReleaseTimeout)
 }
 
-// isUnknown reports whether a change may have happened in spite of an error.
+// isUnknown reports whether err leaves it unknown whether the change took effect.
 func isUnknown(err error) bool {
 	apiErr, ok := errors.AsType[*holdfast.Error](err)
 	return ok && apiErr.OutcomeUnknown
 }
 
-// release sends an unlock to the leader, and repeats it until it gets an answer. If an attempt without an answer has released
-// holds, release adds them to req.Returned. If the unlock was already sent, sent returns its answer; otherwise sent is nil.
+// release sends an unlock to the leader and retries until it gets a response. Holds released by an
+// attempt whose response was lost are added to req.Returned. If the first attempt is already in
+// flight, sent returns its result; otherwise sent is nil.
 func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began time.Time, sent func() ([]string, error)) ([]string, error) {
 	req, err := req.Normal()
 	if err != nil {
 		return nil, err
 	}
-	// Without a timeout, the store would ask a suspended leader forever.
+	// Without this timeout, the call would wait forever for a paused leader.
 	ctx, cancel := context.WithTimeoutCause(ctx, 4*s.options.Timeout, errMayBeHeld(nil))
 	defer cancel()
 	r := request{arrived: began, idempotent: true, holds: latch.ForTokens(req.UID, req.Tokens)}
@@ -48,7 +50,8 @@ func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began t
 	return resumeLeaderCall(ctx, s, r, sent, func(l leader) ([]string, error) { return l.Unlock(ctx, req) })
 }
 
-// releaseAlone is release for a single node. Usually the first attempt succeeds, and needs nothing else.
+// releaseOnSingleNode is the fast path of release for a single node. It calls first, and falls back
+// to release only if that attempt must be retried.
 func (s *Store) releaseOnSingleNode(ctx context.Context, req holdfast.UnlockRequest, began time.Time, first func() ([]string, error)) ([]string, error) {
 	keys, err := first()
 	if err == nil || holdfast.ErrorCode(err) != holdfast.CodeUnavailable && ctx.Err() == nil {
@@ -57,19 +60,22 @@ func (s *Store) releaseOnSingleNode(ctx context.Context, req holdfast.UnlockRequ
 	return s.release(ctx, req, began, func() ([]string, error) { return keys, err })
 }
 
-// ownCopy returns a copy of an unlock for use after the call has returned: the caller may change its request, and reads Returned.
+// detachedCopy returns a copy of req that is safe to use after the call has returned, when the
+// caller may reuse Tokens and read Returned.
 func detachedCopy(req holdfast.UnlockRequest) holdfast.UnlockRequest {
 	req.Tokens, req.Returned = slices.Clone(req.Tokens), nil
 	return req
 }
 
-// lateRelease is an unlock that continues in the background.
+// lateRelease is an unlock that is retried in the background.
 type lateRelease struct {
 	holdfast.UnlockRequest
-	note string // that its only hold must still have: with another one, the hold may have a new owner. Empty if the caller has read none
+	// If note is not empty, the request has one token, and its hold is released only if it still
+	// has this note. A different note may mean that the hold has a new owner.
+	note string
 }
 
-// lateReleases returns the unlocks of updates that only release holds.
+// lateReleases converts updates that release holds into one lateRelease each.
 func lateReleases(updates []storeapi.Update) []lateRelease {
 	late := make([]lateRelease, len(updates))
 	for i := range updates {
@@ -79,8 +85,9 @@ func lateReleases(updates []storeapi.Update) []lateRelease {
 	return late
 }
 
-// releaseLater repeats a release in the background for releaseLonger. Later requests at this node about the same holds wait for
-// the end of its turn. It does not release holds that their owner has extended through another node since `arrived`.
+// releaseLater retries req for up to backgroundReleaseTimeout. Later requests at this node for the
+// same holds wait behind its latch. Holds that their owner has renewed through another node since
+// arrived are not released.
 func (s *Store) releaseLater(req lateRelease, arrived time.Time, turn *latch.Guard) {
 	ctx, cancel := context.WithTimeout(s.ctx, backgroundReleaseTimeout)
 	defer cancel()
@@ -97,7 +104,7 @@ func (s *Store) releaseLater(req lateRelease, arrived time.Time, turn *latch.Gua
 	}
 }
 
-// releaseAtLeader asks the leader for a late release, and reports whether the leader has answered.
+// releaseAtLeader sends req to the leader and reports whether the leader has handled it.
 func (s *Store) releaseAtLeader(ctx context.Context, req lateRelease, arrived time.Time) bool {
 	return s.sendHoldsToLeader(ctx, req.Tokens, func(some []holdfast.Token) peers.Request {
 		part := req.UnlockRequest
@@ -108,7 +115,8 @@ func (s *Store) releaseAtLeader(ctx context.Context, req lateRelease, arrived ti
 	})
 }
 
-// askAboutHolds asks the leader a question about each few of these holds, and reports whether it has answered.
+// sendHoldsToLeader splits holds into chunks and sends the leader one request per chunk, built by
+// newRequest. It returns false if the operation must be retried.
 func (s *Store) sendHoldsToLeader(ctx context.Context, holds []holdfast.Token, newRequest func(some []holdfast.Token) peers.Request) bool {
 	for some := range slices.Chunk(holds, maxHoldsPerRequest) {
 		reply, err := peers.Response{Retry: true}, error(nil)
@@ -124,14 +132,14 @@ func (s *Store) sendHoldsToLeader(ctx context.Context, holds []holdfast.Token, n
 	return true
 }
 
-// releaseUnlessRenewed releases holds that their owner has neither extended nor locked again in the time `ago`, since the release
-// arrived.
+// releaseUnlessRenewed runs on the leader and applies a release that arrived ago before now. It
+// skips holds that their owner has extended or locked again since then.
 func (s *Store) releaseUnlessRenewed(ctx context.Context, req lateRelease, ago time.Duration) error {
 	if !s.leading.Load() {
 		return errNoLeader()
 	}
 	unlock := table.Command{Op: table.Unlock, UID: req.UID, Tokens: req.Tokens}
-	s.pendingReleases.add(&unlock, 1) // from now on, extensions come after the release in the log
+	s.pendingReleases.add(&unlock, 1) // route extensions through the log, behind this release
 	defer s.pendingReleases.add(&unlock, -1)
 	req.Tokens = s.engine.NotRenewedSince(req.UID, req.Tokens, time.Now().Add(-ago))
 	if len(req.Tokens) == 0 {

@@ -11,7 +11,8 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// leader serves requests: in this process, or on another node behind a client.
+// leader is the target of a routed request: either this node ([LocalLeader]) or another node
+// (remoteLeader).
 type leader interface {
 	holdfast.Service
 	GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error)
@@ -31,16 +32,19 @@ var (
 	_ storeapi.Store = LocalLeader{}
 )
 
-// remoteLeader is another node that leads. It does not get the reasons for the audit log: the node that received the request logs
-// them.
+// remoteLeader forwards requests to the leader on another node. It omits the reasons given for
+// administrative actions, because the node that received the request writes the audit log.
 type remoteLeader struct {
 	*nodeClient
 	gracePeriod time.Duration // see Lock
 }
 
-// Lock grants all keys or none. If ctx ends with storeapi.ErrMayReconnect, the request continues at the leader for the grace
-// period, so that the client can reconnect. A grant in that time is not revoked, and may expire: the owner may know of it through
-// another node.
+// Lock forwards a lock request.
+//
+// If ctx is canceled with the cause storeapi.ErrMayReconnect, Lock returns, but the request stays
+// queued at the leader for the grace period so that the client can reconnect. A grant made during
+// that period is not revoked, because the owner may have learned of it through another node. If the
+// owner has not, the hold expires.
 func (r remoteLeader) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	if req.Wait == 0 {
 		return r.lock(ctx, req)
@@ -66,11 +70,11 @@ func (r remoteLeader) Lock(ctx context.Context, req holdfast.LockRequest) (holdf
 		return holdfast.Grant{}, storeapi.ErrMayReconnect
 	}
 	cancel(context.Cause(ctx))
-	a := <-answered // says whether the leader has confirmed the withdrawal; see askLeaderAfter
+	a := <-answered // the error tells whether the leader confirmed the withdrawal
 	return a.grant, a.err
 }
 
-// GetMulti asks the leader for the states of several keys at one moment.
+// GetMulti reads a consistent view of several keys from the leader.
 func (r remoteLeader) GetMulti(ctx context.Context, keys []string) (locks []holdfast.Lock, _ error) {
 	err := r.postJSON(ctx, getMultiPath, keys, &locks)
 	return locks, err
@@ -80,7 +84,8 @@ func (r remoteLeader) Backup(ctx context.Context, w io.Writer) error {
 	return r.Client.Backup(ctx, w, "")
 }
 
-// Force forwards the request unchanged. If MaxVersion is missing, the client would look it up.
+// Force forwards req. It sets MaxVersion, because the client would otherwise look up the current
+// fencing token and narrow the request.
 func (r remoteLeader) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	req.MaxVersion = cmp.Or(req.MaxVersion, holdfast.VersionEnd)
 	return r.Client.Force(ctx, req)
@@ -92,19 +97,20 @@ func (r remoteLeader) RemoveNode(ctx context.Context, id string) error {
 
 func (r remoteLeader) StepDown(ctx context.Context) error { return r.Client.StepDown(ctx, "") }
 
-// Leading is the service of a node for the other nodes. It never forwards a request: while the
-// node does not lead, it refuses with CodeUnavailable.
+// LocalLeader serves requests on this node without ever forwarding them. It is the service that
+// other nodes forward to. While this node is not the leader, requests that need the leader fail
+// with CodeUnavailable.
 type LocalLeader struct {
 	*engine.Service
 	s *Store
 }
 
-// StartLock leaves the request to the Call, since the log may take a while.
+// StartLock returns a lazy Call, because writing to the log may block.
 func (l LocalLeader) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
 	return storeapi.Lazy(l.Lock, req), nil
 }
 
-// StartUnlock leaves the request to the Call, too.
+// StartUnlock returns a lazy Call, like StartLock.
 func (l LocalLeader) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
 	return storeapi.Lazy(l.Unlock, req), nil
 }

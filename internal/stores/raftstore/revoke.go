@@ -14,8 +14,9 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// Revoke implements [storeapi.Store]. Only the leader that has answered a grant knows whether a later answer has confirmed it.
-// After a change of leader, the holds stay until they expire, unless this node is the former leader that has answered the grant.
+// Revoke implements [storeapi.Store]. Only the leader that issued a grant knows whether another
+// response has delivered it since. After a leader change the holds therefore remain until they
+// expire, unless this node is the former leader that issued the grant.
 func (s *Store) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	if s.peers == nil {
 		return s.Service.Revoke(ctx, uid, tokens)
@@ -26,7 +27,7 @@ func (s *Store) Revoke(ctx context.Context, uid string, tokens []holdfast.Token)
 	return callLeader(ctx, s, request{}, func(l leader) (storeapi.RevokeResult, error) { return l.Revoke(ctx, uid, tokens) })
 }
 
-// Revoke revokes a grant, if this node leads.
+// Revoke revokes a grant. It fails if this node is not the leader.
 func (l LocalLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	if !l.s.leading.Load() {
 		return storeapi.RevokeUnknown, errNoLeader()
@@ -34,17 +35,19 @@ func (l LocalLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.T
 	return l.Service.Revoke(ctx, uid, tokens)
 }
 
-// revocation is the body of a request to revoke a grant.
+// revokeRequest is the request body for revokePath.
 type revokeRequest struct {
 	UID    string           `json:"uid"`
 	Tokens []holdfast.Token `json:"tokens"`
 }
 
+// revokeResponse is the response body for revokePath.
 type revokeResponse struct {
-	Left string `json:"left"` // one of leftNames
+	Left string `json:"left"` // a value of revokeResultNames
 }
 
-// leftNames has the JSON names of storeapi.Left. Any other name counts as unknown.
+// revokeResultNames maps revocation results to their names on the wire. An unrecognized name is
+// read as the unknown result.
 var revokeResultNames = map[storeapi.RevokeResult]string{
 	storeapi.RevokeUnknown: "unknown",
 	storeapi.StillHeld:     "others",
@@ -62,19 +65,21 @@ func (r remoteLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.
 	return storeapi.RevokeUnknown, err
 }
 
-// A client may disconnect just when the leader steps down. The old leader knows that the grant was not delivered, but can no
-// longer write the revocation. The new leader would assume that the owner knows of the hold.
+// A client may disconnect just as the leader steps down. The former leader knows that the grant was
+// undelivered but can no longer write the revocation, and the new leader would assume that the
+// owner knows about the hold. The former leader therefore hands the revocation to the new one.
 
 const (
-	stepDownTimeout   = 2 * time.Second // how long this node may continue to lead after a failed revocation
-	nextLeaderTimeout = 5 * time.Second // how long this node tries to reach the next leader
+	stepDownTimeout   = 2 * time.Second // how long to wait for this node to stop leading
+	nextLeaderTimeout = 5 * time.Second // how long to keep trying to reach the next leader
 )
 
-// Term returns the last term in which this node led.
+// Term returns the most recent term in which this node served as the leader.
 func (l replicatedLog) Term() uint64 { return l.s.term.Load() }
 
-// RevokeAtNextLeader revokes the holds of an undelivered grant at the next leader, if this node has stopped leading since term,
-// or is about to. Otherwise its engine repeats the revocation.
+// RevokeAtNextLeader asks the next leader to revoke the holds of an undelivered grant, which
+// unconfirmed returns. It does so only if this node's leadership of term has ended or ends within
+// stepDownTimeout. Otherwise the local engine retries the revocation.
 func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token) {
 	s := l.s
 	if s.peers == nil || s.ctx.Err() != nil {
@@ -92,16 +97,19 @@ func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed f
 	})
 }
 
-// revokeUnclaimed revokes grants of an entry that this node appended as the leader of a term, but applied only after it had
-// stopped leading. Their clients got no answer, or the answer that the outcome is unknown. They have the grace period to ask
-// again, at any node, as after the end of their server. A hold is never revoked once its owner knows of it, in any order of
-// events:
+// revokeUnclaimed revokes the grants of an entry that this node appended as the leader of term but
+// applied only after losing leadership. Their clients received no response, or an unknown outcome.
+// As after a server crash, they have the grace period to retry at any node.
 //
-//   - This node has delivered none of the holds while it led. The only exception is an extension of all holds of an owner at
-//     the last moment, which the lease clock knows.
-//   - The next leader counts the answers that deliver such a hold, also through a follower, and then keeps the hold. An
-//     answer after the revocation has another version, or none.
-//   - Later leaders do not revoke the hold, since an earlier one may have delivered it; see succeeds.
+// A hold is never revoked once its owner knows about it, whatever the order of events:
+//
+//   - This node delivered none of the holds while it was the leader. The only exception is a
+//     last-moment extension of all of an owner's holds, which the lease clock records.
+//   - The next leader counts every response that delivers such a hold, including forwarded
+//     ones, and then keeps the hold. A response after the revocation carries a different
+//     fencing token or none.
+//   - Subsequent leaders never revoke the hold, because a predecessor may have delivered it;
+//     see directlyFollowsTerm.
 func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
 	if len(grants) == 0 || s.ctx.Err() != nil {
 		return
@@ -110,10 +118,10 @@ func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
 		grants, settled := s.engine.Undelivered(grants)
 		for began := time.Now(); !settled; grants, settled = s.engine.Undelivered(grants) {
 			if time.Since(began) > stepDownTimeout || !timing.Sleep(s.ctx, stateInterval) {
-				return // this node leads again
+				return // this node is the leader again
 			}
 		}
-		for { // the grace period begins when clients can reach a leader
+		for { // the grace period starts only when clients can reach a leader
 			if leader, _ := s.raft.LeaderWithID(); leader != "" {
 				break
 			}
@@ -130,7 +138,8 @@ func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
 	})
 }
 
-// revokeAtNextLeader asks the leader after term to revoke an undelivered grant.
+// revokeAtNextLeader asks the leader that follows term to revoke an undelivered grant. It retries
+// for up to nextLeaderTimeout.
 func (s *Store) revokeAtNextLeader(term uint64, uid string, tokens []holdfast.Token) {
 	ctx, cancel := context.WithTimeout(s.ctx, nextLeaderTimeout)
 	defer cancel()
@@ -141,17 +150,17 @@ func (s *Store) revokeAtNextLeader(term uint64, uid string, tokens []holdfast.To
 	}
 }
 
-// revokeInherited revokes a grant for an earlier leader.
+// revokeInherited handles a former leader's request to revoke an undelivered grant.
 func (s *Store) revokeInherited(q peers.Request) peers.Response {
 	again := peers.Response{Error: "this node does not lead", Retry: true}
 	if !s.leading.Load() {
 		return again
 	}
 	if !s.directlyFollowsTerm(q.Term) {
-		return peers.Response{} // a leader in between may have confirmed the holds to their owner
+		return peers.Response{} // an intermediate leader may have delivered the holds
 	}
 	ending := table.Command{Op: table.Unlock, UID: q.UID, Tokens: q.Tokens}
-	s.pendingReleases.add(&ending, 1) // from now on, extensions go through the log
+	s.pendingReleases.add(&ending, 1) // route extensions through the log, behind the revocation
 	defer s.pendingReleases.add(&ending, -1)
 	if undo := s.engine.InheritedRevocation(q.UID, q.Tokens); undo != nil {
 		if _, err := (replicatedLog{s}).Propose(s.ctx, *undo); err != nil {
@@ -161,8 +170,10 @@ func (s *Store) revokeInherited(q peers.Request) peers.Response {
 	return peers.Response{}
 }
 
-// succeeds reports whether no other node has served as the leader since the earlier term. A leader commits an entry before it
-// serves, so this log has an entry of each term with a serving leader. When in doubt, succeeds returns false.
+// directlyFollowsTerm reports whether no other node served as the leader between the term earlier
+// and this node's current term. A leader commits an entry before it serves, so the log contains an
+// entry from every term that had a serving leader. The result is false if the log cannot prove the
+// succession.
 func (s *Store) directlyFollowsTerm(earlier uint64) bool {
 	term := s.term.Load()
 	if term <= earlier+1 {
@@ -177,7 +188,7 @@ func (s *Store) directlyFollowsTerm(earlier uint64) bool {
 	termAt := func(i int) uint64 {
 		var entry raft.Log
 		if err := s.disk.Log.GetLog(first+uint64(i), &entry); err != nil {
-			readable = false // a snapshot has replaced the entry
+			readable = false // the entry was compacted into a snapshot
 		}
 		return entry.Term
 	}

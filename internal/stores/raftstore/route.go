@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// leaderRoute has the clients of this node for the leader and for former leaders.
+// leaderRoute holds the clients through which this node forwards requests.
 type leaderRoute struct {
 	mu      sync.Mutex
-	current *nodeClient   // of the last known leader
-	retired []*nodeClient // of former leaders, which may still answer
-	changed chan struct{} // closed when another node may lead
-	closed  bool          // this node no longer forwards requests
+	current *nodeClient   // client for the last known leader
+	retired []*nodeClient // clients for former leaders, which may still respond
+	changed chan struct{} // closed and replaced when the leader may have changed
+	closed  bool          // forwarding has been shut down
 }
 
-// close ends all forwarding. It resets the connections to the leader, so that the leader reserves the queue positions of their
-// requests.
+// close stops all forwarding. It resets the connections, which tells the leader to reserve the
+// queue positions of the forwarded requests.
 func (r *leaderRoute) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -27,8 +27,9 @@ func (r *leaderRoute) close() {
 	}
 }
 
-// retire stops using the current client. A node that has just stopped leading still answers the requests that wait there. An
-// unreachable node does not, so the connections to it are closed after formerLeaderGrace.
+// retire stops using the current client and closes it after formerLeaderGrace. The delay lets a
+// node that has just stepped down respond to pending requests, and closing unblocks the requests to
+// a node that is unreachable. The caller must hold r.mu.
 func (r *leaderRoute) retire() {
 	if r.current == nil {
 		return
@@ -43,7 +44,7 @@ func (r *leaderRoute) retire() {
 	})
 }
 
-// formerLeaderGrace is how long a former leader may still answer.
+// formerLeaderGrace is how long to wait for responses from a former leader.
 const formerLeaderGrace = 200 * time.Millisecond
 
 func (r *leaderRoute) isClosed() bool {
@@ -52,7 +53,8 @@ func (r *leaderRoute) isClosed() bool {
 	return r.closed
 }
 
-// currentLeader returns the leader, or nil if there is none. The channel is closed when another node may lead.
+// currentLeader returns the leader, or nil if none is available, and a channel that is closed when
+// the leader may have changed.
 func (s *Store) currentLeader() (leader, <-chan struct{}) {
 	s.route.mu.Lock()
 	defer s.route.mu.Unlock()
@@ -71,7 +73,8 @@ func (s *Store) currentLeader() (leader, <-chan struct{}) {
 	return remoteLeader{s.route.current, s.options.GracePeriod}, changed
 }
 
-// updateRoute makes waiting requests look for the leader again, and retires the client of a node that no longer leads.
+// updateRoute wakes the requests that are waiting for a leader change, and retires the current
+// client if its node is no longer the leader.
 func (s *Store) updateRoute() {
 	s.route.mu.Lock()
 	defer s.route.mu.Unlock()

@@ -7,18 +7,18 @@ import (
 )
 
 const (
-	slowAverage  = 100 * time.Millisecond // the average from which on a disk is slow
-	slowInterval = time.Minute            // for which the average is taken
+	slowAverage  = 100 * time.Millisecond // average write latency above which a disk is slow
+	slowInterval = time.Minute            // period over which the average is taken
 )
 
-// writeTimes notices when writes take long, which every lock has to wait for.
+// writeTimes detects a slow disk from the histogram of log write latencies.
 type writeTimes struct {
 	slow   bool
 	before stats.Distribution
 }
 
-// observe is called once per interval. It returns the average time of the writes since the last call, and whether the disk has become
-// slow.
+// observe takes the current histogram and returns the average latency since the previous call.
+// became reports whether the disk has just changed from fast to slow.
 func (d *writeTimes) observe(now stats.Distribution) (average time.Duration, became bool) {
 	writes := now.Count() - d.before.Count()
 	if writes == 0 {
@@ -30,7 +30,7 @@ func (d *writeTimes) observe(now stats.Distribution) (average time.Duration, bec
 	return average, became
 }
 
-// watchDiskTime logs a warning when the disk has become slow.
+// watchDiskTime logs a warning each time the disk becomes slow.
 func (s *Store) watchDiskTime() {
 	ticker := time.NewTicker(slowInterval)
 	defer ticker.Stop()

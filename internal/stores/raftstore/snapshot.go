@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// snapshotRetryInterval is the pause after a failed snapshot; the disk may be full.
+// snapshotRetryInterval is the delay after a failed snapshot, such as one on a full disk.
 const snapshotRetryInterval = time.Second
 
 // takeDueSnapshots takes a snapshot whenever the log has grown by [disk.Log.Limit].
@@ -25,15 +25,16 @@ func (s *Store) takeDueSnapshots() {
 			return
 		}
 		for s.disk.Log.Grown.Load() >= s.disk.Log.Limit() && s.snapshotNow() != nil {
-			if !timing.Sleep(s.ctx, snapshotRetryInterval) { // raft logs the error
+			if !timing.Sleep(s.ctx, snapshotRetryInterval) { // Raft has logged the error
 				return
 			}
 		}
 	}
 }
 
-// snapshotNow takes a snapshot. The log keeps the newest entries since the previous snapshot, up to a quarter of
-// Options.SnapshotBytes, for followers that are slightly behind.
+// snapshotNow takes a snapshot and compacts the log. For followers that are slightly behind, it
+// retains the newest entries since the previous snapshot, up to about a quarter of
+// Options.SnapshotBytes.
 func (s *Store) snapshotNow() error {
 	last, err := s.disk.Log.LastIndex()
 	newest, readErr := s.disk.NewestSnapshot()
@@ -53,7 +54,7 @@ func (s *Store) snapshotNow() error {
 	return cmp.Or(err, again)
 }
 
-// reconfigure changes settings of raft, and keeps the others.
+// reconfigure applies change to Raft's reloadable configuration.
 func (s *Store) reconfigure(change func(*raft.ReloadableConfig)) error {
 	s.configLock.Lock()
 	defer s.configLock.Unlock()
@@ -62,23 +63,25 @@ func (s *Store) reconfigure(change func(*raft.ReloadableConfig)) error {
 	return s.raft.ReloadConfig(config)
 }
 
-// Snapshot returns at once, and Persist writes the snapshot; see table.Snapshot.
+// Snapshot captures the table without blocking; see [table.Snapshot]. Persist does the writing.
 func (m stateMachine) Snapshot() (raft.FSMSnapshot, error) {
-	if m.s.disk.IsLost() { // raft would write to another directory, and then remove entries there
+	if m.s.disk.IsLost() { // Raft would write and prune files in whatever directory is now at the path
 		return nil, errDataDirLost()
 	}
 	return snapshot{m.s.engine.Snapshot(), m.s.disk.Log.SnapshotTaken(), m.s.writeHistory}, nil
 }
 
+// snapshot implements [raft.FSMSnapshot].
 type snapshot struct {
 	*table.Snapshot
-	onDisk func(size int64) // to be called when the snapshot is on disk
+	onDisk func(size int64) // must be called once the snapshot is durable
 
-	// writeHistory must be called before that: raft may then remove entries from the log that the history needs.
+	// writeHistory must be called before the sink is closed. After that, Raft may compact log
+	// entries that the history still needs.
 	writeHistory func()
 }
 
-// Persist writes the snapshot while the table changes.
+// Persist writes the snapshot to sink. The table may change concurrently.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	size, err := s.WriteTo(&halfSpeedWriter{Writer: sink, began: time.Now(), throttleDisk: true})
 	if err != nil {
@@ -93,15 +96,16 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	return nil
 }
 
-// Release does nothing: the garbage collector frees the snapshot.
+// Release is a no-op, because the garbage collector frees the snapshot.
 func (s snapshot) Release() {}
 
-// halfSpeedWriter pauses after each write for as long as it took to encode the data. So a snapshot or a backup, which is not
-// urgent, leaves at least half of a processor to locks.
+// halfSpeedWriter throttles its caller to a 50% duty cycle: after each write, it sleeps for as long
+// as the caller took to produce the data. This keeps snapshots and backups from starving lock
+// requests of CPU time.
 type halfSpeedWriter struct {
 	io.Writer
-	began        time.Time // when the caller began to encode the data
-	throttleDisk bool      // also spare the disk: the pause includes the time of the write
+	began        time.Time // when the caller started producing the next piece
+	throttleDisk bool      // also count the duration of the write, to halve the disk load
 }
 
 func (u *halfSpeedWriter) Write(piece []byte) (int, error) {

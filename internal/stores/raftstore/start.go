@@ -22,14 +22,15 @@ import (
 const singleNodeID raft.ServerID = "alone"
 
 const (
-	// A single node checks its leadership at this interval, and elects itself again after a failed write.
+	// singleNodeTimeout is how often a single node checks its leadership, and how soon it reelects
+	// itself after a failed write.
 	singleNodeTimeout       = 200 * time.Millisecond
 	singleNodeCommitTimeout = 5 * time.Millisecond
 
 	defaultElectionTimeout = 500 * time.Millisecond
 )
 
-// start starts raft over the content of the data directory.
+// start starts Raft on the contents of the data directory.
 func (s *Store) start(ctx context.Context) error {
 	found, err := disk.ReadIdentity(s.options.Dir)
 	if err != nil {
@@ -40,7 +41,7 @@ func (s *Store) start(ctx context.Context) error {
 			return fmt.Errorf("the data directory %s belongs to node %s of a cluster; start it with that ID and its address for the other nodes "+
 				"(--node-id %[2]s --peer-addr HOST:PORT)", s.options.Dir, found.ID)
 		}
-		if s.serviceName, err = s.disk.NameService(s.options.serviceName); err != nil { // the disk may be full; locks need no name
+		if s.serviceName, err = s.disk.NameService(s.options.serviceName); err != nil { // not fatal: locks work without a name
 			s.options.Logger.Warn("the service gets its name at the next start, since it could not be written", "error", err)
 		}
 		return s.startSingleNode()
@@ -48,7 +49,7 @@ func (s *Store) start(ctx context.Context) error {
 	return s.startNode(ctx, found)
 }
 
-// startSingleNode starts a cluster of one without a port for others.
+// startSingleNode starts a one-member cluster that has no peer port.
 func (s *Store) startSingleNode() error {
 	address, transport := raft.NewInmemTransport("")
 	config := s.config(singleNodeID)
@@ -60,21 +61,23 @@ func (s *Store) startSingleNode() error {
 	return s.run(config, transport, raft.Server{ID: singleNodeID, Address: address})
 }
 
-// electNow makes a node elect itself as soon as it has started. Otherwise it would first wait for a leader.
+// electNow makes the node at address start an election as soon as it is running, instead of waiting
+// for a heartbeat timeout.
 func electNow(address raft.ServerAddress, transport *raft.InmemTransport) {
-	_, caller := raft.NewInmemTransportWithTimeout("", singleNodeTimeout/10) // waits for ten times as long
+	_, caller := raft.NewInmemTransportWithTimeout("", singleNodeTimeout/10) // TimeoutNow waits ten times this timeout
 	caller.Connect(address, transport)
 	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	_ = caller.TimeoutNow(singleNodeID, address, request, new(raft.TimeoutNowResponse)) // if this fails, the election is only later
+	_ = caller.TimeoutNow(singleNodeID, address, request, new(raft.TimeoutNowResponse)) // a failure only delays the election
 }
 
-// startNode starts a node of a cluster. found is the identity in the data directory, or nil.
+// startNode starts a cluster node. found is the identity in the data directory, or nil.
 func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 	node := s.options.Node
 	if err := node.Valid(); err != nil {
 		return err
 	}
-	// Listen first: after that, the directory belongs to the node for good, and a start that fails here must not change it.
+	// Listen first. Writing the identity assigns the directory to this node permanently, so it must
+	// not happen if the port cannot be opened.
 	s.peers = peers.New(peers.Options{
 		Address: node.PeerAddr, Listen: cmp.Or(node.PeerListen, node.PeerAddr), Logger: s.options.Logger,
 		Network: cmp.Or[peers.Network](node.network, peers.TCP{TLS: node.TLS}),
@@ -95,13 +98,13 @@ func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 	timeout := node.electionTimeout()
 	config.LeaderLeaseTimeout = timeout
 	s.members.admitted.Store(identity.Founder || identity.Admitted || len(s.disk.Members) > 0)
-	mayCampaign := s.members.admitted.Load() && s.disk.Last >= identity.Since // as in mayStand
+	mayCampaign := s.members.admitted.Load() && s.disk.Last >= identity.Since // the condition of logHasAdmission
 	if !mayCampaign {
 		timeout = disabledElectionTimeout
 	}
 	config.HeartbeatTimeout = timeout
 	config.ElectionTimeout = timeout
-	config.ShutdownOnRemove = false // see watchMembership
+	config.ShutdownOnRemove = false // watchMembership handles removal
 	network := node.transport
 	if network == nil {
 		network = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -134,6 +137,7 @@ func (n *Node) electionTimeout() time.Duration {
 	return cmp.Or(n.ElectionTimeout, defaultElectionTimeout)
 }
 
+// Valid returns an error if the node's ID or addresses are malformed.
 func (n *Node) Valid() error {
 	if !disk.ValidNodeID(n.ID) {
 		return fmt.Errorf("the ID of a node must be 1 to 64 letters, digits and %q, and begin with a letter or a digit: not %q", "._-", n.ID)
@@ -152,7 +156,7 @@ func (n *Node) Valid() error {
 	return nil
 }
 
-// config returns the settings of raft that all stores share.
+// config returns the Raft settings common to single nodes and cluster nodes.
 func (s *Store) config(id raft.ServerID) *raft.Config {
 	config := raft.DefaultConfig()
 	config.LocalID = id
@@ -163,10 +167,10 @@ func (s *Store) config(id raft.ServerID) *raft.Config {
 	return config
 }
 
-// firstTerm is the term in which raft bootstraps a cluster. Elections have later terms.
+// firstTerm is the term in which Raft bootstraps a cluster. Every election uses a later term.
 const firstTerm = 1
 
-// raftDeps are the dependencies of raft: the state machine, the stores and the network.
+// raftDeps bundles the arguments of raft.NewRaft, so that tests can wrap them.
 type raftDeps struct {
 	fsm       raft.FSM
 	logs      raft.LogStore
@@ -175,8 +179,8 @@ type raftDeps struct {
 	transport raft.Transport
 }
 
-// run starts raft. If the directory is empty, it bootstraps a cluster with these founders. Without founders, the node waits until
-// a leader sends it the log.
+// run starts Raft. If the directory has no state, run bootstraps a cluster of founders. If there
+// are no founders either, the node waits for a leader to send it the log.
 func (s *Store) run(config *raft.Config, transport raft.Transport, founders ...raft.Server) error {
 	cache, err := raftfix.NewLog(s.ctx, s.options.Logger, s.disk.Log)
 	if err != nil {
@@ -190,7 +194,9 @@ func (s *Store) run(config *raft.Config, transport raft.Transport, founders ...r
 		if s.disk.Terms.Current() > firstTerm {
 			return disk.Damaged(s.options.Dir, errors.New("its log is gone"))
 		}
-		// The first start ended just after it had written the term. Raft would wait for a leader.
+		// The first start was interrupted after writing the term but before writing the
+		// configuration. Reset the term and bootstrap again, or Raft would wait for a leader
+		// forever.
 		if err := s.disk.Terms.SetUint64(raftfix.KeyCurrentTerm, 0); err != nil {
 			return fmt.Errorf("the data directory cannot be written: %w", err)
 		}
@@ -220,8 +226,9 @@ func (s *Store) run(config *raft.Config, transport raft.Transport, founders ...r
 	return nil
 }
 
-// restoreSnapshot replaces the table with that of the newest snapshot, if there is one, and returns the index of the last entry
-// in it. Raft would read the snapshot again, although it was read when the directory was checked.
+// restoreSnapshot loads the newest snapshot, if any, into the table and returns the index of its
+// last entry. It replaces Raft's own restore at startup, which would read the snapshot a second
+// time after disk.Open has verified it.
 func (s *Store) restoreSnapshot() (last uint64, err error) {
 	newest, err := s.disk.NewestSnapshot()
 	if err != nil || newest == nil {
@@ -241,10 +248,11 @@ func (s *Store) replaceTable(t *table.Table) {
 	s.engine.ReplaceTable(t)
 }
 
-// renameMember changes the ID or the address of the only member: a single node becomes a node of a cluster, or the only node of a
-// cluster has a new address. If the process ends before the change is complete, the next start repeats it.
+// renameMember rewrites the configuration so that self is the only member. It is needed when a
+// single node becomes a cluster node, or when the only member changes its address. If the process
+// exits partway through, the next start repeats the change.
 func (s *Store) renameMember(config *raft.Config, transport raft.Transport, self raft.Server) error {
-	// Raft applies the log to make a snapshot. The resulting table is not used.
+	// RecoverCluster replays the log to take a snapshot, so give it a throwaway table.
 	temporary := &Store{options: s.options, engine: engine.New(0), disk: s.disk}
 	temporary.options.HistoryBytes = -1
 	err := raft.RecoverCluster(config, stateMachine{temporary}, s.disk.Log, s.disk.Terms, s.disk.Snapshots, transport,

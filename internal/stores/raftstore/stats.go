@@ -6,22 +6,23 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
+// Stats describes the Raft state of a node at one moment.
 type Stats struct {
 	Leader        bool
 	Term          uint64
-	Committed     uint64            // index of the last entry known to be on a majority of disks
+	Committed     uint64            // index of the last entry known to be committed
 	Applied       uint64            // index of the last applied entry
-	Refused       bool              // new connections to other nodes fail, although the existing connections of raft still work
-	Voters        int               // the number of voters, including this node if it is one
-	Unreachable   []UnreachableNode // voters that do not answer this node
-	LeaderChanges uint64            // how often this node noticed a new leader, or the loss of the leader
-	Entries       uint64            // the number of entries that this node has written to its disk
+	Refused       bool              // new connections to other nodes fail, though Raft's existing ones work
+	Voters        int               // number of voters, including this node if it is one
+	Unreachable   []UnreachableNode // voters that do not respond to this node
+	LeaderChanges uint64            // number of times this node saw a leader elected or lost
+	Entries       uint64            // number of entries that this node has written to disk
 
-	Write    stats.Distribution // the time to write an entry to this node's disk, with the sync
-	Commands stats.Distribution // the number of commands in each entry of this leader
+	Write    stats.Distribution // latency of log writes on this node, including the sync
+	Commands stats.Distribution // number of commands per entry proposed by this node
 }
 
-// Away is a voter that does not answer this node.
+// UnreachableNode is a voter that does not respond to this node.
 type UnreachableNode struct {
 	Node  string
 	Since time.Time
@@ -32,7 +33,7 @@ func (a UnreachableNode) String() string {
 	return a.Node + " since " + a.Since.UTC().Format(time.RFC3339)
 }
 
-// RaftStats returns figures about the log. Those about locks are in Stats.
+// RaftStats returns replication metrics. [Store.Stats] returns the lock metrics.
 func (s *Store) RaftStats() Stats {
 	away, voters := s.members.health.unreachable()
 	return Stats{

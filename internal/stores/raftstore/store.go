@@ -1,16 +1,63 @@
-// Package raftstore is the durable lock service: the lock table replicated by hashicorp/raft, with the lease clock on the leader.
-// The leader answers a request when its entry is on disk on a majority of the nodes. A single node is a cluster of one, without a
-// port for others.
+// Package raftstore is the durable lock store. It replicates the lock table with hashicorp/raft and
+// runs the lease clock on the leader. The leader acknowledges a change once its log entry is on
+// disk on a majority of the nodes. A single node is a one-member cluster without a peer port.
 //
-// A change goes through these files:
+// [Store] has three jobs. They share too much state to be separate packages, so the files are
+// grouped here.
 //
-//	propose.go   commands wait in a queue, and the writer combines them into entries
-//	apply.go     raft applies an entry, and its commands are answered
-//	forward.go   a follower forwards requests to the leader instead
-//	read.go      reads, and extensions that need no entry, only confirm the leadership
+// # Replica
 //
-// Package disk opens the data directory, package peers connects the nodes, and packages raftfix and walfix work around faults of
-// the libraries.
+// The replica keeps this node's copy of the table and, on the leader, serves requests from it.
+//
+//	store.go           the Store type, its options, Open and Close
+//	start.go           starting Raft on the data directory
+//	lead.go            gaining, losing and transferring leadership
+//	propose.go         queueing commands and batching them into log entries
+//	entrypause.go      delaying an entry on a slow disk to fill the batch
+//	apply.go           applying committed entries to the table
+//	read.go            confirming leadership for requests that bypass the log
+//	versions.go        keeping fencing tokens ahead of the wall clock
+//	level.go           enabling new commands once all members support them
+//	snapshot.go        snapshots and log compaction
+//	backup.go          backup and restore
+//	history.go         the file that stores the lock history
+//	datadir_watch.go   detecting that the data directory has disappeared
+//	slowdisk.go        warning about a slow disk
+//	stats.go           Raft metrics
+//
+// # Membership
+//
+// Membership decides which nodes belong to the cluster and monitors them.
+//
+//	identify.go        finding this node's cluster at startup
+//	bootstrap.go       creating a new cluster
+//	join.go            joining a cluster and detecting removal from it
+//	members.go         admitting and removing nodes on the leader
+//	cluster.go         cluster status, stepping down, and dispatching peer RPCs
+//	peer_health.go     tracking which voters are reachable
+//	dial_failures.go   detecting that only new connections to peers fail
+//	ready.go           the readiness check
+//
+// # Routing
+//
+// Routing takes a request from any node to the leader, in order and across leader changes.
+//
+//	forward.go         the request methods of Store and their retry loop
+//	route.go           tracking the current leader
+//	remote.go          the local and the remote implementation of a leader
+//	nodeclient.go      the client that forwards to another node
+//	forward_errors.go  reporting the outcome of a canceled forwarded request
+//	internal_api.go    HTTP requests that only nodes send to each other
+//	order.go           preserving the order of requests for the same hold
+//	release.go         retrying releases in the background
+//	revoke.go          revoking undelivered grants across a leader change
+//	transact.go        forwarding and retrying transactions
+//	announce.go        broadcasting a message to all nodes
+//
+// # Subpackages
+//
+// Package disk opens and verifies the data directory, and package peers connects the nodes.
+// Packages raftfix and walfix work around bugs in hashicorp/raft and hashicorp/raft-wal.
 package raftstore
 
 import (
@@ -39,43 +86,46 @@ import (
 	"holdfast/internal/stores/raftstore/raftfix"
 )
 
+// Options configure a [Store].
 type Options struct {
 	Dir    string       // data directory; created if it is missing
-	Logger *slog.Logger // nil for slog.Default
+	Logger *slog.Logger // nil means slog.Default
 
-	// Timeout is how long a change may take to reach the disks of a majority. After that, the answer is that the outcome is
-	// unknown. It also limits how long a read waits for the confirmation that this node still leads. Zero means 3 s.
+	// Timeout limits how long a change may take to commit. After that, the request fails with an
+	// unknown outcome. It also limits how long a read waits to confirm leadership. Zero means 3 s.
 	Timeout time.Duration
 
-	// GracePeriod is how long a queue position is reserved for a client that may reconnect: after a restart, a change of leader,
-	// or the loss of the node to which it was connected. Zero means [storeapi.DefaultGracePeriod].
+	// GracePeriod is how long a queue position stays reserved for a client that may reconnect after
+	// a restart, a leader change, or the loss of the node that it was connected to. Zero means
+	// [storeapi.DefaultGracePeriod].
 	GracePeriod time.Duration
 
-	// SnapshotEvery is the number of entries after which a snapshot is taken. Zero means 65,536.
+	// SnapshotEvery is the number of entries between snapshots. Zero means 65,536.
 	SnapshotEvery uint64
 
-	// SnapshotBytes is the total size of entries after which a snapshot is taken at the latest. So the log stays below about one
-	// and a half times that size; see [disk.Log]. Zero means 512 MiB.
+	// SnapshotBytes is the maximum total size of the entries between snapshots. It keeps the log
+	// below about 1.5 times this size; see [disk.Log]. Zero means 512 MiB.
 	SnapshotBytes int64
 
-	// HistoryBytes limits the history of past locks. Zero means 16 MiB; a negative value disables the history.
+	// HistoryBytes limits the size of the lock history. Zero means 16 MiB, and a negative value
+	// disables the history.
 	HistoryBytes int
 
-	// Limits apply while this node leads.
+	// Limits are enforced while this node is the leader.
 	Limits table.Limits
 
-	// Node makes the store a node of a cluster. Nil means a single node.
+	// Node configures the store as a cluster node. Nil means a single node.
 	Node *Node
 
-	reportLevel0     bool // for tests: this node reports level 0, like versions without levels
-	allowLevel0Peers bool // for tests: others may do so; see leastLevel
+	reportLevel0     bool // for tests: report level 0, like releases that predate levels
+	allowLevel0Peers bool // for tests: accept peers that report level 0
 
-	restoring   bool   // the directory is being restored from a backup
-	serviceName string // the name of the service in that backup; "" if it has none
+	restoring   bool   // Restore is creating the directory from a backup
+	serviceName string // the service name in that backup, if any
 
 	neverPause  bool                                     // for benchmarks: disables entryPause
-	openStorage func(disk.Options) (disk.Storage, error) // for tests; nil for disk.OpenStorage
-	wrapRaft    func(*raftDeps)                          // for tests; nil to leave them as they are
+	openStorage func(disk.Options) (disk.Storage, error) // for tests; nil means disk.OpenStorage
+	wrapRaft    func(*raftDeps)                          // for tests; may be nil
 }
 
 func (o *Options) setDefaults() {
@@ -90,51 +140,59 @@ func (o *Options) disk() disk.Options {
 	return disk.Options{Dir: o.Dir, Logger: o.Logger, SnapshotBytes: o.SnapshotBytes, Restoring: o.restoring, OpenStorage: o.openStorage}
 }
 
-// trailing returns the number of entries that a snapshot leaves in the log, for followers that are slightly behind.
+// trailingEntries returns how many entries compaction retains for followers that are slightly
+// behind.
 func (o *Options) trailingEntries() uint64 { return o.SnapshotEvery / 4 }
 
+// Node configures a [Store] as a member of a cluster.
 type Node struct {
-	ID         string // unique in the cluster: letters, digits and ".", "_", "-", at most 64
+	ID         string // unique in the cluster; up to 64 letters, digits, ".", "_" or "-"
 	PeerAddr   string // host:port at which the other nodes reach this node
-	PeerListen string // host:port at which this node listens for them, if different
-	API        string // URL for clients, which is only shown; see [holdfast.Node]
+	PeerListen string // host:port to listen on; empty means PeerAddr
+	API        string // URL for clients, used only for display; see [holdfast.Node]
 
 	// Join is a client for the cluster to join. Nil means that a new node bootstraps a cluster.
 	Join *client.Client
 
-	// JoinEach has a client for each server of Join. A node that finds no leader asks them for the current addresses of the
-	// members.
+	// JoinEach holds a separate client for each server in Join. A node that finds no leader uses
+	// them to discover the members' current addresses.
 	JoinEach []*client.Client
 
-	// First lets this node begin the cluster, once each server in JoinEach waits for one, too. Only one node may have it.
+	// First lets this node bootstrap the cluster once every server in JoinEach is also waiting for
+	// one. It must be set on at most one node.
 	First bool
 
-	// Waits is called with true when no server of the cluster to join answers, and with false when one does. It may be nil.
+	// OnWaiting, if not nil, is called after each attempt to find the cluster to join. Its argument
+	// is true if the attempt failed and false if it succeeded.
 	OnWaiting func(waits bool)
 
-	// MayBegin reports whether no other server in JoinEach has First. It is called once all of them wait. Nil means that none has.
+	// MayBootstrap reports whether this is the only node with First set. It is called once every
+	// server in JoinEach is waiting. Nil skips the check.
 	MayBootstrap func(ctx context.Context) bool
 
-	// ElectionTimeout is how long the leader may be silent before the nodes elect another one. Zero means 500 ms. With less, a
-	// busy machine replaces leaders that are only slow.
+	// ElectionTimeout is how long the leader may be silent before the followers elect a new one.
+	// Zero means 500 ms. Lower values risk replacing a leader that is merely slow on a busy
+	// machine.
 	ElectionTimeout time.Duration
 
-	// TLS secures the connections between nodes with certificates at both ends. It is called for each new connection, so the
-	// files may change. Nil means neither encryption nor authentication.
+	// TLS returns the mutual TLS configuration for connections between nodes. It is called for each
+	// new connection, so certificates can be reloaded. Nil disables encryption and authentication.
 	TLS func() *tls.Config
 
-	// Serve serves the API of a service at a listener, for requests that other nodes forward, until the listener is closed and
-	// stop has returned. When a connection breaks, its requests must end with the cause [storeapi.ErrMayReconnect]. If the other
-	// node closes it properly, the client has disconnected.
+	// Serve starts an API server for service on listener, to handle the requests that other nodes
+	// forward. On shutdown, the store closes listener and then calls stop.
+	//
+	// When a connection is reset, the server must cancel its requests with the cause
+	// [storeapi.ErrMayReconnect]. An orderly close means that the original client has disconnected.
 	Serve func(service LocalLeader, listener net.Listener) (stop func())
 
-	network               peers.Network   // for tests; nil for TCP
-	transport             raftfix.Network // for tests; nil for one over the network
-	bootstrapWaitOverride time.Duration   // for tests; zero for the usual time, see bootstrapWait
+	network               peers.Network   // for tests; nil means TCP
+	transport             raftfix.Network // for tests; nil means a Raft transport over network
+	bootstrapWaitOverride time.Duration   // for tests; zero means the default of bootstrapWait
 }
 
-// Store implements [holdfast.Service] over a replicated log. Each node accepts all requests: a follower forwards them to the
-// leader.
+// Store implements [storeapi.Store] on a replicated log. Every node accepts every request, and
+// followers forward requests to the leader. A Store is safe for concurrent use.
 type Store struct {
 	// Service is the service of this node alone. Store overrides each method that the leader has to answer: otherwise a follower
 	// would refuse the request instead of forwarding it.
@@ -150,37 +208,37 @@ type Store struct {
 
 	peers         *peers.Port        // nil for a single node
 	transport     *raftfix.Transport // nil for a single node
-	members       membership         // who belongs to the cluster
+	members       membership         // cluster membership and peer health
 	route         leaderRoute
 	announcer     announcer
 	confirmations confirmations
 	dialFailure   dialFailure
 
 	queue     chan *proposal
-	reads     chan chan<- error // calls of Verify that wait for a confirmation of the leadership
-	entries   sync.Map          // the entries of this process that are not applied yet: number → *pendingEntry
-	proposals sync.Pool         // of *proposal, to reuse them
+	reads     chan chan<- error // Verify calls waiting for a leadership confirmation
+	entries   sync.Map          // unapplied entries of this process: number → *pendingEntry
+	proposals sync.Pool         // pool of *proposal
 
 	versions        versions
 	failed          chan error      // see Failed
-	inFlight        atomic.Int64    // commands in flight, except locks without a wait
-	pendingReleases pendingReleases // commands in flight that end holds
-	latches         latch.Manager   // requests that are not in the log yet, by owner and key
-	leading         atomic.Bool     // this node serves as the leader: its table is up to date, and the lease clock runs
-	term            atomic.Uint64   // the last term in which leading was true
+	inFlight        atomic.Int64    // number of commands in flight, except locks that do not wait
+	pendingReleases pendingReleases // commands in flight that may end holds
+	latches         latch.Manager   // orders requests that are not in the log yet, by owner and key
+	leading         atomic.Bool     // serving as the leader: the table is current and the lease clock runs
+	term            atomic.Uint64   // the most recent term in which leading was true
 	caughtUp        atomic.Bool     // see catchUp
 
-	dataDirLost   atomic.Bool   // the data directory is; see watchDir
-	dataDirLostCh chan struct{} // closed after that
+	dataDirLost   atomic.Bool   // see watchDataDir
+	dataDirLostCh chan struct{} // closed after dataDirLost is set
 
-	commitStalled atomic.Bool // an entry of this leader has reached no majority for too long; see raftfix.Options
+	commitStalled atomic.Bool // an entry of this leader has been uncommitted for too long
 
-	configLock sync.Mutex // held while raft's settings change
+	configLock sync.Mutex // serializes changes to Raft's reloadable configuration
 
 	leaderChanges atomic.Uint64    // see Stats
-	entrySizes    *stats.Histogram // Stats.Commands
+	entrySizes    *stats.Histogram // see Stats.Commands
 
-	ctx        context.Context // ends with Close
+	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
 	running    sync.WaitGroup
 	writerDone chan struct{} // closed when writeEntries has returned
@@ -190,11 +248,12 @@ type Store struct {
 
 var _ holdfast.Service = (*Store)(nil)
 
-// slowStart is how long a start may read from disk before the store logs that.
+// slowStart is how long Open may spend reading the disk before it logs a progress message.
 const slowStart = time.Second
 
-// Open starts a store with the state in its directory. When it returns, a single node can serve requests. A node of a cluster may
-// have no leader yet; see Ready. The error says what to do.
+// Open starts a store on the state in options.Dir. A single node can serve requests as soon as Open
+// returns. A cluster node may have no leader yet; see [Store.Ready]. Error messages include advice
+// for the operator.
 func Open(ctx context.Context, options Options) (*Store, error) {
 	options.setDefaults()
 	reading := time.AfterFunc(slowStart, func() { options.Logger.Info("reading the state from disk", "dir", options.Dir) })
@@ -204,7 +263,7 @@ func Open(ctx context.Context, options Options) (*Store, error) {
 		return nil, err
 	}
 	if options.Node != nil {
-		reading.Stop() // from now on, the node may wait for others instead of reading
+		reading.Stop() // any further delay comes from waiting for other nodes
 	}
 	s := &Store{
 		options:    options,
@@ -247,7 +306,7 @@ func Open(ctx context.Context, options Options) (*Store, error) {
 	return s, nil
 }
 
-// serveNodes starts the goroutines with which this node takes part in its cluster.
+// serveNodes starts the goroutines that only a cluster node needs.
 func (s *Store) serveNodes() {
 	s.peers.Serve(s.ctx, s.handlePeerRequest, s.members.handleOtherCluster)
 	stop := s.options.Node.Serve(LocalLeader{s.Service, s}, s.peers.API())
@@ -269,21 +328,21 @@ func (s *Store) serveNodes() {
 	})
 }
 
-// Close stops the store. Waiting and later requests fail with CodeUnavailable. Everything that was answered is on disk. A second
-// call does nothing.
+// Close shuts down the store. Waiting and subsequent requests fail with CodeUnavailable. Every
+// acknowledged change is already on disk. Calling Close again has no effect.
 func (s *Store) Close() error {
 	var err error
 	s.closeOnce.Do(func() {
 		s.Stop()
 		s.cancel()
-		// Raft never answers entries that it has not handled before its shutdown. So wait for them, but not forever, since the
-		// disk may hang.
+		// Raft never completes entries that are still unprocessed when it shuts down, so wait for
+		// them first. The wait is bounded because the disk may hang.
 		select {
 		case <-s.writerDone:
 		case <-time.After(2 * s.options.Timeout):
 		}
 		err = s.raft.Shutdown().Error()
-		s.failEntries() // goroutines of running may wait for their answers
+		s.failEntries() // goroutines in s.running may be waiting for these entries
 		if s.peers != nil {
 			err = errors.Join(err, s.peers.Close())
 		}
@@ -295,8 +354,9 @@ func (s *Store) Close() error {
 	return err
 }
 
-// Stop hands over the leadership, so that the other nodes need not wait for an election, and then ends all waiting requests and
-// watches. The queue positions of the requests stay reserved for the grace period.
+// Stop transfers leadership, so that the other nodes need not wait for an election timeout, and
+// then ends all waiting requests and watches. The requests' queue positions stay reserved for the
+// grace period.
 func (s *Store) Stop() {
 	s.stopOnce.Do(func() {
 		if s.peers != nil && s.leading.Load() && len(s.members.servers()) > 1 {
@@ -309,13 +369,16 @@ func (s *Store) Stop() {
 	})
 }
 
+// ServiceName returns the name by which clients recognize this service, or "" if it has none yet.
 func (s *Store) ServiceName() string { return s.serviceName }
 
-// Failed returns a channel that receives an error when the store cannot continue, and its process should end: the disk of a
-// leader hangs, which would keep the other nodes from electing another one, or the cluster has removed this node.
+// Failed returns a channel that receives an error when the store cannot continue and the process
+// should exit. For example, the cluster has removed this node, or the leader's disk hangs, which
+// would otherwise keep the other nodes from electing a new leader.
 func (s *Store) Failed() <-chan error { return s.failed }
 
-// awaitReady waits until there is a leader. A single node has then also applied its log.
+// awaitReady waits until there is a leader. On a single node, that implies that the log has been
+// applied.
 func (s *Store) awaitReady(ctx context.Context) error {
 	for {
 		leader, changed := s.currentLeader()

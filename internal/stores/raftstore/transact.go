@@ -12,14 +12,15 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// Transact implements [storeapi.Store]. A follower forwards the transaction to the leader. An attempt without an answer is repeated
-// if that is [repeatable]. Releases that are [independentReleases] take effect in any case, like those of an unlock.
+// Transact implements [storeapi.Store]. A follower forwards the transaction to the leader. An
+// attempt with an unknown outcome is retried only if isRetryable allows it. If the request fails,
+// its independentReleases continue in the background, like an unlock.
 func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	r := request{arrived: time.Now(), idempotent: isRetryable(t.Changes), holds: latch.ForUpdates(t.Changes)}
 	if releases := independentReleases(&t); len(releases) > 0 {
 		r.releases = func() []lateRelease { return lateReleases(releases) }
 	}
-	mayHaveApplied := false // an earlier attempt may have had an effect
+	mayHaveApplied := false // an earlier attempt had an unknown outcome
 	call := func(l leader) (storeapi.TransactionResult, error) {
 		done, err := l.Transact(ctx, t)
 		if err == nil && !done.Done && mayHaveApplied {
@@ -34,24 +35,28 @@ func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.
 			return done, err
 		}
 	}
-	// Without a timeout, the store would ask forever if the leader answers other nodes, but accepts no new connection.
+	// Without this timeout, the call would retry forever while a live leader accepts no new
+	// connections.
 	ctx, cancel := context.WithTimeout(ctx, 4*s.options.Timeout)
 	defer cancel()
 	return callLeader(ctx, s, r, call)
 }
 
-// repeatable reports whether the state shows if an earlier attempt has succeeded. A transaction cannot take effect twice, since the
-// first time changes what it compares. But a note may be the new one because another client has made the same change, as when two count
-// from 1 to 2. Only a new hold, whose owner has no other, shows whose change it was.
+// isRetryable reports whether a retry could tell from the state if an earlier attempt succeeded.
+//
+// A transaction never takes effect twice, because it changes the values that it compares. However,
+// a changed note does not show who changed it: two clients may both increment a counter from 1 to
+// 2. A transaction that replaces a note is therefore retryable only if it also creates a hold,
+// whose unique owner identifies the author.
 func isRetryable(changes []storeapi.Update) bool {
 	replaces := func(u storeapi.Update) bool { return u.UID != "" && u.NewNote != "" }
 	return slices.ContainsFunc(changes, storeapi.Update.CreatesHold) || !slices.ContainsFunc(changes, replaces)
 }
 
-// independentReleases returns the releases of t that may be retried in the background after its
-// outcome has been reported as unknown. That is allowed only if t does nothing else than leave
-// marks for the releases. Releases that depend on another key, or that go together with a change
-// of another hold, must not take effect without the rest of the transaction.
+// independentReleases returns the releases in t that may be retried in the background after the
+// outcome of t has been reported as unknown. That is allowed only if t does nothing except release
+// holds and create the marker holds that record those releases. Releases that depend on another
+// key, or that accompany a change to another hold, must not take effect on their own.
 func independentReleases(t *storeapi.Transaction) []storeapi.Update {
 	if !t.Keep {
 		return nil
@@ -68,8 +73,10 @@ func independentReleases(t *storeapi.Transaction) []storeapi.Update {
 	return releases
 }
 
-// earlierAttempt returns the outcome of a transaction whose first attempt got no answer, and whose second one was refused. Either
-// the first one has taken effect, or another client was faster. Only the state can show that, for as long as nothing changes it.
+// resolveEarlierAttempt determines the outcome of a transaction whose retry failed its comparison
+// after an attempt with an unknown outcome. Either that attempt took effect or another client got
+// there first. If the current state matches the effect of t, the transaction succeeded. Otherwise
+// the outcome remains unknown.
 func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transaction) (storeapi.TransactionResult, error) {
 	keys := lists.Map(t.Changes, func(u storeapi.Update) string { return u.Token.Key })
 	var states []holdfast.Lock
@@ -88,7 +95,7 @@ func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transactio
 			return taken && h.UID == t.Owner || h.UID == u.UID && h.Version == u.Token.Version && (u.Release || h.Note == cmp.Or(u.NewNote, u.Note))
 		})
 		switch {
-		case u.UID == "" && !taken: // the key was free, and another owner may have it by now
+		case u.UID == "" && !taken: // t only required a free key, which may have been locked since
 		case (held >= 0) == u.Release:
 			return storeapi.TransactionResult{}, errEarlierAttempt()
 		case taken:
@@ -98,7 +105,7 @@ func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transactio
 	if done.Tokens == nil {
 		return done, nil
 	}
-	// This answer delivers the holds, so that nothing revokes them later.
+	// The extension marks the new holds as delivered, so that they are not revoked later.
 	extension, err := l.Extend(ctx, holdfast.ExtendRequest{UID: t.Owner, Tokens: done.Tokens, Exp: time.Millisecond})
 	if err == nil && len(extension.Lost) > 0 {
 		err = errEarlierAttempt()
@@ -123,10 +130,10 @@ func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (sto
 	return result, err
 }
 
-// transactAsUpdate sends t to a leader of 6b439c89 that has rejected it as a transaction. Such a
-// leader still accepts updates of existing holds, so Redis clients can renew and release their locks
-// during a rolling upgrade, when one node is down. It applies several updates in several steps, so
-// only a single change can be sent this way.
+// transactAsUpdate sends t as an update to a leader running release 6b439c89 that has rejected it
+// as a transaction. Such a leader still accepts updates of existing holds, so Redis clients can
+// renew and release their locks while one node is down during a rolling upgrade. It does not apply
+// several updates atomically, so t must contain exactly one change.
 func (r remoteLeader) transactAsUpdate(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	if len(t.Changes) != 1 || t.Changes[0].UID == "" || t.Floor > 0 {
 		return storeapi.TransactionResult{}, holdfast.Unavailable(nil,

@@ -10,39 +10,43 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Versions must grow even if a disk, or a machine with its memory, was restored to an earlier state (rule 5). The versions after
-// that state are lower than the current wall clock in µs, since the service grants fewer than a million locks a second. So the
-// leader raises versions to its wall clock: with the first entry of its term, and again with the next entry after a second or
-// more. The command is the first one in an entry that is written anyway. So no lock is granted before it, and no lock waits for
-// it.
+// Fencing tokens (versions) must keep increasing even if a disk, or a whole virtual machine, is
+// rolled back to an earlier state (rule 5). The service grants fewer than a million locks per
+// second, so every token issued before the rollback is below the current wall clock in
+// microseconds.
+//
+// The leader therefore raises the token counter to its wall clock in the first entry of its term,
+// and again whenever at least a second has passed. The RaiseVersion command is prepended to an
+// entry that is being written anyway, so it precedes every grant and costs no extra write.
 
 const (
-	// raiseInterval is the time after which an entry raises versions again. A machine that was restored with its memory can
-	// notice that only by its clock.
+	// raiseInterval is the minimum time between raises within a term. Periodic raises are needed
+	// because a machine restored together with its memory starts no new term; only its clock moves.
 	raiseInterval = time.Second
 
-	// maxClockLead is how far the wall clock may be ahead of the last entry. If it is further ahead, it may be wrong, and a raise
-	// cannot be undone.
+	// maxClockLead is how far the wall clock may be ahead of the last entry and still be trusted. A
+	// raise cannot be undone, so a clock that may be wrong is ignored.
 	maxClockLead = 365 * 24 * time.Hour
 )
 
-// firstRelease is earlier than any correct time of an entry. Machines without a battery start in 1970 or 2000.
+// firstRelease is a lower bound for valid entry times, in Unix milliseconds. Machines without a
+// clock battery boot in 1970 or 2000.
 var firstRelease = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 
-// versions decides when to raise the versions.
+// versions holds the state that decides when to raise the fencing tokens.
 type versions struct {
-	raised           atomic.Pointer[raise] // the last raise of this process
-	latest           atomic.Int64          // the time of the last entry with a credible time, in ms since 1970; zero if it is not known
-	clockImplausible bool                  // the clock is wrong, which was logged; only used by writeEntries
+	raised           atomic.Pointer[raise] // the last raise applied by this process
+	latest           atomic.Int64          // latest plausible entry time in Unix milliseconds; zero if unknown
+	clockImplausible bool                  // the warning has been logged; owned by writeEntries
 }
 
-// raise is a RaiseVersion command that was applied.
+// raise records an applied RaiseVersion command.
 type raise struct {
-	term  uint64 // of the entry
+	term  uint64 // term of the entry
 	floor uint64
 }
 
-// applied records the time of an entry, and the version to which it raises.
+// applied records the time of entry and, if floor is not zero, the raise that it contains.
 func (v *versions) applied(entry *raft.Log, floor uint64) {
 	if floor != 0 {
 		v.raised.Store(&raise{entry.Term, floor})
@@ -52,14 +56,16 @@ func (v *versions) applied(entry *raft.Log, floor uint64) {
 	}
 }
 
-// credible reports whether a time in ms since 1970 is at most maxClockLead after the last entry, or after the build of this
-// program.
+// plausible reports whether now, in Unix milliseconds, is at most maxClockLead after the last entry
+// or the build time of this binary, whichever is later. Without a valid entry time, every value is
+// plausible.
 func (v *versions) plausible(now int64) bool {
 	latest := v.latest.Load()
 	return latest < firstRelease || now <= max(latest, engine.BuildTime().UnixMilli())+maxClockLead.Milliseconds()
 }
 
-// floorAt returns the version to which an entry that is written now must raise; zero for none.
+// floorAt returns the value to which an entry written at now must raise the fencing tokens, or zero
+// if no raise is due.
 func (s *Store) floorAt(now time.Time) uint64 {
 	v, clock := &s.versions, now.UnixMicro()
 	last := v.raised.Load()
@@ -81,7 +87,8 @@ func (s *Store) floorAt(now time.Time) uint64 {
 	return 0
 }
 
-// outOfVersions reports whether a command must be refused, since it may be granted a version that is too high.
+// outOfVersions reports whether cmd must be rejected because it could need a fencing token and none
+// are left.
 func (s *Store) outOfVersions(cmd *table.Command) bool {
 	return (cmd.Op == table.Lock || cmd.Op == table.Transact) && s.engine.OutOfVersions()
 }

@@ -14,9 +14,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// check reads everything that a start needs, and sets Members and Last. With a damaged entry or snapshot, the table would differ
-// from the one from which the node has answered. Opening the log has already removed a torn write at its end, which was never
-// answered.
+// check verifies the newest snapshot and every log entry, and sets Members and Last. Starting with
+// damaged data would produce a table that contradicts earlier responses. A torn write at the end of
+// the log is not damage: it was never acknowledged, and opening the log has already removed it.
 func (d *Disk) check(options Options) error {
 	newest, err := d.NewestSnapshot()
 	if err != nil {
@@ -57,9 +57,10 @@ func (d *Disk) check(options Options) error {
 	return nil
 }
 
-// dropConflicting clears a log that cannot continue after the snapshot, because it ends before the snapshot, or has another term
-// at the last index of the snapshot. A crash leaves such a log between writing the snapshot of another node and clearing the log.
-// The log would refuse entries that do not follow its last one, and the entries after one with another term were never committed.
+// dropConflicting clears the log if it cannot continue from snapshot: it ends before the snapshot's
+// index or has a different term at that index. A crash between installing the leader's snapshot and
+// clearing the log leaves this state. A log that is too short would reject the next entries as a
+// gap, and entries after a term mismatch were never committed.
 func (d *Disk) dropConflicting(snapshot *raft.SnapshotMeta) error {
 	first, err := d.Log.FirstIndex()
 	last, lastErr := d.Log.LastIndex()
@@ -75,7 +76,7 @@ func (d *Disk) dropConflicting(snapshot *raft.SnapshotMeta) error {
 	return d.Log.DeleteRange(first, last)
 }
 
-// NewestSnapshot returns nil if there is no snapshot.
+// NewestSnapshot returns the metadata of the newest snapshot, or nil if there is none.
 func (d *Disk) NewestSnapshot() (*raft.SnapshotMeta, error) {
 	metas, err := d.Snapshots.List()
 	if err != nil || len(metas) == 0 {
@@ -84,8 +85,8 @@ func (d *Disk) NewestSnapshot() (*raft.SnapshotMeta, error) {
 	return metas[0], nil
 }
 
-// ReadSnapshot returns the table in a snapshot, to replay the log after it. The first call for the newest snapshot uses the table
-// that Open has already read.
+// ReadSnapshot returns the table stored in snapshot, ready for replaying the log. The first call
+// for the newest snapshot reuses the table that Open read while verifying it.
 func (d *Disk) ReadSnapshot(snapshot *raft.SnapshotMeta) (*table.Table, error) {
 	if checked := d.checked; checked != nil && snapshot.ID == d.newest {
 		d.checked = nil
@@ -99,7 +100,8 @@ func (d *Disk) ReadSnapshot(snapshot *raft.SnapshotMeta) (*table.Table, error) {
 	return table.ReadSnapshotForReplay(file)
 }
 
-// EachEntry calls visit for the entries of the log in order, starting at the index from.
+// EachEntry calls visit for each log entry in order, starting at index from. It stops at the first
+// error.
 func (d *Disk) EachEntry(from uint64, visit func(*raft.Log) error) error {
 	first, err := d.Log.FirstIndex()
 	last, lastErr := d.Log.LastIndex()
@@ -119,8 +121,8 @@ func (d *Disk) EachEntry(from uint64, visit func(*raft.Log) error) error {
 	return nil
 }
 
-// checkMetadata refuses a log without its metadata file if other files show that there was one:
-// raft-wal would begin a new log, and delete the files of the old one.
+// checkMetadata returns an error if the log's metadata file is missing although other files show
+// that it once existed. raft-wal would start a new log and delete the old segments.
 func checkMetadata(logDir string) error {
 	if _, err := os.Stat(filepath.Join(logDir, metadb.FileName)); !errors.Is(err, os.ErrNotExist) {
 		return err

@@ -1,5 +1,6 @@
-// Package disk opens the data directory of a store. It gives raft its log, its stable store and
-// its snapshots, and checks them first: damage stops a start with a message that says what to do.
+// Package disk opens a store's data directory and provides Raft's log store, stable store and
+// snapshot store. It verifies the data first, so that damage prevents startup with an error that
+// tells the operator what to do.
 package disk
 
 import (
@@ -17,46 +18,47 @@ import (
 	"holdfast/internal/stores/raftstore/walfix"
 )
 
-// Disk is an open data directory, which holds
+// Disk is an open data directory. The directory contains:
 //
-//	restoring   exists while a backup is restored, and after an unfinished restore
+//	restoring   marks a restore that is in progress or was interrupted
 //	LOCK        locked by the process that uses the directory
-//	node.json   the identity of a node of a cluster
-//	log/        the log, and raft's term and vote
-//	snapshots/  the last two snapshots
-//	history     past locks; see history.go of the store
+//	node.json   the identity of a cluster node
+//	log/        the log, and Raft's term and vote
+//	snapshots/  the two newest snapshots
+//	history     the lock history; see history.go in package raftstore
 type Disk struct {
 	Storage
 	Log     *Log           // wraps Storage.Logs
 	Terms   *raftfix.Terms // wraps Storage.Stable
-	Process uint64         // random; identifies this process in the entries that it writes
-	Members []raft.Server  // according to the log and the snapshots when they were opened
-	Last    uint64         // the index of the last entry when they were opened
+	Process uint64         // random ID that tags the entries written by this process
+	Members []raft.Server  // the cluster configuration at the time of Open
+	Last    uint64         // index of the last entry at the time of Open
 
-	checked *table.Table // the table in the newest snapshot, until ReadSnapshot returns it
+	checked *table.Table // the newest snapshot's table, cached for ReadSnapshot
 	newest  string       // ID of that snapshot
 }
 
+// Options configure [Open].
 type Options struct {
 	Dir           string
 	Logger        *slog.Logger
-	SnapshotBytes int64 // the limit of NewLog
-	Restoring     bool  // open the directory even if its restore is not finished
+	SnapshotBytes int64 // passed to NewLog as its limit
+	Restoring     bool  // open the directory even if a restore is unfinished
 
-	OpenStorage func(Options) (Storage, error) // for tests; nil for OpenStorage
+	OpenStorage func(Options) (Storage, error) // for tests; nil means OpenStorage
 }
 
-// Storage has the stores of raft. A write returns when it is on disk.
+// Storage bundles Raft's stores. Their writes are durable when they return.
 type Storage struct {
 	Logs            raft.LogStore
 	Stable          raft.StableStore
 	Snapshots       raft.SnapshotStore
-	WaitingForSpace func() bool // reports whether a write is being repeated because the disk is full; nil for never
-	Lost            func() bool // see Disk.IsGone; nil for never
+	WaitingForSpace func() bool // reports whether a write is being retried on a full disk; may be nil
+	Lost            func() bool // implements Disk.IsLost; may be nil
 	Close           func() error
 }
 
-// Open opens a data directory and checks its content.
+// Open opens a data directory and verifies its contents.
 func Open(options Options) (*Disk, error) {
 	open := OpenStorage
 	if options.OpenStorage != nil {
@@ -78,7 +80,7 @@ func Open(options Options) (*Disk, error) {
 	return d, nil
 }
 
-// OpenStorage opens the files in a data directory, and locks it.
+// OpenStorage locks the data directory and opens its files, creating them if necessary.
 func OpenStorage(options Options) (_ Storage, err error) {
 	if !options.Restoring {
 		if err := checkRestored(options.Dir); err != nil {
@@ -108,7 +110,7 @@ func OpenStorage(options Options) (_ Storage, err error) {
 	if log.Torn > 0 {
 		options.Logger.Warn("the log ends in a write that a crash has cut off; it was never answered, and is left out", "bytes", log.Torn)
 	}
-	// Raft would create this directory readable for all users of the machine.
+	// Create the directory before Raft does, because Raft would make it world-readable.
 	if err := os.MkdirAll(filepath.Join(options.Dir, "snapshots"), 0o700); err != nil {
 		log.Close()
 		return Storage{}, unusable(options.Dir, "made", err)

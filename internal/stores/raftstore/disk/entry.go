@@ -11,27 +11,30 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// EntryVersion is the version of the format of an entry in the log. An entry that raises the level of the table has the version 1
-// + that level, so that programs that do not know the level refuse the log:
+// EntryVersion is the format version of a log entry. An entry that raises the table's level is
+// written with version EntryVersion + level, so that binaries without support for that level reject
+// the log. The layout is:
 //
-//	1 byte     version of the format
-//	8 bytes    a random number that identifies the process that wrote the entry
-//	uvarint    number of the entry, counted by that process
-//	commands   each a uvarint with its length and a message; see table.AppendCommand
-//	4 bytes    CRC-32C of everything before, little endian
+//	1 byte     format version
+//	8 bytes    random ID of the process that wrote the entry
+//	uvarint    sequence number of the entry within that process
+//	commands   each a uvarint length and a message; see table.AppendCommand
+//	4 bytes    CRC-32C of all preceding bytes, little endian
 const EntryVersion = 1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// EntryWriter encodes one log entry. Create it with [NewEntry].
 type EntryWriter struct{ entry, message []byte }
 
-// NewEntry begins an entry of about `commands` commands.
+// NewEntry starts an entry. commands is the expected number of commands, used to size the buffer.
 func NewEntry(process, number uint64, commands int) *EntryWriter {
 	entry := append(make([]byte, 0, 64+128*commands), EntryVersion)
 	entry = binary.LittleEndian.AppendUint64(entry, process)
 	return &EntryWriter{entry: binary.AppendUvarint(entry, number)}
 }
 
+// Add appends cmd to the entry.
 func (w *EntryWriter) Add(cmd *table.Command) {
 	if cmd.Op == table.RaiseLevel {
 		w.entry[0] = max(w.entry[0], EntryVersion+byte(cmd.Level))
@@ -40,11 +43,13 @@ func (w *EntryWriter) Add(cmd *table.Command) {
 	w.entry = protowire.AppendBytes(w.entry, w.message)
 }
 
+// Finish appends the checksum and returns the encoded entry.
 func (w *EntryWriter) Finish() []byte {
 	return binary.LittleEndian.AppendUint32(w.entry, crc32.Checksum(w.entry, castagnoli))
 }
 
-// ReadEntry checks an entry. It returns the process that wrote it, its number, and the encoded commands.
+// ReadEntry verifies an entry's version and checksum. It returns the ID of the process that wrote
+// the entry, its sequence number, and its encoded commands.
 func ReadEntry(entry []byte) (process, number uint64, commands []byte, err error) {
 	if len(entry) > 0 && entry[0] > EntryVersion+byte(table.KnownLevel) {
 		return 0, 0, nil, fmt.Errorf("it is of format %d; %w", entry[0], table.ErrNewer)
@@ -60,6 +65,7 @@ func ReadEntry(entry []byte) (process, number uint64, commands []byte, err error
 	return binary.LittleEndian.Uint64(entry[1:]), number, entry[9+n : body], nil
 }
 
+// DecodeCommands decodes the commands that [ReadEntry] returned.
 func DecodeCommands(encoded []byte) ([]*table.Command, error) {
 	var commands []*table.Command
 	for len(encoded) > 0 {

@@ -15,8 +15,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Damaged returns the error for a file or a directory that cannot be used, and says what to do. Only damaged content means that
-// the state of this node is lost.
+// Damaged wraps err, which made the file or directory where unusable, and adds advice for the
+// operator. Environmental causes, such as a full disk, get specific advice. Any other cause is
+// treated as corruption, which means that this node's state is lost.
 func Damaged(where string, err error) error {
 	if errors.Is(err, table.ErrNewer) {
 		return fmt.Errorf("%s cannot be used: %w", where, err)
@@ -38,7 +39,8 @@ func Damaged(where string, err error) error {
 	return fmt.Errorf("%s cannot be used: %w; %s", where, err, remedy)
 }
 
-// unusable returns the error for a data directory that cannot be created, read or written.
+// unusable returns the error for a failed operation on the data directory. done is the operation's
+// past participle, such as "read".
 func unusable(dir, done string, err error) error {
 	err = fmt.Errorf("the data directory cannot be %s: %w", done, err)
 	if errors.Is(err, fs.ErrPermission) {
@@ -53,19 +55,20 @@ func unusable(dir, done string, err error) error {
 	return err
 }
 
-// onLocalDisk says where a data directory must be. Shared folders of virtual machines and network shares lack a lock or an fsync.
+// onLocalDisk is the advice for file systems without file locks or fsync, such as network shares
+// and the shared folders of virtual machines.
 const onLocalDisk = "it must be on a disk of this machine, with a file system such as ext4, XFS, Btrfs, ZFS, APFS or NTFS, " +
 	"and not on a network share or a shared folder"
 
-// noSync reports whether a file system cannot sync a file or a directory.
+// isSyncUnsupported reports whether err means that the file system does not support fsync.
 func isSyncUnsupported(err error) bool {
 	failed, ok := errors.AsType[*fs.PathError](err)
 	return ok && (failed.Op == "sync" || failed.Op == "fsync") && (errors.Is(failed, syscall.EINVAL) || errors.Is(failed, syscall.EBADF))
 }
 
-// NotBegun returns the error for a data directory in which the first entry of the log cannot be written.
+// BootstrapError wraps a failure to write the first log entry, and adds advice if the disk is full.
 func BootstrapError(err error) error {
-	// raft keeps only the text of the cause.
+	// Raft flattens the cause into text, so errors.Is is not enough.
 	full := isFull(err) || strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), errQuota.Error())
 	err = fmt.Errorf("the data directory cannot be written: %w", err)
 	if full {
@@ -74,7 +77,7 @@ func BootstrapError(err error) error {
 	return err
 }
 
-// permissionRemedy says how to give this process access to a file, or to a directory with its content.
+// permissionRemedy returns advice on giving this process access to path and everything below it.
 func permissionRemedy(path string) string {
 	name, id := "unknown", strconv.Itoa(os.Geteuid())
 	if u, err := user.Current(); err == nil {
@@ -95,7 +98,8 @@ func permissionRemedy(path string) string {
 
 func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, errQuota) }
 
-// lockDir locks a data directory against other processes. The lock ends with the process, even after a kill.
+// lockDir locks dir against other processes. The operating system releases the lock when the
+// process exits, even if it is killed.
 func lockDir(dir string) (*os.File, error) {
 	file, err := os.OpenFile(filepath.Join(dir, "LOCK"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

@@ -11,26 +11,27 @@ import (
 	"holdfast/internal/platform/durable"
 )
 
-// Identity identifies the node and the cluster to which a data directory belongs. The directory of a single node has none.
+// Identity records which node and cluster a data directory belongs to. A single node has none.
 type Identity struct {
-	Cluster  string `json:"cluster"`            // identifies the cluster
-	ID       string `json:"id"`                 // of the node
-	Founder  bool   `json:"founder,omitempty"`  // the node has bootstrapped the cluster
+	Cluster  string `json:"cluster"`            // name of the cluster
+	ID       string `json:"id"`                 // ID of the node
+	Founder  bool   `json:"founder,omitempty"`  // the node bootstrapped the cluster
 	Admitted bool   `json:"admitted,omitempty"` // the cluster has admitted the node
-	Since    uint64 `json:"since,omitempty"`    // the index of a log entry after which the node was a member, if it was admitted with an empty disk
+	Since    uint64 `json:"since,omitempty"`    // log index from which an admitted node is a member
 	Removed  bool   `json:"removed,omitempty"`  // the node was removed from the cluster
-	Empty    bool   `json:"empty,omitempty"`    // of a founder: its disk was empty when it bootstrapped the cluster
-	Rival    string `json:"rival,omitempty"`    // of a founder: another cluster that has this node as a member
+	Empty    bool   `json:"empty,omitempty"`    // the founder bootstrapped from an empty disk
+	Rival    string `json:"rival,omitempty"`    // another cluster that claims the founder as a member
 }
 
-// identityFile is the name of the file in the data directory.
+// identityFile is the name of the identity's file in the data directory.
 const identityFile = "node.json"
 
 var validNodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
+// ValidNodeID reports whether id is a well-formed node ID.
 func ValidNodeID(id string) bool { return validNodeID.MatchString(id) }
 
-// ReadIdentity reads the identity in a data directory. It returns nil if there is none.
+// ReadIdentity returns the identity stored in dir, or nil if there is none.
 func ReadIdentity(dir string) (*Identity, error) {
 	path := filepath.Join(dir, identityFile)
 	b, err := os.ReadFile(path)
@@ -47,7 +48,7 @@ func ReadIdentity(dir string) (*Identity, error) {
 	return &i, nil
 }
 
-// Write writes the identity to a data directory, and returns when it is on disk.
+// Write stores the identity in dir, atomically and durably.
 func (i *Identity) Write(dir string) error {
 	b, err := json.Marshal(i)
 	if err == nil {

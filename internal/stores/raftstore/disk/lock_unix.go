@@ -7,13 +7,13 @@ import (
 	"syscall"
 )
 
-// lockFile locks a file for this process, or fails at once.
+// lockFile takes an exclusive lock on file without blocking.
 func lockFile(file *os.File) error {
 	return syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 }
 
-// errLocked is the error of lockFile when another process has the lock.
+// errLocked is returned by lockFile if another process holds the lock.
 const errLocked = syscall.EWOULDBLOCK
 
-// errQuota is the error of a write beyond the quota of the user.
+// errQuota is returned by a write that exceeds the user's disk quota.
 const errQuota = syscall.EDQUOT

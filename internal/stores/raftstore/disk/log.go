@@ -9,32 +9,35 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
-// Log wraps raft's log. It shows whether a write hangs, how long writes take, and when a snapshot is due.
+// Log wraps Raft's log store to measure write latency, expose stalled writes, and signal when a
+// snapshot is due.
 //
-// Raft takes a snapshot after a number of entries, whatever their size. An entry of a busy store has some 40 KB, so 65,536 of
-// them would fill a disk of 2 GiB, and a start would apply them for minutes. So a snapshot is also due when the log has grown by
-// the size of the last snapshot: then a start reads about as much of the log as of the snapshot, and writing snapshots takes a
-// fiftieth of the time that the entries take.
+// Raft triggers snapshots by entry count, regardless of size. A busy store writes entries of about
+// 40 KB, so 65,536 of them would fill 2 GiB and take minutes to replay. A snapshot is therefore
+// also due when the log has grown by the size of the previous snapshot. Startup then reads about as
+// much log as snapshot, and snapshots take about 2% of the time spent writing entries.
 type Log struct {
 	raft.LogStore
-	WriteBegan atomic.Int64     // identifies the write in progress by its start; zero if there is none
-	WriteTime  *stats.Histogram // durations of writes, failed ones too
-	Entries    atomic.Uint64    // written to disk
-	Grown      atomic.Int64     // bytes of entries since the last snapshot
-	Due        chan struct{}    // receives a value when a snapshot is due; has a buffer of one
+	WriteBegan atomic.Int64     // start of the current write in Unix nanoseconds; zero if idle
+	WriteTime  *stats.Histogram // write latencies, including failed writes
+	Entries    atomic.Uint64    // number of entries written
+	Grown      atomic.Int64     // bytes of entry data since the last snapshot
+	Due        chan struct{}    // signaled when a snapshot is due; buffered
 
-	// A snapshot is due after Share times the usual growth. Share differs between processes, so that the nodes of a cluster,
-	// which have the same log, do not write their snapshots at the same time.
+	// Jitter scales the growth at which a snapshot is due. Each process picks its own value, so
+	// that the nodes of a cluster, whose logs are identical, do not all take snapshots at the same
+	// time.
 	Jitter float64
 
-	limit    int64        // bytes; see Limit
-	snapshot atomic.Int64 // bytes of the last snapshot
+	limit    int64        // upper bound of Limit, in bytes
+	snapshot atomic.Int64 // size of the last snapshot, in bytes
 }
 
-// minSnapshotGrowth is the minimum growth of the log between two snapshots, in bytes. A start applies this much in some 200 ms.
+// minSnapshotGrowth is the minimum log growth between snapshots, in bytes. Replaying this much
+// takes about 200 ms.
 const minSnapshotGrowth = 16 << 20
 
-// NewLog wraps a log. At most limit bytes of entries should follow a snapshot.
+// NewLog wraps logs. A snapshot is due after at most limit bytes of entries.
 func NewLog(logs raft.LogStore, limit int64) *Log {
 	return &Log{LogStore: logs, WriteTime: stats.NewHistogram(stats.Latencies), Jitter: 1, limit: limit, Due: make(chan struct{}, 1)}
 }
@@ -44,7 +47,8 @@ func (l *Log) Limit() int64 {
 	return int64(l.Jitter * float64(min(l.limit, max(minSnapshotGrowth, l.snapshot.Load()))))
 }
 
-// IsMonotonic reports whether the log refuses gaps. Raft asks, and an embedded interface would hide the answer.
+// IsMonotonic implements [raft.MonotonicLogStore]. It must be forwarded explicitly, because the
+// embedded interface hides the method from Raft's type assertion.
 func (l *Log) IsMonotonic() bool {
 	inner, ok := l.LogStore.(raft.MonotonicLogStore)
 	return ok && inner.IsMonotonic()
@@ -52,7 +56,7 @@ func (l *Log) IsMonotonic() bool {
 
 func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs writes entries, and returns when they are on disk.
+// StoreLogs durably writes entries and updates the metrics.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	began := time.Now()
 	l.WriteBegan.Store(began.UnixNano())
@@ -66,7 +70,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	return err
 }
 
-// grow counts bytes that were written.
+// grow adds the size of entries to Grown and signals Due if the limit is reached.
 func (l *Log) grow(entries []*raft.Log) {
 	var written int64
 	for _, entry := range entries {
@@ -75,13 +79,13 @@ func (l *Log) grow(entries []*raft.Log) {
 	if l.Grown.Add(written) >= l.Limit() {
 		select {
 		case l.Due <- struct{}{}:
-		default: // already signalled
+		default: // already signaled
 		}
 	}
 }
 
-// SnapshotTaken must be called when a snapshot of the state is taken. The returned function must be called when the snapshot is
-// on disk, with its size in bytes.
+// SnapshotTaken must be called when a snapshot is captured. The caller must call onDisk with the
+// snapshot's size in bytes once it is durable.
 func (l *Log) SnapshotTaken() (onDisk func(size int64)) {
 	included := l.Grown.Load()
 	return func(size int64) {
@@ -90,16 +94,18 @@ func (l *Log) SnapshotTaken() (onDisk func(size int64)) {
 	}
 }
 
-// Stall measures how long an operation has been in progress, by repeated observations. Time in which the process was paused or
-// had no processor does not count, since the disk may be fine.
+// Stall measures how long an operation has been running by sampling it periodically. Time during
+// which the process was paused or starved of CPU is not counted, because it says nothing about the
+// disk.
 type Stall struct {
-	current int64 // identifies the operation
+	current int64 // ID of the operation
 	last    time.Time
 	seen    time.Duration
 }
 
-// Observe returns for how long the current operation has been observed. It must be called about once per interval, with a number
-// that identifies the operation; zero if there is none.
+// Observe takes a sample and returns how long the operation has been observed so far. It must be
+// called about once per interval. current identifies the running operation, and is zero if there is
+// none.
 func (s *Stall) Observe(current int64, now time.Time, interval time.Duration) time.Duration {
 	if current == 0 || current != s.current {
 		s.current, s.seen = current, 0

@@ -10,18 +10,22 @@ import (
 	"github.com/hashicorp/raft-wal/metadb"
 )
 
-// A process goes on writing to files that were removed, moved or covered by a mount, without an error. The next start would not find
-// them. Besides, it creates and removes other files by their path, which may lead to the files of another server by then.
+// Writes to an open file keep succeeding after the file is removed, moved or covered by a mount,
+// but the next start will not find the data. The store also creates and removes files by path, and
+// that path may by then lead to another server's files.
 
-// IsGone reports whether the path of the data directory no longer leads to the files that are open.
+// IsLost reports whether the data directory's path no longer leads to the files that are open.
 func (d *Disk) IsLost() bool { return d.Lost != nil && d.Lost() }
 
-// goneFrom returns the function for Storage.Gone. It watches a file that stays as long as the directory is in use, and which bbolt locks.
-// An error that does not say that the file is missing counts as no change. Nothing is watched if the absolute path cannot be followed, or
-// if the file seems to be another one each time, as on some network file systems.
+// newLostCheck returns the function for Storage.Lost. The function watches the log's metadata file,
+// which bbolt keeps open and locked while the directory is in use. Errors other than a missing file
+// do not count as a loss.
+//
+// newLostCheck returns nil if the absolute path is inaccessible, or if the file has no stable
+// identity, as on some network file systems.
 func newLostCheck(dir string) func() bool {
 	path := filepath.Join(dir, "log", metadb.FileName)
-	if absolute, err := filepath.Abs(path); err == nil { // the working directory may be moved, too
+	if absolute, err := filepath.Abs(path); err == nil { // the working directory might be moved as well
 		path = absolute
 	}
 	opened, err := os.Stat(path)

@@ -2,5 +2,5 @@
 
 package disk
 
-// giveToOwner does nothing on systems where a file inherits its access rights from its directory.
+// chownToDirOwner is a no-op on systems where files inherit their permissions from the directory.
 func chownToDirOwner(string) error { return nil }

@@ -8,12 +8,13 @@ import (
 	"syscall"
 )
 
-// giveToOwner sets the owner of everything in a directory to that of the directory. Only root can do that.
+// chownToDirOwner gives everything in dir the same owner as dir itself. It does nothing unless the
+// process runs as root.
 func chownToDirOwner(dir string) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
-	root, err := os.OpenRoot(dir) // so that no link can lead out of the directory
+	root, err := os.OpenRoot(dir) // keeps symbolic links from escaping dir
 	if err != nil {
 		return err
 	}

@@ -9,16 +9,17 @@ import (
 	"syscall"
 )
 
-// IsReadOnly reports whether a data directory could not be opened because nothing can be
-// written there. Its content may still be readable.
+// IsReadOnly reports whether err, returned by Open, suggests that the data directory cannot be
+// written but may still be readable.
 func IsReadOnly(err error) bool {
 	return errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EIO) || isFull(err)
 }
 
-// CopyReadOnly copies a data directory without write access to a temporary directory, since opening the log and the snapshots
-// writes to them. The caller must delete the copy.
+// CopyReadOnly copies an unwritable data directory to a temporary directory and returns its path.
+// The copy is needed because opening the log and the snapshots writes to them. The caller must
+// delete it.
 func CopyReadOnly(dir string) (to string, err error) {
-	// A server may still use a disk that has become read-only.
+	// A server may still be running on a disk that has become read-only.
 	lock, err := os.Open(filepath.Join(dir, "LOCK"))
 	if err == nil {
 		defer lock.Close()
@@ -36,7 +37,7 @@ func CopyReadOnly(dir string) (to string, err error) {
 	return to, nil
 }
 
-// copyState copies the log and the snapshots, and no files of other programs.
+// copyState copies only the log and the snapshots, skipping unrelated files.
 func copyState(to, from string) error {
 	for _, name := range []string{"log", "snapshots"} {
 		err := os.CopyFS(filepath.Join(to, name), os.DirFS(filepath.Join(from, name)))

@@ -11,11 +11,11 @@ import (
 	"holdfast/internal/platform/durable"
 )
 
-// restoringFile exists in a data directory until the whole backup is restored.
+// restoringFile marks a data directory whose restore has not finished.
 const restoringFile = "restoring"
 
-// BeginRestore creates a data directory that cannot be opened before EndRestore. It refuses a directory with any content: a
-// backup must not be mixed with another state.
+// BeginRestore creates a data directory that is marked as unusable until EndRestore is called. It
+// fails unless dir is empty, because a backup must not be mixed with other state.
 func BeginRestore(dir string) error {
 	switch empty, err := IsEmpty(dir); {
 	case err != nil:
@@ -32,10 +32,11 @@ func BeginRestore(dir string) error {
 	return nil
 }
 
-// EndRestore removes restoringFile. After an error, a power cut may restore the file, which would prevent a later start.
+// EndRestore durably removes the mark that BeginRestore set. If it returns an error, the mark may
+// reappear after a power failure and prevent startup.
 //
-// If root has restored the backup, EndRestore changes the owner of the files to that of the directory, since the server runs as
-// that user.
+// When running as root, EndRestore also gives the files the owner of dir, which is assumed to be
+// the user that the server runs as.
 func EndRestore(dir string) error {
 	if err := chownToDirOwner(dir); err != nil {
 		return err
@@ -43,10 +44,10 @@ func EndRestore(dir string) error {
 	return errors.Join(os.Remove(filepath.Join(dir, restoringFile)), durable.SyncDir(dir))
 }
 
-// checkRestored returns an error if the restore of the directory was not finished.
+// checkRestored returns an error if dir contains an unfinished restore.
 func checkRestored(dir string) error {
 	switch _, err := os.Stat(filepath.Join(dir, restoringFile)); {
-	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ENOTDIR): // creating the directory returns an error that explains this
+	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ENOTDIR): // MkdirAll reports ENOTDIR more clearly
 		return nil
 	case err != nil:
 		return unusable(dir, "read", err)
@@ -54,7 +55,7 @@ func checkRestored(dir string) error {
 	return fmt.Errorf("the restore into the data directory %s was not finished; remove it, and restore the backup again", dir)
 }
 
-// IsEmpty reports whether a directory is missing, or has only what mkfs puts into the root of a new file system.
+// IsEmpty reports whether dir is missing or contains nothing but lost+found.
 func IsEmpty(dir string) (bool, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

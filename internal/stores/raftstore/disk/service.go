@@ -8,18 +8,21 @@ import (
 	"holdfast/internal/stores/raftstore/raftfix"
 )
 
-// A service has a name, by which clients recognise that two servers are not of the same one. The name outlasts a restart, a restore,
-// and the growth from a single server to a cluster:
+// Every service has a random name, which lets clients detect that two servers belong to different
+// services. The name survives restarts, restores, and the conversion of a single server to a
+// cluster:
 //
-//   - A single server keeps it in the stable store, in which raft has other keys. A backup has it, too.
-//   - A cluster of that name is called NAME.RANDOM, since all its nodes have the name of the cluster in their identity. The random part
-//     tells it from other clusters that began with the same state, such as an earlier one that was restored from a backup.
-//   - Any other cluster has no dot in its name, which is also that of its service.
+//  - A single server stores it in the stable store, next to Raft's keys. Backups include it.
+//  - A cluster that starts from a named state is called NAME.RANDOM, so every node can derive the
+//    service name from its identity. The random suffix distinguishes clusters that started from
+//    the same state, such as a cluster and one restored from its backup.
+//  - Any other cluster has a name without a dot, which is also its service name.
 
-// keyService is the key of the name in the stable store.
+// keyService is the stable store's key for the service name.
 var keyService = []byte("Service")
 
-// Service returns the name of the service; "" if it has none yet. The identity is nil for a single server.
+// Service returns the service name, or "" if there is none yet. identity is nil for a single
+// server.
 func (d *Disk) Service(identity *Identity) (string, error) {
 	if identity != nil {
 		name, _, _ := strings.Cut(identity.Cluster, ".")
@@ -32,7 +35,8 @@ func (d *Disk) Service(identity *Identity) (string, error) {
 	return string(name), err
 }
 
-// NameService names the service of a single server, if it has no name yet: the one from a backup, or else a new one.
+// NameService returns a single server's service name. If there is none yet, it stores restored, or
+// a new random name if restored is empty.
 func (d *Disk) NameService(restored string) (string, error) {
 	name, err := d.Service(nil)
 	if err != nil || name != "" {
@@ -45,7 +49,7 @@ func (d *Disk) NameService(restored string) (string, error) {
 	return name, nil
 }
 
-// NameCluster returns a name for the cluster that begins with the state in the directory.
+// NameCluster generates a name for a new cluster that starts from the state in this directory.
 func (d *Disk) NameCluster() (string, error) {
 	service, err := d.Service(nil)
 	if err != nil || service == "" {

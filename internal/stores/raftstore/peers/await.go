@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// AwaitCall returns the first greeting of another node, or nil if none arrives within the timeout. Until it returns, it refuses
-// all connections.
+// AwaitHandshake returns the first handshake that another node sends, or nil if none arrives within
+// timeout. It rejects every connection that it accepts. It must not be called after Serve.
 func (p *Port) AwaitHandshake(ctx context.Context, timeout time.Duration) (*Handshake, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	handshakes := make(chan *Handshake, 1)
@@ -24,14 +24,14 @@ func (p *Port) AwaitHandshake(ctx context.Context, timeout time.Duration) (*Hand
 				if handshake := rejectHandshake(ctx, conn); handshake != nil {
 					select {
 					case handshakes <- handshake:
-					default: // AwaitCall needs only the first greeting
+					default: // only the first handshake is needed
 					}
 				}
 			})
 		case handshake := <-handshakes:
 			return handshake, nil
 		case <-timedOut:
-			reading.Wait() // connections that arrived in time count
+			reading.Wait() // finish the connections that arrived before the timeout
 			select {
 			case handshake := <-handshakes:
 				return handshake, nil
@@ -44,8 +44,8 @@ func (p *Port) AwaitHandshake(ctx context.Context, timeout time.Duration) (*Hand
 	}
 }
 
-// refuseCall reads the first line of a connection, and refuses the connection. It returns nil if the line is not a greeting of a
-// node.
+// rejectHandshake reads a handshake from conn, rejects it and closes conn. It returns nil if the
+// first line is not a valid handshake.
 func rejectHandshake(ctx context.Context, conn net.Conn) *Handshake {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()

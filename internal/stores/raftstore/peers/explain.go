@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// Explain says in plain words why no connection to a node could be opened.
+// Explain describes, for an operator, why connecting to node failed with err.
 func Explain(node string, err error) string {
 	text := err.Error()
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
@@ -26,7 +26,7 @@ func Explain(node string, err error) string {
 		return fmt.Sprintf("node %s does not answer; a firewall may drop new connections (%s)", node, text)
 	}
 	switch {
-	case strings.Contains(text, "expired certificate"): // package tls has no type for the alert of the other side
+	case strings.Contains(text, "expired certificate"): // crypto/tls exports no type for a peer's alert
 		return fmt.Sprintf("the certificate of this node has expired, says node %s (%s)", node, text)
 	case strings.Contains(text, "tls: "):
 		return fmt.Sprintf("node %s refuses the certificate of this node (%s)", node, text)

@@ -12,18 +12,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Greeting is the first line of a connection:
+// Handshake is the first line that a node sends on a new connection:
 //
 //	holdfast/1 PURPOSE CLUSTER FROM TO
 //
-// The answer is the line "ok", or "no" and a reason. So a node never handles a message for another cluster, or for the former
-// node at its address. FROM is only logged.
+// The response is the line "ok", or "no" followed by a reason. The handshake ensures that a node
+// never handles a message meant for another cluster or for a previous node at its address. FROM is
+// used only in messages.
 type Handshake struct{ Purpose, Cluster, From, To string }
 
+// Values of Handshake.Purpose.
 const (
-	ForRaft = "raft" // the messages of hashicorp/raft
-	ForAPI  = "api"  // the API of the leader, for requests that a follower forwards
-	ForRPC  = "ask"  // see Question
+	ForRaft = "raft" // hashicorp/raft's own messages
+	ForAPI  = "api"  // API requests that a follower forwards to the leader
+	ForRPC  = "ask"  // see Request
 )
 
 const (
@@ -31,11 +33,11 @@ const (
 	maxLine         = 512 // bytes
 	rejectionPrefix = "no "
 
-	// GreetTimeout limits how long connecting, a first line or the answer to a question may take.
+	// Timeout limits connecting, the handshake, and each RPC.
 	Timeout = 5 * time.Second
 )
 
-// parseGreeting returns false if the line is not a greeting of a node.
+// parseHandshake parses line and reports whether it is a valid handshake.
 func parseHandshake(line string) (Handshake, bool) {
 	words := strings.Split(line, " ")
 	if len(words) != 5 || words[0] != protocol || !isPrintable(line) {
@@ -44,12 +46,13 @@ func parseHandshake(line string) (Handshake, bool) {
 	return Handshake{words[1], words[2], words[3], words[4]}, true
 }
 
-// isPrintable reports whether a line may be logged unchanged.
+// isPrintable reports whether line is safe to log without escaping.
 func isPrintable(line string) bool {
 	return !strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// check returns the reason to refuse a connection; "" if there is none.
+// rejectionReason returns why a connection must be rejected, or "" if it is acceptable. isNode
+// reports whether its first line was a valid handshake.
 func (p *Port) rejectionReason(handshake Handshake, isNode bool) (reason string) {
 	switch {
 	case !isNode:
@@ -64,6 +67,7 @@ func (p *Port) rejectionReason(handshake Handshake, isNode bool) (reason string)
 	return ""
 }
 
+// Dial connects to node and performs the handshake for purpose.
 func (p *Port) Dial(ctx context.Context, purpose string, node raft.ServerAddress) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -90,11 +94,11 @@ func (p *Port) Dial(ctx context.Context, purpose string, node raft.ServerAddress
 		return conn, nil
 	}
 	conn.Close()
-	// The client recognises by this type of error that no request was sent.
+	// A dial error tells the client that no request was sent.
 	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 }
 
-// readLine reads a line, and no byte after it.
+// readLine reads one line from conn. It is unbuffered, so that it consumes nothing after the line.
 func readLine(conn net.Conn) (string, error) {
 	var line []byte
 	var b [1]byte

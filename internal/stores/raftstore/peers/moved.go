@@ -9,13 +9,15 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// A node finds the others at the addresses in its log, and reports its own new address to the leader. If so many nodes have moved
-// that no majority can find each other, there is no leader. Each node then asks the servers in --join for their current
+// A node normally finds its peers at the addresses in its log, and reports a change of its own
+// address to the leader. If so many addresses change at once that no quorum can connect, there is
+// no leader to report to. Each node then asks the servers in --join for their current peer
 // addresses.
 
 const findInterval = time.Second
 
-// FindMoved asks servers for their current addresses while there is no leader, until ctx ends.
+// FindMoved polls servers for their current peer addresses whenever hasLeader returns false. It
+// runs until ctx is done.
 func (p *Port) FindMoved(ctx context.Context, servers []*client.Client, hasLeader func() bool) {
 	for timing.Sleep(ctx, findInterval) {
 		if hasLeader() {
@@ -29,7 +31,7 @@ func (p *Port) FindMoved(ctx context.Context, servers []*client.Client, hasLeade
 	}
 }
 
-// findNode asks a server for its ID and its address for the other nodes.
+// findNode asks server for its node ID and peer address, and records them in p.moved.
 func (p *Port) findNode(ctx context.Context, server *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, findInterval)
 	defer cancel()

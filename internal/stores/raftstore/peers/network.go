@@ -8,13 +8,14 @@ import (
 	"holdfast/internal/platform/listen"
 )
 
+// Network creates the listener and the connections between nodes. Tests substitute a simulated one.
 type Network interface {
 	Listen(address string) (net.Listener, error)
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// TCP is a network with mutual TLS, or without TLS if the function is nil. It calls the function for each connection, so that
-// certificates may change.
+// TCP is the real network. It uses mutual TLS unless the TLS field is nil. TLS is called for each
+// connection, so certificates can be reloaded.
 type TCP struct{ TLS func() *tls.Config }
 
 func (n TCP) Listen(address string) (net.Listener, error) {

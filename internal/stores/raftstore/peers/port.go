@@ -1,5 +1,5 @@
-// Package peers connects the nodes of a cluster. All connections use one port: the messages of raft, requests that followers
-// forward to the leader, and questions of one node to another.
+// Package peers connects the nodes of a cluster. One port carries three kinds of connections: Raft
+// messages, API requests that followers forward to the leader, and RPCs between nodes.
 package peers
 
 import (
@@ -20,26 +20,27 @@ import (
 	"holdfast/internal/wire"
 )
 
-// Port is the port of a node for the other nodes.
+// Port is a node's peer port. It accepts connections from other nodes and dials them.
 type Port struct {
 	options     Options
-	cluster, id string // of this node; see Identify
+	cluster, id string // this node's cluster and ID; see Identify
 
-	raft           *listener // connections of each purpose
+	raft           *listener // raft and api receive the connections for their purpose
 	api            *listener
 	handler        func(Request) Response
-	rpcCtx         context.Context  // questions are answered until it ends
+	rpcCtx         context.Context  // RPCs are served until it is done
 	onOtherCluster func(*Handshake) // called when a node of another cluster connects; may be nil
 	socket         net.Listener
-	accepted       chan net.Conn // connections whose first line has not been read
-	moved          sync.Map      // the current host:port of nodes, by ID; the log may have earlier ones
-	rejectionLog   logs.Throttle // limits log lines about refused connections
+	accepted       chan net.Conn // connections that are waiting for their handshake to be read
+	moved          sync.Map      // node ID → current host:port, which may be newer than the log's
+	rejectionLog   logs.Throttle // rate-limits log lines about rejected connections
 
 	running sync.WaitGroup
 	closing context.Context
 	close   context.CancelFunc
 }
 
+// Options configure a [Port].
 type Options struct {
 	Address string // host:port at which the others reach this node
 	Listen  string // host:port to listen on
@@ -47,7 +48,7 @@ type Options struct {
 	Logger  *slog.Logger
 }
 
-// New returns a port that is not open yet.
+// New returns a Port that is not listening yet.
 func New(options Options) *Port { return &Port{options: options} }
 
 // Identify sets the cluster and the ID of this node. It must be called before Serve and Dial.
@@ -56,10 +57,10 @@ func (p *Port) Identify(cluster, id string) { p.cluster, p.id = cluster, id }
 // Address returns the host:port at which the other nodes reach this one.
 func (p *Port) Address() string { return p.options.Address }
 
-// API returns the listener for connections with forwarded requests.
+// API returns a listener that accepts the connections for forwarded requests.
 func (p *Port) API() net.Listener { return p.api }
 
-// Listen opens the port. Connections wait until Serve or AwaitCall is called.
+// Listen opens the port. Incoming connections wait until Serve or AwaitHandshake is called.
 func (p *Port) Listen() error {
 	var err error
 	if p.socket, err = p.options.Network.Listen(p.options.Listen); err != nil {
@@ -95,8 +96,9 @@ func (p *Port) accept() {
 	}
 }
 
-// Serve handles connections until Close, and answers questions until ctx ends. When a node of another cluster connects, Serve
-// refuses the connection, and calls onOther.
+// Serve starts handling connections in the background until Close. It passes RPCs to handler until
+// ctx is done. When a node of another cluster connects, Serve rejects the connection and calls
+// onOtherCluster.
 func (p *Port) Serve(ctx context.Context, handler func(Request) Response, onOtherCluster func(*Handshake)) {
 	p.rpcCtx, p.handler, p.onOtherCluster = ctx, handler, onOtherCluster
 	p.running.Go(func() {
@@ -111,8 +113,8 @@ func (p *Port) Serve(ctx context.Context, handler func(Request) Response, onOthe
 	})
 }
 
-// Close closes the port and the connections of raft, which must have been shut down. The server of API ends the connections with
-// forwarded requests.
+// Close closes the port and Raft's incoming connections. Raft must already be shut down.
+// Connections for forwarded requests are left to the server that accepted them from API.
 func (p *Port) Close() error {
 	p.close()
 	err := p.socket.Close()
@@ -120,7 +122,7 @@ func (p *Port) Close() error {
 	return err
 }
 
-// handle answers the first line of a connection, and passes the connection on by its purpose.
+// handle performs the handshake on conn and dispatches it by purpose.
 func (p *Port) handle(conn net.Conn) {
 	unhook := context.AfterFunc(p.closing, func() { conn.Close() })
 	conn.SetDeadline(time.Now().Add(Timeout))
@@ -163,9 +165,10 @@ func (p *Port) handle(conn net.Conn) {
 	}
 }
 
-// refuseHTTP answers an HTTP request whose first line was read: users may give a client, or --join, this port in place of that of the API.
+// rejectHTTP sends an error response to an HTTP request whose first line has been read. Users
+// sometimes give a client or --join the peer port instead of the API port.
 func rejectHTTP(conn net.Conn) {
-	for more := true; more; { // closing with unread data would reset the connection, and the answer be lost
+	for more := true; more; { // drain the headers, or closing would reset the connection
 		header, _ := readLine(conn)
 		more = strings.TrimSpace(header) != ""
 	}
@@ -173,15 +176,17 @@ func rejectHTTP(conn net.Conn) {
 		holdfast.Invalid("this port is for nodes of the cluster; use the port of the API, which is 3000 by default")))
 }
 
-// logRefusal logs at most one refusal a second: any program that reaches the port can cause them.
+// logRejection logs at most one rejection per second, because anything that can reach the port can
+// cause them.
 func (p *Port) logRejection(conn net.Conn, reason string) {
 	if p.rejectionLog.Allow() {
 		p.options.Logger.Warn("refused a connection at the port for nodes", "from", conn.RemoteAddr().String(), "reason", reason)
 	}
 }
 
-// raftConn is a connection of another node's raft. Port.Close closes it, and waits until raft has closed it, too. Raft does not
-// wait, and could handle a last heartbeat after the disk has been closed.
+// raftConn is an incoming Raft connection. Port.Close closes it and then waits until Raft has
+// closed it as well. Raft's own shutdown does not wait for its connection handlers, so one could
+// otherwise process a heartbeat after the disk has been closed.
 type raftConn struct {
 	net.Conn
 	unhook func() bool
@@ -194,7 +199,7 @@ func (c *raftConn) Close() error {
 	return c.Conn.Close()
 }
 
-// listener is a net.Listener for connections that the port has accepted.
+// listener is a net.Listener that is fed with connections that the Port has accepted.
 type listener struct {
 	address net.Addr
 	conns   chan net.Conn
@@ -202,14 +207,14 @@ type listener struct {
 	close   context.CancelFunc
 }
 
-// newListener returns a listener that is closed at the latest when ctx ends.
+// newListener returns a listener that closes automatically when ctx is done.
 func newListener(address net.Addr, ctx context.Context) *listener {
 	l := &listener{address: address, conns: make(chan net.Conn)}
 	l.closed, l.close = context.WithCancel(ctx)
 	return l
 }
 
-// put passes a connection to Accept, or closes it if the listener is closed.
+// put hands conn to Accept, or closes conn if the listener is closed.
 func (l *listener) put(conn net.Conn) {
 	select {
 	case l.conns <- conn:

@@ -9,17 +9,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Address returns the address of a node for raft: its ID and its host:port.
+// Address returns a node's Raft address, which has the form id@host:port.
 func Address(id, address string) raft.ServerAddress { return raft.ServerAddress(id + "@" + address) }
 
-// SplitAddress returns the parts of an Address. A single node without a cluster has no host:port.
+// SplitAddress is the inverse of Address. For a single node, address is empty.
 func SplitAddress(node raft.ServerAddress) (id, address string) {
 	id, address, _ = strings.Cut(string(node), "@")
 	return id, address
 }
 
+// Self returns this node's Raft address.
 func (p *Port) Self() raft.ServerAddress { return Address(p.id, p.options.Address) }
 
+// Streams returns the stream layer for Raft's network transport.
 func (p *Port) Streams() raft.StreamLayer { return streams{p} }
 
 type streams struct{ port *Port }
@@ -28,7 +30,8 @@ func (s streams) Accept() (net.Conn, error) { return s.port.raft.Accept() }
 func (s streams) Close() error              { return s.port.raft.Close() }
 func (s streams) Addr() net.Addr            { return nodeAddr(s.port.Self()) }
 
-// Dial connects to a node at its new address if it has moved, and otherwise at the address in the log.
+// Dial connects to node. It tries the address that FindMoved discovered, if any, and then the
+// address in the log.
 func (s streams) Dial(node raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.port.closing, timeout)
 	defer cancel()

@@ -17,72 +17,76 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Question is a line of JSON from one node to another. Nodes ignore fields that they do not know, so
-// nodes of two versions understand each other.
+// Request is an RPC from one node to another, sent as one line of JSON. Unknown fields are ignored,
+// so that different releases can interoperate. The comment on each field names the operations that
+// use it.
 type Request struct {
 	Op string `json:"op"`
 
-	ID        string `json:"id,omitempty"`    // join, member: the node
-	Peer      string `json:"peer,omitempty"`  // join: host:port at which the others reach the node
+	ID        string `json:"id,omitempty"`    // join, member: the node's ID
+	Peer      string `json:"peer,omitempty"`  // join: the node's peer address
 	EmptyDisk bool   `json:"fresh,omitempty"` // join: the node has no state yet
-	Voter     bool   `json:"voter,omitempty"` // join: the node has caught up, and asks to become a voter
+	Voter     bool   `json:"voter,omitempty"` // join: the node has caught up and asks to be promoted
 
-	Level table.Level `json:"level,omitempty"` // join: the highest level of the table that the node knows
+	Level table.Level `json:"level,omitempty"` // join: the highest table level that the node supports
 
 	UID    string           `json:"uid,omitempty"`    // release, revoke: the owner
-	Tokens []holdfast.Token `json:"tokens,omitempty"` // release, revoke: its holds
-	Age    time.Duration    `json:"exp,omitempty"`    // release: the age of the request
-	Note   string           `json:"note,omitempty"`   // release: the note that the only hold must have; empty for any
+	Tokens []holdfast.Token `json:"tokens,omitempty"` // release, revoke: the owner's holds
+	Age    time.Duration    `json:"exp,omitempty"`    // release: time since the unlock arrived
+	Note   string           `json:"note,omitempty"`   // release: if set, the note that the hold must have
 
-	Term uint64 `json:"term,omitempty"` // revoke: the last term in which the sender led
+	Term uint64 `json:"term,omitempty"` // revoke: the sender's last term as leader
 
-	Sender slog.Attr `json:"-"` // the sender, for the audit log
+	Sender slog.Attr `json:"-"` // set by the receiver, for the audit log
 }
 
+// Values of Request.Op.
 const (
-	OpState  = "state"  // how far is this node?
-	OpJoin   = "join"   // to the leader: admit this node
-	OpMember = "member" // to the leader: is this node a member?
-	OpTerm   = "term"   // what is the latest term that this node knows?
+	OpState  = "state"  // report this node's log position and level
+	OpJoin   = "join"   // to the leader: admit a node
+	OpMember = "member" // to the leader: report whether a node is a member
+	OpTerm   = "term"   // report this node's current term
 
-	OpRevoke  = "revoke"  // to the leader: revoke the holds of a grant that an earlier leader could not deliver
-	OpRelease = "release" // to the leader: release these holds, unless they were extended since the request arrived, Exp ago
+	OpRevoke  = "revoke"  // to the leader: revoke a former leader's undelivered grant
+	OpRelease = "release" // to the leader: release holds not renewed within Age
 )
 
-// ReleaseQuestion returns a question that asks the leader to apply an unlock that arrived the time `ago` before now.
-// Question.Unlock is the inverse.
+// NewReleaseRequest returns an OpRelease request for an unlock that arrived ago before now.
+// [Request.Unlock] is the inverse.
 func NewReleaseRequest(req holdfast.UnlockRequest, ago time.Duration) Request {
 	return Request{Op: OpRelease, UID: req.UID, Tokens: req.Tokens, Age: ago}
 }
 
-// Unlock returns the unlock in a question with AskRelease.
+// Unlock returns the unlock that an OpRelease request carries.
 func (q Request) Unlock() holdfast.UnlockRequest {
 	return holdfast.UnlockRequest{UID: q.UID, Tokens: q.Tokens}
 }
 
+// Response is the result of a [Request], sent as one line of JSON.
 type Response struct {
-	Error string `json:"refusal,omitempty"` // why there is no answer
-	Retry bool   `json:"again,omitempty"`   // with a refusal: try again, perhaps at another node
+	Error string `json:"refusal,omitempty"` // why the request was rejected; empty on success
+	Retry bool   `json:"again,omitempty"`   // the rejection is temporary; retry, perhaps elsewhere
 
 	API     string `json:"api,omitempty"`
-	Applied uint64 `json:"applied,omitempty"` // the last entry that this node has applied
-	Last    uint64 `json:"last,omitempty"`    // join, state: the last entry of the node's log
-	Since   uint64 `json:"since,omitempty"`   // join: the index of a log entry after which the node is a member
+	Applied uint64 `json:"applied,omitempty"` // state: index of the last applied entry
+	Last    uint64 `json:"last,omitempty"`    // join, state: index of the last log entry
+	Since   uint64 `json:"since,omitempty"`   // join: log index from which the node is a member
 	Member  bool   `json:"member,omitempty"`
 	Term    uint64 `json:"term,omitempty"`
 
-	Level table.Level `json:"level,omitempty"` // state: the highest level of the table that this node knows
+	Level table.Level `json:"level,omitempty"` // state: the highest table level that the node supports
 }
 
-const maxMessageSize = 64 << 10 // bytes, also of an answer
+const maxMessageSize = 64 << 10 // limit for a request or response, in bytes
 
+// RPCConn is a connection that carries one RPC at a time. It is not safe for concurrent use.
 type RPCConn struct {
 	conn   net.Conn
 	lines  *bufio.Reader
 	unhook func() bool
 }
 
-// dialQuestions connects to a node. The connection is closed when ctx ends.
+// dialRPC opens an RPC connection to node. The connection is closed when ctx is done.
 func (p *Port) dialRPC(ctx context.Context, node raft.ServerAddress) (*RPCConn, error) {
 	conn, err := p.Dial(ctx, ForRPC, node)
 	if err != nil {
@@ -106,15 +110,15 @@ func (c *RPCConn) call(q Request) (r Response, err error) {
 	return r, json.Unmarshal(line, &r)
 }
 
-// AwaitEnd waits until the other node has closed the connection, or until the given time, and reports whether it is closed. It
-// must not be called while a question is unanswered.
+// AwaitClose waits until the peer closes the connection or the deadline until passes, and reports
+// whether the connection was closed. It must not be called while an RPC is in flight.
 func (c *RPCConn) AwaitClose(until time.Time) bool {
 	c.conn.SetReadDeadline(until)
 	_, err := c.lines.Peek(1)
 	return !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// Close closes the connection, if c is not nil.
+// Close closes the connection. It does nothing if c is nil.
 func (c *RPCConn) Close() {
 	if c != nil {
 		c.unhook()
@@ -122,7 +126,7 @@ func (c *RPCConn) Close() {
 	}
 }
 
-// Ask sends a question to another node over a new connection.
+// Call sends q to node over a new connection and returns the response.
 func (p *Port) Call(ctx context.Context, node raft.ServerAddress, q Request) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -131,8 +135,9 @@ func (p *Port) Call(ctx context.Context, node raft.ServerAddress, q Request) (Re
 	return r, err
 }
 
-// AskOver sends a question over a connection, which may be nil. It returns the connection for the next question; nil if there is
-// none. The other node may have closed an idle connection, so AskOver reconnects once after an error.
+// CallOver sends q over conn, or over a new connection if conn is nil. It returns the connection to
+// use for the next call, which is nil after an error. If conn fails, CallOver reconnects and
+// retries once, because the peer may have closed it while it was idle.
 func (p *Port) CallOver(ctx context.Context, conn *RPCConn, node raft.ServerAddress, q Request) (*RPCConn, Response, error) {
 	if conn != nil {
 		if r, err := conn.call(q); err == nil {
@@ -152,7 +157,7 @@ func (p *Port) CallOver(ctx context.Context, conn *RPCConn, node raft.ServerAddr
 	return conn, r, nil
 }
 
-// answerQuestions answers the questions on a connection until it ends.
+// serveRPC handles the requests on conn until it is closed or has been idle for a minute.
 func (p *Port) serveRPC(conn net.Conn) {
 	defer conn.Close()
 	defer context.AfterFunc(p.rpcCtx, func() { conn.Close() })()
@@ -171,7 +176,8 @@ func (p *Port) serveRPC(conn net.Conn) {
 	}
 }
 
-// senderOf returns the address at the other end, and the name in its certificate.
+// senderOf returns a log attribute with the remote address of conn and the common name in the
+// peer's certificate.
 func senderOf(conn net.Conn) slog.Attr {
 	known := []slog.Attr{slog.String("remote", conn.RemoteAddr().String())}
 	if secured, ok := conn.(*tls.Conn); ok {

@@ -6,10 +6,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrNotAdmitted is the answer of a node that must not take part in raft yet.
+// ErrNotAdmitted is the error response of a node that may not take part in Raft yet.
 var ErrNotAdmitted = errors.New("this node has an empty disk, and the cluster has not admitted it yet")
 
-// refuse reports whether raft must not get a message. In that case, refuse answers it.
+// reject responds with an error if rpc must not reach Raft, and reports whether it did so.
 func (t *Transport) reject(rpc raft.RPC) bool {
 	since, admitted := t.options.Admission()
 	var reason error
@@ -35,7 +35,7 @@ func isVoteRequest(rpc raft.RPC) bool {
 	return false
 }
 
-// lastIndex returns the index of the last entry in raft's log; zero before Started.
+// lastIndex returns the index of the last entry in Raft's log, or zero before Started is called.
 func (t *Transport) lastIndex() uint64 {
 	if r := t.raft.Load(); r != nil {
 		return r.LastIndex()

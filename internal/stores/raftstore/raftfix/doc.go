@@ -1,145 +1,147 @@
-// Package raftfix works around faults of hashicorp/raft v1.7.3. It wraps the interfaces that raft calls: the log, the stable
-// store, the snapshot store and the transport. The library itself is unchanged.
+// Package raftfix works around bugs in hashicorp/raft v1.7.3. It wraps the interfaces that Raft
+// calls: the log store, the stable store, the snapshot store and the transport. The library itself
+// is unmodified.
 //
-// An upgrade of raft begins and ends with this table. For each row, read whether the new
-// version still has the fault; if not, delete the patch. Issues are those of hashicorp/raft. Where none is named, none is known;
-// internal/stores/raftstore/upstream has reports of the worst of these faults.
+// When you upgrade the library, go through the list below. If the new version meets an item's
+// "until" condition, delete its workaround. Issue numbers refer to hashicorp/raft, and an item
+// without one has no known issue. Reports for the most serious bugs are in
+// internal/stores/raftstore/upstream.
 //
-//	fault   A follower commits up to the end of its log, not up to the last entry of the message.
-//	harm    Two owners hold one key, with the same version.
+//	bug     A follower commits up to the end of its log, not just to the message's last entry.
+//	impact  Two owners hold one key with the same fencing token.
 //	patch   capCommitIndex in entries.go
 //	test    TestUncommittedEntryOfFormerLeaderIsNotApplied
 //	until   appendEntries limits the commit index to PrevLogEntry + len(Entries)
 //
-//	fault   A deposed leader goes on sending for up to 15 s, entries of two logs in one message.
-//	harm    Two owners hold one key, with the same version.
+//	bug     A deposed leader keeps replicating for up to 15 s and can mix entries of two logs.
+//	impact  Two owners hold one key with the same fencing token.
 //	patch   maySend and HasLaterTerm in sending.go
 //	test    TestDeposedLeaderSendsNothing, TestEntriesOfLaterTermThanLeaderAreRefused
-//	until   the goroutines that replicate end with the leadership, before the log changes
+//	until   the replication goroutines exit on loss of leadership, before the log changes
 //
-//	fault   A vote is two writes, the term first. A crash in between allows a second vote.
+//	bug     A vote takes two writes, term first. A crash between them allows a second vote.
 //	issue   661
-//	harm    Two owners hold one key: a node that lacks answered locks can lead.
+//	impact  A node that lacks acknowledged locks can be elected, so two owners hold one key.
 //	patch   stableStore in stable.go
 //	test    TestCrashDuringVoteLeavesWholeVoteOrNone
-//	until   term and candidate are one write, or the candidate is written first
+//	until   term and candidate are written atomically, or the candidate is written first
 //
-//	fault   Heartbeats are handled concurrently with the main goroutine, and can write an older term last.
+//	bug     The heartbeat handler races with the main goroutine and can roll back the term.
 //	issue   695
-//	harm    The logs of the nodes diverge.
+//	impact  The nodes' logs diverge.
 //	patch   Terms in terms.go
 //	test    TestHeartbeatDoesNotSetTermBack
 //	until   only one goroutine writes the term
 //
-//	fault   A snapshot replaces a log that has the same entries and newer ones.
+//	bug     Installing a snapshot discards a log that already has its entries and newer ones.
 //	issue   697
-//	harm    A node loses answered locks, and panics at the next commit.
+//	impact  A node loses acknowledged locks and panics at the next commit.
 //	patch   hasSnapshot in install.go
 //	test    TestSnapshotOfKnownEntriesIsNotInstalled, TestSnapshotOfEntriesBeingWrittenIsNotInstalled
-//	until   installSnapshot keeps entries that follow the snapshot
+//	until   installSnapshot keeps the entries that follow the snapshot
 //
-//	fault   A snapshot is read by the goroutine that votes, without a deadline.
+//	bug     The goroutine that handles votes also receives snapshots, without a deadline.
 //	issue   699, 703
-//	harm    No node leads for as long as a leader is paused while it sends a snapshot.
+//	impact  No leader can be elected while a leader is paused in the middle of a snapshot.
 //	patch   snapshotReader in snapshotreader.go
 //	test    TestFollowerVotesWhileSnapshotStalls
-//	until   the transport sets a deadline for the data of a snapshot
+//	until   the transport sets a deadline for snapshot data
 //
-//	fault   Answers to heartbeats keep a leader in office whose entries get lost.
+//	bug     A leader whose entries are dropped stays in office as long as heartbeats succeed.
 //	issue   503, 612, 666, 683
-//	harm    Every lock fails until an operator acts.
+//	impact  Every lock request fails until an operator intervenes.
 //	patch   maySend in sending.go
 //	test    TestLeaderWhoseEntriesGetLostLetsAnotherLead
-//	until   a leader steps down when it commits nothing for some time
+//	until   a leader steps down when it cannot commit for some time
 //
-//	fault   Heartbeats go on after a leader has stepped down in its own term.
-//	harm    It takes longer until another node leads.
+//	bug     Heartbeats continue after a leader has stepped down within its own term.
+//	impact  Failover takes longer.
 //	patch   maySend in sending.go
 //	test    TestNodeThatDoesNotLeadSendsNoHeartbeats
-//	until   the goroutines that send heartbeats end with the leadership
+//	until   the heartbeat goroutines exit on loss of leadership
 //
-//	fault   A message has up to 64 entries of any size, and a fixed time to arrive.
-//	harm    A follower behind a slow link never catches up.
+//	bug     A message carries up to 64 entries of any size, but its timeout is fixed.
+//	impact  A follower on a slow link never catches up.
 //	patch   shorten in sending.go
 //	test    TestMessageOfLargeEntriesIsShortened
-//	until   messages are limited by bytes
+//	until   messages are limited by size
 //
-//	fault   Sending into a full pipeline waits forever once nothing takes the answers out.
-//	harm    A server does not stop.
+//	bug     Sending to a full pipeline blocks forever once its responses are not consumed.
+//	impact  The server hangs on shutdown.
 //	patch   Pipeline in sending.go
 //	test    TestFullPipelineIsClosed
-//	until   AppendEntries of the pipeline returns when the pipeline is abandoned
+//	until   the pipeline's AppendEntries returns when the pipeline is abandoned
 //
-//	fault   A follower votes only for members that it knows.
+//	bug     A follower votes only for members of its own configuration.
 //	issue   524
-//	harm    No node leads, though a majority runs: a member joined while another was away.
+//	impact  A running quorum elects no leader if one member joined while another was down.
 //	patch   knownVoter in votes.go
 //	test    TestNewMemberGetsVoteOfNodeThatWasAway
-//	until   votes do not depend on the configuration of the voter
+//	until   votes do not depend on the voter's configuration
 //
-//	fault   A follower refuses its vote for up to three election timeouts after the last heartbeat.
+//	bug     A follower rejects votes for up to three election timeouts after the last heartbeat.
 //	issue   512
-//	harm    A failover takes up to three times as long.
+//	impact  Failover takes up to three times as long.
 //	patch   silentLeader in votes.go
 //	test    TestFollowerVotesOnceLeaderIsSilent
-//	until   votes are refused for one election timeout only
+//	until   votes are rejected for only one election timeout
 //
-//	fault   A follower refuses entries that follow one which it has dropped from its log.
+//	bug     A follower rejects entries whose predecessor it has compacted.
 //	issue   86
-//	harm    A node never catches up after answers to the leader got lost.
+//	impact  A node never catches up after its responses to the leader were lost.
 //	patch   withoutCompacted in entries.go
 //	test    TestEntriesInSnapshotAreLeftOut, TestFollowerWithLostAnswersCatchesUp
-//	until   appendEntries compares with the last entry of the snapshot
+//	until   appendEntries compares against the snapshot's last entry
 //
-//	fault   Raft goes on as if the log had changed when it could not be cleared or cut.
-//	harm    A node whose disk was full takes no entries until it is started again.
+//	bug     Raft carries on as if clearing or truncating the log had succeeded when it failed.
+//	impact  A node whose disk was full accepts no entries until it is restarted.
 //	patch   truncatedLog in truncate.go
 //	test    TestLogIsClearedOnceDiskHasRoom, TestEndOfLogIsReplacedOnceDiskHasRoom
-//	until   raft repeats a failed DeleteRange, and a StoreLogs after one
+//	until   Raft retries a failed DeleteRange, and a failed StoreLogs that follows one
 //
-//	fault   Raft ends the process when it cannot write its term.
-//	harm    A server with a full disk ends instead of waiting for room.
+//	bug     Raft panics when it cannot write its term.
+//	impact  A server with a full disk crashes instead of waiting for space.
 //	patch   stableStore in stable.go
 //	test    TestTermIsWrittenOnceDiskHasRoom
 //	until   setCurrentTerm returns an error
 //
-//	fault   A snapshot that finds no room leaves its files.
+//	bug     A snapshot that runs out of space leaves its files behind.
 //	issue   714
-//	harm    The disk stays full.
+//	impact  The disk stays full.
 //	patch   snapshotStore in snapshotfiles.go
 //	test    TestSnapshotWithoutRoomLeavesNoFiles
 //	until   Cancel and Close remove the files after an error
 //
-//	fault   Errors about an unreachable node are logged several times a second.
-//	harm    The log is full of them.
+//	bug     Errors about an unreachable node are logged several times per second.
+//	impact  They flood the server log.
 //	patch   Logger in logger.go
 //	test    TestRepeatedRaftErrorsAreLoggedOncePerMinute
-//	until   raft limits them itself
+//	until   Raft rate-limits them itself
 //
-// Some faults are handled where raft is called, in package raftstore:
+// The remaining workarounds are at the call sites, in package raftstore:
 //
-//	fault   A leadership transfer may never end.
+//	bug     A leadership transfer may never finish.
 //	issue   696
-//	harm    A node leads, and serves nothing.
-//	patch   takeOver in lead.go ends the process
-//	test    none: raft does not let a test bring it about
-//	until   a transfer ends with the leadership
+//	impact  The node is the leader but serves no requests.
+//	patch   takeOver in lead.go fails the store
+//	test    none: the library gives a test no way to trigger it
+//	until   a transfer is aborted on loss of leadership
 //
-//	fault   A change of members that cannot be written takes effect in the process.
-//	harm    A majority is counted among the wrong nodes.
-//	patch   membership.change in members.go ends the process
+//	bug     A membership change that cannot be written still takes effect in memory.
+//	impact  The quorum is computed from the wrong nodes.
+//	patch   membership.change in members.go fails the store
 //	test    TestMemberChangeThatCannotBeWrittenHasNoEffect
 //	until   appendConfigurationEntry returns after the error
 //
-//	fault   VerifyLeader counts answers to heartbeats that were sent before the call.
-//	harm    A leader that was replaced answers from an old table.
+//	bug     VerifyLeader counts responses to heartbeats that were sent before the call.
+//	impact  A deposed leader serves stale reads.
 //	patch   confirmLeadership in read.go
 //	test    TestLeaderIsConfirmedByMajority, TestAnswerCountsForRoundOfItsQuestion
-//	until   only answers to later heartbeats count
+//	until   only responses to later heartbeats count
 //
-//	fault   Some futures are never answered when raft is shut down.
-//	harm    A server does not stop.
-//	patch   Close in store.go, wait in lead.go
+//	bug     Some futures never complete when Raft shuts down.
+//	impact  The server hangs on shutdown.
+//	patch   Close in store.go, awaitFuture in lead.go
 //	test    TestStoreClosesWithoutAnswerFromRaft
-//	until   Shutdown answers every future
+//	until   Shutdown completes every future
 package raftfix

@@ -2,20 +2,21 @@ package raftfix
 
 import "github.com/hashicorp/raft"
 
-// withoutCompacted removes the entries from a message that are already in a snapshot of this node.
+// withoutCompacted returns req without the entries that this node has already compacted into a
+// snapshot. It also applies capCommitIndex.
 //
-// When answers of a follower are lost, the leader sends entries again. The follower may already have put them into a snapshot,
-// and dropped them from its log. hashicorp/raft v1.7.3 then answers that it does not know the entry before them. So the leader
-// sends older and older entries, down to the first, which it repeats forever.
+// When a follower's responses are lost, the leader resends entries that the follower may have
+// compacted in the meantime. hashicorp/raft v1.7.3 then responds that it lacks the preceding entry.
+// The leader backs up further and further, and finally resends its first entry forever.
 //
-// Entries in a snapshot are committed, so every leader that raft still accepts has the same entries, and there is nothing to
-// compare.
+// Skipping the consistency check is safe, because entries in a snapshot are committed, and every
+// leader that Raft still accepts has the same ones.
 //
-// Raft may drop entries from the log concurrently. Then it may refuse the message, and the leader sends it again.
+// Raft may compact the log concurrently and reject the message after all. The leader then retries.
 func (t *Transport) withoutCompacted(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	first, err := t.options.Log.FirstIndex()
 	if err != nil || first > 0 && req.PrevLogEntry >= first {
-		return capCommitIndex(req) // raft can compare the entry before them
+		return capCommitIndex(req) // the preceding entry is still in the log
 	}
 	newest, err := t.newestApplied()
 	if err != nil || newest == nil || req.PrevLogEntry > newest.Index {
@@ -28,18 +29,21 @@ func (t *Transport) withoutCompacted(req *raft.AppendEntriesRequest) *raft.Appen
 	if n := len(rest.Entries); n > 0 {
 		known = rest.Entries[n-1].Index
 	}
-	// As in capCommitIndex: the snapshot is committed, and raft compares the entries.
+	// Cap the commit index as capCommitIndex does. The snapshot is committed, and Raft checks the
+	// remaining entries.
 	rest.LeaderCommitIndex = min(req.LeaderCommitIndex, known)
-	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0 // nothing to compare
+	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0 // disables the consistency check
 	return &rest
 }
 
-// capCommitIndex limits the commit index of a message to the last entry that the follower then shares with the leader.
+// capCommitIndex limits the commit index of req to the last entry that req proves the follower
+// shares with the leader. That is the last entry in the message, or the preceding entry if the
+// message is empty ("index of last new entry" in figure 2 of the Raft paper).
 //
-// A follower may commit only entries that it is known to share with the leader: up to the last one in the message or, if there is
-// none, the one before ("index of last new entry" in the Raft paper, figure 2). hashicorp/raft v1.7.3 commits up to the last
-// entry of the follower's log instead. That entry may come from a former leader, and be missing on the other nodes: the follower
-// would apply it, and skip the committed entry that later replaces it. Then two owners hold one key with the same version.
+// hashicorp/raft v1.7.3 commits up to the end of the follower's log instead. The log may end with
+// an uncommitted entry from a former leader. The follower would apply that entry and skip the
+// committed one that later replaces it, and two owners would hold one key with the same fencing
+// token.
 func capCommitIndex(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	covered := req.PrevLogEntry + uint64(len(req.Entries))
 	if req.LeaderCommitIndex <= covered {

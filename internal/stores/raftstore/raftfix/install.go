@@ -6,12 +6,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hashicorp/raft v1.7.3 drops the whole log when a leader sends a snapshot, even if the log has the entries in the snapshot and
-// newer ones. Those were confirmed to the leader, and may be committed. So the transport passes a snapshot to raft only if the
-// node needs it.
+// hashicorp/raft v1.7.3 discards the whole log when it installs a snapshot, even if the log
+// contains the snapshot's entries and newer ones. The newer entries were acknowledged to the leader
+// and may be committed. The transport therefore passes a snapshot to Raft only if the node needs
+// it.
 
-// awaitRaft returns when raft has handled all earlier messages. Otherwise raft might write the entries of the snapshot, and newer
-// ones, just after hasSnapshot has read the log. The empty message gets an error, which is ignored.
+// awaitRaft waits until Raft has handled all earlier messages, by sending it an empty message and
+// ignoring the resulting error. Without this barrier, Raft could append the snapshot's entries and
+// newer ones just after hasSnapshot has inspected the log.
 func (t *Transport) awaitRaft() {
 	resp := make(chan raft.RPCResponse, 1)
 	select {
@@ -25,20 +27,22 @@ func (t *Transport) awaitRaft() {
 	}
 }
 
-// hasSnapshot reports whether this node already has the entries of a snapshot: it has applied an equal or later snapshot, or its
-// log has the last entry of this one, and so all entries before it. An error also means that raft must not install the snapshot.
+// hasSnapshot reports whether this node already has the contents of the offered snapshot. It does
+// if it has applied an equal or newer snapshot, or if its log contains the snapshot's last entry
+// and hence all earlier ones. If hasSnapshot returns an error, Raft must not install the snapshot
+// either.
 func (t *Transport) hasSnapshot(req *raft.InstallSnapshotRequest) (bool, error) {
 	term, err := t.options.Terms.GetUint64(KeyCurrentTerm)
 	if err != nil || req.Term < term {
-		return false, nil // raft refuses it
+		return false, nil // Raft will reject the stale term
 	}
 	var entry raft.Log
 	missing := t.options.Log.GetLog(req.LastLogIndex, &entry)
 	if missing == nil && entry.Term == req.LastLogTerm {
 		return true, nil
 	}
-	// Raft may drop entries from the log at any time, after it has written a snapshot of them.
-	// So the snapshots are read after the log.
+	// Check the snapshots after the log, because Raft may compact entries into a snapshot at any
+	// time.
 	if newest, err := t.newestApplied(); err == nil && newest != nil && newest.Index >= req.LastLogIndex {
 		return true, nil
 	}
@@ -50,7 +54,8 @@ func (t *Transport) hasSnapshot(req *raft.InstallSnapshotRequest) (bool, error) 
 		return false, missing
 	}
 	if missing == nil {
-		// The leader's entry is committed, so this entry and all after it are not.
+		// The leader's entry at this index is committed, so the local one and its successors are
+		// not.
 		err = t.options.Log.DeleteRange(req.LastLogIndex, last)
 	}
 	t.options.Conflict(last, req.LastLogIndex)
@@ -59,8 +64,9 @@ func (t *Transport) hasSnapshot(req *raft.InstallSnapshotRequest) (bool, error) 
 
 var errConflict = errors.New("the end of this node's log was never committed; the node has to start again")
 
-// newestApplied returns the newest snapshot whose state this node has. A snapshot from the leader is on disk before raft restores
-// it. That may fail, for example without a free file descriptor, and then the node needs the snapshot again.
+// newestApplied returns the newest snapshot that this node's state includes, or nil. A snapshot
+// from the leader is stored before Raft restores it. The restore can fail, for example for lack of
+// file descriptors, and the node then needs the snapshot again.
 func (t *Transport) newestApplied() (*raft.SnapshotMeta, error) {
 	metas, err := t.options.Snapshots.List()
 	if err != nil {
@@ -75,8 +81,9 @@ func (t *Transport) newestApplied() (*raft.SnapshotMeta, error) {
 	return nil, nil
 }
 
-// acceptSnapshot answers as raft does after installing a snapshot. If the term is new to this node, the leader has to try again
-// after the next heartbeat, which announces the term.
+// acceptSnapshot sends the response that Raft would send after installing the snapshot. If this
+// node has not seen the leader's term yet, the response is a failure, and the leader retries after
+// a heartbeat has announced the term.
 func (t *Transport) acceptSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	respond(rpc, func() (any, error) {
 		term, err := t.options.Terms.GetUint64(KeyCurrentTerm)

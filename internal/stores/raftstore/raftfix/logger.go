@@ -10,8 +10,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Logger forwards the errors of raft and raft-wal to a slog.Logger, as warnings. It logs an error about the same node only once
-// in repeatInterval, since raft reports an unreachable node several times a second.
+// Logger returns an hclog.Logger that forwards the errors of Raft and raft-wal to logger as
+// warnings. Each message is logged at most once per node and repeatInterval, because Raft reports
+// an unreachable node several times per second.
 func Logger(logger *slog.Logger) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{
 		Name: "raft", Level: hclog.Error, DisableTime: true, Output: slog.NewLogLogger(logger.Handler(), slog.LevelWarn).Writer(),
@@ -21,17 +22,17 @@ func Logger(logger *slog.Logger) hclog.Logger {
 
 const repeatInterval = time.Minute
 
-// repeatFilter remembers when each message was logged.
+// repeatFilter remembers when each message was last logged.
 type repeatFilter struct {
 	mu     sync.Mutex
-	logged map[string]time.Time // by message and node
+	logged map[string]time.Time // keyed by message and node
 }
 
-// isRepeated reports whether a message about the same node was logged within repeatInterval, perhaps with another error. It also
-// returns true for messages about normal events.
+// isRepeated reports whether to suppress a message: either it was logged for the same node within
+// repeatInterval, possibly with a different error, or it describes a normal event.
 func (f *repeatFilter) isRepeated(_ hclog.Level, message string, args ...any) bool {
 	if strings.Contains(fmt.Sprint(args...), ErrNotAdmitted.Error()) {
-		return true // as usual while a node joins
+		return true // expected while a node is joining
 	}
 	if len(args) > 1 && (args[0] == "peer" || args[0] == "target") {
 		message = fmt.Sprint(message, args[1])

@@ -9,19 +9,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errDeposed is the error for raft when it sends a message for a term that has ended.
+// errDeposed is returned to Raft when it sends a message for a leadership that has ended.
 var errDeposed = errors.New("this node no longer leads in that term")
 
-// errLaterTerm is the answer to a leader that sends entries of a later term than its own.
+// errLaterTerm is the response to a message whose entries have a later term than its sender.
 var errLaterTerm = errors.New("the message has entries of a later term than its leader's")
 
-// In hashicorp/raft v1.7.3 a leader has a goroutine for each follower. It reads the entries to send one by one, without a lock,
-// and outlives the leadership by up to 15 s. In that time the next leader replaces the end of this node's log, so a message could
-// mix entries of both logs. A follower that does not know the new term would accept it. Later leaders compare only the last entry
-// of the message, which is correct, and never correct the entries before it.
+// In hashicorp/raft v1.7.3, the leader runs a replication goroutine for each follower. It reads
+// entries one by one without a lock, and can outlive the leadership by up to 15 s. If the next
+// leader replaces the tail of this node's log in that time, a message can mix entries from both
+// logs. A follower that has not seen the new term accepts it. Later leaders check only the last
+// entry, which matches, so they never repair the entries before it.
 //
-// So a message is sent only while its term is the term on disk. Raft writes a later term
-// before it changes the log for the next leader, so the entries of such a message were read earlier.
+// A message is therefore sent only while its term is still the term on disk. Raft persists a new
+// term before it changes the log for the next leader, so such a message was read from the old log.
 
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if err := t.maySend(req.Term); err != nil {
@@ -40,15 +41,14 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 
 var errCommitStalled = errors.New("entries of this leader have reached no majority for too long; it lets another node lead")
 
-// maySend returns an error if this node must not send anything as the leader of a term.
+// maySend returns an error if this node must not send messages as the leader of term.
 //
-// It must not send once it has stepped down, even if no later term has begun: the goroutine that
-// sends heartbeats outlives the leadership too, and each heartbeat would keep its follower
-// from electing another leader.
+// It must not send after stepping down, even if no later term has started. The heartbeat goroutines
+// also outlive the leadership, and every heartbeat delays the next election.
 //
-// It must not send while its entries do not reach a majority: a wrong MTU or a firewall can drop long messages, and let short
-// ones pass. Every answer to a heartbeat extends the leadership, so in hashicorp/raft v1.7.3 such a leader would stay, and every
-// lock would fail.
+// It must not send while its entries fail to commit. A wrong MTU or a firewall can drop large
+// messages and let small ones through. In hashicorp/raft v1.7.3, successful heartbeats would keep
+// such a leader in office while every lock request fails.
 func (t *Transport) maySend(term uint64) error {
 	r := t.raft.Load()
 	switch {
@@ -84,9 +84,9 @@ func (p leaderPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-// Pipeline is a pipeline that closes itself if it is full for longer than a message may take. In hashicorp/raft v1.7.3, the
-// sending goroutine waits for a free slot even when no goroutine receives the answers any more, because the follower has a newer
-// term. Shutdown would wait for that goroutine.
+// Pipeline wraps a Raft pipeline and closes it if a send blocks for longer than MessageTimeout. In
+// hashicorp/raft v1.7.3, the goroutine that consumes responses exits when the follower reports a
+// newer term. The sender then waits forever for a free slot, and Shutdown waits for the sender.
 type Pipeline struct{ raft.AppendPipeline }
 
 func (p Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
@@ -95,13 +95,14 @@ func (p Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appen
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-// messageBytes limits the bytes of entries in a message, unless a single entry has more.
-// A message has up to 2 MiB, so a link must carry 4 Mbit/s to deliver each within MessageTimeout.
+// messageBytes limits the entry data in one message, unless the first entry alone is larger. A
+// message can reach 2 MiB, so a link needs 4 Mbit/s to deliver it within MessageTimeout.
 const messageBytes = 1 << 20
 
-// shorten removes entries from the end of a message, for the next message. hashicorp/raft v1.7.3 puts up to 64 entries of any
-// size into a message, and each message has the same timeout, so a follower behind a slow link could never catch up. Raft
-// continues after the last entry that is in the message when the call returns.
+// shorten truncates the entries of req to messageBytes. hashicorp/raft v1.7.3 sends up to 64
+// entries of any size under a fixed timeout, so a follower on a slow link might never catch up.
+// Modifying req in place is enough, because Raft resumes after the last entry that req contains
+// when the call returns.
 func shorten(req *raft.AppendEntriesRequest) {
 	bytes := 0
 	for i, entry := range req.Entries {
@@ -112,8 +113,9 @@ func shorten(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// HasLaterTerm reports whether a message has an entry of a later term than its leader's. No leader has such entries in its log,
-// so the message comes from a deposed leader of a version without the check above.
+// HasLaterTerm reports whether command refers to an entry with a later term than its sender's. No
+// legitimate leader has such an entry, so the message comes from a deposed leader running a release
+// without maySend.
 func HasLaterTerm(command any) bool {
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:

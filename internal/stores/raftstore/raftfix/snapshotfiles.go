@@ -11,15 +11,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshotStore holds the snapshots in a data directory. If the disk is full, hashicorp/raft v1.7.3 leaves the files of an
-// unfinished snapshot, so the disk stays full. snapshotStore removes them at once.
+// snapshotStore wraps Raft's file snapshot store and removes the files of failed snapshots
+// immediately. hashicorp/raft v1.7.3 leaves them behind when the disk is full, so it stays full.
 type snapshotStore struct {
 	raft.SnapshotStore
 	dir string // the data directory
 }
 
-// OpenSnapshots opens the snapshots in a data directory, and removes unfinished snapshots of an earlier process. Each may be as
-// large as the whole state.
+// OpenSnapshots opens the snapshot store in the data directory dir. It removes unfinished snapshots
+// left by a previous process, each of which can be as large as the whole state.
 func OpenSnapshots(dir string, logger *slog.Logger) (raft.SnapshotStore, error) {
 	store, err := raft.NewFileSnapshotStoreWithLogger(dir, 2, Logger(logger))
 	if err != nil {
@@ -35,17 +35,17 @@ func OpenSnapshots(dir string, logger *slog.Logger) (raft.SnapshotStore, error) 
 func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, transport raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, transport)
 	if err != nil {
-		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-*", term, index))) // raft adds the time
+		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-*", term, index))) // the ID ends in a timestamp
 	}
 	return snapshotSink{sink, s}, nil
 }
 
-// removeUnfinished removes the files of the unfinished snapshots whose IDs match a pattern.
+// removeUnfinished removes the unfinished snapshots whose IDs match the glob pattern ids.
 func (s snapshotStore) removeUnfinished(ids string) error {
 	unfinished, err := fs.Glob(os.DirFS(s.dir), "snapshots/"+ids+".tmp")
 	for _, name := range unfinished {
 		dir := filepath.Join(s.dir, name)
-		// Raft may still have the file open, which would keep its blocks in use.
+		// Truncate first: Raft may still have the file open, which would keep its blocks allocated.
 		os.Truncate(filepath.Join(dir, "state.bin"), 0)
 		err = errors.Join(err, os.RemoveAll(dir))
 	}
@@ -62,6 +62,6 @@ func (s snapshotSink) Close() error {
 }
 
 func (s snapshotSink) Cancel() error {
-	s.SnapshotSink.Cancel() // if this fails, removeUnfinished removes the files
+	s.SnapshotSink.Cancel() // on failure, removeUnfinished cleans up
 	return s.store.removeUnfinished(s.ID())
 }

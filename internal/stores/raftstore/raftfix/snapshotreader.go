@@ -10,12 +10,11 @@ import (
 
 var errSnapshotStalled = errors.New("the leader has stopped in the middle of a snapshot")
 
-// snapshotReader reads a snapshot from the leader, and fails if no data arrives for MessageTimeout.
+// snapshotReader reads a snapshot from the leader and fails if no data arrives for MessageTimeout.
 //
-// hashicorp/raft v1.7.3 reads a snapshot in the goroutine that also votes and stands for
-// election, and sets no deadline. The kernel of a paused leader keeps the connection
-// alive, so this node would wait for as long as the leader is paused, and with one more
-// node there would be no majority to elect another one.
+// hashicorp/raft v1.7.3 reads snapshots without a deadline, in the same goroutine that votes and
+// campaigns. A paused leader's kernel keeps the connection alive, so this node would be stuck for
+// the whole pause. In a three-node cluster, that leaves no quorum to elect a new leader.
 type snapshotReader struct {
 	*io.PipeReader
 	sender *io.PipeWriter
@@ -27,8 +26,9 @@ func (r snapshotReader) Read(p []byte) (int, error) {
 	return r.PipeReader.Read(p)
 }
 
-// limitStalls makes raft read a snapshot through a snapshotReader, so that it cannot block forever. It delays the answer until
-// the connection was read to the end of the snapshot, since the transport reads the next message as soon as it has the answer.
+// limitStalls returns rpc with its data wrapped in a snapshotReader. It holds back Raft's response
+// until the whole snapshot has been consumed, because the transport starts reading the next message
+// as soon as it has the response.
 func (t *Transport) limitStalls(rpc raft.RPC) raft.RPC {
 	reader, sender := io.Pipe()
 	read := make(chan struct{})
@@ -36,11 +36,11 @@ func (t *Transport) limitStalls(rpc raft.RPC) raft.RPC {
 		defer close(read)
 		_, err := io.Copy(sender, source)
 		sender.CloseWithError(err)
-		io.Copy(io.Discard, source) // the rest after a stall
+		io.Copy(io.Discard, source) // drain what is left after a stall
 	}(rpc.Reader)
 	answers := make(chan raft.RPCResponse, 1)
 	go func(to chan<- raft.RPCResponse) {
-		defer sender.CloseWithError(raft.ErrTransportShutdown) // no effect after the end
+		defer sender.CloseWithError(raft.ErrTransportShutdown) // a no-op if the copy has finished
 		select {
 		case resp := <-answers:
 			select {

@@ -11,31 +11,31 @@ import (
 	"holdfast/internal/platform/durable"
 )
 
-// The keys under which raft keeps its vote.
+// The stable store's keys for Raft's vote.
 var KeyVoteTerm, KeyVoteCandidate = []byte("LastVoteTerm"), []byte("LastVoteCand")
 
-// stableStore is where raft keeps its term and its vote.
+// stableStore wraps the store for Raft's term and vote. It fixes two problems.
 //
-// Raft ends the process if it cannot write its term. But a full disk may have space later, so stableStore repeats the write.
-// Until it succeeds, the node neither votes nor leads, which is safe.
+// Raft panics if it cannot write its term. A full disk may recover, so stableStore retries the
+// write. Meanwhile the node neither votes nor leads, which is safe.
 //
-// A vote is a term and a candidate, and hashicorp/raft v1.7.3 writes the term first. A crash
-// in between would leave the new term with the candidate of an earlier vote, and raft would
-// vote for that candidate again without comparing logs. So the candidate is written first:
-// next to an earlier term it means nothing.
+// A vote consists of a term and a candidate, and hashicorp/raft v1.7.3 writes the term first. A
+// crash between the writes would pair the new term with the previous candidate, and Raft would vote
+// for that candidate without comparing logs. stableStore writes the candidate first, which is
+// harmless while it is paired with an old term.
 type stableStore struct {
 	raft.StableStore
 	closing  context.Context
 	logger   *slog.Logger
-	voteTerm uint64 // the term of the vote whose candidate raft writes next
+	voteTerm uint64 // buffered until Raft writes the vote's candidate
 }
 
-// NewStable wraps raft's stable store. Writes are repeated until closing ends.
+// NewStable wraps Raft's stable store. Failed term writes are retried until closing is done.
 func NewStable(closing context.Context, logger *slog.Logger, store raft.StableStore) raft.StableStore {
 	return &stableStore{StableStore: store, closing: closing, logger: logger}
 }
 
-// Set returns when the value is on disk. With the candidate of a vote it writes the term.
+// Set durably stores value. After a vote's candidate, it also writes the buffered vote term.
 func (s *stableStore) Set(key, value []byte) error {
 	err := s.StableStore.Set(key, value)
 	if err == nil && bytes.Equal(key, KeyVoteCandidate) {
@@ -44,7 +44,7 @@ func (s *stableStore) Set(key, value []byte) error {
 	return err
 }
 
-// SetUint64 returns when the value is on disk. It leaves the term of a vote to Set.
+// SetUint64 durably stores value, except that it only buffers a vote's term for Set to write.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	if bytes.Equal(key, KeyVoteTerm) {
 		s.voteTerm = value
@@ -54,8 +54,9 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	return nil
 }
 
-// mustWrite repeats a write of raft's main goroutine until it succeeds. If the store closes first, raft cannot continue, and must
-// not end the process. So mustWrite ends the goroutine, which would end soon anyway.
+// mustWrite retries write, on Raft's main goroutine, until it succeeds. If closing is done first,
+// Raft can neither continue nor be given the error, on which it might panic. mustWrite then exits
+// the goroutine, which was about to be shut down anyway.
 func mustWrite(closing context.Context, logger *slog.Logger, write func() error) {
 	if durable.Retry(closing, logger, write) != nil {
 		runtime.Goexit()

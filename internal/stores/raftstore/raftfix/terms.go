@@ -7,27 +7,28 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// KeyCurrentTerm is the key under which raft keeps its term.
+// KeyCurrentTerm is the stable store's key for Raft's current term.
 var KeyCurrentTerm = []byte("CurrentTerm")
 
-// errKeyNotFound is the text by which raft recognises that a key has no value.
+// errKeyNotFound is the error text by which Raft recognizes a missing key.
 const errKeyNotFound = "not found"
 
-// IsMissing reports whether an error of a stable store means that a key has no value.
+// IsMissing reports whether err, returned by a stable store, means that the key does not exist.
 func IsMissing(err error) bool { return err != nil && err.Error() == errKeyNotFound }
 
-// Terms is raft's stable store. It knows the term on disk, and keeps heartbeats from changing
-// it.
+// Terms wraps Raft's stable store. It caches the term on disk and keeps the heartbeat handler from
+// changing it.
 //
-// Raft handles heartbeats concurrently with its main goroutine, so that a slow disk does not delay them. In hashicorp/raft
-// v1.7.3, both may write a term at the same time, and the older term remains if its write ends last. The node could then lead in
-// an earlier term than the one in which it was elected.
+// Raft handles heartbeats outside its main goroutine, so that a slow disk does not delay them. In
+// hashicorp/raft v1.7.3 both goroutines can write a term at once, and the older term wins if its
+// write finishes last. The node could then lead in an earlier term than it was elected in.
 type Terms struct {
 	raft.StableStore
-	lock chan struct{} // held while a term is written, and while a heartbeat is handled
-	term atomic.Uint64 // on disk
+	lock chan struct{} // mutex held while writing the term or handling a heartbeat
+	term atomic.Uint64 // the term on disk
 }
 
+// NewTerms wraps stable and reads the current term from it.
 func NewTerms(stable raft.StableStore) (*Terms, error) {
 	t := &Terms{StableStore: stable, lock: make(chan struct{}, 1)}
 	term, err := stable.GetUint64(KeyCurrentTerm)
@@ -38,15 +39,16 @@ func NewTerms(stable raft.StableStore) (*Terms, error) {
 	return t, nil
 }
 
+// Current returns the term on disk.
 func (t *Terms) Current() uint64 { return t.term.Load() }
 
-// SetUint64 returns when the value is on disk.
+// SetUint64 durably stores value.
 func (t *Terms) SetUint64(key []byte, value uint64) error {
 	if !bytes.Equal(key, KeyCurrentTerm) {
 		return t.StableStore.SetUint64(key, value)
 	}
 	if value == t.term.Load() {
-		return nil // a heartbeat reaches this point with the lock held, and must not write
+		return nil // the heartbeat handler gets here while withTerm holds the lock
 	}
 	t.lock <- struct{}{}
 	defer func() { <-t.lock }()
@@ -57,8 +59,8 @@ func (t *Terms) SetUint64(key []byte, value uint64) error {
 	return err
 }
 
-// during calls f while the term on disk is this one, and keeps the term from changing until f returns. If the term is another
-// one, it returns false.
+// withTerm calls f if the term on disk equals term, and keeps the term from changing until f
+// returns. It reports whether it called f.
 func (t *Terms) withTerm(term uint64, f func()) bool {
 	t.lock <- struct{}{}
 	defer func() { <-t.lock }()
@@ -69,8 +71,8 @@ func (t *Terms) withTerm(term uint64, f func()) bool {
 	return true
 }
 
-// SetHeartbeatHandler sets the function that handles heartbeats outside raft's main goroutine.
-// Heartbeats of another term than the current one go to the main goroutine.
+// SetHeartbeatHandler registers Raft's fast path for heartbeats. Only heartbeats of the current
+// term take it; all others are passed to Raft's main goroutine.
 func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.Network.SetHeartbeatHandler(func(rpc raft.RPC) {
 		req, ok := rpc.Command.(*raft.AppendEntriesRequest)

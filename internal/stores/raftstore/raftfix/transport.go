@@ -10,45 +10,48 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MessageTimeout is how long a message to another node may take.
+// MessageTimeout is the timeout for a Raft message to another node.
 const MessageTimeout = 5 * time.Second
 
+// Network is the Raft transport that a [Transport] wraps.
 type Network interface {
 	raft.Transport
 	raft.WithPreVote
 	raft.WithClose
 }
 
-// Transport wraps the network of raft. It refuses or changes messages in both directions, to work around the faults in the
-// package's table.
+// Transport wraps Raft's network transport. It rejects or rewrites incoming and outgoing messages
+// to work around the bugs listed in the package comment.
 type Transport struct {
 	Network
 	options  Options
 	raft     atomic.Pointer[raft.Raft] // nil until Started
 	received chan raft.RPC             // messages for raft
 	closed   chan struct{}
-	ended    chan struct{} // receive has returned
+	ended    chan struct{} // closed when receive has returned
 	once     sync.Once
 }
 
-// Options give a Transport access to the state of its node.
+// Options give a [Transport] access to its node's state.
 type Options struct {
 	Log       raft.LogStore
 	Terms     *Terms
 	Snapshots raft.SnapshotStore
 
-	// Admission reports whether the node may take part in raft. It may vote when its log has reached the entry since.
+	// Admission reports whether the node may take part in Raft. The node may vote only after its
+	// log has reached index since.
 	Admission func() (since uint64, admitted bool)
 
-	// Conflict is called when the entries of the log from snapshot to last were never committed, and raft cannot continue without
-	// a restart.
+	// Conflict is called when the log entries from index snapshot to last turn out never to have
+	// been committed. Raft cannot continue without a restart.
 	Conflict func(last, snapshot uint64)
 
-	// EntriesStall reports whether entries of this leader have reached no majority for too
-	// long. Nil means never.
+	// CommitStalled reports whether this leader has been unable to commit for too long. It may be
+	// nil.
 	CommitStalled func() bool
 
-	// Gone reports whether the disk of this node is gone, so that it must not take part in raft any more. Nil means never.
+	// DataDirLost reports whether the node has lost its data directory and must stop taking part in
+	// Raft. It may be nil.
 	DataDirLost func() bool
 }
 
@@ -56,6 +59,7 @@ var errDataDirLost = errors.New("the data directory of this node is gone, so it 
 
 func (o *Options) dataDirLost() bool { return o.DataDirLost != nil && o.DataDirLost() }
 
+// NewTransport wraps network and starts receiving from it. The caller must call Close.
 func NewTransport(network Network, options Options) *Transport {
 	t := &Transport{Network: network, options: options, received: make(chan raft.RPC)}
 	t.closed, t.ended = make(chan struct{}), make(chan struct{})
@@ -63,13 +67,13 @@ func NewTransport(network Network, options Options) *Transport {
 	return t
 }
 
-// Started gives the transport access to raft, which is started after it.
+// Started gives the transport access to r, which can only be created after the transport.
 func (t *Transport) Started(r *raft.Raft) { t.raft.Store(r) }
 
 func (t *Transport) Consumer() <-chan raft.RPC { return t.received }
 
-// Close closes the network too. When it returns, the transport no longer uses the log: raft-wal v0.4.2 panics if a closed log is
-// read.
+// Close closes the transport and its network. After it returns, the transport no longer reads the
+// log, which matters because raft-wal v0.4.2 panics when a closed log is read.
 func (t *Transport) Close() error {
 	t.once.Do(func() { close(t.closed) })
 	err := t.Network.Close()
@@ -77,7 +81,7 @@ func (t *Transport) Close() error {
 	return err
 }
 
-// receive forwards messages of other nodes to raft until Close.
+// receive filters incoming messages and passes them to Raft until Close is called.
 func (t *Transport) receive() {
 	defer close(t.ended)
 	for {
@@ -121,7 +125,7 @@ func (t *Transport) receive() {
 	}
 }
 
-// RequestVote and RequestPreVote ask another node for its vote.
+// A node that has lost its data directory must not campaign, so both kinds of vote request fail.
 
 func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if t.options.dataDirLost() {
@@ -137,7 +141,7 @@ func (t *Transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, re
 	return t.Network.RequestPreVote(id, addr, req, resp)
 }
 
-// StandNow makes a follower stand for election, as if the leader handed over to it.
+// Campaign makes a follower start an election immediately, as in a leadership transfer.
 func (t *Transport) Campaign() {
 	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	select {
@@ -146,8 +150,8 @@ func (t *Transport) Campaign() {
 	}
 }
 
-// respond answers a message that raft does not get. It first reads the data after the message, in its own goroutine, since the
-// sender may stop in the middle.
+// respond sends the result of resp for a message that is not passed to Raft. If the message has a
+// data stream, respond first drains it in a new goroutine, because the sender may stall.
 func respond(rpc raft.RPC, resp func() (any, error)) {
 	if rpc.Reader == nil {
 		rpc.Respond(resp())

@@ -7,36 +7,40 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// cachedEntries is the number of entries that stay in memory, so that raft need not read them from disk for followers, nor to apply
-// them. Raft needs the last few, and each may have megabytes.
+// cachedEntries is the number of recent entries kept in memory, so that Raft can replicate and
+// apply them without reading the disk. It is small because an entry can take megabytes.
 const cachedEntries = 16
 
-// NewLog wraps raft's log. Where raft would ignore the error of a write, the log repeats the write until closing ends.
+// NewLog wraps Raft's log store with a cache. Failed writes whose errors Raft would mishandle are
+// retried until closing is done.
 func NewLog(closing context.Context, logger *slog.Logger, log raft.LogStore) (raft.LogStore, error) {
 	return raft.NewLogCache(cachedEntries, &truncatedLog{LogStore: log, closing: closing, logger: logger})
 }
 
-// truncatedLog is a log that repeats failed writes where hashicorp/raft v1.7.3 would continue as if they had succeeded. Until
-// then, raft neither answers nor writes.
+// truncatedLog retries the failed writes after which hashicorp/raft v1.7.3 would carry on in an
+// inconsistent state. Raft is blocked during the retries. There are two cases:
 //
-// There are two cases. Raft clears the log to continue after a snapshot of another node: the log would otherwise refuse entries
-// that do not follow its last one. Or raft has dropped the last entries, and cannot write the leader's entries in their place:
-// raft would still treat the dropped entries as its last (a note in its appendEntries says so), and refuse all others.
+//   - Raft clears the log after installing a snapshot. If that fails, the log rejects the next
+//     entries as a gap.
+//   - Raft truncates conflicting entries and then fails to write their replacements. It still
+//     treats the truncated entries as the end of the log (a comment in its appendEntries admits
+//     this) and rejects all further entries.
 type truncatedLog struct {
 	raft.LogStore
 	closing   context.Context
 	logger    *slog.Logger
-	truncated bool // the last entries were dropped, and no entry was written since
+	truncated bool // the tail was truncated and nothing has been written since
 }
 
-// IsMonotonic reports whether the log refuses gaps. Raft asks, and an embedded interface
-// would hide the answer.
+// IsMonotonic implements [raft.MonotonicLogStore]. It must be forwarded explicitly, because the
+// embedded interface hides the method from Raft's type assertion.
 func (l *truncatedLog) IsMonotonic() bool {
 	inner, ok := l.LogStore.(raft.MonotonicLogStore)
 	return ok && inner.IsMonotonic()
 }
 
-// DeleteRange drops entries. It repeats a failed attempt only if these are all entries: otherwise raft handles the error.
+// DeleteRange deletes entries. It retries only when clearing the whole log, because Raft handles
+// the other errors correctly.
 func (l *truncatedLog) DeleteRange(first, last uint64) error {
 	drop := func() error { return l.LogStore.DeleteRange(first, last) }
 	begin, err := l.FirstIndex()
@@ -55,7 +59,7 @@ func (l *truncatedLog) DeleteRange(first, last uint64) error {
 	return nil
 }
 
-// StoreLogs writes entries. It repeats a failed attempt if the entries replace dropped ones.
+// StoreLogs writes entries. It retries only if they replace a truncated tail.
 func (l *truncatedLog) StoreLogs(entries []*raft.Log) error {
 	write := func() error { return l.LogStore.StoreLogs(entries) }
 	if !l.truncated {

@@ -1,79 +1,79 @@
-// Package walfix works around faults of hashicorp/raft-wal v0.4.2. It wraps the interfaces through which the library accesses its
-// files and its metadata. It does not change the format of the files.
+// Package walfix works around bugs in hashicorp/raft-wal v0.4.2. It wraps the interfaces through
+// which the library accesses its segment files and metadata. The file format is unchanged.
 //
-// An upgrade of raft-wal begins and ends with this table. For each row, read whether the new
-// version still has the fault; if not, delete the patch. No upstream issue is known for them;
-// internal/stores/raftstore/upstream has reports of the worst ones.
+// When you upgrade the library, go through the list below. If the new version meets an item's
+// "until" condition, delete its workaround. None of these bugs has a known upstream issue. Reports
+// for the most serious ones are in internal/stores/raftstore/upstream.
 //
-//	fault   Opening a log checks only the last write of the newest file.
-//	harm    After damage in the middle, a server starts without locks that it has answered.
+//	bug     Opening a log verifies only the last write of the tail segment.
+//	impact  After corruption earlier in the file, the server starts without acknowledged locks.
 //	patch   metaStore.Load in meta.go
 //	test    TestDamageAnywhereBeforeLastWriteIsFound, TestDamageAnywhereBeforeLastWriteStopsStart
-//	until   Open checks every write, and tells damage from a torn end
+//	until   Open verifies every write and distinguishes corruption from a torn write
 //
-//	fault   Full files are read by their index, without a check.
-//	harm    Wrong entries are read from a damaged file.
+//	bug     Sealed segments are read through their index without verification.
+//	impact  A corrupt segment yields wrong entries.
 //	patch   segmentFiler.Open in segments.go
 //	test    TestDamagedFullFileStopsStart
-//	until   Open checks full files too
+//	until   Open verifies sealed segments
 //
-//	fault   The rest of a torn write that was to fill a file makes the file count as full.
-//	harm    A server does not start after a crash.
+//	bug     A segment counts as sealed even if the write that sealed it was torn.
+//	impact  The server does not start after a crash.
 //	patch   metaStore.Load in meta.go
 //	test    TestLogGoesOnAfterCrashWhileFileWasFilled
-//	until   recovery ignores an index without a commit
+//	until   recovery ignores an index frame that has no commit frame
 //
-//	fault   After a crash between filling a file and recording that, no file takes entries.
-//	harm    A server does not start after a crash.
+//	bug     A crash between sealing a segment and recording the seal leaves no writable segment.
+//	impact  The server does not start after a crash.
 //	patch   metaStore.Load in meta.go
 //	test    TestLogGoesOnAfterCrashWhenFileWasFull
-//	until   recovery begins the next file
+//	until   recovery starts the next segment
 //
-//	fault   When it cannot be recorded that a file is full, the log goes on with that file.
-//	harm    Every lock fails until the server is started again, though the disk has room.
+//	bug     If a rotation cannot be recorded, the log keeps using the sealed segment.
+//	impact  Every lock request fails until a restart, even after disk space is freed.
 //	patch   metaStore.CommitState in meta.go
 //	test    TestLogGoesOnAfterItsMetadataCouldNotBeWritten
-//	until   the failed rotation is repeated or rolled back
+//	until   a failed rotation is retried or rolled back
 //
-//	fault   A new file is recorded before it is created.
-//	harm    Without room for it, every lock fails until a restart, or entries go into a deleted file.
+//	bug     A new segment is recorded before its file is created.
+//	impact  On a full disk, requests fail until a restart, or entries go to a deleted file.
 //	patch   tailSegment in segments.go
 //	test    TestLogGoesOnWithoutRoomForNextFile, TestLogOpensWithoutRoomForNextFile
 //	until   the file is created first, or the record is rolled back
 //
-//	fault   A seal that failed counts as written.
-//	harm    The next start finds a damaged log.
+//	bug     A failed seal is treated as written.
+//	impact  The next start finds a corrupt log.
 //	patch   tailSegment in segments.go
 //	test    TestLogGoesOnAfterSealThatFailed
 //	until   ForceSeal rolls back after an error, as Append does
 //
-//	fault   A directory whose sync failed is not synced again.
-//	harm    After a power cut a new file is gone, with answered locks.
+//	bug     A failed directory sync is not retried.
+//	impact  A power failure can lose a new segment and the acknowledged locks in it.
 //	patch   syncedFiles in files.go
 //	test    TestDirectoryOfNewLogFileIsSyncedUntilItSucceeds
-//	until   File.Sync clears its mark only after a success
+//	until   File.Sync clears its flag only after a successful sync
 //
-//	fault   Directories are synced on Windows too, which fails.
-//	harm    A server does not start on Windows.
+//	bug     Directories are synced on Windows, where that always fails.
+//	impact  The server does not start on Windows.
 //	patch   unsyncedFiles in files.go
 //	test    TestFilesAreWrittenWhereDirectoriesAreNotSynced
-//	until   the library leaves that out on Windows
+//	until   the library skips directory syncs on Windows
 //
-//	fault   A damaged metadata file makes bbolt v1.3.6 panic.
-//	harm    A server ends with a stack trace instead of saying what to do.
+//	bug     A corrupt metadata file makes bbolt v1.3.6 panic.
+//	impact  The server crashes with a stack trace instead of a helpful error.
 //	patch   metaStore.Load in meta.go
 //	test    TestLogWithoutItsMetadataIsNotBegunAnew
-//	until   bbolt checks the file when it opens it
+//	until   bbolt validates the file when opening it
 //
-//	fault   Without its metadata file, a log is begun anew, and the old files are deleted.
-//	harm    A server starts without any lock.
+//	bug     If the metadata file is missing, a new log is started and the segments are deleted.
+//	impact  The server starts without any locks.
 //	patch   checkMetadata in package disk
 //	test    TestLogWithoutItsMetadataIsNotBegunAnew
-//	until   Open refuses a directory that has log files only
+//	until   Open rejects a directory that has segments but no metadata
 //
-//	fault   Files are reserved, not filled, so that the first write to each block is slow.
-//	harm    Each write of the log takes a third longer.
+//	bug     Segments are preallocated but not zeroed, so the first write to each block is slow.
+//	impact  Every log write takes a third longer.
 //	patch   zeroedFiles in zeroed.go
 //	test    TestLogIsFilledWithZerosAhead
-//	until   new files are filled with zeros
+//	until   new segments are filled with zeros
 package walfix

@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/platform/durable"
 )
 
-// logFiles gives access to the files of a log. Raft-wal v0.4.2 syncs the directory with each new
-// file and after each deletion, on Windows too, where that fails.
+// logFiles returns the file system for the log's segments. raft-wal v0.4.2 syncs the directory
+// after creating or deleting a file, which fails on Windows.
 func logFiles() types.VFS {
 	if durable.SyncsDirs {
 		return syncedFiles{fs.New()}
@@ -19,8 +19,8 @@ func logFiles() types.VFS {
 	return unsyncedFiles{fs.New()}
 }
 
-// syncedFiles syncs the directory with the first sync of a new file. Raft-wal v0.4.2 does so too, but treats a failed attempt as
-// a success. After a power cut, the file could be missing, with entries that were answered.
+// syncedFiles syncs the directory along with each sync of a new file until that succeeds once.
+// raft-wal v0.4.2 tries only once, so a power failure could lose a file with acknowledged entries.
 type syncedFiles struct{ *fs.FS }
 
 func (d syncedFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
@@ -31,7 +31,7 @@ func (d syncedFiles) Create(dir, name string, size uint64) (types.WritableFile, 
 	return &newFile{File: &file.(*fs.File).File, dir: dir}, nil
 }
 
-// OpenWriter opens a file of an earlier process, which may not have synced the directory.
+// OpenWriter opens a file created by a previous process, which may not have synced the directory.
 func (d syncedFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	file, err := d.FS.OpenWriter(dir, name)
 	if err != nil {
@@ -40,14 +40,14 @@ func (d syncedFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return &newFile{File: file.(*os.File), dir: dir}, nil
 }
 
-// newFile is a file that this process has created or opened.
+// newFile is a file whose directory entry may not be durable yet.
 type newFile struct {
 	*os.File
 	dir    string
-	synced bool // the directory
+	synced bool // dir has been synced
 }
 
-// Sync returns when the file and its name are on disk.
+// Sync makes both the file's data and its directory entry durable.
 func (f *newFile) Sync() error {
 	if err := durable.SyncData(f.File); err != nil || f.synced {
 		return err
@@ -57,7 +57,7 @@ func (f *newFile) Sync() error {
 	return err
 }
 
-// unsyncedFiles never syncs the directory.
+// unsyncedFiles is a file system that never syncs directories.
 type unsyncedFiles struct{ *fs.FS }
 
 func (u unsyncedFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {

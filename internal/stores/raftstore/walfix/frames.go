@@ -11,10 +11,10 @@ import (
 	"os"
 )
 
-// A file of the log, as raft-wal writes it, has a header of 32 bytes and then frames. Each
-// frame has a header of 8 bytes: its kind, and the length of what follows, padded to 8 bytes.
-// A write is some frames and a commit frame, which has the CRC-32C of all frames since the
-// last commit instead of a length.
+// A raft-wal segment consists of a 32-byte header followed by frames. Each frame has an 8-byte
+// header with its type and payload length, and the payload is padded to a multiple of 8 bytes. A
+// write is a sequence of frames that ends with a commit frame. Instead of a length, the commit
+// frame holds the CRC-32C of everything since the previous commit.
 const (
 	fileHeader  = 32
 	frameHeader = 8
@@ -26,14 +26,15 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// writes describes the complete writes at the beginning of a file.
+// writes describes a run of complete writes at the start of a segment.
 type writes struct {
-	end     int // the offset of the end of the last write
-	entries int // the number of entries in all writes
-	index   int // the offset of the index in the last write, which marks the file as full; zero if there is none
+	end     int // offset of the end of the last write
+	entries int // total number of entries
+	index   int // offset of the index that seals the segment; zero if it is unsealed
 }
 
-// scan returns the complete writes at the beginning of a file, and the data after them.
+// scan returns the complete writes at the start of the named segment, and the data that follows
+// them.
 func scan(name string) (complete writes, rest []byte, err error) {
 	file, err := os.Open(name)
 	if err != nil {
@@ -47,7 +48,7 @@ func scan(name string) (complete writes, rest []byte, err error) {
 	return complete, rest, err
 }
 
-// wholeWrites reads up to the first incomplete write. It keeps little of the file in memory.
+// readCompleteWrites reads file up to its first incomplete write, using constant memory.
 func readCompleteWrites(file io.Reader) (complete writes, err error) {
 	r, sum, at := bufio.NewReaderSize(file, 64<<10), crc32.New(castagnoli), fileHeader
 	_, err = io.CopyN(sum, r, fileHeader)
@@ -69,8 +70,9 @@ func readCompleteWrites(file io.Reader) (complete writes, err error) {
 	return complete, err
 }
 
-// readWrite reads the next write. Offsets are relative to its beginning. It returns no end if the write is not complete, and
-// io.EOF if its end is missing. sum has the data before its first frame that belongs to the write.
+// readWrite reads the next write from r. Offsets in w are relative to the start of the write. w.end
+// is zero if the write is invalid, and err is io.EOF if it is cut off. sum must already include any
+// data that the checksum covers before the first frame, namely the file header.
 func readWrite(r *bufio.Reader, sum hash.Hash32) (w writes, err error) {
 	for at := 0; ; {
 		header, err := r.Peek(frameHeader)
@@ -101,7 +103,8 @@ func readWrite(r *bufio.Reader, sum hash.Hash32) (w writes, err error) {
 	}
 }
 
-// readData reads the rest of a file without the zeros at its end, which are usually most of it.
+// readData reads the rest of file, omitting the chunks of zeros at its end, which usually make up
+// most of it.
 func readData(file io.Reader) (data []byte, err error) {
 	const chunkSize = 1 << 20
 	chunk, zeros := make([]byte, chunkSize), make([]byte, chunkSize)
@@ -123,8 +126,9 @@ func readData(file io.Reader) (data []byte, err error) {
 	}
 }
 
-// hasWholeWrite reports whether a complete write follows the first incomplete one in the data. Each write begins when the
-// previous one is on disk. So the incomplete write was damaged later, and not torn by a crash.
+// hasCompleteWrite reports whether rest, which starts with an incomplete write, contains a complete
+// write further on. A write starts only after the previous one is durable, so in that case the
+// incomplete write is corruption and not the result of a crash.
 func hasCompleteWrite(rest []byte) bool {
 	r := bufio.NewReader(nil)
 	for at := frameHeader; at+frameHeader <= len(rest); at += frameHeader {

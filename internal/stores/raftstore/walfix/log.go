@@ -9,17 +9,17 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 )
 
-// Log is a log of raft-wal with the patches of this package.
+// Log is a raft-wal log with this package's workarounds applied.
 type Log struct {
 	*wal.WAL
-	Torn int // the number of bytes of an unfinished write after a crash, which Open has removed
+	Torn int // size in bytes of the torn write that Open removed, if any
 
 	meta        *metaStore
 	stopRetries context.CancelFunc
 }
 
-// Open opens the log in a directory, or creates one. The logger receives the messages of this package, and raftLogger those of
-// the library.
+// Open opens or creates the log in dir. logger receives this package's messages, and raftLogger
+// those of raft-wal.
 func Open(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Log, error) {
 	closing, stopRetries := context.WithCancel(context.Background())
 	meta := &metaStore{closing: closing, logger: logger}
@@ -33,10 +33,11 @@ func Open(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Log, error
 	return &Log{WAL: log, Torn: meta.torn, meta: meta, stopRetries: stopRetries}, nil
 }
 
-// WaitsForRoom reports whether a failed write is being repeated until the disk has space.
+// WaitingForSpace reports whether a failed metadata write is being retried, usually because the
+// disk is full.
 func (l *Log) WaitingForSpace() bool { return l.meta.retrying.Load() }
 
-// Close closes the log, even while a failed write is being repeated.
+// Close aborts any retries and closes the log.
 func (l *Log) Close() error {
 	l.stopRetries()
 	return l.WAL.Close()

@@ -21,23 +21,25 @@ import (
 	"holdfast/internal/platform/durable"
 )
 
-// metaStore is the list of the files of a log. Load also checks the newest file, and repairs it after a crash.
+// metaStore wraps raft-wal's metadata store, which lists the log's segments. Its Load method also
+// verifies the tail segment and repairs it after a crash.
 type metaStore struct {
 	metadb.BoltMetaDB
-	torn int // the number of bytes of an unfinished write that Load has removed
+	torn int // size in bytes of the torn write that Load removed
 
-	closing  context.Context // ends the repetition of failed writes; nil for no repetition
+	closing  context.Context // aborts retries when done; nil disables retries
 	logger   *slog.Logger
-	write    func(types.PersistentState) error // for tests; nil for that of BoltMetaDB
-	tail     uint64                            // ID of the current file, to which entries are written
-	retrying atomic.Bool                       // a failed write is being repeated
+	write    func(types.PersistentState) error // for tests; nil means BoltMetaDB.CommitState
+	tail     uint64                            // ID of the segment that is being appended to
+	retrying atomic.Bool                       // a failed write is being retried
 }
 
-// CommitState records the list of the files.
+// CommitState persists the list of segments.
 //
-// When a file is full, raft-wal v0.4.2 seals it, records that, and begins the next file. If recording fails, it continues to use
-// the sealed file, which accepts no more entries, until a restart. So CommitState repeats this write until it succeeds. All other
-// writes may fail: they precede any change.
+// When a segment is full, raft-wal v0.4.2 seals it, records the seal and starts the next segment.
+// If recording fails, it keeps using the sealed segment, which rejects all entries, until a
+// restart. CommitState therefore retries that write until it succeeds. Other writes may safely
+// fail, because they precede the change that they record.
 func (m *metaStore) CommitState(state types.PersistentState) error {
 	write := m.write
 	if write == nil {
@@ -55,7 +57,7 @@ func (m *metaStore) CommitState(state types.PersistentState) error {
 	return err
 }
 
-// sealsTail reports whether a new state seals the current file.
+// sealsTail reports whether state marks the current tail segment as sealed.
 func (m *metaStore) sealsTail(state types.PersistentState) bool {
 	return slices.ContainsFunc(state.Segments, func(s types.SegmentInfo) bool { return s.ID == m.tail && !s.SealTime.IsZero() })
 }
@@ -63,13 +65,13 @@ func (m *metaStore) sealsTail(state types.PersistentState) bool {
 func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
-		if recover() != nil { // bbolt v1.3.6 follows any offset that a damaged file contains
+		if recover() != nil { // bbolt v1.3.6 follows the offsets in a corrupt file unchecked
 			err = fmt.Errorf("%s is damaged", metadb.FileName)
 		}
 	}()
 	state, err = m.BoltMetaDB.Load(dir)
 	if !durable.SyncsDirs && errors.Is(err, fs.ErrPermission) {
-		state, err = m.BoltMetaDB.Load(dir) // the file was created, and only the directory could not be synced
+		state, err = m.BoltMetaDB.Load(dir) // the first call created the file and failed only to sync dir
 	}
 	if err != nil || len(state.Segments) == 0 {
 		return state, err
@@ -82,7 +84,7 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	name := filepath.Join(dir, segment.FileName(*newest))
 	complete, rest, err := scan(name)
 	if errors.Is(err, os.ErrNotExist) {
-		return state, nil // a crash prevented its creation
+		return state, nil // a crash occurred before the segment was created
 	}
 	if err != nil {
 		return state, err
@@ -98,7 +100,8 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	if complete.index == 0 {
 		return state, nil
 	}
-	// The file is full, but a crash prevented the record of that. Raft-wal would neither write to it nor begin another file.
+	// The segment is sealed, but a crash prevented recording that. raft-wal would neither append to
+	// it nor start a new one, so complete the rotation here.
 	newest.SealTime, newest.IndexStart, newest.MaxIndex = time.Now(), uint64(complete.index), newest.BaseIndex+uint64(complete.entries)-1
 	state.Segments = append(state.Segments, types.SegmentInfo{
 		ID: state.NextSegmentID, BaseIndex: newest.MaxIndex + 1, MinIndex: newest.MaxIndex + 1,
@@ -109,8 +112,8 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	return state, m.BoltMetaDB.CommitState(state)
 }
 
-// zeroRange overwrites a part of a file with zeros. Raft-wal treats a file as full if a crash has left a part of the write that
-// would have filled it.
+// zeroRange durably overwrites length bytes at offset at with zeros. A torn write must be erased
+// because raft-wal treats a segment as sealed if it finds part of the sealing write.
 func zeroRange(name string, at, length int) error {
 	file, err := os.OpenFile(name, os.O_WRONLY, 0)
 	if err != nil {

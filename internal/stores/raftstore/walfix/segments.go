@@ -11,11 +11,12 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// segmentFiler creates and opens the files of a log, which raft-wal calls segments.
+// segmentFiler creates and opens the log's segment files.
 //
-// raft-wal v0.4.2 records a new file before it creates it. If the disk has no space for the file, the log accepts no more entries
-// until it is reopened, or writes them to a file that is then deleted. So Create reports success even if it cannot create the
-// file. The first entries then create it, and are refused until there is space.
+// raft-wal v0.4.2 records a new segment before creating its file. If the disk is full, the log then
+// rejects all entries until it is reopened, or writes them to a file that is later deleted. Create
+// therefore succeeds even if it cannot create the file. Appends retry the creation, and fail until
+// there is space.
 type segmentFiler struct {
 	types.SegmentFiler
 	dir string
@@ -23,18 +24,18 @@ type segmentFiler struct {
 
 func (s segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	tail := &tailSegment{filer: s, info: info}
-	tail.writer() // repeated with the first entries, if this fails
+	tail.writer() // on failure, the first append tries again
 	return tail, nil
 }
 
-// RecoverTail opens the current file, to which entries are written.
+// RecoverTail opens the tail segment, to which entries are appended.
 func (s segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
 	tail := &tailSegment{filer: s, info: info}
 	return tail, tail.open()
 }
 
-// Open opens a full file, and checks it first: raft-wal would return any data that its index
-// points to, even if it is damaged.
+// Open verifies and opens a sealed segment. raft-wal itself would return whatever data the index
+// points to, even if it is corrupt.
 func (s segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	name := filepath.Join(s.dir, segment.FileName(info))
 	complete, _, err := scan(name)
@@ -47,7 +48,8 @@ func (s segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) 
 	return s.SegmentFiler.Open(info)
 }
 
-// create creates a file. After an error it removes the remains of the file, since the next attempt would otherwise fail.
+// create creates a segment file. On failure it removes the partial file, which would otherwise make
+// the next attempt fail.
 func (s segmentFiler) create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	created, err := s.SegmentFiler.Create(info)
 	if err != nil && !errors.Is(err, os.ErrExist) {
@@ -56,7 +58,7 @@ func (s segmentFiler) create(info types.SegmentInfo) (types.SegmentWriter, error
 	return created, err
 }
 
-// Delete deletes a file, which may never have been created.
+// Delete deletes a segment file. It is not an error if the file was never created.
 func (s segmentFiler) Delete(base, id uint64) error {
 	err := s.SegmentFiler.Delete(base, id)
 	if errors.Is(err, os.ErrNotExist) {
@@ -65,20 +67,23 @@ func (s segmentFiler) Delete(base, id uint64) error {
 	return err
 }
 
-// tailSegment is the current file, to which entries are written. It is empty until the disk has space to create it.
+// tailSegment is the segment to which entries are appended. It appears empty until its file could
+// be created.
 //
-// It also repairs a seal that could not be written. Raft-wal seals the file before it drops entries from its end. In v0.4.2, a
-// failed seal counts as written: a second attempt succeeds without writing, and the next start finds a damaged log; and the file
-// refuses every further entry. So the next call removes the remains of the seal, and reopens the file.
+// It also recovers from a failed seal. raft-wal seals the segment before truncating its tail, and
+// v0.4.2 treats a failed seal as written. The segment then rejects all entries, a second seal
+// succeeds without writing anything, and the next start finds a corrupt log. After a failed seal,
+// the next write therefore erases the partial seal and reopens the file.
 type tailSegment struct {
 	filer    segmentFiler
 	info     types.SegmentInfo
 	current  atomic.Pointer[types.SegmentWriter] // nil until the file is created
-	replaced []types.SegmentWriter               // before current; readers may still use them
-	unsealed bool                                // the last seal has failed
+	replaced []types.SegmentWriter               // previous writers, which readers may still be using
+	unsealed bool                                // the last seal failed
 }
 
-// writer returns the file to write to. Raft-wal writes from one goroutine at a time.
+// writer returns the segment's writer, creating or repairing the file first if necessary. raft-wal
+// never writes from two goroutines at once.
 func (t *tailSegment) writer() (types.SegmentWriter, error) {
 	current := t.current.Load()
 	if current == nil {
@@ -101,7 +106,7 @@ func (t *tailSegment) writer() (types.SegmentWriter, error) {
 	return *t.current.Load(), nil
 }
 
-// open opens the file as it is on disk.
+// open creates a new writer from the file's current contents.
 func (t *tailSegment) open() error {
 	opened, err := t.filer.SegmentFiler.RecoverTail(t.info)
 	if err == nil {
@@ -160,8 +165,8 @@ func (t *tailSegment) Close() error {
 	return errors.Join(errs...)
 }
 
-// removeSeal overwrites everything after the last entries of a file with zeros: their index,
-// which may or may not be on disk.
+// removeSeal zeroes everything after the last entry of the named segment. That erases its index,
+// which may have been written completely, partly or not at all.
 func removeSeal(name string) error {
 	complete, rest, err := scan(name)
 	if err != nil {

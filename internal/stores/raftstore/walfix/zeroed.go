@@ -7,16 +7,16 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// zeroAhead is how many bytes are filled with zeros at once. The write that does it, one in
-// twenty of a busy store, takes two to three times as long as the others.
+// zeroAhead is the number of bytes that are zeroed at a time. On a busy store about one write in
+// twenty does the zeroing, and takes two to three times as long as the others.
 const zeroAhead = 256 << 10
 
 var zeros [zeroAhead]byte
 
-// zeroedFiles are files that are filled with zeros ahead of the data. Raft-wal only reserves
-// their space, so with the first write to each block the file system also has to update its
-// metadata. Appending 12 KB with a sync took 200 µs on ext4, and 145 µs where there were zeros.
-// The content is the same.
+// zeroedFiles is a file system whose files are filled with zeros ahead of the write position.
+// raft-wal only preallocates space, so the first write to each block also has to update file system
+// metadata. On ext4, appending and syncing 12 KB took 200 µs without zeroing and 145 µs with it.
+// The file contents are the same either way.
 type zeroedFiles struct{ types.VFS }
 
 func (z zeroedFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
@@ -40,19 +40,19 @@ func (z zeroedFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return &zeroedFile{WritableFile: file, size: info.Size()}, nil
 }
 
-// zeroedFile is written from its beginning to its end, by one goroutine.
+// zeroedFile is a file that one goroutine writes sequentially.
 type zeroedFile struct {
 	types.WritableFile
 	size  int64
-	ready int64 // end of the part that has data or zeros
+	ready int64 // end of the region that contains data or explicit zeros
 }
 
-// WriteAt writes after all earlier data.
+// WriteAt writes p at offset at. There must be no data beyond that offset.
 func (f *zeroedFile) WriteAt(p []byte, at int64) (int, error) {
 	if end := at + int64(len(p)); end > f.ready {
 		f.ready = min(f.size, (end/zeroAhead+1)*zeroAhead)
 		if end < f.ready {
-			// If this fails, the next write fails too, or only takes longer.
+			// Zeroing is only an optimization. If the disk is failing, the real write reports it.
 			_, _ = f.WritableFile.WriteAt(zeros[:f.ready-end], end)
 		}
 	}
