@@ -67,6 +67,11 @@ type PastHold struct {
 	// these clocks. A hold from the state of a server up to 3fbb833 may have
 	// begun before From.
 	TwoClocks bool
+
+	// Outcome is set if the hold is a run of a job, and Failure if that run failed; see [JobRun].
+	// Both are empty in a history that is ordered by key.
+	Outcome JobOutcome
+	Failure string
 }
 
 // End is how a hold has ended.

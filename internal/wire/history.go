@@ -60,7 +60,7 @@ func appendPastHold(dst []byte, h holdfast.PastHold) []byte {
 	if h.TwoClocks {
 		dst = append(dst, `,"two_clocks":true`...)
 	}
-	return append(dst, '}')
+	return append(appendOutcome(dst, h.Outcome, h.Failure), '}')
 }
 
 func appendPastWait(dst []byte, w holdfast.PastWait) []byte {

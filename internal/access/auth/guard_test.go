@@ -59,6 +59,9 @@ func (a asCaller) History(ctx context.Context, req holdfast.HistoryRequest, _ st
 func (a asCaller) Contention(ctx context.Context, from time.Time, limit int, _ storeapi.Scope) (holdfast.Contention, error) {
 	return a.Store.Contention(WithCaller(ctx, a.caller), from, limit, nil)
 }
+func (a asCaller) Jobs(ctx context.Context, req holdfast.JobsRequest, _ storeapi.Scope) (holdfast.Jobs, error) {
+	return a.Store.Jobs(WithCaller(ctx, a.caller), req, nil)
+}
 func (a asCaller) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	return a.Store.Force(WithCaller(ctx, a.caller), req)
 }

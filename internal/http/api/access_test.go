@@ -51,6 +51,7 @@ var rights = []struct {
 	{route: "GET /locks/{key}/history", verb: "list", path: "/locks/a%2Fx/history"},
 	{route: "GET /history", verb: "list", path: "/history?prefix=a/"},
 	{route: "GET /contention", verb: "list", anyKey: true},
+	{route: "GET /jobs", verb: "list", anyKey: true},
 	{route: "GET /count", verb: "admin"}, // or list on every key
 	{route: "GET /metrics", verb: "metrics"},
 	{route: "GET /events", verb: "watch", path: "/events?prefix=a/", head: true},

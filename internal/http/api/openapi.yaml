@@ -533,6 +533,35 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /jobs:
+    get:
+      tags: [looking]
+      operationId: jobs
+      summary: List jobs with their last outcome, failed jobs first.
+      description: |
+        A job is work that is guarded by `holdfast run --done` or by `once` in a client library. The server derives its runs from the
+        history and the current locks, so a job disappears when the history has dropped its runs. The response covers the keys that
+        the caller may list. A server that keeps no history responds with 404, and so do older versions.
+      parameters:
+        - name: prefix
+          in: query
+          description: Only runs whose key starts with this prefix.
+          schema: {type: string, maxLength: 512}
+        - name: limit
+          in: query
+          description: The maximum number of jobs in the response. The default is 100.
+          schema: {type: integer, minimum: 1, maximum: 1000}
+      responses:
+        "200":
+          description: The jobs.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Jobs"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /count:
     get:
       tags: [looking]
@@ -1415,6 +1444,94 @@ components:
             have begun before `from`.
           type: boolean
           const: true
+        outcome:
+          description: Present if the hold is a run of a job. Pages by key omit it.
+          $ref: "#/components/schemas/JobOutcome"
+        failure: {$ref: "#/components/schemas/JobFailure"}
+    Jobs:
+      type: object
+      required: [since, now, all_keys, total, failing, jobs]
+      properties:
+        since:
+          description: The time from which the history is complete. Runs that ended earlier may be missing.
+          $ref: "#/components/schemas/Time"
+        partial: {$ref: "#/components/schemas/Partial"}
+        now:
+          description: The time of the response, by the server's clock.
+          $ref: "#/components/schemas/Time"
+        all_keys:
+          type: boolean
+          description: Whether the caller may list every key under the prefix. If not, the other keys are omitted.
+        total:
+          type: integer
+          description: The number of jobs, including those beyond `limit`.
+          minimum: 0
+        failing:
+          type: integer
+          description: How many of the `total` jobs have the last outcome `failed` or `lost`.
+          minimum: 0
+        jobs:
+          type: array
+          description: |
+            Failed and lost jobs come first, then running ones, then those with an unknown outcome, and then the rest. Each group is
+            sorted by name.
+          items: {$ref: "#/components/schemas/Job"}
+    Job:
+      type: object
+      required: [name, last]
+      properties:
+        name:
+          description: The key of the job's runs up to the last slash, or the whole key if it has no slash.
+          $ref: "#/components/schemas/Key"
+        last:
+          description: The run that most recently started or succeeded. It is a skipped run only if no other run is known.
+          $ref: "#/components/schemas/JobRun"
+        last_success:
+          description: The latest run that succeeded, if one is known.
+          $ref: "#/components/schemas/JobRun"
+        last_failure:
+          description: The latest run that failed or was lost, if one is known.
+          $ref: "#/components/schemas/JobRun"
+    JobRun:
+      type: object
+      description: One attempt to run a job.
+      required: [key, outcome, uid, machine, version]
+      properties:
+        key: {$ref: "#/components/schemas/Key"}
+        outcome: {$ref: "#/components/schemas/JobOutcome"}
+        failure: {$ref: "#/components/schemas/JobFailure"}
+        uid: {$ref: "#/components/schemas/UID"}
+        machine:
+          type: string
+          description: The host in a generated uid; otherwise the uid itself.
+        version:
+          description: The fencing token of the run's lock, or of `KEY/done` if `from` is absent.
+          $ref: "#/components/schemas/Version"
+        note:
+          description: The user's note, without the recorded outcome.
+          $ref: "#/components/schemas/Note"
+        from:
+          description: When the run acquired its lock. Absent for a success of which only the `KEY/done` mark is known.
+          $ref: "#/components/schemas/Time"
+        until:
+          description: When the run succeeded or its lock ended. Absent until then.
+          $ref: "#/components/schemas/Time"
+        duration:
+          type: integer
+          format: int64
+          description: The time from `from` to `until`, or to `now` if `until` is absent, in ms. Absent if `from` is.
+          minimum: 0
+    JobOutcome:
+      type: string
+      description: |
+        The result of a run. `running`: it holds its lock. `succeeded`: it locked `KEY/done`. `failed`: its work failed. `skipped`: the
+        job was already done. `lost`: its lock expired or was force-released before it reported a result. `unknown`: its lock has ended,
+        but no result was recorded. Later versions may add others.
+      examples: [running, succeeded, failed, skipped, lost, unknown]
+    JobFailure:
+      type: string
+      description: Only with the outcome `failed`. The exit status of the command, or the type of the error, but never its message.
+      examples: [status 3, ValueError]
     PastWait:
       type: object
       required: [key, uid, mode, from, until]

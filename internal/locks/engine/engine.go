@@ -14,6 +14,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/feed"
 	"holdfast/internal/locks/history"
+	"holdfast/internal/locks/jobs"
 	"holdfast/internal/locks/lease"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
@@ -63,6 +64,7 @@ type Engine struct {
 	feed    *feed.Feed
 	history *history.Memory
 	counts  *stats.Counts
+	runs    jobs.Counter
 }
 
 // queuePosition is a queue position, and the requests that wait at this server for its grant. Usually there is one
@@ -193,6 +195,7 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 		e.level.Store(uint32(e.table.Level()))
 	}
 	e.feed.PublishAt(time.UnixMilli(cmd.Time), out.Events)
+	e.countRuns(cmd.Time, out)
 	e.history.Add(e.table.Applied(), cmd.Time, out)
 	if proposedHere && out.Position != 0 {
 		q = e.attend(out.Position) // before the grants: the command that queues a request can let others in, and then this one
@@ -414,6 +417,7 @@ func (e *Engine) ReplaceTable(t *table.Table) {
 	e.level.Store(uint32(t.Level()))
 	e.outOfVersions.Store(t.Version() >= LastVersion)
 	e.history.ContinueAfter(t.Applied(), t.Time())
+	e.runs.Reload()
 	for position := range e.queue {
 		e.finish(position, nil)
 	}

@@ -36,7 +36,8 @@ func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visi
 	}
 	h := s.engine.history.Read(page)
 	h.Now = now.UTC()
-	return h, nil
+	err = s.engine.annotateRuns(&h, visible)
+	return h, err
 }
 
 func (e *Engine) eachPresent(key string, yield func(*table.Past)) {

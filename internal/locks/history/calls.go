@@ -27,6 +27,7 @@ type Recorder struct {
 	sweepAt int    // the number of held locks at which sweep removes the expired ones
 	early   map[holdfast.Released]earlyEnd
 	pruneAt int // the number of early ends at which the old ones are removed
+	runs    runCounts
 }
 
 // Moment is a time of the clock of a store, in ms. Steady is monotonic. Offset changes when the clock is set.
@@ -96,6 +97,7 @@ func (c *Recorder) now() Timestamp {
 // add records the holds and requests that a call has ended. The caller must hold mu.
 func (c *Recorder) add(now int64, out table.Outcome) {
 	c.applied++
+	c.forgetMarks(out.Past)
 	c.Add(c.applied, now, &out)
 }
 
@@ -130,6 +132,7 @@ func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, as
 		c.held[id] = &heldLock{expires: now.Monotonic + req.Exp.Milliseconds(), seen: c.asked, Past: table.Past{Since: began, Waited: waited, Hold: holdfast.Hold{
 			Key: token.Key, UID: req.UID, Mode: req.Keys[i].Mode, Limit: req.Keys[i].Limit, Version: token.Version, Exp: req.Exp, Note: req.Note,
 		}}}
+		c.countGrant(token, began+now.Offset)
 		if e, over := c.early[id]; over {
 			delete(c.early, id)
 			c.ended(now, []Ended{e.Ended}, e.end, e.reason, "")
@@ -251,6 +254,7 @@ func (c *Recorder) Ended(ended []Ended, end holdfast.End, reason, by string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.countEnds(ended, end)
 	c.ended(c.now(), ended, end, reason, by)
 }
 
@@ -281,6 +285,7 @@ func (c *Recorder) ended(now Timestamp, ended []Ended, end holdfast.End, reason,
 			p.TwoClocks = p.TwoClocks || p.Since < c.setAt
 		}
 		if h := c.held[e.Released]; h != nil {
+			h.Note = cmp.Or(p.Note, h.Note) // the store's note is the latest
 			p = h.past(now)
 			delete(c.held, idOf(&h.Past))
 		}

@@ -34,6 +34,9 @@ type Store interface {
 	// It fails with [ErrNoHistory] if the store remembers nothing.
 	History(ctx context.Context, req holdfast.HistoryRequest, visible Scope) (holdfast.History, error)
 
+	// Jobs summarizes the job runs on the keys in visible. It fails as History does.
+	Jobs(ctx context.Context, req holdfast.JobsRequest, visible Scope) (holdfast.Jobs, error)
+
 	// Contention returns the waits by prefix, for up to limit of the prefixes that visible covers. A
 	// zero from means everything that is known. It fails as History does.
 	Contention(ctx context.Context, from time.Time, limit int, visible Scope) (holdfast.Contention, error)

@@ -90,7 +90,8 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	}
 	h := s.past.Read(page, asked)
 	h.Partial, h.Now = true, time.UnixMilli(now).UTC()
-	return h, nil
+	err = s.annotateRuns(ctx, &h, visible)
+	return h, err
 }
 
 // eachPresent calls yield with the current state of each key that matches req and is within

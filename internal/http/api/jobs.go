@@ -1,0 +1,21 @@
+package api
+
+import (
+	"holdfast"
+	"holdfast/internal/wire"
+)
+
+// jobs handles GET /jobs.
+func (h *Handler) jobs(x *exchange) error {
+	limit, err := x.number("limit", holdfast.MaxPage)
+	if err != nil {
+		return err
+	}
+	req := holdfast.JobsRequest{Prefix: x.query["prefix"], Limit: int(limit)}
+	summary, err := h.service.Jobs(x.request.Context(), req, nil)
+	if err != nil {
+		return err
+	}
+	x.out = wire.AppendJobs(x.out, summary)
+	return nil
+}

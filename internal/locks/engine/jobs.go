@@ -1,0 +1,114 @@
+package engine
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"holdfast"
+	"holdfast/internal/locks/history"
+	"holdfast/internal/locks/jobs"
+	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/locks/table"
+)
+
+// Jobs implements [storeapi.Store]. On a follower, the result may be slightly out of date.
+func (s *Service) Jobs(ctx context.Context, req holdfast.JobsRequest, visible storeapi.Scope) (holdfast.Jobs, error) {
+	if ctx.Err() != nil {
+		return holdfast.Jobs{}, context.Cause(ctx)
+	}
+	if !s.engine.history.Enabled() {
+		return holdfast.Jobs{}, storeapi.ErrNoHistory()
+	}
+	req, err := req.Normal()
+	if err != nil {
+		return holdfast.Jobs{}, err
+	}
+	current, version := s.engine.scanCurrent(req.Prefix)
+	return s.engine.history.Jobs(req, visible.Allows, current, version, time.Now()), nil
+}
+
+// scanCurrent takes a snapshot of the table. It returns a scan of the snapshot's holds on keys with
+// prefix, which runs without the engine's mutex, and the snapshot's highest fencing token.
+func (e *Engine) scanCurrent(prefix string) (jobs.Scan, uint64) {
+	e.mu.Lock()
+	snapshot, version := e.table.Snapshot(), e.table.Version()
+	e.mu.Unlock()
+	return func(match func(key string) bool, yield func(*holdfast.PastHold)) {
+		var hold holdfast.PastHold
+		snapshot.EachHeld(prefix, func(p *table.Past) bool {
+			if !strings.HasPrefix(p.Key, prefix) {
+				return false
+			}
+			if match(p.Key) {
+				p.Since = e.history.TimeOrStart(p.Since)
+				hold = history.CurrentHold(p)
+				yield(&hold)
+			}
+			return true
+		})
+	}, version
+}
+
+// annotateRuns sets the outcomes of the job runs in a page of the history.
+func (e *Engine) annotateRuns(page *holdfast.History, visible storeapi.Scope) error {
+	return jobs.Annotate(page, func(keys []string) ([]holdfast.PastHold, error) {
+		var marks []holdfast.PastHold
+		for _, key := range keys {
+			if !visible.Allows(key) {
+				continue
+			}
+			// The table is read first, so that a mark that ends in between is not missed.
+			e.mu.Lock()
+			e.table.EachHeldOn(key, func(p *table.Past) { marks = append(marks, history.CurrentHold(p)) })
+			e.mu.Unlock()
+			marks = e.history.AppendHolds(marks, key)
+		}
+		return marks, nil
+	})
+}
+
+// countRuns reports the outcome of a command, which was applied at the time now, to the job
+// counter. Every node tracks the time of the last success. Only the node that runs the lease clock
+// counts runs, so followers and a replay of the log count nothing. The caller must hold mu.
+func (e *Engine) countRuns(now int64, out *table.Outcome) {
+	if !e.runs.Enabled() {
+		return
+	}
+	counting := e.clock != nil
+	for i := range out.Events {
+		if event := &out.Events[i]; event.Type == holdfast.EventGranted {
+			e.runs.Granted(event.Key, event.Version, time.UnixMilli(now), counting)
+		}
+	}
+	if !counting {
+		return
+	}
+	for i := range out.Past {
+		if p := &out.Past[i]; p.End != "" {
+			e.runs.Ended(&p.Hold, p.End, e.highestVersion)
+		}
+	}
+}
+
+// highestVersion returns the highest fencing token among the holds on key, or zero if the key is
+// free. The caller must hold mu.
+func (e *Engine) highestVersion(key string) (version uint64) {
+	e.table.EachHeldOn(key, func(p *table.Past) { version = max(version, p.Version) })
+	return version
+}
+
+// JobCounter returns the counter of job runs, for setting its prefixes.
+func (s *Service) JobCounter() *jobs.Counter { return &s.engine.runs }
+
+// JobStats returns the metrics of job runs for the prefixes of JobCounter.
+func (s *Service) JobStats(context.Context) []jobs.Stats {
+	e := s.engine
+	return e.runs.Read(func(prefix string) (jobs.Scan, error) {
+		current, _ := e.scanCurrent(prefix)
+		return func(match func(key string) bool, yield func(*holdfast.PastHold)) {
+			e.history.EachHold(match, yield)
+			current(match, yield)
+		}, nil
+	})
+}

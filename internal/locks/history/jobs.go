@@ -1,0 +1,156 @@
+package history
+
+import (
+	"strings"
+	"time"
+
+	"holdfast"
+	"holdfast/internal/locks/jobs"
+	"holdfast/internal/locks/table"
+)
+
+// CurrentHold converts a hold that has not ended.
+func CurrentHold(p *table.Past) holdfast.PastHold { return pastHold(p, 0) }
+
+// EachHold yields the ended holds on the keys that match accepts. The pointer is valid only until
+// yield returns. EachHold returns the end of the latest record that was dropped from those keys.
+func (m *Memory) EachHold(match func(key string) bool, yield func(*holdfast.PastHold)) (dropped time.Time) {
+	var last int64
+	var hold holdfast.PastHold
+	m.eachPart(match, func(part []copied) {
+		for _, l := range part {
+			last = max(last, l.dropped)
+			eachHold(l.key, l.records, &hold, yield)
+		}
+	})
+	return timeOf(last)
+}
+
+// AppendHolds appends the ended holds on key to holds.
+func (m *Memory) AppendHolds(holds []holdfast.PastHold, key string) []holdfast.PastHold {
+	var records []byte
+	m.lock()
+	if l, ok := m.keys[key]; ok {
+		records = append(records, l.records...)
+	}
+	m.mu.Unlock()
+	if len(records) > 0 {
+		eachHold(key, records, new(holdfast.PastHold), func(h *holdfast.PastHold) { holds = append(holds, *h) })
+	}
+	return holds
+}
+
+// eachHold decodes each hold in records into *hold, and yields it.
+func eachHold(key string, records []byte, hold *holdfast.PastHold, yield func(*holdfast.PastHold)) {
+	for len(records) > 0 {
+		r, rest, err := next(records)
+		if err != nil {
+			return // Records are validated when a file is loaded, so this does not happen.
+		}
+		records = rest
+		if r.past.End != "" {
+			r.past.Key = key
+			*hold = pastHold(&r.past, r.end)
+			yield(hold)
+		}
+	}
+}
+
+// Jobs summarizes the runs in the memory and among the current holds, which current yields. The
+// request must be in its normal form. Jobs ignores ended holds with a fencing token above
+// maxVersion, so that a caller can match the memory to a snapshot of the current holds.
+func (m *Memory) Jobs(req holdfast.JobsRequest, visible func(key string) bool, current jobs.Scan, maxVersion uint64, now time.Time) holdfast.Jobs {
+	var since time.Time
+	scan := func(match func(key string) bool, yield func(*holdfast.PastHold)) {
+		dropped := m.EachHold(match, func(h *holdfast.PastHold) {
+			if h.Version <= maxVersion {
+				yield(h)
+			}
+		})
+		if dropped.After(since) {
+			since = dropped
+		}
+		current(match, yield)
+	}
+	summary := jobs.Summarize(scan, req, visible, now)
+	summary.Since = timeOf(max(since.UnixMilli(), m.droppedWith(req.Prefix)))
+	summary.AllKeys = true
+	return summary
+}
+
+// EachHeld is a [jobs.Scan] of the holds that were granted through this process and are not known
+// to have ended.
+func (c *Recorder) EachHeld(match func(key string) bool, yield func(*holdfast.PastHold)) {
+	var held []table.Past
+	c.mu.Lock()
+	now := c.now()
+	for _, h := range c.held {
+		if h.gone == 0 && h.expires >= now.Monotonic && match(h.Key) {
+			held = append(held, h.past(now))
+		}
+	}
+	c.mu.Unlock()
+	var hold holdfast.PastHold
+	for i := range held {
+		hold = CurrentHold(&held[i])
+		yield(&hold)
+	}
+}
+
+// runCounts counts the job runs that a Recorder sees.
+type runCounts struct {
+	jobs.Counter
+
+	// marks maps the key of each current done mark that was granted through this process to its
+	// fencing token. Recorder.mu guards it.
+	marks map[string]uint64
+}
+
+// JobCounter returns the counter of job runs. Of the servers that share a store, the one that
+// grants a done mark counts the success, and the one that releases a run's lock counts any other
+// outcome. Every server learns of an expiry, so only the one that granted the lock counts it.
+func (c *Recorder) JobCounter() *jobs.Counter { return &c.runs.Counter }
+
+// countGrant reports a new hold to the job counter. The caller must hold mu.
+func (c *Recorder) countGrant(token holdfast.Token, at int64) {
+	if !c.runs.Enabled() || !strings.HasSuffix(token.Key, jobs.DoneSuffix) {
+		return
+	}
+	if c.runs.marks == nil {
+		c.runs.marks = make(map[string]uint64)
+	}
+	c.runs.marks[token.Key] = token.Version
+	c.runs.Granted(token.Key, token.Version, timeOf(at), true)
+}
+
+// countEnds reports holds to the job counter before their end is recorded. The caller must hold mu.
+func (c *Recorder) countEnds(ended []Ended, end holdfast.End) {
+	if !c.runs.Enabled() {
+		return
+	}
+	markVersion := func(key string) uint64 { return c.runs.marks[key] }
+	for i := range ended {
+		e := &ended[i]
+		grantedHere := c.held[e.Released]
+		switch {
+		case grantedHere == nil && end == holdfast.EndExpired:
+			// The server that granted the hold counts it.
+		case e.Hold != nil:
+			c.runs.Ended(&e.Hold.Hold, end, markVersion)
+		case grantedHere != nil:
+			c.runs.Ended(&grantedHere.Hold, end, markVersion)
+		}
+	}
+}
+
+// forgetMarks removes the done marks among holds, which have ended. The caller must hold mu.
+func (c *Recorder) forgetMarks(holds []table.Past) {
+	if len(c.runs.marks) == 0 {
+		return
+	}
+	for i := range holds {
+		if c.runs.marks[holds[i].Key] == holds[i].Version {
+			delete(c.runs.marks, holds[i].Key)
+		}
+	}
+}

@@ -1,0 +1,143 @@
+package jobs
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast"
+)
+
+// CountedOutcomes are the outcomes that a Counter counts.
+var CountedOutcomes = []holdfast.JobOutcome{holdfast.JobSucceeded, holdfast.JobFailed, holdfast.JobSkipped, holdfast.JobLost}
+
+// Stats are the metrics of the runs whose keys start with Prefix.
+type Stats struct {
+	Prefix      string
+	Runs        map[holdfast.JobOutcome]uint64 // the runs that this process has counted
+	LastSuccess time.Time                      // zero if no success is known
+
+	lastMark uint64 // the fencing token of the done mark behind LastSuccess
+}
+
+// A Counter keeps Stats for a configured list of key prefixes. The store decides which server
+// counts a run. The zero value has no prefixes. A Counter is safe for concurrent use.
+type Counter struct {
+	prefixes atomic.Pointer[[]*Stats] // mu guards all fields of the elements except Prefix
+	mu       sync.Mutex
+
+	loading sync.Mutex  // makes concurrent calls of Read wait for the scan
+	loaded  atomic.Bool // the done marks in the store have been read; see Read
+}
+
+// SetPrefixes starts counting from zero for prefixes. It ignores empty and duplicate prefixes.
+func (c *Counter) SetPrefixes(prefixes []string) {
+	var all []*Stats
+	for i, prefix := range prefixes {
+		if prefix != "" && !slices.Contains(prefixes[:i], prefix) {
+			all = append(all, &Stats{Prefix: prefix, Runs: make(map[holdfast.JobOutcome]uint64)})
+		}
+	}
+	c.prefixes.Store(&all)
+	c.Reload()
+}
+
+func (c *Counter) all() []*Stats {
+	if all := c.prefixes.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// Enabled reports whether the Counter has any prefix.
+func (c *Counter) Enabled() bool { return len(c.all()) > 0 }
+
+// update calls change for each prefix of key.
+func (c *Counter) update(key string, change func(*Stats)) {
+	for _, stats := range c.all() {
+		if strings.HasPrefix(key, stats.Prefix) {
+			c.mu.Lock()
+			change(stats)
+			c.mu.Unlock()
+		}
+	}
+}
+
+// Granted reports a new hold. If it is a done mark, Granted updates the time of the last success,
+// and counts the success if count is true.
+func (c *Counter) Granted(key string, version uint64, at time.Time, count bool) {
+	key, isMark := runKey(key)
+	if !isMark {
+		return
+	}
+	c.update(key, func(stats *Stats) {
+		if count {
+			stats.Runs[holdfast.JobSucceeded]++
+		}
+		if version > stats.lastMark {
+			stats.lastMark, stats.LastSuccess = version, at
+		}
+	})
+}
+
+// Ended reports a hold that has ended, and counts it if it is a failed, skipped or lost run. Before
+// it counts a run as lost, it calls markVersion, which returns the fencing token of the current
+// hold on a KEY/done key, or zero if there is none.
+func (c *Counter) Ended(hold *holdfast.Hold, end holdfast.End, markVersion func(key string) uint64) {
+	if !slices.ContainsFunc(c.all(), func(stats *Stats) bool { return strings.HasPrefix(hold.Key, stats.Prefix) }) {
+		return
+	}
+	outcome, _ := ownOutcome(&holdfast.PastHold{Key: hold.Key, UID: hold.UID, Mode: hold.Mode, Note: hold.Note, Exp: hold.Exp, End: end})
+	if !slices.Contains(CountedOutcomes, outcome) {
+		return
+	}
+	if outcome == holdfast.JobLost && markVersion(hold.Key+DoneSuffix) > hold.Version {
+		return // Granted has counted the run as a success.
+	}
+	c.update(hold.Key, func(stats *Stats) { stats.Runs[outcome]++ })
+}
+
+// Reload makes the next Read scan the store. A store calls it after it has acquired done marks that
+// it did not report to Granted, such as those in a snapshot.
+func (c *Counter) Reload() { c.loaded.Store(false) }
+
+// Read returns a copy of the Stats of each prefix. The first call, and the first after Reload, looks
+// for earlier successes in the Scan that open returns for each prefix. If open fails, the next call
+// tries again.
+func (c *Counter) Read(open func(prefix string) (Scan, error)) []Stats {
+	c.loading.Lock()
+	defer c.loading.Unlock()
+	if !c.loaded.Swap(true) {
+		for _, stats := range c.all() {
+			if err := c.load(stats.Prefix, open); err != nil {
+				c.Reload()
+			}
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var copies []Stats
+	for _, stats := range c.all() {
+		copied := *stats
+		copied.Runs = maps.Clone(stats.Runs)
+		copies = append(copies, copied)
+	}
+	return copies
+}
+
+func (c *Counter) load(prefix string, open func(prefix string) (Scan, error)) error {
+	scan, err := open(prefix)
+	if err != nil {
+		return err
+	}
+	isMark := func(key string) bool { return strings.HasPrefix(key, prefix) && strings.HasSuffix(key, DoneSuffix) }
+	scan(isMark, func(mark *holdfast.PastHold) {
+		if isValidMark(mark) {
+			c.Granted(mark.Key, mark.Version, mark.From, false)
+		}
+	})
+	return nil
+}

@@ -1,0 +1,100 @@
+package jobs
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast"
+)
+
+// Merge combines the summaries of servers that share a Redis backend, each of which knows only some
+// runs. It returns at most limit jobs. If a summary was truncated, Total and Failing are lower
+// bounds. summaries must not be empty.
+func Merge(summaries []holdfast.Jobs, limit int) holdfast.Jobs {
+	merged := summaries[0]
+	merged.Jobs = []holdfast.Job{}
+	index := make(map[string]int)
+	for _, summary := range summaries {
+		if summary.Since.After(merged.Since) {
+			merged.Since = summary.Since
+		}
+		merged.AllKeys = merged.AllKeys && summary.AllKeys
+		merged.Total = max(merged.Total, summary.Total)
+		for _, job := range summary.Jobs {
+			i, seen := index[job.Name]
+			if !seen {
+				index[job.Name] = len(merged.Jobs)
+				merged.Jobs = append(merged.Jobs, job)
+				continue
+			}
+			known := &merged.Jobs[i]
+			known.Last = *laterRun(&known.Last, &job.Last)
+			known.LastSuccess = laterRun(known.LastSuccess, job.LastSuccess)
+			known.LastFailure = laterRun(known.LastFailure, job.LastFailure)
+		}
+	}
+
+	slices.SortFunc(merged.Jobs, func(a, b holdfast.Job) int {
+		return cmp.Or(cmp.Compare(rank(a.Last.Outcome), rank(b.Last.Outcome)), strings.Compare(a.Name, b.Name))
+	})
+	merged.Total, merged.Failing = max(merged.Total, len(merged.Jobs)), 0
+	for _, job := range merged.Jobs {
+		if IsFailure(job.Last.Outcome) {
+			merged.Failing++
+		}
+	}
+	merged.Jobs = merged.Jobs[:min(len(merged.Jobs), limit)]
+	return merged
+}
+
+// laterRun returns the run that started or succeeded later. If a and b describe the same run, it
+// returns the description that says more. Either may be nil.
+func laterRun(a, b *holdfast.JobRun) *holdfast.JobRun {
+	switch {
+	case a == nil || b == nil:
+		return cmp.Or(a, b)
+	case (a.Outcome == holdfast.JobSkipped) != (b.Outcome == holdfast.JobSkipped):
+		if a.Outcome == holdfast.JobSkipped {
+			return b
+		}
+		return a
+	case isSameRun(a, b):
+		if detail(b) > detail(a) {
+			return b
+		}
+		return a
+	case cmp.Or(orderTime(b).Compare(orderTime(a)), cmp.Compare(b.Version, a.Version)) > 0:
+		return b
+	}
+	return a
+}
+
+// isSameRun reports whether two servers describe the same run. A server that knows only the done
+// mark of a success reports the mark's fencing token, and its own estimate of the time.
+func isSameRun(a, b *holdfast.JobRun) bool {
+	bothSucceeded := a.Outcome == holdfast.JobSucceeded && b.Outcome == holdfast.JobSucceeded
+	sameSuccess := bothSucceeded && a.From.IsZero() != b.From.IsZero() && a.Until.Sub(b.Until).Abs() < time.Second
+	return a.Key == b.Key && (a.Version == b.Version || sameSuccess)
+}
+
+// detail ranks descriptions of one run by how much they say about its result.
+func detail(run *holdfast.JobRun) int {
+	switch {
+	case run.Outcome == holdfast.JobUnknown:
+		return 0
+	case run.Outcome == holdfast.JobRunning:
+		return 1
+	case run.Outcome == holdfast.JobLost || run.From.IsZero():
+		return 2
+	}
+	return 3
+}
+
+func orderTime(run *holdfast.JobRun) time.Time {
+	if run.Outcome == holdfast.JobSucceeded {
+		return run.Until
+	}
+	return run.From
+}

@@ -1,0 +1,46 @@
+package wire
+
+import (
+	"strconv"
+
+	"holdfast"
+)
+
+// AppendJobs appends the response to GET /jobs.
+func AppendJobs(dst []byte, j holdfast.Jobs) []byte {
+	dst = appendSince(dst, j.Since, j.Partial)
+	dst = appendTime(append(dst, `,"now":`...), j.Now)
+	dst = strconv.AppendBool(append(dst, `,"all_keys":`...), j.AllKeys)
+	dst = appendInt(append(dst, `,"total":`...), j.Total)
+	dst = appendInt(append(dst, `,"failing":`...), j.Failing)
+	return append(appendArray(append(dst, `,"jobs":`...), j.Jobs, appendJob), '}')
+}
+
+func appendJob(dst []byte, job holdfast.Job) []byte {
+	dst = appendText(append(dst, `{"name":`...), job.Name)
+	dst = appendJobRun(append(dst, `,"last":`...), &job.Last)
+	dst = appendGiven(dst, `,"last_success":`, job.LastSuccess, appendJobRun)
+	dst = appendGiven(dst, `,"last_failure":`, job.LastFailure, appendJobRun)
+	return append(dst, '}')
+}
+
+func appendJobRun(dst []byte, run *holdfast.JobRun) []byte {
+	dst = appendText(append(dst, `{"key":`...), run.Key)
+	dst = appendOutcome(dst, run.Outcome, run.Failure)
+	dst = appendText(append(dst, `,"uid":`...), run.UID)
+	dst = appendText(append(dst, `,"machine":`...), run.Machine)
+	dst = appendUint(append(dst, `,"version":`...), run.Version)
+	dst = appendGiven(dst, `,"note":`, run.Note, appendText)
+	dst = appendGiven(dst, `,"from":`, run.From, appendTime)
+	dst = appendGiven(dst, `,"until":`, run.Until, appendTime)
+	if !run.From.IsZero() {
+		dst = appendMillis(append(dst, `,"duration":`...), run.Duration)
+	}
+	return append(dst, '}')
+}
+
+// appendOutcome appends the fields that describe the result of a run, if they are set.
+func appendOutcome(dst []byte, outcome holdfast.JobOutcome, failure string) []byte {
+	dst = appendGiven(dst, `,"outcome":`, string(outcome), appendText)
+	return appendGiven(dst, `,"failure":`, failure, appendText)
+}

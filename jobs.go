@@ -1,0 +1,89 @@
+package holdfast
+
+import "time"
+
+// JobOutcome is the result of one run of a job. A job is work that is guarded by a client's Once
+// method or by `holdfast run --done`.
+type JobOutcome string
+
+// The outcomes of a run. Later versions may add others.
+const (
+	JobRunning   JobOutcome = "running"   // the run holds its lock and has not reported a result
+	JobSucceeded JobOutcome = "succeeded" // the run locked KEY/done
+	JobFailed    JobOutcome = "failed"    // the work returned an error or a nonzero exit status
+	JobSkipped   JobOutcome = "skipped"   // the job was already done, so the work was not started
+	JobLost      JobOutcome = "lost"      // the lock expired or was force-released before a result
+	JobUnknown   JobOutcome = "unknown"   // the lock has ended, but no result was recorded
+)
+
+// JobsRequest selects the jobs to summarize.
+type JobsRequest struct {
+	Prefix string // only runs whose key starts with Prefix
+	Limit  int    // the maximum number of jobs, at most MaxPage; zero means DefaultPage
+}
+
+// Normal validates the request and fills in its defaults.
+func (r JobsRequest) Normal() (JobsRequest, error) {
+	list, err := ListRequest{Prefix: r.Prefix, Limit: r.Limit}.Normal()
+	r.Limit = list.Limit
+	return r, err
+}
+
+// Jobs summarizes the runs that a server knows from its history and its current locks.
+type Jobs struct {
+	// Since is the time from which the history is complete. Runs that ended earlier may be missing.
+	Since time.Time
+
+	// Now is the time of the response, by the server's clock.
+	Now time.Time
+
+	// Partial reports that runs may be missing even after Since, because other servers share the
+	// same Redis backend.
+	Partial bool
+
+	// AllKeys reports whether the caller may list every key under the requested prefix.
+	AllKeys bool
+
+	// Total is the number of jobs, including those beyond the request's limit. Failing is the number
+	// of those whose last run failed or was lost.
+	Total, Failing int
+
+	// Jobs lists failed and lost jobs first, then running ones, then those with an unknown outcome,
+	// and then the rest. Each group is sorted by name.
+	Jobs []Job
+}
+
+// Job summarizes the runs of one job.
+type Job struct {
+	// Name is the key of the job's runs up to the last slash, or the whole key if it has no slash.
+	Name string
+
+	// Last is the run that most recently started or succeeded. It is a skipped run only if no other
+	// run is known.
+	Last JobRun
+
+	// LastSuccess is the latest run that succeeded, and LastFailure the latest that failed or was
+	// lost. Each is nil if no such run is known.
+	LastSuccess, LastFailure *JobRun
+}
+
+// JobRun is one attempt to run a job.
+type JobRun struct {
+	Key     string
+	Outcome JobOutcome
+	Failure string // for JobFailed: an exit status such as "status 3", or the type of the error
+	UID     string
+	Machine string // the host in a generated UID; otherwise the UID itself
+	Version uint64 // the fencing token of the run's lock, or of KEY/done if From is zero
+	Note    string // the user's note, without the recorded outcome
+
+	// From is when the run acquired its lock. It is zero, and so is Duration, for a success of which
+	// only the KEY/done mark is known.
+	From time.Time
+
+	// Until is when the run succeeded or its lock ended. It is zero until then.
+	Until time.Time
+
+	// Duration is the time from From to Until, or to the time of the response if Until is zero.
+	Duration time.Duration
+}
