@@ -435,7 +435,7 @@ func TestStepDownTimesOut(t *testing.T) {
 	defer close(d.stall) // before the node is stopped
 	go a.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour})
 	eventually(t, func() bool { return a.disk.Log.WriteBegan.Load() != 0 })
-	if err := (LocalLeader{a.Service, a.Store}).StepDown(t.Context()); holdfast.ErrorCode(err) == "" {
+	if err := a.asLeader().StepDown(t.Context()); holdfast.ErrorCode(err) == "" {
 		t.Fatal(err)
 	}
 }

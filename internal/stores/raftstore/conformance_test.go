@@ -28,7 +28,7 @@ func TestConformanceOfThreeNodes(t *testing.T) {
 func TestLimitsOfSingleNode(t *testing.T) {
 	servicetest.Limits(t, func(t *testing.T, limits table.Limits) holdfast.Service {
 		store := open(t, t.TempDir())
-		store.SetLimits(limits)
+		store.local.SetLimits(limits)
 		return store
 	})
 }
@@ -39,7 +39,7 @@ func TestLimitsOfThreeNodes(t *testing.T) {
 	servicetest.Limits(t, func(t *testing.T, limits table.Limits) holdfast.Service {
 		nodes := stableCluster(t, inMemory, "a", "b", "c")
 		for _, node := range nodes {
-			node.SetLimits(limits)
+			node.local.SetLimits(limits)
 		}
 		return nodes[1].Store
 	})

@@ -37,7 +37,7 @@ func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, sent func
 		l, changed := s.currentLeader()
 		attempt := call
 		if first := sent; first != nil {
-			l, attempt, sent = LocalLeader{s.Service, s}, func(leader) (T, error) { return first() }, nil
+			l, attempt, sent = s.asLeader(), func(leader) (T, error) { return first() }, nil
 		} else if l != nil && a.needed(l) {
 			if err = a.begin(ctx); err != nil {
 				return result, markUnknownIf(err, a.unknown)
@@ -119,7 +119,7 @@ func callLeaderOnce(ctx context.Context, s *Store, do func(leader) error) error 
 // Lock implements [holdfast.Service].
 func (s *Store) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	if s.canSkipRouting(latch.ForKeys(req.UID, req.Keys)) {
-		return s.Service.Lock(ctx, req)
+		return s.local.Lock(ctx, req)
 	}
 	req, err := req.Normal()
 	if err != nil {
@@ -145,7 +145,7 @@ func (s *Store) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi
 	began := time.Now()
 	var receive func(context.Context) (storeapi.Call[holdfast.Grant], error)
 	if !s.mustWait(latch.ForKeys(req.UID, req.Keys)) {
-		receive = engine.SendLock(s.Service, replicatedLog{s}, req)
+		receive = engine.SendLock(s.local, replicatedLog{s}, req)
 	}
 	switch {
 	case receive == nil:
@@ -198,14 +198,14 @@ func (s *Store) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (stor
 func (s *Store) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	began := time.Now()
 	if s.canSkipRouting(latch.ForTokens(req.UID, req.Tokens)) {
-		return s.releaseOnSingleNode(ctx, req, began, func() ([]string, error) { return s.Service.Unlock(ctx, req) })
+		return s.releaseOnSingleNode(ctx, req, began, func() ([]string, error) { return s.local.Unlock(ctx, req) })
 	}
 	return s.release(ctx, req, began, nil)
 }
 
 func (s *Store) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	if s.canSkipRouting(latch.ForTokens(req.UID, req.Tokens)) {
-		return s.Service.Extend(ctx, req)
+		return s.local.Extend(ctx, req)
 	}
 	req, err := req.Normal()
 	if err != nil {

@@ -391,7 +391,7 @@ func leaderWithoutLog(t *testing.T) *Store {
 		engine: k, queue: make(chan *proposal, 1), reads: make(chan chan<- error, 1), writerDone: make(chan struct{}), ctx: t.Context(), peers: peers.New(peers.Options{}),
 		options: Options{Timeout: 3 * time.Second}, route: leaderRoute{changed: make(chan struct{})},
 	}
-	s.Service = engine.NewService(k, replicatedLog{s}, time.Second)
+	s.local = engine.NewService(k, replicatedLog{s}, time.Second)
 	s.leading.Store(true)
 	return s
 }

@@ -17,7 +17,7 @@ func TestLeadershipIsTransferredToNodeThatRuns(t *testing.T) {
 			gone.keepDown(1)
 			gone.crash(0)
 			l := leader.running()
-			if err := (LocalLeader{l.Service, l.Store}).StepDown(context.Background()); err != nil {
+			if err := l.asLeader().StepDown(context.Background()); err != nil {
 				t.Error(err)
 			}
 			w.eventually("another one leads", func() bool { return w.leader() != leader })
@@ -36,7 +36,7 @@ func TestLeadershipIsTransferredWhileOneNodeIsSilent(t *testing.T) {
 		w.cut(func(from, to int) bool { return from == gone.index || to == gone.index })
 		l := leader.running()
 		l.options.Node.ElectionTimeout = 2 * l.options.Timeout
-		if err := (LocalLeader{l.Service, l.Store}).StepDown(context.Background()); err != nil {
+		if err := l.asLeader().StepDown(context.Background()); err != nil {
 			t.Error(err)
 		}
 		w.eventually("another one leads", func() bool { return w.leader() != leader })

@@ -151,7 +151,7 @@ func TestUnansweredGrantIsRevokedByLeaderThatReturns(t *testing.T) {
 		}
 		abandon := func(key string) {
 			grant := lock(t, l, request(key))
-			l.Abandon(&table.Command{Op: table.Lock, UID: "u", Wait: true}, engine.Result{Status: table.Granted, Tokens: grant.Tokens})
+			l.local.Abandon(&table.Command{Op: table.Lock, UID: "u", Wait: true}, engine.Result{Status: table.Granted, Tokens: grant.Tokens})
 		}
 		w.nodes[(leader.index+1)%3].keepDown(1)
 		w.nodes[(leader.index+1)%3].crash(0)

@@ -142,7 +142,7 @@ func TestRemovalIsAnsweredOnceItIsCommitted(t *testing.T) {
 		leader := w.leader()
 		gone := w.nodes[(leader.index+1)%3]
 		heal := w.cut(func(from, to int) bool { return from == leader.index || to == leader.index })
-		l := LocalLeader{leader.running().Service, leader.running().Store}
+		l := leader.running().asLeader()
 		first := make(chan error, 1)
 		go func() {
 			free := l.s.members.lock()
@@ -169,7 +169,7 @@ func TestMemberChangeThatCannotBeWrittenHasNoEffect(t *testing.T) {
 		other := w.nodes[(leader.index+1)%3]
 		first := leader.running()
 		room := leader.onDisk(func(d *raftsim.Disk) { d.Full = true }, func(d *raftsim.Disk) { d.Full = false })
-		if err := (LocalLeader{first.Service, first.Store}).RemoveNode(context.Background(), other.id); err == nil {
+		if err := first.asLeader().RemoveNode(context.Background(), other.id); err == nil {
 			t.Error("a removal succeeds although it cannot be written")
 		}
 		w.eventually("the node is started again", func() bool { l := leader.running(); return l != nil && l != first })
@@ -221,7 +221,7 @@ func TestAdmittedNodeDoesNotVoteAtOnce(t *testing.T) {
 			t.Error(err)
 		}
 		for _, n := range lost {
-			if err := (LocalLeader{l.Service, l.Store}).RemoveNode(context.Background(), n.id); err != nil {
+			if err := l.asLeader().RemoveNode(context.Background(), n.id); err != nil {
 				t.Error(err)
 			}
 			n.loseDisk(rng, false)

@@ -251,7 +251,7 @@ func (s *Store) respond(p *proposal, a outcome) {
 		p.done <- a
 	case a.err == nil:
 		result := a.result // capturing a would move it to the heap on every call
-		s.running.Go(func() { s.Abandon(&p.cmd, result) })
+		s.running.Go(func() { s.local.Abandon(&p.cmd, result) })
 	}
 }
 

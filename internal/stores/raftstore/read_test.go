@@ -104,7 +104,7 @@ func TestLeaderIsNotConfirmedByEarlierTerm(t *testing.T) {
 		_, err := s.Lock(t.Context(), req)
 		return err
 	})
-	if err := (LocalLeader{s.Service, s}).Backup(t.Context(), io.Discard); holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
+	if err := s.asLeader().Backup(t.Context(), io.Discard); holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 		t.Errorf("Backup returns %v", err)
 	}
 	if r := s.members.isMember("b"); r.Error == "" || !r.Retry {

@@ -146,9 +146,9 @@ func (s *Store) releaseUnlessRenewed(ctx context.Context, req lateRelease, ago t
 		return nil
 	}
 	if req.note != "" {
-		_, err := s.Service.Transact(ctx, storeapi.Transaction{Changes: []storeapi.Update{{UID: req.UID, Token: req.Tokens[0], Note: req.note, Release: true}}, Keep: true})
+		_, err := s.local.Transact(ctx, storeapi.Transaction{Changes: []storeapi.Update{{UID: req.UID, Token: req.Tokens[0], Note: req.note, Release: true}}, Keep: true})
 		return err
 	}
-	_, err := s.Service.Unlock(ctx, req.UnlockRequest)
+	_, err := s.local.Unlock(ctx, req.UnlockRequest)
 	return err
 }

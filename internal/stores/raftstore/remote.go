@@ -105,6 +105,9 @@ type LocalLeader struct {
 	s *Store
 }
 
+// asLeader returns the service that handles requests on this node while it is the leader.
+func (s *Store) asLeader() LocalLeader { return LocalLeader{s.local, s} }
+
 // StartLock returns a lazy Call, because writing to the log may block.
 func (l LocalLeader) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
 	return storeapi.Lazy(l.Lock, req), nil

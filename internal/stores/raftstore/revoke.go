@@ -19,9 +19,9 @@ import (
 // expire, unless this node is the former leader that issued the grant.
 func (s *Store) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	if s.peers == nil {
-		return s.Service.Revoke(ctx, uid, tokens)
+		return s.local.Revoke(ctx, uid, tokens)
 	}
-	if s.RevokeAsFormerLeader(uid, tokens) {
+	if s.local.RevokeAsFormerLeader(uid, tokens) {
 		return storeapi.RevokeUnknown, nil
 	}
 	return callLeader(ctx, s, request{}, func(l leader) (storeapi.RevokeResult, error) { return l.Revoke(ctx, uid, tokens) })

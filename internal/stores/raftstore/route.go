@@ -60,7 +60,7 @@ func (s *Store) currentLeader() (leader, <-chan struct{}) {
 	defer s.route.mu.Unlock()
 	changed := s.route.changed
 	if s.leading.Load() {
-		return LocalLeader{s.Service, s}, changed
+		return s.asLeader(), changed
 	}
 	node, id := s.raft.LeaderWithID()
 	if node == "" || s.peers == nil || string(id) == s.members.identity.ID || s.route.closed {

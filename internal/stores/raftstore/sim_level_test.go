@@ -50,11 +50,11 @@ func (w *world) needLevel(ctx context.Context) {
 				w.count("level raised")
 			}
 			key := fmt.Sprint("shortened-", i)
-			grant, err := l.Service.Lock(ctx, holdfast.LockRequest{UID: "shortener", Keys: holdfast.Keys(key), Exp: time.Hour})
+			grant, err := l.local.Lock(ctx, holdfast.LockRequest{UID: "shortener", Keys: holdfast.Keys(key), Exp: time.Hour})
 			if err != nil {
 				return
 			}
-			if done, _ := servicetest.Update(ctx, l.Service, []storeapi.Update{{UID: "shortener", Token: grant.Tokens[0], Exp: exp}}); done {
+			if done, _ := servicetest.Update(ctx, l.local, []storeapi.Update{{UID: "shortener", Token: grant.Tokens[0], Exp: exp}}); done {
 				w.count("shortened")
 			}
 		})

@@ -23,6 +23,7 @@
 //	history.go         the file that stores the lock history
 //	datadir_watch.go   detecting that the data directory has disappeared
 //	slowdisk.go        warning about a slow disk
+//	local.go           the requests that every node serves from its own copy
 //	stats.go           Raft metrics
 //
 // # Membership
@@ -194,9 +195,9 @@ type Node struct {
 // Store implements [storeapi.Store] on a replicated log. Every node accepts every request, and
 // followers forward requests to the leader. A Store is safe for concurrent use.
 type Store struct {
-	// Service is the service of this node alone. Store overrides each method that the leader has to answer: otherwise a follower
-	// would refuse the request instead of forwarding it.
-	*engine.Service
+	// local serves requests from this node's table and never forwards them. It is deliberately not
+	// embedded: every method of Store must decide whether its request has to go to the leader.
+	local *engine.Service
 
 	options     Options
 	serviceName string // see ServiceName
@@ -281,8 +282,8 @@ func Open(ctx context.Context, options Options) (*Store, error) {
 	s.clockSet.Start()
 	s.engine.ReleaseInFlight = s.pendingReleases.contains
 	s.engine.SetHistoryLimit(options.HistoryBytes)
-	s.Service = engine.NewService(s.engine, replicatedLog{s}, options.GracePeriod)
-	s.SetLimits(options.Limits)
+	s.local = engine.NewService(s.engine, replicatedLog{s}, options.GracePeriod)
+	s.local.SetLimits(options.Limits)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := s.start(ctx); err != nil {
 		s.cancel()
@@ -309,7 +310,7 @@ func Open(ctx context.Context, options Options) (*Store, error) {
 // serveNodes starts the goroutines that only a cluster node needs.
 func (s *Store) serveNodes() {
 	s.peers.Serve(s.ctx, s.handlePeerRequest, s.members.handleOtherCluster)
-	stop := s.options.Node.Serve(LocalLeader{s.Service, s}, s.peers.API())
+	stop := s.options.Node.Serve(s.asLeader(), s.peers.API())
 	s.running.Go(func() {
 		<-s.ctx.Done()
 		s.peers.API().Close()
@@ -347,7 +348,7 @@ func (s *Store) Close() error {
 			err = errors.Join(err, s.peers.Close())
 		}
 		s.running.Wait()
-		s.Wait()
+		s.local.Wait()
 		s.writeHistory()
 		err = errors.Join(err, s.disk.Close())
 	})
@@ -365,7 +366,7 @@ func (s *Store) Stop() {
 			}
 		}
 		s.route.close()
-		s.Service.Stop()
+		s.local.Stop()
 	})
 }
 

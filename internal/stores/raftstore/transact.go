@@ -30,7 +30,7 @@ func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.
 		return done, err
 	}
 	if s.canSkipRouting(r.holds) {
-		done, err := call(LocalLeader{s.Service, s})
+		done, err := call(s.asLeader())
 		if holdfast.ErrorCode(err) != holdfast.CodeUnavailable || r.releases == nil || mayHaveApplied && !r.idempotent {
 			return done, err
 		}

@@ -20,7 +20,7 @@ func TestOutcomeOfTransactionWithoutAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	l := LocalLeader{s.Service, s}
+	l := s.asLeader()
 	held := lock(t, s, holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x", "y"), Exp: time.Hour, Note: "n"}).Tokens
 	moved := storeapi.Transaction{Owner: "new", Changes: []storeapi.Update{
 		{Token: holdfast.Token{Key: "z"}, NewNote: "z", Exp: time.Hour},

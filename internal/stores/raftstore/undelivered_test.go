@@ -17,7 +17,7 @@ func TestIsolatedLeaderAnswersNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 3, false)
 		leader := w.leader()
-		l := LocalLeader{leader.running().Service, leader.running().Store}
+		l := leader.running().asLeader()
 		lock(t, l, holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x"), Exp: time.Hour})
 		heal := w.cut(func(from, to int) bool { return from == leader.index || to == leader.index })
 		answers := make(chan error, 6)
