@@ -129,7 +129,8 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	}
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: int64(raised.Len())}
 	err = s.raft.Restore(meta, &raised, 0)
-	if err = errors.Join(err, s.Close()); err == nil {
+	err = errors.Join(err, s.Close())
+	if err == nil {
 		err = disk.EndRestore(options.Dir)
 	}
 	if err != nil {

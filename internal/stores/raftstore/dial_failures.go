@@ -64,7 +64,8 @@ func (s *Store) probeLeaderDials() {
 			failures = 0
 			s.setDialFailure("", "")
 		default:
-			if failures++; failures >= dialFailuresUntilNotReady {
+			failures++
+			if failures >= dialFailuresUntilNotReady {
 				s.setDialFailure(peers.Explain(string(id), err), "this node cannot forward requests to the leader")
 			}
 		}

@@ -114,7 +114,8 @@ func (m *membership) joinCluster() bool {
 		q.EmptyDisk = !m.admitted.Load()
 		asked, err := m.joinTargets()
 		for _, node := range asked {
-			if r, err = m.store.peers.Call(m.store.ctx, node, q); err == nil && !r.Retry {
+			r, err = m.store.peers.Call(m.store.ctx, node, q)
+			if err == nil && !r.Retry {
 				break
 			}
 		}

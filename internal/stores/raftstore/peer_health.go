@@ -141,7 +141,8 @@ func (m *membership) ping(ctx context.Context, v *voterHealth, node raft.ServerA
 	for {
 		next, r, err := m.store.peers.CallOver(ctx, conn, node, peers.Request{Op: peers.OpState})
 		m.health.mu.Lock()
-		if v.err = err; err == nil {
+		v.err = err
+		if err == nil {
 			v.lastResponse = time.Now()
 			m.store.failIfPeerTooOld(v.id, r)
 		}

@@ -186,7 +186,8 @@ func (s *Store) newProposal(cmd table.Command) *proposal {
 	p.state.Store(pending)
 	// A Lock that does not wait cannot make another request grantable, so it is not tracked. If it
 	// were, polling clients would force each other's rejections into the log.
-	if p.tracked = cmd.Op != table.Lock || cmd.Wait; p.tracked {
+	p.tracked = cmd.Op != table.Lock || cmd.Wait
+	if p.tracked {
 		s.inFlight.Add(1)
 		s.pendingReleases.add(&p.cmd, 1)
 	}
@@ -408,7 +409,8 @@ func (s *Store) gather(first *proposal, pause *entryPause) []*proposal {
 				runtime.Gosched()
 				continue
 			}
-			if p = pause.next(s.queue, len(gathered)); p == nil {
+			p = pause.next(s.queue, len(gathered))
+			if p == nil {
 				return gathered
 			}
 		}

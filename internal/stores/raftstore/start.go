@@ -41,7 +41,8 @@ func (s *Store) start(ctx context.Context) error {
 			return fmt.Errorf("the data directory %s belongs to node %s of a cluster; start it with that ID and its address for the other nodes "+
 				"(--node-id %[2]s --peer-addr HOST:PORT)", s.options.Dir, found.ID)
 		}
-		if s.serviceName, err = s.disk.NameService(s.options.serviceName); err != nil { // not fatal: locks work without a name
+		s.serviceName, err = s.disk.NameService(s.options.serviceName)
+		if err != nil { // not fatal: locks work without a name
 			s.options.Logger.Warn("the service gets its name at the next start, since it could not be written", "error", err)
 		}
 		return s.startSingleNode()
@@ -90,7 +91,8 @@ func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 		return errors.Join(err, s.peers.Close())
 	}
 	s.members.identity = identity
-	if s.serviceName, err = s.disk.Service(identity); err != nil {
+	s.serviceName, err = s.disk.Service(identity)
+	if err != nil {
 		return errors.Join(err, s.peers.Close())
 	}
 	s.peers.Identify(identity.Cluster, identity.ID)

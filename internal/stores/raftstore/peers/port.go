@@ -63,7 +63,8 @@ func (p *Port) API() net.Listener { return p.api }
 // Listen opens the port. Incoming connections wait until Serve or AwaitHandshake is called.
 func (p *Port) Listen() error {
 	var err error
-	if p.socket, err = p.options.Network.Listen(p.options.Listen); err != nil {
+	p.socket, err = p.options.Network.Listen(p.options.Listen)
+	if err != nil {
 		return fmt.Errorf("cannot listen for the other nodes: %w; --peer-listen says where, if it is not where they reach this one", err)
 	}
 	p.closing, p.close = context.WithCancel(context.Background())

@@ -106,7 +106,8 @@ const messageBytes = 1 << 20
 func shorten(req *raft.AppendEntriesRequest) {
 	bytes := 0
 	for i, entry := range req.Entries {
-		if bytes += len(entry.Data); bytes > messageBytes && i > 0 {
+		bytes += len(entry.Data)
+		if bytes > messageBytes && i > 0 {
 			req.Entries = req.Entries[:i]
 			return
 		}

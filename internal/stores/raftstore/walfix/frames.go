@@ -54,7 +54,8 @@ func readCompleteWrites(file io.Reader) (complete writes, err error) {
 	_, err = io.CopyN(sum, r, fileHeader)
 	for err == nil {
 		var next writes
-		if next, err = readWrite(r, sum); err != nil || next.end == 0 {
+		next, err = readWrite(r, sum)
+		if err != nil || next.end == 0 {
 			break
 		}
 		if next.index > 0 {

@@ -92,7 +92,8 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	if hasCompleteWrite(rest) {
 		return state, errDamaged(name, complete.end)
 	}
-	if m.torn = len(bytes.TrimRight(rest, "\x00")); m.torn > 0 {
+	m.torn = len(bytes.TrimRight(rest, "\x00"))
+	if m.torn > 0 {
 		if err := zeroRange(name, complete.end, m.torn); err != nil {
 			return state, err
 		}
