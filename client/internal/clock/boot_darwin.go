@@ -2,5 +2,6 @@ package clock
 
 import "golang.org/x/sys/unix"
 
-// Go's monotonic clock is mach_absolute_time, which leaves out suspensions. This one is mach_continuous_time.
+// Go's monotonic clock is mach_absolute_time, which stops while the machine is suspended.
+// CLOCK_MONOTONIC_RAW is mach_continuous_time, which does not.
 const bootClock = unix.CLOCK_MONOTONIC_RAW

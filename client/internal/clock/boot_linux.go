@@ -2,5 +2,6 @@ package clock
 
 import "golang.org/x/sys/unix"
 
-// Go's monotonic clock is CLOCK_MONOTONIC, which leaves out suspensions.
+// Go's monotonic clock is CLOCK_MONOTONIC, which stops while the machine is suspended.
+// CLOCK_BOOTTIME does not.
 const bootClock = unix.CLOCK_BOOTTIME

@@ -4,5 +4,6 @@ package clock
 
 import "time"
 
-// sinceBoot reads no clock: Go's monotonic clock is the only one used here. On Windows it includes suspensions.
+// sinceBoot returns zero, so only Go's monotonic clock is used on these systems. On Windows, that
+// clock keeps running while the machine is suspended.
 func sinceBoot() time.Duration { return 0 }

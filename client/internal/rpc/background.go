@@ -9,20 +9,24 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// closedLimit is for how long errands go on after Close, while no server answers.
+// closedLimit is how long a background task is retried once the Caller is closed, counted from when
+// the task was queued.
 const closedLimit = time.Minute
 
-// backgroundRunner is the transport of a server in a test, which ends only when nothing runs in the background any more.
+// backgroundRunner is implemented by test transports that need to wait for the Caller's background
+// tasks.
 type backgroundRunner interface{ RunInBackground(errands func()) }
 
-// passingOn is the transport of a server that passes on requests of its clients. They may have asked again through another server, so
-// the client of such a server has no errands. It only tells the transport that it does not know the outcome of a call.
+// forwarder is implemented by the transport of a server that forwards its clients' requests. Those
+// clients may have retried through another server, so a forwarding Caller must not clean up in the
+// background. It only notifies the transport that a call's outcome is unknown.
 type forwarder interface{ OutcomeUnknown(ctx context.Context) }
 
 // Forwards reports whether the client belongs to a server that forwards the requests of its own clients.
 func (c *Caller) Forwards() bool { return c.forwarder != nil }
 
-// LeftToServer reports whether the client belongs to such a server, which decides what follows on a call with ctx.
+// LeftToServer reports whether cleanup is left to a forwarding server. If so, it notifies the
+// server that the outcome of the call with ctx is unknown.
 func (c *Caller) LeftToServer(ctx context.Context) bool {
 	if c.forwarder != nil {
 		c.forwarder.OutcomeUnknown(ctx)
@@ -30,8 +34,10 @@ func (c *Caller) LeftToServer(ctx context.Context) bool {
 	return c.forwarder != nil
 }
 
-// Finish runs an errand, which is what a call has left to do when its caller does not wait for it any more. If ctx has ended, it
-// runs for a moment at once, and then in the background.
+// CleanUp runs a task that cleans up after an abandoned call. The task returns false if it must be
+// retried. If ctx is done, the process may be about to exit, so CleanUp first tries the task
+// synchronously for a short grace period. Otherwise, or if that attempt fails, it queues the task
+// with Background.
 func (c *Caller) CleanUp(ctx context.Context, run func(ctx context.Context) (done bool)) {
 	if c.LeftToServer(ctx) {
 		return
@@ -46,8 +52,9 @@ func (c *Caller) CleanUp(ctx context.Context, run func(ctx context.Context) (don
 	c.Background(run)
 }
 
-// Later leaves an errand to the one goroutine that runs them in the background, one after the other. It repeats each until that
-// is done. They all need a server that answers, so none is late because of another one.
+// Background queues a task, and retries it until it returns true or expires. One goroutine runs all
+// tasks in order. A task that blocks does not hold up the others unnecessarily, because they all
+// need a reachable server.
 func (c *Caller) Background(run func(ctx context.Context) (done bool)) {
 	since := clock.Now()
 	expired := func() bool {

@@ -9,78 +9,86 @@ import (
 	"holdfast/internal/wire"
 )
 
+// Call describes one API call. [Caller.Do] records the call's [Outcome] in it, so a Call must not
+// be reused or shared between goroutines.
 type Call struct {
 	Method      string
-	Path        string // relative to the URL of the server
-	EscapedPath string // Path percent-encoded, where net/url would encode it differently
+	Path        string // relative to the server's URL
+	EscapedPath string // the percent-encoded Path, if net/url would encode it differently
 	Query       url.Values
-	Header      http.Header // in addition to the header of every request
+	Header      http.Header // added to the headers that every request carries
 
-	// Op is the operation on the stream; zero for a call that is always an HTTP request. Its request is in Lock or
-	// Unlock, or written by Body. Method, Path and Field follow from it.
+	// Op is the stream operation, or zero for a call that is always sent as an HTTP request. If Op
+	// is set, it determines Method, Path and ResponseField, and the request is taken from Lock,
+	// Unlock or Body.
 	Op     wire.Op
 	Lock   holdfast.LockRequest
 	Unlock holdfast.UnlockRequest
 
-	// Body appends the body to dst. Nil means no body, except for a lock and an unlock.
+	// Body appends the request body to dst. It is nil for a lock, an unlock, or a call without a
+	// body.
 	Body func(dst []byte) []byte
 
-	// Field is a JSON field that each answer has; empty means none. It distinguishes the answers of a lock service
-	// from others with status 200.
+	// ResponseField, if not empty, is a JSON field that every successful response contains. It
+	// distinguishes a lock server's response from another service's 200 response.
 	ResponseField string
 
-	// ContentType is the type that [Caller.Open] accepts; empty means any.
+	// ContentType, if not empty, is the only content type that [Caller.Open] accepts.
 	ContentType string
 
-	// Request is the name by which a lock request can be withdrawn; see [Caller.NewRequest]. Calls for the same grant may
-	// share it.
+	// RequestID identifies a lock request so that it can be withdrawn; see [Caller.NewRequestID].
+	// Calls for the same grant may share an ID.
 	RequestID string
 
-	Timeout time.Duration // replaces Options.Timeout if it is not zero
+	Timeout time.Duration // overrides Options.Timeout if not zero
 
-	Bind    bool // on the stream: the holds end with the connection
-	Final   bool // treated as an unlock: the client does nothing more for the hold
-	NoRetry bool // not sent again if an earlier attempt may have succeeded
+	Bind    bool // bind the holds to the connection; effective only on a stream
+	Final   bool // the last call for a hold, which is retried like an unlock
+	NoRetry bool // do not retry if an earlier attempt may have succeeded
 
 	Outcome
 
 	traceParent string                     // see Options.TraceParent
-	waitUntil   time.Time                  // the end of Lock.Wait; zero without one
-	open        func(e *endpoint) *failure // replaces the attempt: see Open
+	waitUntil   time.Time                  // when Lock.Wait runs out; zero if the call does not wait
+	open        func(e *endpoint) *failure // if set, performs each attempt; see Open
 }
 
-// answerFields has the Field of each Op.
+// responseFields maps each Op to its ResponseField.
 var responseFields = [...]string{wire.OpLock: "tokens", wire.OpUnlock: "unlocked", wire.OpExtend: "tokens", wire.OpCheck: "locked"}
 
-// Outcome is what the attempts of a call have shown besides its answer.
+// Outcome holds what [Caller.Do] learned from a call's attempts, apart from the response itself.
 type Outcome struct {
-	// Grace is how long the holds of the answer outlive their connection. Zero means that they are not bound to one.
+	// Grace is how long the granted or renewed holds outlive their connection. Zero means that they
+	// are not bound to a connection.
 	Grace time.Duration
 
-	// MaybeBound reports that an attempt without an answer may have bound the holds.
+	// MaybeBound reports that an attempt that got no response may have bound the holds.
 	MaybeBound bool
 
-	// LastError is why the latest failed attempt failed; nil if none did, or only because ctx ended.
+	// LastError is the error of the most recent failed attempt. It is nil if no attempt failed, or
+	// if the only failure was caused by the context.
 	LastError error
 
-	// Abandoned reports that the call has failed after an attempt without an answer, which may have been granted: see
-	// [Caller.Withdraw].
+	// Abandoned reports that the call gave up after an attempt with an unknown outcome. The request
+	// may have been granted, so the caller should withdraw it; see [Caller.Withdraw].
 	Abandoned bool
 }
 
-// grants reports whether the call asks for a hold. The end of ctx must not leave an undelivered grant behind then.
+// isLock reports whether the call is a lock request. Canceling such a call must not leave an
+// undelivered grant behind.
 func (c *Call) isLock() bool { return c.Op == wire.OpLock }
 
-// extends reports whether the call keeps a hold alive. Its next attempt does not
-// rely on a stream that is silent, nor does that of an unlock.
+// isRenewal reports whether the call renews holds. Renewals and unlocks are urgent, so they bypass
+// a stream that appears to be dead.
 func (c *Call) isRenewal() bool { return c.Op == wire.OpExtend }
 
-// unlocks reports whether the call releases holds, which otherwise stay until they
-// expire: a server that is at a limit is asked again.
+// isUnlock reports whether the call releases holds. Such a call is retried even after CodeLimit,
+// because the holds would otherwise stay locked until they expire.
 func (c *Call) isUnlock() bool { return c.Op == wire.OpUnlock || c.Final }
 
-// appendBody appends the body of an attempt that begins now to dst, and returns how long the server may wait: what is left of
-// Lock.Wait. As the deadline of a ctx, that time does not pass while the machine is suspended.
+// appendBody appends the body for an attempt that starts at now to dst. It also returns how long
+// the server may wait, which is the remainder of Lock.Wait. Like a context deadline, that time does
+// not elapse while the machine is suspended.
 func (c *Call) appendBody(dst []byte, now time.Time) (body []byte, wait time.Duration) {
 	wait = max(0, c.waitUntil.Sub(now))
 	switch c.Op {
@@ -94,13 +102,13 @@ func (c *Call) appendBody(dst []byte, now time.Time) (body []byte, wait time.Dur
 	return c.Body(dst), wait
 }
 
-// failure is why an attempt returned no answer.
+// failure describes a failed attempt.
 type failure struct {
 	*holdfast.Error
 	retry        bool // another attempt may succeed
-	permanent    bool // it may do so only after a change of the settings: see cure
-	accessDenied bool // this server refuses the client, and another one may not
-	allServers   bool // a search has found no server that can serve
+	permanent    bool // a retry can succeed only after a configuration change; see diagnose
+	accessDenied bool // this server rejects the client's token or scheme, but another may not
+	allServers   bool // a search found no available server
 }
 
 func (f *failure) copy() *failure {

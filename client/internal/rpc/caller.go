@@ -1,13 +1,14 @@
-// Package rpc calls lock servers that share one state. Calls to the same server share one WebSocket, the stream, where the server
-// and the proxies in between support it; others are HTTP requests of their own. A call that gets no answer is sent again, to the
-// next server.
+// Package rpc is the client's transport layer. It sends calls to lock servers that share their
+// state, and retries on the next server when a call gets no response. Calls to the same server
+// share one WebSocket, the stream, if the server and any proxies support it. Otherwise each call is
+// a separate HTTP request.
 //
-//	Caller.Do      retries until a server answers
-//	  endpoint     one server
-//	    lazyStream   opens the stream for the first call, and again when it is lost
-//	      stream       carries the calls
-//	    exchange     one HTTP request, when there is no stream
-//	    requestWaiting   HTTP requests that are renewed while the server lets them wait
+//	Caller.Do            retries until a server responds
+//	  endpoint           one server
+//	    lazyStream       opens the stream on first use, and reopens it when it breaks
+//	      stream         multiplexes calls over the WebSocket
+//	    exchange         sends one HTTP request when there is no stream
+//	    requestWaiting   resends a waiting HTTP request before a proxy times it out
 package rpc
 
 import (
@@ -23,15 +24,17 @@ import (
 	"time"
 )
 
+// Options configures a [Caller].
 type Options struct {
-	Timeout   time.Duration     // how long to retry while no server can serve: DefaultTimeout if zero, each server once if negative
-	Plain     bool              // no streams: each call is a separate HTTP request
-	Token     string            // sent to every server
-	TLS       *tls.Config       // not used with a Transport
-	Transport http.RoundTripper // nil means the Caller's own transport, for HTTP/1.1
-	NoProxy   bool              // for its own transport
+	Timeout   time.Duration     // how long to retry: zero means DefaultTimeout, negative means each server once
+	Plain     bool              // send each call as a separate HTTP request
+	Token     string            // the access token, sent to every server
+	TLS       *tls.Config       // ignored if Transport is set
+	Transport http.RoundTripper // if nil, the Caller creates an HTTP/1.1 transport
+	NoProxy   bool              // ignore the proxy variables; has no effect if Transport is set
 
-	// TraceParent returns the trace to which a call belongs, or an empty text. Nil means that no call has one.
+	// TraceParent, if not nil, returns the W3C traceparent for a call's context, or "" if there is
+	// none.
 	TraceParent func(ctx context.Context) string
 }
 
@@ -39,26 +42,26 @@ type Options struct {
 type Caller struct {
 	options       Options
 	servers       servers
-	header        http.Header // of every request
+	header        http.Header // sent with every request
 	transport     http.RoundTripper
-	transports    []*http.Transport // to the addresses of names
-	forwarder     forwarder         // the transport, if it is that of a server; otherwise nil
-	invalid       error             // why no request can be sent; nil if it can
-	served        atomic.Bool       // a server has answered: the settings are right, or were
-	InOutage      atomic.Bool       // no call was answered since the client has set it
+	transports    []*http.Transport // used to dial the individual addresses of host names
+	forwarder     forwarder         // the transport, if it implements forwarder; otherwise nil
+	invalid       error             // if not nil, the error that every call returns
+	served        atomic.Bool       // a server has responded, so the configuration has worked at least once
+	InOutage      atomic.Bool       // set by the client after a call got no response; cleared by any response
 	service       service
-	Holds         atomic.Int64  // those that are extended: the streams of a client without any close when it makes no calls
-	requestPrefix string        // begins the names of all lock requests
-	requestSeq    atomic.Uint64 // the number that ends the newest
+	Holds         atomic.Int64  // number of holds being renewed; idle streams stay open while it is not zero
+	requestPrefix string        // random prefix of all request IDs
+	requestSeq    atomic.Uint64 // sequence number of the latest request ID
 
 	mu     sync.Mutex
-	broken chan struct{} // see Broken; nil if it was not called since a stream broke
+	broken chan struct{} // see Broken; nil until Broken is called after the last break
 
-	tasks  Queue // see Later
+	tasks  Queue // see Background
 	closed atomic.Bool
 }
 
-// New returns a Caller of these servers. It sends nothing yet.
+// New returns a Caller for servers. It does not connect to them.
 func New(servers []*url.URL, options Options) *Caller {
 	options.Timeout = cmp.Or(options.Timeout, DefaultTimeout)
 	c := &Caller{
@@ -66,7 +69,7 @@ func New(servers []*url.URL, options Options) *Caller {
 		header:        http.Header{"User-Agent": {"holdfast-go"}},
 		transport:     options.Transport,
 		invalid:       checkToken(options.Token),
-		requestPrefix: rand.Text()[:14] + "-", // a name has at least 16 letters
+		requestPrefix: rand.Text()[:14] + "-", // a request ID needs at least 16 characters
 	}
 	if c.transport == nil {
 		own := newTransport()
@@ -116,14 +119,14 @@ func (c *Caller) streamBroke() {
 	}
 }
 
-// Close closes the streams as soon as they carry no call. Later calls are HTTP
-// requests of their own, and errands go on for a while.
+// Close closes each stream once it has no calls in flight. Later calls are sent as separate HTTP
+// requests. Background tasks are retried for up to closedLimit.
 func (c *Caller) Close() {
 	c.servers.close()
 	c.closed.Store(true)
 }
 
-// CloseIdleConnections closes the connections of the transports that carry no request, if they can do that.
+// CloseIdleConnections closes the idle connections of every transport that supports it.
 func (c *Caller) CloseIdleConnections() {
 	if t, ok := c.transport.(interface{ CloseIdleConnections() }); ok {
 		t.CloseIdleConnections()
@@ -133,7 +136,7 @@ func (c *Caller) CloseIdleConnections() {
 	}
 }
 
-// newTransport returns a transport on which many requests can wait at once, each on its own connection.
+// newTransport returns an HTTP/1.1 transport, on which each waiting request has its own connection.
 func newTransport() *http.Transport {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -144,6 +147,6 @@ func newTransport() *http.Transport {
 		Protocols:           protocols,
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: 256,
-		IdleConnTimeout:     time.Minute, // less than the server's, which would close connections that are about to be used
+		IdleConnTimeout:     time.Minute, // below the server's timeout, so the server never closes a connection being reused
 	}
 }

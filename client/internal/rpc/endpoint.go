@@ -15,20 +15,22 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
+// endpoint is one server address, with its stream and what the Caller has learned about it.
 type endpoint struct {
 	caller    *Caller
 	url       *url.URL
-	host      string // of its requests: the name, if the URL has one of its addresses
+	host      string // the Host header; keeps the host name when url has one of its IP addresses
 	transport http.RoundTripper
 	stream    *lazyStream
 
 	pathKnown atomic.Bool // see checkPath
 
-	// cutOff is the time in ns after which a proxy cut off a request that waited; zero if none did.
+	// proxyTimeout is the time in nanoseconds after which a proxy last cut off a waiting request,
+	// or zero if that never happened.
 	proxyTimeout atomic.Int64
 
-	pinging  chan struct{} // holds an element while a call uses the next two fields
-	pingedAt clock.Instant // when the last shared ping was answered, or failed
+	pinging  chan struct{} // semaphore that guards the next two fields
+	pingedAt clock.Instant // when the last shared ping finished
 	pinged   pingResult
 }
 
@@ -38,7 +40,7 @@ func newEndpoint(c *Caller, server *url.URL, transport http.RoundTripper) *endpo
 	return e
 }
 
-// newRequest makes the HTTP request for a call. A nil body means none.
+// newRequest builds the HTTP request for call. body may be nil.
 func (e *endpoint) newRequest(ctx context.Context, call *Call, body []byte) *http.Request {
 	target := *e.url
 	target.Path += call.Path
@@ -71,7 +73,8 @@ func (e *endpoint) newRequest(ctx context.Context, call *Call, body []byte) *htt
 	return request
 }
 
-// ping asks the server for an answer of any kind. It fails when there is none.
+// ping sends a ping request and returns the response, whatever its status. It fails if there is no
+// response, or if the server belongs to a different lock service.
 func (e *endpoint) ping(ctx context.Context) (*http.Response, []byte, *failure) {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
@@ -91,13 +94,15 @@ func (e *endpoint) ping(ctx context.Context) (*http.Response, []byte, *failure) 
 	return nil, nil, failed
 }
 
-// pingResult is what a ping shows. Neither is set if the server cannot be reached, or a proxy answers for it.
+// pingResult is the result of a ping. Neither field is set if the connection fails or a proxy
+// responds with an error.
 type pingResult struct {
-	alive  bool // the server itself answers
-	silent bool // nothing answers in time
+	alive  bool // the server itself responded
+	silent bool // the ping timed out
 }
 
-// sharedPing pings the server. Calls that ask within the same second share one ping.
+// sharedPing pings the server. Concurrent callers share one ping, and its result is cached for a
+// second.
 func (e *endpoint) sharedPing(ctx context.Context) pingResult {
 	select {
 	case e.pinging <- struct{}{}:
@@ -108,7 +113,7 @@ func (e *endpoint) sharedPing(ctx context.Context) pingResult {
 	if e.pingedAt == (clock.Instant{}) || e.pingedAt.Elapsed() > time.Second {
 		response, _, failed := e.ping(ctx)
 		if ctx.Err() != nil {
-			return pingResult{} // that says nothing about the server
+			return pingResult{} // a canceled ping says nothing about the server
 		}
 		e.pingedAt = clock.Now()
 		e.pinged = pingResult{
@@ -119,12 +124,12 @@ func (e *endpoint) sharedPing(ctx context.Context) pingResult {
 	return e.pinged
 }
 
-// pingEvery is how often a server is pinged while an HTTP request waits there. One that stands still is left after less than 10 s:
-// this time and answerTimeout.
+// pingEvery is how often a server is pinged while an HTTP request is waiting on it. A stalled
+// server is detected within pingEvery plus responseTimeout, which is under 10 s.
 const pingEvery = 4 * time.Second
 
-// awaitStandstill closes found when the server stands still, and a request that waits there would get no answer. It returns at the
-// end of ctx.
+// awaitStall pings the server periodically and closes found when a ping times out, because a
+// waiting request would then never get a response. It returns when ctx is done.
 func (e *endpoint) awaitStall(ctx context.Context, found chan<- struct{}) {
 	for timing.Sleep(ctx, pingEvery) {
 		if e.sharedPing(ctx).silent {
@@ -134,14 +139,15 @@ func (e *endpoint) awaitStall(ctx context.Context, found chan<- struct{}) {
 	}
 }
 
-// canServe asks the server for a ping. It fails if there is no answer, or if a call would go to the next server after it.
+// canServe pings the server. It fails if there is no response, or if the response is an error that
+// would make a call fail over.
 func (e *endpoint) canServe(ctx context.Context) *failure {
 	response, body, failed := e.ping(ctx)
 	if failed != nil || response.StatusCode == http.StatusOK {
 		return failed
 	}
 	if failed = failureFromResponse(e.url, &Call{Path: "ping"}, response, body); !failed.retry {
-		return nil // the call itself will show what is wrong
+		return nil // the real call will report the problem
 	}
 	failed.OutcomeUnknown = false // the call was not sent
 	return failed

@@ -13,10 +13,10 @@ import (
 	"holdfast/internal/wire"
 )
 
-// errSilent is why a server that says nothing counts as unreachable.
+// errSilent is the cause of a failure when a server has sent nothing for too long.
 var errSilent = errors.New("nothing was received from it")
 
-// noAnswer is the failure of an attempt without an answer.
+// noResponse returns the failure for an attempt that got no response.
 func noResponse(server *url.URL, cause error) *failure {
 	why := cause.Error()
 	if errors.Is(cause, context.DeadlineExceeded) {
@@ -30,12 +30,14 @@ func noResponse(server *url.URL, cause error) *failure {
 	}
 	e := holdfast.Unavailable(cause, "%s does not answer: %s", server.Host, why)
 	e.RetryAfter = 0
-	// Without a connection the server has not received the request.
+	// If the dial failed, the server cannot have received the request.
 	op, ok := errors.AsType[*net.OpError](cause)
 	e.OutcomeUnknown = !ok || op.Op != "dial"
 	return &failure{Error: e, retry: true, permanent: known != "" && !transient}
 }
 
+// failureFromResponse returns the failure for an HTTP response that is not the successful result of
+// call.
 func failureFromResponse(server *url.URL, call *Call, response *http.Response, body []byte) *failure {
 	if failed := redirected(server, call, response); failed != nil {
 		return failed
@@ -44,7 +46,8 @@ func failureFromResponse(server *url.URL, call *Call, response *http.Response, b
 	return failureFromStatus(server, response.StatusCode, seconds, body)
 }
 
-// refused reads a refusal, and takes anything else for the answer of another service.
+// failureFromStatus decodes an error response. A body that is not a lock server's error yields an
+// unexpectedResponse failure.
 func failureFromStatus(server *url.URL, status int, retryAfter int64, body []byte) *failure {
 	e := wire.ReadError(body)
 	if !isServiceError(status, e) {
@@ -53,7 +56,8 @@ func failureFromStatus(server *url.URL, status int, retryAfter int64, body []byt
 	if e.Code == holdfast.CodeInvalid && strings.HasPrefix(e.Message, "unknown ") {
 		e.Message += "; if the server is older than this client, upgrade it"
 	}
-	// Servers are changed one after the other: to TLS, or to new access tokens.
+	// During a rolling change to TLS or to new access tokens, another server may still accept the
+	// client.
 	denied := status == http.StatusUnauthorized || status == http.StatusBadRequest && strings.Contains(e.Message, "this port speaks TLS")
 	failed := &failure{Error: e, retry: e.Busy || status >= http.StatusInternalServerError || denied, accessDenied: denied}
 	return failed.withRetryAfter(retryAfter)

@@ -1,15 +1,16 @@
 package rpc
 
-// The fields of a request on a stream that do not belong to its operation.
+// Fields that a request on a stream can carry in addition to those of its operation.
 const (
-	fieldRequest = "request"     // see Call.Request
+	fieldRequest = "request"     // see Call.RequestID
 	fieldTrace   = "traceparent" // see Options.TraceParent
 )
 
-// headerTrace has over plain HTTP what fieldTrace has on a stream.
+// headerTrace is the HTTP equivalent of fieldTrace.
 const headerTrace = "Traceparent"
 
-// appendField adds a field to a request on a stream. The value needs no escapes.
+// appendField adds a string field to the JSON object at the end of request. value must not need
+// escaping.
 func appendField(request []byte, name, value string) []byte {
 	request = append(append(append(request[:len(request)-1], `,"`...), name...), `":"`...)
 	return append(append(request, value...), `"}`...)

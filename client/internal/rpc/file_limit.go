@@ -11,9 +11,9 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// Without a stream, each waiting lock request occupies a connection, so waiters can use up the
-// file limit of the process. An extension or an unlock that then cannot open a socket takes the
-// file descriptor of the newest waiter, which retries like any call that could not connect.
+// Without a stream, each waiting lock request occupies a connection, so waiters can exhaust the
+// process's file descriptors. A renewal or an unlock that cannot open a socket evicts the newest
+// waiter and takes its descriptor. The waiter retries like any call that could not connect.
 
 const (
 	// maxEvictions limits the waiters that one attempt evicts. Other code in the process may take
@@ -27,7 +27,7 @@ const (
 	evictionPause = time.Second
 )
 
-// errEvicted is the cause with which a waiter fails when it must leave its connection to a lock holder.
+// errEvicted is the context cause for a waiter that must give up its connection to a lock holder.
 var errEvicted = errors.New("too many open files: locks that are held need the remaining connections")
 
 // atFileLimit reports whether the attempt failed because the process had no free file descriptor.
@@ -82,7 +82,8 @@ func (l *waiterList) evictNewest() bool {
 	return true
 }
 
-// tryEvicting is try, but frees a file descriptor for an extension or an unlock that finds none.
+// tryEvicting is like try, but evicts waiters if a renewal or an unlock fails for lack of a file
+// descriptor.
 func (c *Caller) tryEvicting(ctx context.Context, call *Call, timeout time.Duration) (*endpoint, []byte, *failure) {
 	for evictions := 0; ; evictions++ {
 		server, body, failed := c.try(ctx, call, timeout)

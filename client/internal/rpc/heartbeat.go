@@ -9,40 +9,43 @@ import (
 )
 
 const (
-	// watchEvery is how often a stream with calls in flight is checked. A server that says nothing, such as one that stands
-	// still, is left after 6 to 8 s: its calls go to the next server.
+	// watchEvery is how often a stream with calls in flight is checked. If the server sends
+	// nothing, for example because it has stalled, the calls fail over after 6 to 8 s.
 	watchEvery = 2 * time.Second
 
-	// maxQuiet is for how many such intervals a server may say nothing. It is pinged after each.
+	// maxQuiet is how many consecutive checks may find that nothing was received. The server is
+	// pinged after each of them.
 	maxQuiet = 2
 
-	// A living connection has a sign of life in each aliveBeats intervals: a ping follows on the first quiet one. If the last sign
-	// is older, the process or its machine stood still, and a router may have forgotten the connection without a word. Before
-	// the next call, the server then has pongTime to answer a ping.
+	// A healthy connection receives something at least every aliveBeats intervals, because the
+	// first quiet interval triggers a ping. A longer gap means that this process or its machine was
+	// paused, and a router may have silently dropped the connection. The next call then pings the
+	// server first, and waits up to pongTime for the pong.
 	aliveBeats = 3
 	pongTime   = 500 * time.Millisecond
 
-	// maxIdle is for how long a client without holds keeps a stream that it does not use.
+	// maxIdle is how long a client without holds keeps an unused stream open.
 	maxIdle = time.Minute
 )
 
-// heartbeat checks from time to time whether the server still says something.
+// heartbeat is the state of a stream's periodic liveness check. It is guarded by stream.mu.
 type heartbeat struct {
 	timer    *time.Timer
-	relaxed  bool          // no call is in flight, and it checks less often
+	relaxed  bool          // no call is in flight, so checks are less frequent
 	quiet    int           // the number of checks since the last message
-	received uint64        // stream.received at the last check
-	lastID   uint64        // the newest call at that time
+	received uint64        // value of stream.received at the last check
+	lastID   uint64        // value of stream.lastID at the last check
 	checked  clock.Instant // the time of the last check
-	alive    clock.Instant // a moment before the last sign of life
-	used     clock.Instant // a moment after the last call
+	alive    clock.Instant // no later than the last message received
+	used     clock.Instant // no earlier than the last call
 }
 
-// revive closes the stream if the process stood still, and the server does not answer a ping.
+// probeAfterStall pings the server if this process appears to have been paused, and closes the
+// stream if no pong arrives in time.
 func (s *stream) probeAfterStall() {
-	now := time.Now().UnixNano() // the wall clock also goes on while the machine is suspended
+	now := time.Now().UnixNano() // the wall clock keeps running while the machine is suspended
 	if last := s.lastCall.Swap(now); last <= now && now-last < int64(s.interval) {
-		return // the next lines cost as much as the rest of the call
+		return // fast path: the check below costs as much as the rest of the call
 	}
 	s.mu.Lock()
 	stalled := s.err == nil && s.heartbeat.alive.Elapsed() > aliveBeats*s.interval
@@ -51,7 +54,7 @@ func (s *stream) probeAfterStall() {
 		return
 	}
 	received := s.received.Load()
-	s.socket.WriteControl(websocket.PingMessage, nil, time.Now().Add(pongTime)) // an error shows as silence
+	s.socket.WriteControl(websocket.PingMessage, nil, time.Now().Add(pongTime)) // a write error is detected as a missing pong
 	for began := time.Now(); s.received.Load() == received; time.Sleep(pongTime / 50) {
 		if time.Since(began) > pongTime {
 			s.close(errSilent)
@@ -71,7 +74,8 @@ func (s *stream) startHeartbeat() {
 	s.heartbeat.timer = time.AfterFunc(s.interval, s.beat)
 }
 
-// watchNow lets the heartbeat check more often, because a lock request may wait for long. The caller holds mu.
+// tightenHeartbeat switches to the shorter check interval, because a lock request may wait for a
+// long time. The caller must hold mu.
 func (s *stream) tightenHeartbeat() {
 	if h := &s.heartbeat; h.relaxed {
 		h.relaxed = false
@@ -79,7 +83,8 @@ func (s *stream) tightenHeartbeat() {
 	}
 }
 
-// beat pings the server when nothing was received since the last check, and closes the stream when it goes on saying nothing.
+// beat runs one liveness check. It pings the server if nothing has been received since the last
+// check, and closes the stream if the server stays silent or the stream is no longer needed.
 func (s *stream) beat() {
 	s.mu.Lock()
 	if s.err != nil {
@@ -88,7 +93,7 @@ func (s *stream) beat() {
 	}
 	h := &s.heartbeat
 	if received := s.received.Load(); received != h.received {
-		h.quiet, h.received, h.alive = 0, received, h.checked // the process may have stood still since then
+		h.quiet, h.received, h.alive = 0, received, h.checked // not now: the process may have been paused since the message arrived
 	} else {
 		h.quiet++
 	}

@@ -11,12 +11,14 @@ import (
 	"strings"
 )
 
-// host is what one URL stands for: a server, or several. A name may have the addresses of several servers, as that of a headless
-// service of Kubernetes. A dialer takes the next address only if it cannot connect, so each address gets an endpoint.
+// host represents one configured URL, which may stand for several servers. A host name can resolve
+// to several addresses, as a Kubernetes headless service does. A dialer tries the next address only
+// if it cannot connect, so each address gets its own endpoint to allow failover for other errors
+// too.
 type host struct {
-	byName    *endpoint                      // connects to the name, or to whatever the URL has in its place
-	connect   func(address string) *endpoint // returns an endpoint for an address; nil if there is no name to look up
-	addresses []*endpoint                    // of a name with several; otherwise empty
+	byName    *endpoint                      // connects to the URL as given
+	connect   func(address string) *endpoint // creates the endpoint for an address; nil if the host is not resolved
+	addresses []*endpoint                    // one per address if there are several; otherwise empty
 }
 
 func (h *host) endpoints() []*endpoint {
@@ -26,7 +28,8 @@ func (h *host) endpoints() []*endpoint {
 	return []*endpoint{h.byName}
 }
 
-// setAddresses sets the addresses of the name, and reports whether there are others than before. An address keeps its endpoint.
+// setAddresses updates the host's resolved addresses, and reports whether its set of endpoints
+// changed. An address that was already known keeps its endpoint.
 func (h *host) setAddresses(found []string) (changed bool) {
 	port := cmp.Or(h.byName.url.Port(), map[string]string{"http": "80", "https": "443"}[h.byName.url.Scheme])
 	var endpoints []*endpoint
@@ -50,26 +53,28 @@ func (h *host) setAddresses(found []string) (changed bool) {
 	return changed
 }
 
-// isName reports whether a URL has a name that may stand for several servers.
+// isName reports whether server's host is a DNS name that may resolve to several servers, as
+// opposed to an IP address or localhost.
 func isName(server *url.URL) bool {
 	name := strings.TrimSuffix(server.Hostname(), ".")
 	_, err := netip.ParseAddr(name)
 	return err != nil && !strings.EqualFold(name, "localhost")
 }
 
-// proxyOf returns the proxy through which a transport connects to a server, and nil if it uses none. It must not be called before the
-// first request: net/http reads the variables only once, and the program may still set them.
+// proxyOf returns the proxy that transport uses for server, or nil if there is none. It must not be
+// called before the first request: net/http reads the proxy variables only once, and the program
+// may not have set them yet.
 func proxyOf(transport http.RoundTripper, server *url.URL) *url.URL {
 	if t, ok := transport.(*http.Transport); ok && t.Proxy != nil {
 		if proxy, err := t.Proxy(&http.Request{URL: server}); proxy != nil || err != nil {
-			return cmp.Or(proxy, server) // an invalid setting fails each request
+			return cmp.Or(proxy, server) // an invalid proxy setting also counts as a proxy
 		}
 	}
 	return nil
 }
 
-// connectTo returns a function that makes endpoints for the addresses of a server. Their requests, and the check of the
-// certificate, have its name.
+// connectTo returns a function that creates an endpoint for one of server's addresses. The endpoint
+// still uses server's host name for the Host header and for certificate verification.
 func (c *Caller) connectTo(server *url.URL, secure *tls.Config) func(address string) *endpoint {
 	transport := newTransport()
 	transport.Proxy = nil

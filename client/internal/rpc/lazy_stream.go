@@ -17,37 +17,39 @@ import (
 	"holdfast/internal/wire"
 )
 
-// After a server or a proxy has refused a stream, it is asked for one again after
-// minStreamRetry, and then after twice as long each time, up to maxStreamRetry.
+// After a server or a proxy rejects a WebSocket upgrade, the upgrade is retried with exponential
+// backoff from minStreamRetry to maxStreamRetry.
 const (
 	minStreamRetry = time.Second
 	maxStreamRetry = time.Minute
 )
 
-// lazyStream opens the stream to a server for the first call that needs it, and all calls share it.
+// lazyStream manages the stream to one server. It opens the stream for the first call that needs
+// it, and reopens it after it breaks.
 type lazyStream struct {
 	endpoint  *endpoint
-	closeIdle bool // the stream is closed when no call uses it
+	closeIdle bool // close the stream when no call is using it
 
-	current atomic.Pointer[stream] // nil if there is none; it may have ended
+	current atomic.Pointer[stream] // nil until the first stream is opened; may be a closed stream
 
 	mu        sync.Mutex
 	opening   *opening
-	closed    bool          // no stream is opened any more, since nothing would close it
-	overflow  *lazyStream   // for calls beyond maxStreamCalls; nil until there are any
-	refusedAt clock.Instant // when the last attempt to open a stream was refused
-	retryIn   time.Duration // the pause after refusedAt; zero if the last attempt succeeded
-	silent    atomic.Bool   // the last attempt got no answer at all
+	closed    bool          // do not open another stream, because nothing would close it
+	overflow  *lazyStream   // takes the calls beyond maxStreamCalls; nil until needed
+	refusedAt clock.Instant // when the last upgrade failed
+	retryIn   time.Duration // the backoff after refusedAt; zero if the last upgrade succeeded
+	silent    atomic.Bool   // the last upgrade timed out
 }
 
 // opening is an attempt to open a stream.
 type opening struct {
 	cancel context.CancelFunc
-	done   chan struct{} // closed when the attempt has ended
-	err    error         // valid after that: why the server cannot be reached, or a *holdfast.Error if it is busy; nil if it can
+	done   chan struct{} // closed when the attempt has finished
+	err    error         // set before done is closed if the server is unreachable, busy or of another service
 }
 
-// attempt sends a call over the stream. noStream reports that the call has to be an HTTP request of its own.
+// attempt sends call over the stream. If noStream is true, the caller must send it as an HTTP
+// request instead.
 func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *failure, noStream bool) {
 	server := l.endpoint.url
 	for {
@@ -61,24 +63,25 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 			if err == nil {
 				body, failed := s.await(ctx, call, pending)
 				if failed != nil && websocket.IsCloseError(failed.Cause, websocket.CloseMessageTooBig) && ctx.Err() == nil {
-					// A proxy has another limit than the server. HTTP requests show which of the calls was too
-					// large. The others may have been carried out.
+					// A proxy has a lower size limit than the server. Resending the calls as HTTP
+					// requests reveals which one was too large. The others may already have been
+					// executed.
 					call.LastError = failed.Error
 					return nil, nil, true
 				}
 				return body, failed, false
 			}
 			if err == errTooLarge {
-				return nil, nil, true // the server refuses the HTTP request and says why
+				return nil, nil, true // the server rejects the HTTP request with a proper error
 			}
 			if err == errFull {
 				return l.overflowStream().attempt(ctx, call)
 			}
 		}
 		opened, err := l.open(ctx, s, call)
-		if rejection, ok := errors.AsType[*holdfast.Error](err); ok { // of a busy server, or one of another service
+		if rejection, ok := errors.AsType[*holdfast.Error](err); ok { // the server is busy or belongs to another service
 			if rejection.Busy && (call.isRenewal() || call.isUnlock()) {
-				return nil, nil, true // it still answers these as HTTP requests
+				return nil, nil, true // a busy server still accepts these as HTTP requests
 			}
 			own := *rejection
 			return nil, &failure{Error: &own, retry: true, permanent: !own.Busy}, false
@@ -94,7 +97,7 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 	}
 }
 
-// overflowStream returns another stream of the same server.
+// overflowStream returns the next stream to the same server, creating it if necessary.
 func (l *lazyStream) overflowStream() *lazyStream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -104,11 +107,13 @@ func (l *lazyStream) overflowStream() *lazyStream {
 	return l.overflow
 }
 
-// open replaces a stream that has ended, unless another call did so. It fails when
-// the server cannot be reached, and returns false when there is no stream for now.
+// open replaces ended, a closed stream or nil, unless another call has already done so. It returns
+// an error if the server is unreachable, and false if no stream is available for now.
 //
-// After a refusal only a lock request waits for the next attempt: a proxy may be silent about it for longer than it takes to lose
-// a hold. A lock request that may wait in the queue has to know that the server itself is not silent.
+// After a failed upgrade, only lock requests wait for the next one. Other calls use HTTP in the
+// meantime, because a proxy may leave the upgrade hanging for longer than a hold's TTL. A lock
+// request may wait in the queue for a long time, so it first needs to know that the server itself
+// is responsive.
 func (l *lazyStream) open(ctx context.Context, ended *stream, call *Call) (bool, error) {
 	l.mu.Lock()
 	if l.current.Load() != ended {
@@ -134,7 +139,7 @@ func (l *lazyStream) open(ctx context.Context, ended *stream, call *Call) (bool,
 	}
 	var halfTime <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok && (call.isRenewal() || call.isUnlock()) {
-		// The other half is for an HTTP request on another connection.
+		// Keep the other half of the time for an HTTP request on another connection.
 		timer := time.NewTimer(time.Until(deadline) / 2)
 		defer timer.Stop()
 		halfTime = timer.C
@@ -184,8 +189,9 @@ func (l *lazyStream) dial(ctx context.Context, o *opening) {
 	}
 	l.refusedAt, l.retryIn = clock.Now(), min(max(minStreamRetry, 2*l.retryIn), maxStreamRetry)
 	if l.silent.Load() {
-		// More likely the server is silent than a proxy. An HTTP request might then wait for as long as it may wait in the queue.
-		// The next call to this server does without a stream.
+		// An unresponsive server is more likely than a proxy that hangs on upgrades, and an HTTP
+		// request to it could block for its entire wait. Fail this attempt; the next call to this
+		// server uses HTTP.
 		o.err = errSilent
 	}
 }
@@ -201,7 +207,7 @@ func (l *lazyStream) upgrade(ctx context.Context) (*websocket.Conn, http.Header,
 	var socket *websocket.Conn
 	var response *http.Response
 	var err error
-	fips140.WithoutEnforcement(func() { // a WebSocket begins with a SHA-1, which is no secret; TLS keeps to what FIPS allows all the same
+	fips140.WithoutEnforcement(func() { // the handshake uses SHA-1, but not for security; TLS still follows FIPS
 		socket, response, err = dialer.DialContext(ctx, "ws://"+l.endpoint.url.Host, nil)
 	})
 	if err != nil {
@@ -214,7 +220,8 @@ func (l *lazyStream) upgrade(ctx context.Context) (*websocket.Conn, http.Header,
 	return socket, response.Header, nil
 }
 
-// close closes the stream as soon as it carries no call.
+// close closes the stream once it has no calls in flight, and prevents new streams from being
+// opened.
 func (l *lazyStream) close() {
 	l.mu.Lock()
 	l.closed = true
@@ -229,7 +236,7 @@ func (l *lazyStream) close() {
 	l.drain()
 }
 
-// drain closes the stream as soon as it carries no call. Another one may be opened after it.
+// drain closes the stream once it has no calls in flight. A later call may open a new one.
 func (l *lazyStream) drain() {
 	if s := l.current.Load(); s != nil {
 		s.drain()

@@ -9,12 +9,13 @@ import (
 	"holdfast/internal/wire"
 )
 
-// nodePath is where a server has the calls of the Node service, which Holdfast replaces. Its lock
-// request would be carried out there, and its answer not understood.
+// nodePath is the path under which a server emulates the legacy Node service. A lock request sent
+// there would be executed, but this client would not understand the response.
 const nodePath = "/api/"
 
-// checkPath asks a server whose URL ends in /api for a ping before its first call: a proxy may
-// have the lock service there, but the calls of the Node service include none.
+// checkPath pings a server whose URL ends in /api before the first call to it. A proxy may
+// legitimately serve the regular API under that path, in which case the ping succeeds. The legacy
+// Node API has no ping.
 func (e *endpoint) checkPath(ctx context.Context) *failure {
 	if e.pathKnown.Load() || !strings.HasSuffix(e.url.Path, nodePath) {
 		return nil

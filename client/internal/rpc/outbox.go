@@ -3,28 +3,31 @@ package rpc
 // maxKeptBuffer is the size of the largest buffer that is kept for reuse.
 const maxKeptBuffer = 256 << 10
 
-// batchBytes limits the bytes of requests that are gathered into one message. More would save little; this is less than most
-// servers accept, and too few for more requests than a server accepts in one message. A larger request is a separate message.
+// batchBytes limits the size of a message that combines several requests. Larger batches would gain
+// little. The limit is below most servers' maximum message size, and also keeps a batch below their
+// maximum number of requests. A larger request is sent as a message of its own.
 const batchBytes = 64 << 10
 
-// callOverhead is an upper limit for the bytes of a request in a message, without its body.
+// callOverhead is an upper bound on the size of a request in a message, excluding its body.
 const callOverhead = 64
 
-// outbox gathers requests into messages: a single request as it is, several as a JSON array.
+// outbox batches requests into messages. A message is either a single request or a JSON array of
+// requests.
 type outbox struct {
-	maxMessage int // bytes that the server accepts; zero if it has no limit
+	maxMessage int // the server's maximum message size in bytes; zero means no limit
 
-	complete [][]byte // messages that take no more requests
-	open     []byte   // the last message: an array without its closing bracket
-	count    int      // requests in open
+	complete [][]byte // messages that are full
+	open     []byte   // the message being filled: an array without its closing bracket
+	count    int      // number of requests in open
 
 	// Buffers for reuse.
 	taken   [][]byte
-	writing []byte // was open when take was called
+	writing []byte // the buffer that was open when take was called
 	spare   []byte
 }
 
-// begin prepares open for one more request, of about size bytes. The caller appends the request to open.
+// begin prepares o.open for another request of about size bytes. The caller then appends the
+// request to o.open.
 func (o *outbox) begin(size int) {
 	limit := batchBytes
 	if o.maxMessage > 0 {
@@ -42,7 +45,7 @@ func (o *outbox) begin(size int) {
 	o.count++
 }
 
-// take removes and returns all messages. They are valid until release.
+// take removes and returns all messages. They remain valid until release is called.
 func (o *outbox) take() [][]byte {
 	o.taken = append(append(o.taken[:0], o.complete...), finishMessage(o.open, o.count))
 	o.writing, o.open, o.spare = o.open, o.spare, nil
@@ -50,7 +53,7 @@ func (o *outbox) take() [][]byte {
 	return o.taken
 }
 
-// release allows the buffers that take returned to be used again.
+// release recycles the buffers that take returned.
 func (o *outbox) release() {
 	clear(o.taken)
 	if cap(o.writing) <= maxKeptBuffer {
@@ -59,7 +62,7 @@ func (o *outbox) release() {
 	o.writing = nil
 }
 
-// finishMessage returns the message of an open array with count requests.
+// finishMessage turns open, an unterminated array of count requests, into a message.
 func finishMessage(open []byte, count int) []byte {
 	if count == 1 {
 		return open[1:]

@@ -11,9 +11,10 @@ import (
 	"holdfast"
 )
 
-// cure returns what is wrong with the settings of the client or of the server, and how to
-// mend it, if that is why an attempt got no answer. No other attempt succeeds before that, unless
-// it passes by itself: after the boot of a machine its clock is set, and certificates are renewed.
+// diagnose checks whether cause points to a misconfigured client or server. If so, it returns a
+// description with a suggested fix; otherwise it returns "". transient reports that the problem may
+// go away by itself. An expired certificate is transient, because certificates are renewed and a
+// machine's clock is set after it boots.
 func diagnose(cause error) (text string, transient bool) {
 	text = cause.Error()
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](cause); ok && invalid.Reason == x509.Expired {
@@ -25,7 +26,8 @@ func diagnose(cause error) (text string, transient bool) {
 	return diagnosePermanent(cause, text), false
 }
 
-// lasting is cure for what no repetition changes.
+// diagnosePermanent is the part of diagnose that recognizes errors that retrying cannot fix. text
+// is cause.Error().
 func diagnosePermanent(cause error, text string) string {
 	if _, ok := errors.AsType[wrongURL](cause); ok {
 		return text
@@ -53,14 +55,15 @@ func diagnosePermanent(cause error, text string) string {
 	}
 	for status := http.StatusBadRequest; status < http.StatusInternalServerError; status++ {
 		mayPass := status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
-		if text == http.StatusText(status) && !mayPass { // all that net/http tells of the answer to CONNECT
+		if text == http.StatusText(status) && !mayPass { // net/http reports a failed CONNECT only by its status text
 			return "the proxy refuses to connect to it: " + text + "; see HTTPS_PROXY and NO_PROXY"
 		}
 	}
 	return ""
 }
 
-// Hopeless reports whether a call failed because of the settings of the client or of the server, so that it will fail again.
+// IsPermanent reports whether err was caused by a misconfigured client or server, so that a retry
+// would fail too.
 func IsPermanent(err error) bool {
 	rejection, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || rejection.Code != holdfast.CodeUnavailable || rejection.Cause == nil {

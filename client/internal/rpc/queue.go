@@ -2,13 +2,15 @@ package rpc
 
 import "sync"
 
-// Queue has functions to be run in the background, one after the other. The goroutine that runs them ends when none is left.
+// Queue runs functions serially in the background. It needs a goroutine only while it is not empty.
+// The zero value is an empty queue.
 type Queue struct {
 	mu      sync.Mutex
 	waiting []func() // the first one is running
 }
 
-// Add adds a function. If no other one is waiting, the caller must start Run.
+// Add appends f to the queue. If it returns true, the queue was empty, and the caller must start
+// Run in a goroutine.
 func (q *Queue) Add(f func()) (start bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -16,6 +18,7 @@ func (q *Queue) Add(f func()) (start bool) {
 	return len(q.waiting) == 1
 }
 
+// Run calls the queued functions in order, and returns when the queue is empty.
 func (q *Queue) Run() {
 	for more := true; more; {
 		q.mu.Lock()

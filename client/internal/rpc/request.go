@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// answerTimeout is how long a server may take to answer, in addition to the requested wait.
+	// responseTimeout is how long a server may take to respond, in addition to the requested wait.
 	responseTimeout = 5 * time.Second
 
-	// maxAnswer limits the size of an answer in bytes. The largest page is smaller.
+	// maxResponseSize limits the size of a response in bytes. It exceeds the largest possible page.
 	maxResponseSize = 256 << 20
 )
 
@@ -26,7 +26,7 @@ func (c *Caller) attempt(ctx context.Context, e *endpoint, call *Call) ([]byte, 
 		call.Method, call.Path, call.ResponseField = http.MethodPost, call.Op.String(), responseFields[call.Op]
 	}
 	body, failed := c.send(ctx, e, call)
-	if failed != nil && failed.Cause != nil { // the server itself has not answered
+	if failed != nil && failed.Cause != nil { // no response from the server itself
 		if proxy := proxyOf(e.transport, e.url); proxy != nil {
 			failed.Message += "; the request went through the proxy " + proxy.Host + ", see NO_PROXY"
 		}
@@ -34,7 +34,7 @@ func (c *Caller) attempt(ctx context.Context, e *endpoint, call *Call) ([]byte, 
 	return body, failed
 }
 
-// send sends the call to one server: over the stream if there is one.
+// send sends call to one server, over the stream if possible and otherwise as an HTTP request.
 func (c *Caller) send(ctx context.Context, e *endpoint, call *Call) ([]byte, *failure) {
 	call.Grace = 0
 	if call.open != nil {
@@ -47,7 +47,7 @@ func (c *Caller) send(ctx context.Context, e *endpoint, call *Call) ([]byte, *fa
 			return body, failed
 		}
 	}
-	if call.isLock() && (e.stream.silent.Load() || c.service.isNew(e.url.Host)) { // another service would keep what it grants
+	if call.isLock() && (e.stream.silent.Load() || c.service.isNew(e.url.Host)) { // ping first: a different service would keep a lock that it granted
 		if _, _, failed := e.ping(ctx); failed != nil {
 			return nil, failed
 		}
@@ -63,13 +63,14 @@ func (c *Caller) request(ctx context.Context, e *endpoint, call *Call) ([]byte, 
 	timeout := responseTimeout
 	if call.Op != 0 || call.Body != nil {
 		var wait time.Duration
-		body, wait = call.appendBody(make([]byte, 0, 160), time.Now()) // enough for most
+		body, wait = call.appendBody(make([]byte, 0, 160), time.Now()) // large enough for most bodies
 		timeout += wait
 	}
 	return c.exchange(ctx, e, call, body, timeout)
 }
 
-// exchange sends one HTTP request and reads its answer. A nil body means none. The connection is closed when ctx ends.
+// exchange sends one HTTP request and returns the response body. body may be nil. The connection is
+// closed if ctx is done first.
 func (c *Caller) exchange(ctx context.Context, e *endpoint, call *Call, body []byte, timeout time.Duration) ([]byte, *failure) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -79,7 +80,7 @@ func (c *Caller) exchange(ctx context.Context, e *endpoint, call *Call, body []b
 	if err != nil {
 		err = timeoutOr(ctx, err)
 		if call.isRenewal() && errors.Is(err, context.DeadlineExceeded) || context.Cause(ctx) == errHalfTime {
-			c.CloseIdleConnections() // they may be as silent, and the next attempts have no time to find out
+			c.CloseIdleConnections() // they may be dead too, and later attempts have no time to find out
 		}
 		return nil, noResponse(e.url, err)
 	}
@@ -98,8 +99,8 @@ func (c *Caller) exchange(ctx context.Context, e *endpoint, call *Call, body []b
 	return nil, failureFromResponse(e.url, call, response, responseBody)
 }
 
-// Open sends the call until a server begins to answer, and returns that answer. It may take any time to arrive. Closing its body
-// ends the request, as the end of ctx does.
+// Open is like Do, but returns the response as soon as its header arrives. There is no timeout for
+// reading the body. Closing the body or canceling ctx ends the request.
 func (c *Caller) Open(ctx context.Context, call *Call) (*http.Response, error) {
 	var response *http.Response
 	opening := *call // only this copy escapes to the heap
@@ -146,7 +147,8 @@ func open(ctx context.Context, e *endpoint, call *Call) (*http.Response, *failur
 	return nil, failureFromResponse(e.url, call, response, body)
 }
 
-// progressBody is the body of an answer that times out only when no byte arrives: the answer may be large, and the link slow.
+// progressBody is a response body that resets timer whenever data arrives, so that a large response
+// on a slow link does not time out.
 type progressBody struct {
 	io.ReadCloser
 	timer *time.Timer
@@ -160,7 +162,7 @@ func (b progressBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// cancelBody is the body of an answer whose ctx ends when it is closed.
+// cancelBody is a response body that cancels the request's context when it is closed.
 type cancelBody struct {
 	io.ReadCloser
 	cancel context.CancelFunc
@@ -171,7 +173,7 @@ func (b cancelBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// timeoutOr returns context.DeadlineExceeded if a timeout is the reason for err, and err otherwise.
+// timeoutOr returns context.DeadlineExceeded if ctx timed out, and err otherwise.
 func timeoutOr(ctx context.Context, err error) error {
 	if ctx.Err() == context.DeadlineExceeded || context.Cause(ctx) == context.DeadlineExceeded {
 		return context.DeadlineExceeded

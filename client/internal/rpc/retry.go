@@ -16,24 +16,30 @@ import (
 )
 
 const (
-	// DefaultTimeout covers a restart of the server and the election of a leader.
+	// DefaultTimeout is how long a call is retried by default. It is long enough for a server
+	// restart or a leader election.
 	DefaultTimeout = 15 * time.Second
 
-	// The pause between two rounds over all servers begins with minBackoff and doubles up to MaxBackoff.
+	// The backoff between rounds over all servers starts at minBackoff and doubles up to
+	// MaxBackoff.
 	minBackoff = 25 * time.Millisecond
 	MaxBackoff = 2 * time.Second
 
-	// minHalved is the shortest time that an unlock divides between attempts.
+	// An unlock reserves half of its time for a retry only if more than minHalved remains.
 	minHalved = time.Second
 
-	// maxSilence is longer than an attempt takes at a silent server that was not asked to wait: the stream, and then the call.
+	// maxSilence exceeds the longest time that a non-waiting attempt can spend on an unresponsive
+	// server: one timeout for opening the stream and one for the call.
 	maxSilence = 3 * responseTimeout
 )
 
-// Do sends the call until a server answers, and returns the body of the answer. It begins with the server that answered last,
-// goes to the next one when a server cannot serve, and pauses after each round. A refusal is an answer, except for
-// CodeUnavailable, for CodeLimit when the server is busy or the call releases holds, and when another server may not refuse the
-// client.
+// Do sends call until a server responds, and returns the response body. It starts with the server
+// that responded last, fails over to the next one after each failure, and backs off after each
+// round over all servers.
+//
+// An error response ends the call, with three exceptions that are retried: CodeUnavailable;
+// CodeLimit, if the server is busy or the call is an unlock; and a rejection of the client's
+// credentials or scheme, which other servers may accept.
 func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 	if ctx.Err() != nil {
 		return nil, ContextError(ctx)
@@ -43,7 +49,7 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 	}
 	if c.options.TraceParent != nil {
 		if parent := c.options.TraceParent(ctx); wire.TraceID(parent) != "" {
-			call.traceParent = parent[:wire.TraceParentLength] // what may follow needs escapes
+			call.traceParent = parent[:wire.TraceParentLength] // anything after this might need escaping
 		}
 	}
 	r := retries{timeout: cmp.Or(call.Timeout, c.options.Timeout), urgent: call.isRenewal()}
@@ -62,7 +68,7 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 		}
 		call.LastError = failed.Error
 		if call.Lock.Wait > 0 && failed.retry && c.hitProxyTimeout(ctx, server, failed, time.Since(began), r.timeout) {
-			r.failures, r.outcomeUnknown = 0, true // a server served the call until now, and may have done what was asked
+			r.failures, r.outcomeUnknown = 0, true // the server was serving the call until now, and may have granted it
 			continue
 		}
 		if failed.retry && !failed.atFileLimit() {
@@ -82,17 +88,18 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 		}
 		if !timing.Sleep(ctx, pause) {
 			call.Abandoned = r.outcomeUnknown
-			// The server's error is text only: errors.Is finds that of ctx.
+			// Include the server's error as text only, so that errors.Is and errors.As match just
+			// the context's error.
 			return nil, fmt.Errorf("%w: %v", ContextError(ctx), r.bestFailure().Error)
 		}
 		r.busy, r.mostInformative = r.stillBusy(), nil
 	}
 }
 
-// try sends the call once, to the server that is to be asked now.
+// try makes one attempt on the current server.
 func (c *Caller) try(ctx context.Context, call *Call, timeout time.Duration) (server *endpoint, body []byte, failed *failure) {
 	server, failed = c.servers.choose(ctx)
-	if failed != nil && !(failed.Busy && (call.isRenewal() || call.isUnlock())) { // a busy server still answers these
+	if failed != nil && !(failed.Busy && (call.isRenewal() || call.isUnlock())) { // a busy server still accepts these
 		failed.allServers = true
 		return server, nil, failed
 	}
@@ -107,7 +114,7 @@ func (c *Caller) try(ctx context.Context, call *Call, timeout time.Duration) (se
 		if c.InOutage.Load() {
 			c.InOutage.Store(false)
 		}
-	case ctx.Err() == context.DeadlineExceeded && !call.isLock(): // a lock request whose caller stops waiting says nothing about the server
+	case ctx.Err() == context.DeadlineExceeded && !call.isLock(): // a lock request that runs out of time says nothing about the server
 		c.servers.markFailed(server)
 	}
 	if failed != nil && call.isUnlock() && failed.Code == holdfast.CodeLimit {
@@ -116,7 +123,8 @@ func (c *Caller) try(ctx context.Context, call *Call, timeout time.Duration) (se
 	return server, body, failed
 }
 
-// Ended returns why ctx has ended. If the program gave a cause, errors.Is finds both.
+// ContextError returns the error for a context that is done. It wraps both ctx.Err() and the
+// context's cause.
 func ContextError(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	if errors.Is(cause, ctx.Err()) {
@@ -125,25 +133,28 @@ func ContextError(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ctx.Err(), cause)
 }
 
-// retries decides how long a call is retried.
+// retries is the retry state of one call.
 type retries struct {
 	timeout         time.Duration
-	urgent          bool      // a hold may be lost: ask a busy server again sooner than it says
-	began           time.Time // of the first failure since a server served the call
+	urgent          bool      // a hold is at stake, so ignore a busy server's Retry-After
+	began           time.Time // time of the first failure since a server last served the call
 	failures        int
-	backoff         time.Duration // the last one
-	retryAfter      time.Duration // the shortest that a server asked for in this round; zero if none did
-	outcomeUnknown  bool          // an attempt may have done what was asked
-	permanentStreak int           // the number of failures since the last one that was not hopeless
-	mostInformative *failure      // of this round
-	busy            *failure      // the refusal of a busy server in an earlier round; nil if none is still busy
+	backoff         time.Duration // the most recent backoff
+	retryAfter      time.Duration // the shortest Retry-After in this round; zero if there was none
+	outcomeUnknown  bool          // an attempt may have taken effect
+	permanentStreak int           // the number of consecutive permanent failures
+	mostInformative *failure      // the highest-ranked failure in this round
+	busy            *failure      // a busy server's rejection from an earlier round, if it still applies
 }
 
-// errHalfTime is why an attempt to unlock ends early: the rest of the time is for another connection or server.
+// errHalfTime is the context cause for an unlock attempt that is cut short to leave time for
+// another connection or server.
 var errHalfTime = errors.New("half of the time is over")
 
-// attemptContext returns the ctx for an attempt. When a program ends, an unlock has no more time than a silent server may take to
-// answer. An attempt gets half of that, since the key stays locked if the process ends before another one.
+// attemptContext returns the context for one attempt. An unlock during shutdown often has no more
+// than responseTimeout left, which a single unresponsive server could use up. The attempt then gets
+// only half of the remaining time, because the key stays locked if the process exits before a
+// retry.
 func attemptContext(ctx context.Context, call *Call, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if deadline, limited := ctx.Deadline(); limited && call.isUnlock() && timeout > 0 {
 		if left := time.Until(deadline); left > minHalved && left <= responseTimeout {
@@ -153,8 +164,9 @@ func attemptContext(ctx context.Context, call *Call, timeout time.Duration) (con
 	return ctx, func() {}
 }
 
+// add records a failed attempt that started at began.
 func (r *retries) add(failed *failure, began time.Time) {
-	// An attempt that took this long waited in a queue: the call was served until now.
+	// An attempt that took this long was waiting in a queue, so the outage starts only now.
 	if r.failures == 0 || time.Since(began) > max(r.timeout, maxSilence) {
 		r.began, r.backoff = monotonic.Now(), 0
 	}
@@ -171,9 +183,12 @@ func (r *retries) add(failed *failure, began time.Time) {
 	}
 }
 
-// next decides what follows on a failed attempt that add has recorded. It returns the failure with which the call ends, or nil and
-// whether all servers were asked in this round; count is their number. If one has served this client before, an operator may correct
-// their settings, so a failure that seems lasting does not end the call.
+// next decides what to do after a failed attempt that add has recorded. If the call should end, it
+// returns the failure to report. Otherwise it returns nil and whether all count servers have been
+// tried in this round. once is Call.NoRetry.
+//
+// If served is true, a server has served this client before. A permanent failure then does not end
+// the call, because an operator may be about to fix the configuration.
 func (r *retries) next(failed *failure, once bool, count int, served bool) (last *failure, roundOver bool) {
 	switch {
 	case !failed.retry || once && failed.OutcomeUnknown:
@@ -186,9 +201,11 @@ func (r *retries) next(failed *failure, once bool, count int, served bool) (last
 	return nil, true
 }
 
-// informative ranks failures by what they say of the whole service. A server that answers knows, for example, which nodes of its
-// cluster are away; one that refuses the client may be the only one that does, and one that does not answer is only away itself. A
-// busy server can serve: a caller that works without its lock if no server can serve must not do so then.
+// rank orders failures by how much they reveal about the whole service; higher is more informative.
+// A busy server ranks highest, because it proves that the service is up: a caller that proceeds
+// without its lock during an outage must not do so then. Next comes a server's own error, which may
+// say, for example, which nodes are down. Denied access may be specific to one server, and a
+// missing response says nothing about the others.
 func (f *failure) rank() int {
 	switch {
 	case f.Busy:
@@ -205,14 +222,15 @@ func (f *failure) rank() int {
 	return 0
 }
 
-// away reports whether the server refuses connections, as when it does not run.
+// unreachable reports whether the dial failed outright, as it does when the server is not running.
 func (f *failure) unreachable() bool {
 	op, ok := errors.AsType[*net.OpError](f.Cause)
 	return ok && op.Op == "dial" && !op.Timeout() && !f.atFileLimit()
 }
 
-// stillBusy returns the refusal of a busy server in this round, or in an earlier one if the servers have said nothing since: one
-// with too many connections cannot answer all of them. Otherwise it returns nil.
+// stillBusy returns a busy server's rejection from this round, or nil if there is none. A rejection
+// from an earlier round still counts if the servers have been silent since, because a server with
+// too many connections cannot respond on all of them.
 func (r *retries) stillBusy() *failure {
 	switch {
 	case r.mostInformative.Busy:
@@ -223,11 +241,12 @@ func (r *retries) stillBusy() *failure {
 	return nil
 }
 
-// verdict returns the failure that says why the call has failed.
+// bestFailure returns the failure that best explains why the call failed.
 func (r *retries) bestFailure() *failure { return cmp.Or(r.stillBusy(), r.mostInformative) }
 
-// backOff returns the pause before the next round. Its jitter keeps clients that lost the same server, or that it had no room
-// for, from coming back together. timedOut reports that the next round would begin after the timeout.
+// backOff returns the delay before the next round. Jitter keeps clients that lost the same server,
+// or that it rejected as busy, from all returning at once. timedOut reports that the next round
+// would start after the timeout.
 func (r *retries) backOff() (_ time.Duration, timedOut bool) {
 	r.backoff = NextBackoff(r.backoff)
 	pause := max(r.backoff/2, r.retryAfter)
@@ -240,13 +259,14 @@ func (r *retries) backOff() (_ time.Duration, timedOut bool) {
 	return pause, time.Since(r.began)+pause > r.timeout
 }
 
-// NextBackoff returns the backoff that follows on one, or the first one for zero.
+// NextBackoff returns the backoff that follows backoff. Pass zero to get the initial value.
 func NextBackoff(backoff time.Duration) time.Duration {
 	return min(max(minBackoff, 2*backoff), MaxBackoff)
 }
 
-// finalError returns the error of the whole call. Refusals for which a server does
-// not look at the lock table leave open what an earlier attempt did.
+// finalError returns the call's error, given its last failure. A server returns some error codes
+// without consulting the lock table. Those reveal nothing about earlier attempts, so they inherit
+// OutcomeUnknown from them.
 func (r *retries) finalError(last *failure) error {
 	switch last.Code {
 	case holdfast.CodeUnavailable, holdfast.CodeLimit, holdfast.CodeUnauthenticated, holdfast.CodeForbidden:

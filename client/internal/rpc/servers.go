@@ -11,40 +11,43 @@ import (
 )
 
 const (
-	// headStart is how long a server may take to answer a ping before the next one is asked as well. So a server that is
-	// away costs little time, and a crowd of clients does not ask all servers at once.
+	// headStart is how long a server has to respond to a ping before the next one is pinged as
+	// well. It keeps an unreachable server from costing much time, without every client pinging all
+	// servers at once.
 	headStart = 100 * time.Millisecond
 
 	lookUpTimeout = 2 * time.Second
-	lookUpEvery   = time.Second // at most
+	lookUpEvery   = time.Second // the minimum interval between DNS lookups
 )
 
-// servers are those that a Caller may ask.
+// servers is the set of servers that a Caller can use, and selects the current one.
 //
-// Names are looked up for the first call, and again when a server has failed: a working connection stays when a name changes. If
-// a name has several addresses, the server to ask is the first one that answers a ping.
+// Host names are resolved for the first call and again after a server fails, so a DNS change does
+// not disturb a working connection. If a name has several addresses, the first server to respond to
+// a ping is selected.
 type servers struct {
-	current atomic.Pointer[endpoint] // the one to ask; nil if it has to be found
-	count   atomic.Int32             // of all
+	current atomic.Pointer[endpoint] // the server to use; nil if one must be selected
+	count   atomic.Int32             // len(all)
 	lookUp  func(ctx context.Context, name string) (addresses []string, err error)
 
 	mu         sync.Mutex
 	hosts      []*host
-	all        []*endpoint // of the hosts, in their order
-	lastFailed *endpoint   // the last one that has failed; nil if none has
+	all        []*endpoint // the endpoints of all hosts, in order
+	lastFailed *endpoint   // the server that failed most recently; nil if none has
 	search     *search     // nil if none is in progress
 	lookedUp   clock.Instant
 	closed     bool
 }
 
-// search is a search for the server to ask. All calls that need one share it.
+// search is a search for the next server to use. All calls that need a server share one search.
 type search struct {
 	done   chan struct{}
 	found  *endpoint
-	failed *failure // of found, if no server can serve
+	failed *failure // found's failure if no server is available; otherwise nil
 }
 
-// gather sets all. The caller holds mu.
+// rebuild recomputes s.all from the hosts, and drains the streams of endpoints that were removed.
+// The caller must hold mu.
 func (s *servers) rebuild() {
 	before := s.all
 	s.all = nil
@@ -62,7 +65,7 @@ func (s *servers) rebuild() {
 	}
 }
 
-// close closes the streams as soon as they carry no call.
+// close closes each stream once it has no calls in flight.
 func (s *servers) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,11 +78,11 @@ func (s *servers) closeStreams() {
 		e.stream.close()
 	}
 	if e := s.current.Load(); e != nil {
-		e.stream.close() // its address may belong to the name no more
+		e.stream.close() // it may no longer be in s.all
 	}
 }
 
-// leave lets the next call find another server, unless another call did so.
+// markFailed makes the next call select another server, unless e is no longer the current one.
 func (s *servers) markFailed(e *endpoint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,15 +96,16 @@ func (s *servers) markFailed(e *endpoint) {
 	}
 }
 
-// next returns the servers, beginning with the one after that which has failed last, and whether to compare them by a ping. The
-// caller holds mu.
+// next returns all servers in failover order, starting after the one that failed last. compare
+// reports whether to choose among them by ping. The caller must hold mu.
 func (s *servers) next() (all []*endpoint, compare bool) {
 	after := slices.Index(s.all, s.lastFailed) + 1
 	compare = slices.ContainsFunc(s.hosts, func(h *host) bool { return len(h.addresses) > 0 })
 	return slices.Concat(s.all[after:], s.all[:after]), compare
 }
 
-// choose returns the server to ask. If none can serve, it returns the failure that says most, and the server that it is about.
+// choose returns the server to use. If none is available, it returns the most informative failure
+// and the server that caused it.
 func (s *servers) choose(ctx context.Context) (*endpoint, *failure) {
 	if e := s.current.Load(); e != nil {
 		return e, nil
@@ -128,8 +132,9 @@ func (s *servers) choose(ctx context.Context) (*endpoint, *failure) {
 	}
 }
 
-// find carries out a search: among the addresses that are known, and then among new ones if the names have any. If there is nothing to
-// compare, the names are looked up before each round.
+// find runs a search. When servers are compared by ping, it tries the known addresses first, and
+// resolves the names again only if all of them fail. Otherwise it takes the next server in order,
+// and resolves the names at the start of each round.
 func (s *servers) find(result *search) {
 	for more := true; more; {
 		s.mu.Lock()
@@ -149,7 +154,8 @@ func (s *servers) find(result *search) {
 	close(result.done)
 }
 
-// lookUpNames looks up the names, unless that has just been done. It reports whether there are other addresses.
+// lookUpNames resolves the host names, at most once per lookUpEvery. It reports whether the set of
+// endpoints changed.
 func (s *servers) lookUpNames() (changed bool) {
 	if s.lookedUp != (clock.Instant{}) && s.lookedUp.Elapsed() < lookUpEvery {
 		return false
@@ -159,7 +165,7 @@ func (s *servers) lookUpNames() (changed bool) {
 	found := make([][]string, len(s.hosts))
 	var lookups sync.WaitGroup
 	for i, h := range s.hosts {
-		if h.connect != nil && proxyOf(h.byName.transport, h.byName.url) == nil { // a proxy looks up the name itself
+		if h.connect != nil && proxyOf(h.byName.transport, h.byName.url) == nil { // a proxy resolves the name itself
 			lookups.Go(func() { found[i], _ = s.lookUp(ctx, h.byName.url.Hostname()) })
 		}
 	}
@@ -168,7 +174,7 @@ func (s *servers) lookUpNames() (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, h := range s.hosts {
-		if len(found[i]) > 0 { // otherwise the addresses stay: the name server may be away
+		if len(found[i]) > 0 { // otherwise keep the old addresses, because DNS may be down
 			changed = h.setAddresses(found[i]) || changed
 		}
 	}
@@ -176,7 +182,8 @@ func (s *servers) lookUpNames() (changed bool) {
 	return changed
 }
 
-// fastest returns the first of the servers that answers a ping. If none does, it fails as choose does.
+// fastest returns the first of servers to respond to a ping. If none is available, it returns the
+// most informative failure and the server that caused it.
 func fastest(servers []*endpoint) (*endpoint, *failure) {
 	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 	defer cancel()

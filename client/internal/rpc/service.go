@@ -9,26 +9,29 @@ import (
 	"holdfast"
 )
 
-// headerService has the ID of the service to which a server belongs: all servers that share one state have the same one.
+// headerService carries the ID of the lock service to which a server belongs. Servers that share
+// their state have the same ID.
 const headerService = "Holdfast-Service"
 
-// service is the one that a Caller uses: the first that it has seen. Two separate servers would look like a cluster until the first
-// one restarts. Then the holds would be lost, and other programs would get them at the second one.
+// service pins a Caller to the first lock service that it sees. Without this check, two independent
+// servers would look like a cluster until the first one restarted. Clients would then fail over to
+// the second one, which would grant keys that are already held.
 type service struct {
 	mu        sync.Mutex
-	id        string   // empty until a server has told one
-	addresses []string // where it was seen
+	id        string   // empty until a server has sent its ID
+	addresses []string // the addresses at which id has been seen
 }
 
-// isNew reports whether a service is known, but not at this address.
+// isNew reports whether a service is pinned but has not yet been seen at address.
 func (s *service) isNew(address string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.id != "" && !slices.Contains(s.addresses, address)
 }
 
-// check returns a failure if the answer of the server at an address comes from another service. If the known one was at the same
-// address, it was replaced, and the Caller goes on with the new one.
+// check returns a failure if header, from the server at address, identifies a different service. If
+// the pinned service was previously seen at the same address, it has been replaced, and check pins
+// the new one instead.
 func (s *service) check(address string, header http.Header) *failure {
 	id := header.Get(headerService)
 	if id == "" {

@@ -14,55 +14,57 @@ import (
 	"holdfast/internal/wire"
 )
 
-// maxStreamCalls is how many calls a stream carries at once. The server has the same limit.
+// maxStreamCalls is the maximum number of calls in flight on one stream. The server has the same
+// limit.
 const maxStreamCalls = 4096
 
-// stream is a WebSocket that carries any number of calls. Requests that arrive while
-// a message is being written share the next one.
+// stream multiplexes calls over a WebSocket. Requests that arrive while a message is being written
+// are batched into the next message.
 type stream struct {
 	endpoint          *endpoint
 	socket            *websocket.Conn
-	conn              *upgradedConn // below socket
-	interval          time.Duration // after this time without data, the server is pinged
-	closeIdle         bool          // it is closed when it carries no call for an interval
-	supportsRequestID bool          // the server knows names of lock requests; that of another node does not
+	conn              *upgradedConn // the connection underlying socket
+	interval          time.Duration // ping the server after this long without data
+	closeIdle         bool          // close the stream after one interval without calls
+	supportsRequestID bool          // the server accepts request IDs; a stream between nodes does not
 	goroutines        sync.WaitGroup
 
-	received atomic.Uint64 // messages and pongs
-	lastCall atomic.Int64  // when revive was called, by the wall clock in ns
+	received atomic.Uint64 // number of messages and pongs received
+	lastCall atomic.Int64  // when probeAfterStall was last called, in Unix nanoseconds
 
-	// missedCall is received plus one, as of when a hold could not be extended or unlocked in time; zero if that never happened.
+	// missedCall is set when a renewal or an unlock times out, to one more than the value that
+	// received had when the call was sent. It is zero if that has never happened. See suspect.
 	missedCall atomic.Uint64
 
-	calls sync.Pool // *pendingCall: answered ones, for reuse
+	calls sync.Pool // completed *pendingCall values, for reuse
 
 	mu         sync.Mutex
-	pending    map[uint64]*pendingCall // calls without an answer, by id
-	unclaimed  int                     // answers to come for which no caller waits any more
+	pending    map[uint64]*pendingCall // calls awaiting a response, by ID
+	unclaimed  int                     // outstanding responses that no caller is waiting for
 	expiry     *time.Timer             // runs expireCalls; nil until the first call
-	nextExpiry time.Time               // when expiry runs next; zero if it is not set
-	lastID     uint64                  // of the newest call
-	writtenID  uint64                  // the newest call that was, or is being, written
+	nextExpiry time.Time               // when expiry fires next; zero if it is not scheduled
+	lastID     uint64                  // ID of the newest call
+	writtenID  uint64                  // ID of the newest call that has been or is being written
 	outbox     outbox                  // messages to be written
 	reading    bool                    // a goroutine is reading
-	idle       *time.Timer             // runs readIdle; nil if it does not
+	idle       *time.Timer             // runs readIdle; nil if it is not scheduled
 	writing    bool                    // a goroutine is writing
-	body       []byte                  // buffer for the body of a call
-	draining   bool                    // to be closed when no call is pending
+	body       []byte                  // scratch buffer for encoding a request body
+	draining   bool                    // close the stream once no call is pending
 	heartbeat  heartbeat
-	err        error // why the stream ended; nil until then
+	err        error // why the stream was closed; nil while it is open
 }
 
-// pendingCall is a call that waits for its answer.
+// pendingCall is a call that is waiting for its response.
 type pendingCall struct {
 	id       uint64
-	response chan wire.Response // without a Status: the stream has ended; see also statusTimeout
-	deadline time.Time          // for the answer
-	received uint64             // stream.received when the call was sent
-	reads    bool               // its caller reads the answer
+	response chan wire.Response // Status is zero if the stream was closed, or statusTimeout
+	deadline time.Time          // when the call times out
+	received uint64             // value of stream.received when the call was sent
+	reads    bool               // the caller reads the response itself; see readInline
 }
 
-// statusTimeout is the Status of an answer that did not arrive in time.
+// statusTimeout is the Status delivered to a call whose response did not arrive in time.
 const statusTimeout = -1
 
 var (
@@ -72,7 +74,7 @@ var (
 	errTooLarge = errors.New("the call is larger than a message may be")
 )
 
-// newStream takes over a connection. header is that of the answer to the handshake.
+// newStream returns a stream that takes ownership of socket. header is from the handshake response.
 func newStream(e *endpoint, socket *websocket.Conn, header http.Header, interval time.Duration, closeIdle bool) *stream {
 	maxMessage, _ := strconv.Atoi(header.Get("Holdfast-Max-Message"))
 	s := &stream{
@@ -88,7 +90,8 @@ func newStream(e *endpoint, socket *websocket.Conn, header http.Header, interval
 	socket.SetReadLimit(maxResponseSize)
 	socket.SetPongHandler(func(string) error { s.received.Add(1); return nil })
 	socket.SetPingHandler(func(message string) error {
-		// Not in the goroutine that reads: the server may write the answer to a ping of this side and read nothing until then.
+		// Do not block the reader: the server may itself be blocked writing a pong, and not read
+		// until that write completes.
 		go socket.WriteControl(websocket.PongMessage, []byte(message), time.Now().Add(time.Second))
 		return nil
 	})
@@ -97,11 +100,13 @@ func newStream(e *endpoint, socket *websocket.Conn, header http.Header, interval
 	return s
 }
 
-// suspect reports whether a hold could not be extended or unlocked in time and nothing was received since: a firewall or router
-// may have forgotten the connection. The hold might expire before the heartbeat finds that out.
+// suspect reports whether a renewal or an unlock has timed out and nothing has been received since
+// it was sent. A firewall or router may have dropped the connection, and the hold could expire
+// before the heartbeat detects that.
 func (s *stream) suspect() bool { return s.missedCall.Load() == s.received.Load()+1 }
 
-// drain closes the stream as soon as it carries no call. If it carries none now, it is closed on return.
+// drain closes the stream once it has no calls in flight. If it has none now, it is closed before
+// drain returns.
 func (s *stream) drain() {
 	s.mu.Lock()
 	s.draining = true
@@ -113,10 +118,10 @@ func (s *stream) drain() {
 	}
 }
 
-// finished reports whether a stream that takes no more calls can be closed. The caller holds mu.
+// finished reports whether the stream is draining and has no calls left. The caller must hold mu.
 func (s *stream) finished() bool { return s.draining && len(s.pending) == 0 }
 
-// close ends the stream. Each pending call receives an answer without a Status.
+// close closes the stream because of err. Each pending call receives a response with a zero Status.
 func (s *stream) close(err error) {
 	s.mu.Lock()
 	if s.err != nil {

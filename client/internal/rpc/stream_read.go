@@ -12,12 +12,13 @@ import (
 	"holdfast/internal/wire"
 )
 
-// readAlone limits how long a lone call reads in the goroutine of its caller, which does not notice the end of its ctx in that time. It
-// also limits how long the connection stays unread after the answer.
+// inlineReadTimeout limits how long a caller reads its own response, during which it cannot notice
+// that its context is done. It also limits how long the connection has no reader afterwards.
 const inlineReadTimeout = 5 * time.Millisecond
 
-// readAnswer reads the answer to a lone call in the goroutine of its caller: a wake-up by another goroutine takes longer than the
-// answer of the server. It leaves later answers and other messages to read.
+// readInline reads a response on the calling goroutine. It is used when no other goroutine is
+// reading, because being woken by another goroutine takes longer than the server takes to respond.
+// Slow responses and other messages are left to read.
 func (s *stream) readInline() {
 	if responses, err := wire.ReadResponses(s.conn.tryReadMessage(inlineReadTimeout), nil); err == nil {
 		s.conn.unread = nil
@@ -32,8 +33,9 @@ func (s *stream) readInline() {
 	}
 }
 
-// rests reports whether no call waits for an answer. Then the next call may read its own, until readIdle runs. The goroutine that has
-// read calls it, and holds mu.
+// parkReader is called by the current reader after each message. If no call is pending, it gives up
+// the reader role and returns true. The next call can then read its response inline, until readIdle
+// starts a background reader. The caller must hold mu.
 func (s *stream) parkReader() bool {
 	s.reading = s.err == nil && len(s.pending) > 0
 	if !s.reading && s.idle == nil {
@@ -42,7 +44,7 @@ func (s *stream) parkReader() bool {
 	return !s.reading
 }
 
-// readIdle starts to read, unless another goroutine does.
+// readIdle starts a background reader, unless a goroutine is already reading.
 func (s *stream) readIdle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,7 +55,7 @@ func (s *stream) readIdle() {
 	}
 }
 
-// read delivers answers until the stream ends or rests.
+// read delivers responses until the stream is closed or no call is pending.
 func (s *stream) read() {
 	var message bytes.Buffer
 	var responses []wire.Response
@@ -83,9 +85,11 @@ func (s *stream) read() {
 	}
 }
 
-// deliver passes the answers in a message to the callers that wait for them. An error ends the stream.
+// deliver passes the responses in one message to their callers. If it returns an error, the stream
+// must be closed.
 func (s *stream) deliver(responses []wire.Response) error {
-	// First, or this message would count as a sign of life after the next call of a caller.
+	// Count the message before waking any caller. Otherwise it could appear to have arrived after
+	// that caller's next call was sent.
 	s.received.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +102,7 @@ func (s *stream) deliver(responses []wire.Response) error {
 		}
 		if call, waits := s.pending[response.ID]; waits {
 			delete(s.pending, response.ID)
-			call.response <- response // it has room for one
+			call.response <- response // buffered, so this does not block
 		} else if s.unclaimed > 0 {
 			s.unclaimed--
 		}
@@ -109,6 +113,8 @@ func (s *stream) deliver(responses []wire.Response) error {
 	return nil
 }
 
+// await waits for the response to a call that send has queued. If ctx is done first, it withdraws a
+// lock request and abandons any other call.
 func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([]byte, *failure) {
 	if pending.reads {
 		s.readInline()
@@ -117,7 +123,7 @@ func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([
 	case response := <-pending.response:
 		if response.Status == statusTimeout {
 			if s.received.Load() == pending.received {
-				s.close(errSilent) // the other calls need not wait any longer either
+				s.close(errSilent) // fail the other calls now too
 			} else if call.isLock() {
 				s.withdraw(pending.id, 0)
 			}
@@ -130,13 +136,15 @@ func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([
 			}
 			return s.abandon(pending, ctx.Err())
 		}
-		// The answer says what became of the request: withdrawn, or granted just before.
+		// Wait for the response, which says whether the request was withdrawn or had just been
+		// granted.
 		s.withdraw(pending.id, s.endpoint.caller.grace(ctx))
 		return s.result(call, pending, <-pending.response, ctx.Err())
 	}
 }
 
-// result reads an answer. If it is a timeout, timeout is the reason.
+// result converts a response into the attempt's result. timeout is the cause to report for
+// statusTimeout.
 func (s *stream) result(call *Call, pending *pendingCall, response wire.Response, timeout error) ([]byte, *failure) {
 	switch response.Status {
 	case 0:
@@ -152,7 +160,8 @@ func (s *stream) result(call *Call, pending *pendingCall, response wire.Response
 	return nil, failureFromStatus(s.endpoint.url, response.Status, response.RetryAfter, response.Body)
 }
 
-// abandon stops waiting for an answer, and returns the failure of the attempt. Without a cause, it is why the stream has ended.
+// abandon stops waiting for call's response and returns the attempt's failure. If cause is nil, the
+// error that closed the stream is used.
 func (s *stream) abandon(call *pendingCall, cause error) ([]byte, *failure) {
 	s.mu.Lock()
 	if _, waits := s.pending[call.id]; waits {
@@ -160,7 +169,7 @@ func (s *stream) abandon(call *pendingCall, cause error) ([]byte, *failure) {
 		s.unclaimed++
 	}
 	finished := s.finished()
-	mayArrive := call.id <= s.writtenID || s.err == nil // the outbox is written unless the stream ends before
+	mayArrive := call.id <= s.writtenID || s.err == nil // an open stream will still write its outbox
 	cause = cmp.Or(cause, s.err)
 	s.mu.Unlock()
 	if finished {
@@ -171,8 +180,8 @@ func (s *stream) abandon(call *pendingCall, cause error) ([]byte, *failure) {
 	return nil, failed
 }
 
-// scheduleExpiry runs expireCalls at the deadline, unless it runs before. One timer
-// for all calls costs each of them next to nothing.
+// scheduleExpiry makes sure that expireCalls runs no later than deadline. Sharing one timer makes
+// timeouts almost free for each call. The caller must hold mu.
 func (s *stream) scheduleExpiry(deadline time.Time) {
 	if s.nextExpiry.IsZero() || deadline.Before(s.nextExpiry) {
 		s.nextExpiry = deadline
@@ -184,7 +193,7 @@ func (s *stream) scheduleExpiry(deadline time.Time) {
 	}
 }
 
-// expireCalls ends the wait for answers whose deadline has passed.
+// expireCalls times out the calls whose deadline has passed.
 func (s *stream) expireCalls() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

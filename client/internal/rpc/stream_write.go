@@ -10,19 +10,20 @@ import (
 	"holdfast/internal/wire"
 )
 
-// The writer waits for batchCalls calls before it writes a message, or for one in batchShare of those in flight if that is more.
-// So the server works while other goroutines still ask, and messages become longer with the load. With no such limit 64
-// goroutines or more get a third less done.
+// The writer stops collecting a batch at batchCalls calls, or at 1/batchShare of the calls in
+// flight if that is more. The server can then work on one batch while the next is collected, and
+// batches grow with the load. Without this limit, throughput is a third lower with 64 or more
+// goroutines.
 const (
 	batchCalls = 8
 	batchShare = 8
 )
 
-// maxDirectWrite is how many bytes fit into the socket buffer of any connection from
-// which the server has read all that was written before.
+// maxDirectWrite is the number of bytes that are sure to fit into an empty socket buffer.
 const maxDirectWrite = 4 << 10
 
-// send sends a call. It fails with errEnded, errFull or errTooLarge.
+// send queues call for writing and registers it as pending. It fails with errEnded, errFull or
+// errTooLarge.
 func (s *stream) send(call *Call) (*pendingCall, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,7 +58,7 @@ func (s *stream) send(call *Call) (*pendingCall, error) {
 	if call.traceParent != "" {
 		s.outbox.open = appendField(s.outbox.open, fieldTrace, call.traceParent)
 	}
-	if wait > 0 { // otherwise the call itself finds out soon
+	if wait > 0 { // a call that does not wait detects a dead server by its own timeout
 		s.tightenHeartbeat()
 	}
 	if s.canWriteDirectly() {
@@ -68,7 +69,8 @@ func (s *stream) send(call *Call) (*pendingCall, error) {
 	return pending, nil
 }
 
-// withdraw asks the server to give up a call, and to answer it within a grace.
+// withdraw asks the server to cancel the call with the given id, and waits at most grace for that
+// call's response before timing it out.
 func (s *stream) withdraw(id uint64, grace time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,14 +85,17 @@ func (s *stream) withdraw(id uint64, grace time.Duration) {
 	}
 }
 
-// canWriteDirectly reports whether the calling goroutine can write the outbox. That is faster than waking the writer. But the end
-// of its ctx cannot interrupt a write, so the write must not block: everything sent before has been answered.
+// canWriteDirectly reports whether the calling goroutine can write the outbox itself, which is
+// faster than waking a writer. A context cannot interrupt a write, so the write must not block.
+// That is certain if the message is small and every earlier request has had its response. The
+// caller must hold mu.
 func (s *stream) canWriteDirectly() bool {
 	return !s.writing && s.outbox.count == 1 && len(s.pending) == 1 && s.unclaimed == 0 &&
 		len(s.outbox.open) <= maxDirectWrite
 }
 
-// wake has another goroutine write the outbox, unless one is writing: that one calls wake when it is done.
+// wake starts a goroutine that writes the outbox. If one is already writing, wake does nothing,
+// because flush calls it again afterwards. The caller must hold mu.
 func (s *stream) wake() {
 	if !s.writing && s.err == nil {
 		s.writing = true
@@ -98,7 +103,7 @@ func (s *stream) wake() {
 	}
 }
 
-// write writes the outbox once it has a batch.
+// write collects a batch and writes the outbox.
 func (s *stream) write() {
 	s.awaitBatch()
 	s.mu.Lock()
@@ -106,8 +111,8 @@ func (s *stream) write() {
 	s.flush()
 }
 
-// awaitBatch lets other goroutines run until they send no more calls, or there are
-// many: a message with many calls costs little more than one with a single call.
+// awaitBatch yields to other goroutines until they stop adding calls or the batch is large enough.
+// A message with many calls costs little more than a message with one.
 func (s *stream) awaitBatch() {
 	const maxYields = 8
 	before := 0
@@ -124,17 +129,19 @@ func (s *stream) awaitBatch() {
 	}
 }
 
-// flush writes the outbox. It unlocks mu while it writes; later messages are left to the writer.
+// flush writes the outbox. The caller must hold mu, which flush releases during the write. Requests
+// that arrive in the meantime are left to a new writer.
 func (s *stream) flush() {
 	if s.writing = s.err == nil; !s.writing {
-		return // the callers have been told that nothing was sent
+		return // the callers have already been told that nothing was sent
 	}
 	messages := s.outbox.take()
 	s.writtenID = s.lastID
 	s.mu.Unlock()
 	for _, message := range messages {
 		if err := s.socket.WriteMessage(websocket.TextMessage, message); err != nil {
-			// The reader mostly learns the reason, and closes the stream at once.
+			// Give the reader time to close the stream first, because it usually learns the real
+			// reason.
 			time.AfterFunc(time.Second, func() { s.close(err) })
 			break
 		}

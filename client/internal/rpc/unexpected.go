@@ -12,18 +12,19 @@ import (
 	"holdfast/internal/wire"
 )
 
-// A proxy, a login page or another service may answer in place of a lock service: traefik answers
-// all paths with status 404 while it learns of a new server. Such an answer does not tell the outcome
-// of the request, so the call is sent again as if there had been none.
+// A proxy, a login page or another service may respond instead of a lock server. For example,
+// Traefik returns 404 for all paths while it discovers a new server. Such a response says nothing
+// about the request's outcome, so the call is retried as if there had been no response.
 
-// isAnswer reports whether a body with status 200 may be the answer of a lock service.
+// isExpectedBody reports whether the body of a 200 response looks like a lock server's response to
+// c.
 func (c *Call) isExpectedBody(body []byte) bool {
 	return c.ResponseField == "" ||
 		bytes.HasPrefix(bytes.TrimLeft(body, " \t\r\n"), []byte("{")) && bytes.Contains(body, []byte(`"`+c.ResponseField+`"`))
 }
 
-// isRefusal reports whether an answer with this status and error comes from a lock service. Other
-// services have errors in JSON as well, such as "Not Found".
+// isServiceError reports whether an error response with this status and decoded error came from a
+// lock server. Other services also return JSON errors, but with codes such as "Not Found".
 func isServiceError(status int, e *holdfast.Error) bool {
 	switch {
 	case e.Cause != nil || status < http.StatusBadRequest:
@@ -34,7 +35,7 @@ func isServiceError(status int, e *holdfast.Error) bool {
 	return !strings.ContainsFunc(string(e.Code), func(r rune) bool { return r != '_' && (r < 'a' || r > 'z') })
 }
 
-// foreign is the failure of an attempt that another service has answered.
+// unexpectedResponse returns the failure for a response that did not come from a lock server.
 func unexpectedResponse(server *url.URL, status int, body []byte) *failure {
 	e := wire.ReadError(nil)
 	e.Message = fmt.Sprintf("%s: the answer, status %d, is not that of a lock service", server.Host, status)
@@ -45,20 +46,21 @@ func unexpectedResponse(server *url.URL, status int, body []byte) *failure {
 	return &failure{Error: e, retry: true}
 }
 
-// wrongURL is why a server cannot be used at its URL.
+// wrongURL is an error that explains why a server's URL is wrong.
 type wrongURL string
 
 func (w wrongURL) Error() string { return string(w) }
 
-// atWrongURL is the failure of an attempt that no repetition cures, since the URL of the server is wrong.
+// wrongURLFailure returns the permanent failure for a server whose URL is wrong. hint tells the
+// user how to fix it.
 func wrongURLFailure(server *url.URL, hint string) *failure {
 	e := holdfast.Unavailable(wrongURL(hint), "%s: %s", server.Host, hint)
 	e.RetryAfter = 0
 	return &failure{Error: e, retry: true, permanent: true}
 }
 
-// redirected returns the failure of an attempt that was answered with a redirect, or nil if it
-// was not. The client does not follow it: other addresses must not get the token.
+// redirected returns the failure for a redirect response, or nil if response is not a redirect. The
+// client never follows redirects, because the access token must not be sent to other addresses.
 func redirected(server *url.URL, call *Call, response *http.Response) *failure {
 	location := response.Header.Get("Location")
 	if response.StatusCode < http.StatusMultipleChoices || response.StatusCode >= http.StatusBadRequest || location == "" {
@@ -68,7 +70,7 @@ func redirected(server *url.URL, call *Call, response *http.Response) *failure {
 	if err != nil {
 		return nil
 	}
-	target.User, target.RawQuery, target.Fragment = nil, "", "" // they may be secret
+	target.User, target.RawQuery, target.Fragment = nil, "", "" // these may contain secrets
 	switch response.StatusCode {
 	case http.StatusMovedPermanently, http.StatusPermanentRedirect:
 		target.Path, target.RawPath = strings.TrimSuffix(target.Path, call.Path), ""
@@ -79,7 +81,8 @@ func redirected(server *url.URL, call *Call, response *http.Response) *failure {
 	return failed
 }
 
-// withRetryAfter adds what the header of an answer says.
+// withRetryAfter sets f.RetryAfter from a Retry-After value in seconds, if that is in range, and
+// returns f.
 func (f *failure) withRetryAfter(seconds int64) *failure {
 	if seconds > 0 && seconds < 1<<30 {
 		f.RetryAfter = time.Duration(seconds) * time.Second

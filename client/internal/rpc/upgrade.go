@@ -13,22 +13,22 @@ import (
 	"time"
 )
 
-// upgradedConn is a net.Conn that a RoundTripper makes, so that a WebSocket passes through the caller's transport. It turns the
-// head of the upgrade request that is written first into an http.Request, and returns the head of the answer to the first reads.
-// After that it passes bytes on.
+// upgradedConn adapts an http.RoundTripper to a net.Conn, so that the WebSocket library can use the
+// caller's transport. It converts the handshake that the library writes into an http.Request, and
+// serves the response header to the first reads. After that it passes bytes through unchanged.
 //
-// It has no deadlines: closing it ends reads and writes.
+// Its deadline methods do nothing. Close it to interrupt reads and writes.
 type upgradedConn struct {
-	ctx      context.Context // of the upgrade
+	ctx      context.Context // governs the upgrade request
 	endpoint *endpoint
 
-	head bytes.Buffer       // of the request, and then of the answer
+	head bytes.Buffer       // buffers the request header, and then the response header
 	err  error              // why the upgrade failed
 	conn io.ReadWriteCloser // nil until the upgrade has succeeded
 
-	raw      net.Conn      // what conn reads from; nil if the transport does not tell
-	received [4 << 10]byte // buffer of await
-	unread   []byte        // what is left in it for Read
+	raw      net.Conn      // the connection underlying conn; nil if the transport does not expose it
+	received [4 << 10]byte // read buffer for tryReadMessage
+	unread   []byte        // the part of received that Read has yet to return
 }
 
 func (u *upgradedConn) Write(p []byte) (int, error) {
@@ -45,7 +45,8 @@ func (u *upgradedConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// upgrade sends the request, and prepares the head of its answer for reading.
+// upgrade sends the buffered handshake through the transport, and buffers the response header for
+// Read.
 func (u *upgradedConn) upgrade() error {
 	written, err := http.ReadRequest(bufio.NewReader(&u.head))
 	if err != nil {
@@ -64,7 +65,7 @@ func (u *upgradedConn) upgrade() error {
 	conn, ok := response.Body.(io.ReadWriteCloser)
 	if response.StatusCode != http.StatusSwitchingProtocols || !ok {
 		defer response.Body.Close()
-		if response.StatusCode == http.StatusTooManyRequests && response.Close { // otherwise only the stream is refused
+		if response.StatusCode == http.StatusTooManyRequests && response.Close { // without Close, only the upgrade was rejected
 			if body, err := readBody(response); err == nil {
 				if failed := failureFromResponse(u.endpoint.url, &Call{}, response, body); failed.Busy {
 					return failed.Error
@@ -96,17 +97,18 @@ func (u *upgradedConn) Read(p []byte) (int, error) {
 	return u.conn.Read(p)
 }
 
-// await returns the next message, if that arrives within a time and is all that arrives. It returns nil, and leaves to Read what
-// has arrived, if it is something else.
+// tryReadMessage returns the next message if exactly one complete text frame arrives within
+// timeout. Otherwise it returns nil. Either way, the bytes stay in u.unread for Read; a caller that
+// consumes the message must clear that field.
 func (u *upgradedConn) tryReadMessage(timeout time.Duration) []byte {
 	if u.raw == nil || len(u.unread) > 0 {
 		return nil
 	}
 	u.raw.SetReadDeadline(time.Now().Add(timeout))
-	n, _ := u.conn.Read(u.received[:]) // the next Read returns the error again, unless the time was over
+	n, _ := u.conn.Read(u.received[:]) // the next Read reports any error other than the timeout
 	u.raw.SetReadDeadline(time.Time{})
 	u.unread = u.received[:n]
-	const text, long = 0x81, 126 // the beginning of a frame; see RFC 6455
+	const text, long = 0x81, 126 // frame header bytes (RFC 6455): final text frame, 16-bit length
 	switch frame := u.unread; {
 	case n > 2 && frame[0] == text && int(frame[1]) == n-2:
 		return frame[2:]

@@ -10,22 +10,23 @@ import (
 )
 
 const (
-	// maxRenewal is the time after which a waiting HTTP request is sent again. nginx and most other proxies cut off a request
-	// that has no answer after 60 s, and nginx then takes the server for a broken one.
+	// maxResendInterval is how often a waiting HTTP request is resent by default. nginx and most
+	// other proxies time out a request after 60 s, and nginx then marks the server as failed.
 	maxResendInterval = 30 * time.Second
 
-	// minRenewal is the shortest such time, behind a proxy that cuts off earlier.
+	// minResendInterval is the shortest interval used behind a proxy with a shorter timeout.
 	minResendInterval = 5 * time.Second
 
-	// minCutOff is the shortest time for which a proxy or a server lets a request wait.
+	// minProxyTimeout is the shortest wait limit that a proxy or a server is assumed to have. A
+	// request that fails sooner failed for another reason.
 	minProxyTimeout = time.Second
 
-	// overlaps is the part of the renewal interval for which both requests wait, so
-	// that the server has received the new one before the old one ends.
+	// The old and the new request overlap for 1/overlapDivisor of the resend interval, so that the
+	// server receives the new one before the old one is dropped.
 	overlapDivisor = 5
 )
 
-// renewalInterval returns how often traffic must show a proxy that a waiting call is alive.
+// resendInterval returns how often a waiting call must produce traffic to avoid a proxy's timeout.
 func (e *endpoint) resendInterval() time.Duration {
 	if cutOff := time.Duration(e.proxyTimeout.Load()); cutOff > 0 {
 		return min(max(cutOff/2, minResendInterval), maxResendInterval)
@@ -33,10 +34,11 @@ func (e *endpoint) resendInterval() time.Duration {
 	return maxResendInterval
 }
 
-// wasCutOff reports whether an attempt failed after it had waited for a while although
-// the server can be reached: a proxy has a shorter timeout than the wait.
+// hitProxyTimeout reports whether an attempt that failed after waiting for waited was cut off by a
+// proxy, which it assumes if the server still responds to a ping. If so, it records the timeout so
+// that later requests are resent sooner.
 func (c *Caller) hitProxyTimeout(ctx context.Context, e *endpoint, failed *failure, waited, timeout time.Duration) bool {
-	rejected := failed.Cause == nil // by the server itself, such as one that has lost its leader
+	rejected := failed.Cause == nil // the server itself responded, for example after losing its leader
 	silent := errors.Is(failed.Cause, context.DeadlineExceeded) || errors.Is(failed.Cause, errSilent)
 	if rejected || !failed.OutcomeUnknown || silent || failed.atFileLimit() || timeout < 0 {
 		return false
@@ -48,7 +50,7 @@ func (c *Caller) hitProxyTimeout(ctx context.Context, e *endpoint, failed *failu
 	return true
 }
 
-// waitingRequest is one of the HTTP requests that wait for the same answer.
+// waitingRequest is one of the HTTP requests of a waitingCall.
 type waitingRequest struct {
 	began  time.Time
 	drop   context.CancelFunc // closes its connection
@@ -56,19 +58,20 @@ type waitingRequest struct {
 	failed *failure
 }
 
-// waitingCall is a call that may wait, as HTTP requests that follow each other before a proxy cuts one off. A request of the same
-// owner for the same keys shares the queue position of an earlier request that still waits. So each is sent a while before its
-// predecessor is dropped: with a gap in between, a key that is released then would go to the next owner.
+// waitingCall is a waiting lock call that is sent as a series of HTTP requests, each replaced
+// before a proxy can time it out. A request inherits the queue position of a waiting request by the
+// same owner for the same keys. Each request is therefore sent shortly before its predecessor is
+// dropped. If there were a gap, a key released during it would go to the next owner.
 type waitingCall struct {
 	Call
 	caller   *Caller
 	endpoint *endpoint
 	ended    chan *waitingRequest
 	returned chan struct{}
-	open     []*waitingRequest // requests that have neither ended nor been dropped, oldest first
+	open     []*waitingRequest // requests that have neither finished nor been dropped, oldest first
 }
 
-// send sends another request, unless no more than enough is left of the wait.
+// send starts another request and returns true, unless the remaining wait is at most enough.
 func (w *waitingCall) send(ctx context.Context, enough time.Duration) bool {
 	body, wait := w.appendBody(nil, time.Now())
 	if wait <= enough {
@@ -97,18 +100,19 @@ func (w *waitingCall) dropOlder() {
 	w.open = w.open[newest:]
 }
 
-// sendAgain sends a request again that the server has refused after a while because others hold the keys. With --max-wait it does so
-// before the wait is over, and reserves the queue position for a moment.
+// sendAgain resends r if the server rejected it with CodeLocked before the call's wait ran out. A
+// server with --max-wait does that, and briefly reserves the queue position for the next request.
 func (w *waitingCall) sendAgain(ctx context.Context, r *waitingRequest) bool {
 	return r.failed.Code == holdfast.CodeLocked && time.Since(r.began) >= minProxyTimeout && ctx.Err() == nil && w.send(ctx, minProxyTimeout)
 }
 
+// requestWaiting performs one attempt of a waiting lock call without a stream; see waitingCall.
 func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([]byte, *failure) {
 	w := &waitingCall{Call: *call, caller: c, endpoint: e, ended: make(chan *waitingRequest), returned: make(chan struct{})}
 	defer close(w.returned)
 	all, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	if c.forwarder == nil { // a server limits its connections itself
+	if c.forwarder == nil { // a forwarding server limits its connections itself
 		remove := httpWaiters.add(end)
 		defer remove()
 	}
@@ -117,14 +121,14 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 		failed.OutcomeUnknown = false // the call was not sent
 		return nil, failed
 	}
-	silent := make(chan struct{}) // closed when the server stands still
+	silent := make(chan struct{}) // closed when the server stalls
 	go e.awaitStall(all, silent)
 	interval := e.resendInterval()
 	overlap := interval / overlapDivisor
 	w.send(all, -1)
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
-	outcomeUnknown := false // a request without an answer may have been granted
+	outcomeUnknown := false // a dropped request may have been granted
 	for {
 		select {
 		case r := <-w.ended:
@@ -136,8 +140,8 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 			case context.Cause(all) == errEvicted:
 				return nil, noResponse(e.url, errEvicted)
 			case len(w.open) > 0 && !r.failed.unreachable():
-				// Another request keeps the queue position: the successor of r, or its predecessor
-				// if r is a renewal that was rejected, for example by a busy server.
+				// Another request still holds the queue position: either r's successor, or its
+				// predecessor if r was a resend that was rejected, for example by a busy server.
 			case w.sendAgain(all, r):
 				timer.Reset(interval)
 			default:
@@ -148,7 +152,7 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 		case <-silent:
 			return nil, noResponse(e.url, errSilent)
 		case <-timer.C:
-			if len(w.open) > 1 { // the renewal was not rejected during the overlap, so it is in the queue
+			if len(w.open) > 1 { // the new request was not rejected during the overlap, so it is queued
 				w.dropOlder()
 				timer.Reset(interval - overlap)
 			} else if w.send(all, overlap) {

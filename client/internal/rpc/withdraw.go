@@ -11,25 +11,27 @@ import (
 	"holdfast"
 )
 
-// headerRequest has the id of a lock request, by which it can be withdrawn: a proxy may not
-// tell the server that the client has closed the connection.
+// headerRequest carries the ID by which a lock request can be withdrawn. Closing the connection is
+// not enough, because a proxy may not pass that on to the server.
 const headerRequest = "Holdfast-Request"
 
-// headerKeepPlace lets a lock request that waits, or those on a stream, keep their places in the queues
-// for a moment when the connection ends: a proxy may have ended it because it reloads its configuration.
+// headerKeepPlace asks the server to keep the queue positions of waiting requests for a short time
+// after their connection closes. A proxy may have closed it only to reload its configuration.
 const headerKeepPlace = "Holdfast-Keep-Place"
 
-var keepPlace = []string{"true"} // shared, and must not be changed
+var keepPlace = []string{"true"} // shared by all requests; must not be modified
 
+// NewRequestID returns a unique ID for a lock request.
 func (c *Caller) NewRequestID() string {
 	return c.requestPrefix + strconv.FormatUint(c.requestSeq.Add(1), 36)
 }
 
-// Withdraw withdraws a lock request whose caller has given up. It reports whether nothing is left of the request, whether it
-// waited, was granted, or has not arrived yet. If not, the servers cannot say: it may have been granted. An error means that
-// no server has answered.
+// Withdraw withdraws uid's abandoned lock request with the ID request. withdrawn reports that the
+// request has no remaining effect, whether it was waiting, had been granted, or has yet to arrive.
+// If withdrawn is false, the servers cannot tell, and the request may have been granted. An error
+// means that no server responded.
 func (c *Caller) Withdraw(ctx context.Context, uid, request string) (withdrawn bool, err error) {
-	body, _ := json.Marshal(map[string]string{"uid": uid, "request": request}) // it cannot fail
+	body, _ := json.Marshal(map[string]string{"uid": uid, "request": request}) // marshaling strings cannot fail
 	response, err := c.Do(ctx, &Call{
 		Method: http.MethodPost, Path: "withdraw", ResponseField: "withdrawn", Body: func([]byte) []byte { return body },
 	})
@@ -40,7 +42,8 @@ func (c *Caller) Withdraw(ctx context.Context, uid, request string) (withdrawn b
 	return err == nil && json.Unmarshal(response, &read) == nil && read.Withdrawn, nil
 }
 
-// Answered reports whether a call got the answer of a server that can serve.
+// Responded reports whether err, the result of a call with ctx, is a definite response from a
+// server: success, or any error code other than CodeUnavailable and CodeLimit.
 func Responded(ctx context.Context, err error) bool {
 	if err == nil {
 		return true
@@ -49,15 +52,16 @@ func Responded(ctx context.Context, err error) bool {
 	return rejected && ctx.Err() == nil && rejection.Code != holdfast.CodeUnavailable && rejection.Code != holdfast.CodeLimit
 }
 
-// A lock request whose ctx has ended takes up to two steps before its call returns: the server has to say what has become of
-// it, and if it does not, the request is withdrawn by its name. Each may take a grace.
+// A lock call whose context is done takes up to two more steps before it returns. It first waits
+// for the server to report the request's outcome, and if there is no response, it withdraws the
+// request by its ID. Each step may take one of these grace periods.
 const (
 	deadlineGrace = 50 * time.Millisecond
-	cancelGrace   = time.Second     // longer, since the process may be about to end
-	serverGrace   = 2 * time.Second // still longer, since a server does not withdraw the request afterwards
+	cancelGrace   = time.Second     // longer, because the process may be about to exit
+	serverGrace   = 2 * time.Second // longer still, because a forwarding server does not withdraw the request later
 )
 
-// grace returns how long a step may take after the end of ctx.
+// grace returns how long each cleanup step may take after ctx is done.
 func (c *Caller) grace(ctx context.Context) time.Duration {
 	switch {
 	case c.forwarder != nil:
