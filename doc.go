@@ -1,59 +1,61 @@
 /*
-Package holdfast defines the types of a distributed lock service, and the
-interface [Service]. The stores and package client implement it; the servers
-for HTTP and for the Redis protocol use it.
+Package holdfast defines the [Service] interface of a distributed lock service, and the types that
+it uses. The stores and package client implement the interface; the HTTP and Redis protocol servers
+call it.
 
 # Terms
 
-A client names an owner, the uid, and asks for one or more keys. For each key,
-an [Ask] has the name, a [Mode], and for a shared hold an optional limit. A
-[LockRequest] locks all its keys in one step, the grant, which creates a hold on
-each of them. While they cannot all be locked, the request can wait in the queue:
-it is a waiter.
+A client identifies an owner by a string, the uid, and requests one or more keys. Each key is
+described by an [Ask]: its name, a [Mode], and, for a shared lock, an optional limit on the number
+of holders. A [LockRequest] locks all of its keys atomically. That step is the grant, and it creates
+one hold per key: one owner's lock on that key. If some of the keys are not available, the request
+can wait in a queue, where it is called a waiter.
 
-Each grant has a version (fencing token), a number that only grows. The grant
-returns a [Token] for each key, which consists of the key and the version. The
-owner unlocks with it, and the resource that the key guards can compare
-versions to refuse an owner whose hold has ended. A hold that is neither
-unlocked nor extended expires after its exp (time to live).
+Every grant has a fencing token, a number that only increases. The API calls it the version. The
+grant returns one [Token] per key, which pairs the key with the version. The owner presents the
+token to unlock, and the resource that the key protects can compare versions to reject an owner
+whose hold has ended.
+
+Every hold is a lease: it expires after its TTL (the Exp field) unless the owner renews it with
+Extend.
 
 # Example
 
 	grant, err := service.Lock(ctx, holdfast.LockRequest{
 		UID:  "billing-7",
 		Keys: holdfast.Keys("invoice/2031"),
-		Exp:  10 * time.Second, // time to live of the hold, unless it is extended
+		Exp:  10 * time.Second, // TTL: the hold expires after this time unless it is renewed
 		Wait: time.Minute,      // how long to wait in the queue; zero means not at all
-		Note: "monthly run",    // shown to other owners that are refused
+		Note: "monthly run",    // shown to owners whose requests this hold blocks
 	})
 
-A Service refuses a request with an [*Error], whose Code is for programs. With
-[CodeLocked] the error has the [Blocker]s: the holders of the keys, and the
-waiters ahead in the queue. With [CodeDeadlock] it has the cycle of owners that
-would wait for each other. A lost answer is harmless: send the request again,
-and the same uid gets the same version for what it holds already.
+A Service rejects a request with an [*Error], whose Code gives the reason. With [CodeLocked], the
+error lists the [Blocker]s: the holders of the keys, and the waiters ahead in the queue. With
+[CodeDeadlock], it lists the cycle of owners that would wait for each other.
+
+Lock is idempotent. If the response is lost, retry the request: a uid that already holds the keys
+receives the same version again.
 
 	extension, err := service.Extend(ctx, holdfast.ExtendRequest{UID: "billing-7", Exp: 10 * time.Second})
 	released, err := service.Unlock(ctx, holdfast.UnlockRequest{UID: "billing-7", Tokens: grant.Tokens})
 
-Extend without tokens extends all holds of the uid. Unlock ignores the tokens of
-other owners and of earlier holds. Check, List and Get read the state, Force
-releases the holds of any owner, and Watch follows events.
+Extend without tokens renews all holds of the uid. Unlock ignores tokens that belong to other owners
+or to earlier holds. Check, List and Get read the state, Force releases the holds of any owner, and
+Watch streams events.
 
-Use a new uid for each lock. Reusing a uid after an unlock with an unknown outcome
-is unsafe: the network may deliver that unlock after the next lock request, and it
-then ends the new lock.
+Use a new uid for each lock. Reusing a uid after an unlock with an unknown outcome is unsafe: the
+network may deliver that unlock after the next lock request, and it then releases the new lock.
 
 # Rules
 
-internal/README.md lists the ten rules of the service, and where the code implements
-each. The suite in internal/test/servicetest runs the same cases of rules 1 to 9 over
-every Service. Rule 10 applies to the stores that have a disk.
+internal/README.md lists the ten rules of the service and the code that implements each one. The
+conformance suite in internal/test/servicetest checks rules 1 to 9 against every Service. Rule 10
+applies only to stores that write to disk.
 
 # What no lock service can promise
 
-An owner may still act after its hold has ended and before it notices. The next
-owner may act at the same time. Only a resource that compares versions is safe
-from the former owner.
+An owner may keep working after its hold has ended, until it notices the loss. The next owner may be
+working at the same time. A resource is safe from the former owner only if it compares fencing
+tokens; see package fence.
 */
 package holdfast

@@ -6,27 +6,27 @@ import (
 	"time"
 )
 
-// Code is the reason for a refusal, for programs.
+// Code is the machine-readable reason for an [Error].
 type Code string
 
-// The codes, each with its HTTP status.
+// The error codes, each with its HTTP status.
 const (
 	CodeInvalid          Code = "invalid"                // 400: the request is malformed
 	CodeUnauthenticated  Code = "unauthenticated"        // 401: missing or wrong credentials
-	CodeForbidden        Code = "forbidden"              // 403: not allowed
-	CodeNotFound         Code = "not_found"              // 404: the path, or the thing that it names, does not exist
-	CodeMethodNotAllowed Code = "method_not_allowed"     // 405: the path has no such method
-	CodeLocked           Code = "locked"                 // 409: other owners hold a key, or wait for it ahead in the queue
-	CodeDeadlock         Code = "deadlock"               // 409: waiting would close a cycle of owners
-	CodeTooLarge         Code = "too_large"              // 413: the request exceeds a limit on its size
-	CodeUnsupportedMedia Code = "unsupported_media_type" // 415: a compressed body
+	CodeForbidden        Code = "forbidden"              // 403: the caller lacks permission
+	CodeNotFound         Code = "not_found"              // 404: the path or the resource does not exist
+	CodeMethodNotAllowed Code = "method_not_allowed"     // 405: the path does not support the method
+	CodeLocked           Code = "locked"                 // 409: other owners hold a key or are ahead in its queue
+	CodeDeadlock         Code = "deadlock"               // 409: waiting would cause a deadlock
+	CodeTooLarge         Code = "too_large"              // 413: the request exceeds a size limit
+	CodeUnsupportedMedia Code = "unsupported_media_type" // 415: the body is compressed
 	CodeLimit            Code = "limit"                  // 429: a configured limit is reached
 	CodeCancelled        Code = "cancelled"              // 499: the client cancelled or withdrew the request
 	CodeUnavailable      Code = "unavailable"            // 503: no leader, store unreachable, or server shutting down
 )
 
-// Error is a refusal: a code for programs, a message for people, and the fields
-// that belong to the code.
+// Error describes why a request was rejected. Code is meant for programs and Message for people.
+// Most other fields apply only to certain codes.
 type Error struct {
 	Code    Code
 	Message string
@@ -34,10 +34,10 @@ type Error struct {
 	Blockers []Blocker // with CodeLocked: at most MaxBlockers
 	Cycle    []Link    // with CodeDeadlock
 
-	RetryAfter     time.Duration // with CodeUnavailable and CodeLimit: how long to wait before a retry
-	Busy           bool          // with CodeLimit: only this server is at its limit, or only for a moment; try another one, or again
-	NoCluster      bool          // with CodeUnavailable: the server is in no cluster yet, and waits for one to join
-	OutcomeUnknown bool          // the request, or an earlier attempt without an answer, may have taken effect
+	RetryAfter     time.Duration // with CodeUnavailable and CodeLimit: the suggested delay before a retry
+	Busy           bool          // with CodeLimit: the limit is temporary or local to this server, so a retry may succeed
+	NoCluster      bool          // with CodeUnavailable: the server is still waiting to join a cluster
+	OutcomeUnknown bool          // the request, or an earlier attempt that got no response, may have taken effect
 
 	Cause error // the underlying error, for logs
 }
@@ -48,9 +48,8 @@ func (e *Error) Error() string { return string(e.Code) + ": " + e.Message }
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// Blocker is a hold or, if Waiting is set, a waiter ahead in the queue that
-// blocks a request for a key. Exp is the remaining time of the hold. Exp and
-// Version are zero for a waiter.
+// Blocker is a hold that blocks a request for a key or, if Waiting is set, a waiter that is ahead
+// in the queue. Exp is the hold's remaining TTL. Exp and Version are zero for a waiter.
 type Blocker struct {
 	Key     string
 	UID     string
@@ -61,8 +60,8 @@ type Blocker struct {
 	Waiting bool
 }
 
-// Link is an owner in a cycle, and the key for which it waits. The owner of the
-// next link holds that key; the first link follows the last.
+// Link is one step of a deadlock cycle: UID waits for Key, which the owner in the next link holds.
+// The last link leads back to the first.
 type Link struct {
 	UID string `json:"uid"`
 	Key string `json:"key"`
@@ -77,14 +76,14 @@ func ErrorCode(err error) Code {
 	return ""
 }
 
-// Invalid returns the refusal of a malformed request. The message should begin
-// with the name of the field.
+// Invalid returns a [CodeInvalid] error for a malformed request. The message should start with the
+// name of the offending field.
 func Invalid(format string, args ...any) *Error {
 	return &Error{Code: CodeInvalid, Message: fmt.Sprintf(format, args...)}
 }
 
-// Locked returns the refusal of a request that conflicts with blockers. The
-// message names the key and the owner of the first one.
+// Locked returns a [CodeLocked] error for a request that conflicts with blockers. The message names
+// the key and the owner of the first blocker.
 func Locked(blockers []Blocker) *Error {
 	e := &Error{Code: CodeLocked, Message: "locked", Blockers: blockers}
 	if len(blockers) > 0 {
@@ -98,7 +97,7 @@ func Locked(blockers []Blocker) *Error {
 	return e
 }
 
-// Deadlock returns the refusal of a request that would close the cycle.
+// Deadlock returns a [CodeDeadlock] error for a request that would complete cycle.
 func Deadlock(cycle []Link) *Error {
 	message := "waiting would never end"
 	for i, link := range cycle {
@@ -112,8 +111,8 @@ func Deadlock(cycle []Link) *Error {
 	return &Error{Code: CodeDeadlock, Message: message, Cycle: cycle}
 }
 
-// Unavailable returns the refusal of a request while the state of the service
-// cannot be reached. The client may retry after a second.
+// Unavailable returns a [CodeUnavailable] error, for use when the service cannot reach its state.
+// It tells the client to retry after one second.
 func Unavailable(cause error, format string, args ...any) *Error {
 	return &Error{
 		Code:       CodeUnavailable,

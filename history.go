@@ -2,26 +2,27 @@ package holdfast
 
 import "time"
 
-// History has the past locks that a server remembers, or a page of them. Each
-// list has the latest entry first. The pages are in the order of the time at
-// which a hold began, or at which a request left the queue or was refused. Next
-// is empty on the last page.
+// History is a server's record of past locks, or one page of that record. Each list is sorted
+// newest first. Entries are assigned to pages by the time at which the hold was granted, or at
+// which the request left the queue or was rejected. Next is empty on the last page.
 type History struct {
 	// Since is the time after which the history of the requested keys is
 	// complete. Holds and requests that ended earlier may be missing.
 	Since time.Time
 
-	// DeadlocksSince is the same for Deadlocks, which are remembered apart from the keys.
+	// DeadlocksSince is the time after which Deadlocks is complete. Deadlocks are retained
+	// separately from the history of the keys.
 	DeadlocksSince time.Time
 
-	// Now is the time of the answer, by the clock of the server.
+	// Now is the time of the response, by the server's clock.
 	Now time.Time
 
-	// Partial reports that the server has not seen everything since then, because
-	// other servers also change the locks.
+	// Partial reports that the history may be incomplete even after Since, because other servers
+	// also change the locks.
 	Partial bool
 
-	// AllKeys reports whether the caller may list all keys that the request asks for. Otherwise the history lacks the others.
+	// AllKeys reports whether the caller has permission to list every key that the request selects.
+	// If not, the history omits the other keys.
 	AllKeys *bool
 
 	Holds     []PastHold
@@ -29,16 +30,17 @@ type History struct {
 	Deadlocks []PastDeadlock
 	Next      string
 
-	// Waiting has the requests that still wait, and already did at the requested
-	// time. They have no Until. Only the first page has them, up to its Limit.
+	// Waiting lists the requests that were waiting at the requested time and are still waiting.
+	// Their Until is zero. They appear only on the first page, up to the request's Limit.
 	Waiting []PastWait
 
-	// Before is the last hold that had ended before From, on the first page of a request with Key and From but without UID and
-	// Search. It is nil if the server knows none.
+	// Before is the last hold that ended before the request's From, or nil if the server knows of
+	// none. It is set only on the first page of a request that has Key and From but neither UID nor
+	// Search.
 	Before *PastHold
 }
 
-// PastHold is a hold in the history, which may still last.
+// PastHold is a hold in the history. It may still be active.
 type PastHold struct {
 	Key     string
 	UID     string
@@ -50,22 +52,21 @@ type PastHold struct {
 	From    time.Time     // the time of the grant
 	Until   time.Time     // zero while the key is held
 	End     End           // empty while the key is held
-	Reason  string        // EndForced: the reason that the request gave
-	By      string        // EndForced: the name of the token or certificate, if there is access control
+	Reason  string        // for EndForced: the reason given in the request
+	By      string        // for EndForced with access control: the name of the access token or certificate
 
-	// Exp was the latest time to live. It is zero if the server does not know it.
+	// Exp is the hold's most recent TTL, or zero if the server does not know it.
 	Exp time.Duration
 
-	// Newest was the highest version of all keys when the hold ended, or at the
-	// time of the answer if the hold still lasts. Each later grant has a higher
-	// version. It is zero if the server does not know it.
+	// Newest is the highest fencing token issued for any key when the hold ended, or at the time of
+	// the response if the hold is still active. Every later grant has a higher one. It is zero if
+	// the server does not know it.
 	Newest uint64
 
-	// TwoClocks reports that From and Until, or the beginning of the wait, were
-	// read from two clocks, since the leader has changed or was restarted, or
-	// the clock of Redis was set. The time between them is then only as exact as
-	// these clocks. A hold from the state of a server up to 3fbb833 may have
-	// begun before From.
+	// TwoClocks reports that From, Until and the start of the wait were not all read from the same
+	// clock, because the leader changed or restarted, or the Redis server's clock was set.
+	// Durations are then only as accurate as the clocks' agreement. A hold restored from the state
+	// of a server at version 3fbb833 or earlier may have started before From.
 	TwoClocks bool
 
 	// Outcome is set if the hold is a run of a job, and Failure if that run failed; see [JobRun].
@@ -74,21 +75,21 @@ type PastHold struct {
 	Failure string
 }
 
-// End is how a hold has ended.
+// End describes how a hold ended.
 type End string
 
-// The ends of a hold. Later versions may add others.
+// The ways in which a hold can end. Later versions may add others.
 const (
-	EndUnlocked    End = "unlocked"    // its owner has released it
-	EndExpired     End = "expired"     // its time to live has passed
-	EndForced      End = "forced"      // an operator has released it
-	EndUndelivered End = "undelivered" // its client had disconnected before the answer, and the grant was revoked
-	EndUpgraded    End = "upgraded"    // from shared to exclusive: the next hold of the same owner
-	EndUnknown     End = "unknown"     // the server did not see it; the hold ended at Until or earlier
+	EndUnlocked    End = "unlocked"    // its owner released it
+	EndExpired     End = "expired"     // its TTL ran out
+	EndForced      End = "forced"      // an operator released it
+	EndUndelivered End = "undelivered" // it was revoked because its client disconnected before the response
+	EndUpgraded    End = "upgraded"    // its owner replaced the shared hold with an exclusive one
+	EndUnknown     End = "unknown"     // the server did not see it end; it ended no later than Until
 )
 
-// PastWait is a request that has left the queue of a key without a grant: its
-// wait has ended, or its client has disconnected.
+// PastWait is a request that left a key's queue without a grant, because its wait timed out or its
+// client disconnected.
 type PastWait struct {
 	Key   string    `json:"key"`
 	UID   string    `json:"uid"`
@@ -99,47 +100,45 @@ type PastWait struct {
 	Until time.Time `json:"until"` // when it left the queue
 }
 
-// PastDeadlock is a request that was refused because it would have closed a cycle.
+// PastDeadlock is a request that was rejected because it would have caused a deadlock.
 type PastDeadlock struct {
 	Time  time.Time `json:"time"`
 	Cycle []Link    `json:"cycle"`
 }
 
-// HistoryRequest selects a part of the history. From and Until select the holds
-// and the requests that existed at some time between them, including the wait. So
-// if both are the same time, the answer says who held the key then, and who
-// waited.
+// HistoryRequest selects part of the history. From and Until select the holds and requests that
+// existed at any time in that interval, counting the time spent waiting. If From equals Until, the
+// response shows who held the key at that moment and who was waiting for it.
 type HistoryRequest struct {
 	Key    string    // only this key
 	Prefix string    // only keys with this prefix
 	UID    string    // only this owner
-	Search string    // only with this text, in upper or lower case, in the key, an owner or a note
+	Search string    // only entries whose key, owner or note contains this text, ignoring case
 	From   time.Time // zero means the beginning
 	Until  time.Time // zero means now
-	Limit  int       // entries of all lists in the page, at most MaxPage; zero means DefaultPage
+	Limit  int       // total entries per page, at most MaxPage; zero means DefaultPage
 	After  string    // Next of the previous page
 
-	// ByKey orders the history by key, which is the fastest way to read all of
-	// it. Each page has the whole history of some keys, and so may have more
-	// entries than Limit. For each key, the latest hold is first. Only Prefix can
-	// be combined with it.
+	// ByKey orders the history by key, which is the fastest way to read all of it. Each page
+	// contains the complete history of some keys, newest first, so it may have more entries than
+	// Limit. Prefix is the only filter that can be combined with ByKey.
 	ByKey bool
 }
 
-// Contention is the time that requests have spent in queues, by the prefix of the
-// key, the longest first.
+// Contention reports the time that requests have spent in queues, grouped by key prefix and sorted
+// with the longest time first.
 type Contention struct {
 	Since    time.Time // earlier waits are not counted
 	Partial  bool      // as in History
 	Prefixes []PrefixWaits
 }
 
-// PrefixWaits are the waits for all keys with a prefix, which ends with the first
-// slash or colon of the key. A key without a prefix is counted separately.
+// PrefixWaits summarizes the waits for all keys that share a prefix. The prefix extends to the
+// key's first slash or colon. A key that has neither is counted on its own.
 type PrefixWaits struct {
 	Prefix  string
-	Waits   int           // the number of requests that have waited, or still do
-	Waited  time.Duration // the sum of their waits; of a wait during which the leader changed or was restarted, only the time after that
+	Waits   int           // the number of requests that have waited or are still waiting
+	Waited  time.Duration // the total time waited; a wait that spans a failover or restart counts only from then
 	Longest time.Duration
 }
 

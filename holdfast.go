@@ -13,16 +13,16 @@ import (
 const (
 	MaxUID      = 256            // bytes in a uid
 	MaxKey      = 512            // bytes in a key
-	MaxKeys     = 256            // different keys, or tokens, in a request
+	MaxKeys     = 256            // distinct keys, or tokens, in a request
 	MaxNote     = 1024           // bytes in a note or in a reason
 	MaxLimit    = 1_000_000      // the highest limit on shared holds
-	MaxExp      = 24 * time.Hour // time to live of a hold
+	MaxExp      = 24 * time.Hour // TTL of a hold
 	MaxWait     = 24 * time.Hour // time in the queue
 	MaxPage     = 1000           // locks in a page of a list
-	MaxBlockers = 32             // blockers in a refusal
-	MaxWithin   = 16             // different uids in LockRequest.Within
+	MaxBlockers = 32             // blockers in an Error
+	MaxWithin   = 16             // distinct uids in LockRequest.Within
 
-	DefaultExp  = time.Second // time to live of a hold if the request does not set one
+	DefaultExp  = time.Second // TTL of a hold if the request does not set one
 	DefaultPage = 100         // locks in a page of a list if the request does not set a limit
 
 	// VersionEnd is greater than every version. Many JSON parsers read a number
@@ -30,12 +30,12 @@ const (
 	VersionEnd = 1 << 53
 )
 
-// Mode says which other holds a key can have at the same time.
+// Mode determines whether other owners can hold a key at the same time.
 type Mode uint8
 
 const (
-	Exclusive Mode = iota // no other hold
-	Shared                // other shared holds
+	Exclusive Mode = iota // excludes all other holds
+	Shared                // allows other shared holds
 )
 
 // String returns the name of the mode in JSON.
@@ -57,7 +57,7 @@ func (m Mode) MarshalText() ([]byte, error) {
 	return []byte(m.String()), nil
 }
 
-// UnmarshalText reads the name of a mode. An empty text is an error.
+// UnmarshalText parses the name of a mode. Empty text is an error.
 func (m *Mode) UnmarshalText(text []byte) error {
 	switch string(text) {
 	case "exclusive":
@@ -70,11 +70,11 @@ func (m *Mode) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Ask is the part of a request for one key.
+// Ask describes one key of a lock request.
 //
-// Limit is for Shared only. The request is granted while fewer than Limit other
-// owners hold the key; zero means no limit. Only the grant depends on it: later
-// requests with a lower limit do not end a hold.
+// Limit applies only to Shared, and turns the key into a semaphore: the request is granted when
+// fewer than Limit other owners hold the key. Zero means no limit. The limit is checked only at the
+// time of the grant, so a later request with a lower limit does not end existing holds.
 type Ask struct {
 	Key   string
 	Mode  Mode
@@ -90,15 +90,15 @@ func Keys(keys ...string) []Ask {
 	return asks
 }
 
-// Token identifies one hold. The owner keeps it, unlocks with it, and sends it
-// to the resource that the key guards.
+// Token identifies one hold by its key and its fencing token, Version. The owner presents it to
+// renew or release the hold, and sends it to the resource that the key protects.
 type Token struct {
 	Key     string `json:"key"`
 	Version uint64 `json:"version"`
 }
 
-// Hold is the lock of one owner on one key. Version is the version of the grant
-// that created or upgraded it. Exp is its full time to live, not the time left.
+// Hold is one owner's lock on one key. Version is the fencing token of the grant that created or
+// upgraded it. Exp is its full TTL, not the remaining time.
 type Hold struct {
 	Key     string
 	UID     string
@@ -109,64 +109,59 @@ type Hold struct {
 	Note    string
 }
 
-// Covers reports whether the hold includes the given mode. A request of its owner
-// for that mode then only extends the hold (rule 4). Limits do not matter, since
-// they only restrict the grant.
+// Covers reports whether the hold is at least as strong as mode. If so, a request for mode by the
+// same owner only renews the hold (rule 4). Limits are ignored, because they apply only at the time
+// of the grant.
 func (h *Hold) Covers(mode Mode) bool { return h.Mode == Exclusive || mode == Shared }
 
-// LockRequest asks for all of Keys in one step. Durations are rounded up to
-// whole milliseconds.
+// LockRequest requests all of Keys atomically. Durations are rounded up to whole milliseconds.
 //
-// Within lists the owners of the outer holds: the caller unlocks them only after
-// this request has ended. So a deadlock through an outer hold is detected as if
-// UID held it. Within has no other effect: each hold keeps its own owner.
+// Within lists the owners of enclosing holds, which the caller will release only after this request
+// has finished. Deadlock detection treats those holds as if UID held them. Within has no other
+// effect: each hold keeps its own owner.
 type LockRequest struct {
 	UID  string
 	Keys []Ask
-	Exp  time.Duration // time to live of the holds; zero means DefaultExp
+	Exp  time.Duration // TTL of the holds; zero means DefaultExp
 	Wait time.Duration // how long to wait in the queue; zero means not at all
-	Note string        // the purpose; shown to other owners that are refused
+	Note string        // the purpose of the lock; shown to owners that it blocks
 
-	Within []string // the uids of the outer holds; at most MaxWithin
+	Within []string // the uids of the enclosing holds; at most MaxWithin
 }
 
-// Grant is the answer to a LockRequest that was granted: one token for each
-// different key, in the order of the request. Exp is the time until the first of
-// the holds expires, as of the answer.
+// Grant is the response to a successful LockRequest. It has one token per distinct key, in request
+// order. Exp is the time from the response until the first of the holds expires.
 type Grant struct {
 	Tokens []Token
 	Exp    time.Duration
 }
 
-// UnlockRequest releases the holds that Tokens name.
+// UnlockRequest releases the holds identified by Tokens.
 type UnlockRequest struct {
 	UID    string
 	Tokens []Token
 
-	// If Returned is not nil, Unlock stores in it the Tokens that the same uid
-	// has unlocked before. These holds did not expire: a proxy or an HTTP library
-	// may have sent the request twice. A service remembers only the most recent
-	// tokens.
+	// If Returned is not nil, Unlock sets it to those of Tokens that the same uid had already
+	// unlocked. This distinguishes a duplicate request, as a proxy or an HTTP library may send,
+	// from holds that expired. A service remembers only recently unlocked tokens.
 	Returned *[]Token
 }
 
-// ExtendRequest renews the time to live of the holds that Tokens name, or of all
-// holds of the uid if Tokens is nil. An extension never makes a hold expire
-// earlier.
+// ExtendRequest renews the holds identified by Tokens, or all holds of UID if Tokens is nil. A
+// renewal never makes a hold expire earlier.
 type ExtendRequest struct {
 	UID    string
 	Tokens []Token
-	Exp    time.Duration // new time to live; zero means DefaultExp
+	Exp    time.Duration // the new TTL; zero means DefaultExp
 }
 
-// Extension is the answer to an ExtendRequest. Tokens are the extended holds, and
-// Lost the tokens without a hold of the uid, for example because it has expired.
-// Exp is the time until the first of the extended holds expires; zero if there
-// are none.
+// Extension is the response to an ExtendRequest. Tokens lists the renewed holds. Lost lists the
+// requested tokens that match no hold of the uid, for example because the hold has expired. Exp is
+// the time until the first renewed hold expires, or zero if none was renewed.
 //
-// Restricted is set in the answer to a request without tokens if the caller may
-// not lock all keys. Then only holds on keys that it may lock were extended.
-// Skipped has the other holds that the caller may list.
+// Restricted is set if the request had no tokens and the caller has permission to lock only some
+// keys. In that case only holds on those keys were renewed, and Skipped lists the remaining holds
+// that the caller has permission to see.
 type Extension struct {
 	Tokens     []Token
 	Lost       []Token
@@ -175,7 +170,7 @@ type Extension struct {
 	Skipped    []Token
 }
 
-// ListRequest asks for a page of locks.
+// ListRequest requests a page of locks.
 type ListRequest struct {
 	Prefix string // only keys with this prefix
 	UID    string // only keys that this uid holds or waits for
@@ -187,15 +182,15 @@ type ListRequest struct {
 	// MaxPage; zero means all. A Service that does not support it returns all.
 	Waiters int
 
-	// Search selects the locks that contain this text, in upper or lower case,
-	// anywhere in the key, or in the uid or the note of a holder or waiter. Sort is
-	// the order of the locks; only the order by key has further pages. A server
-	// evaluates both before it asks its Service, so only a client supports them.
+	// Search selects the locks whose key, or the uid or note of a holder or waiter, contains this
+	// text, ignoring case. Sort sets the order of the locks; only the order by key supports paging.
+	// The server evaluates both fields itself and does not pass them to its store, so the client is
+	// the only Service that supports them.
 	Search string
 	Sort   Sort
 }
 
-// Sort is an order of locks. Locks that are equal in it are ordered by key.
+// Sort is a sort order for locks. Ties are broken by key.
 type Sort string
 
 const (
@@ -209,8 +204,8 @@ const (
 	SortProblems Sort = "problems"
 )
 
-// Compare returns a negative number if a comes before b, and a positive one if it
-// comes after b.
+// Compare returns a negative number if a sorts before b, a positive number if a sorts after b, and
+// zero if they sort equally.
 func (s Sort) Compare(a, b Lock) int {
 	var order int
 	switch s {
@@ -226,26 +221,25 @@ func (s Sort) Compare(a, b Lock) int {
 	return cmp.Or(order, strings.Compare(a.Key, b.Key))
 }
 
-// Count has the number of holds, and of requests that wait.
+// Count is the number of holds and of waiting requests.
 type Count struct {
 	Holds   int
 	Waiters int
 }
 
-// Page is a part of a list. Next is empty on the last page.
+// Page is one page of a list of locks. Next is empty on the last page.
 type Page struct {
 	Locks []Lock
 	Next  string
 }
 
-// Lock is the state of one key: its holders, ordered by uid, and its waiters, in
-// the order of the queue.
+// Lock is the state of one key: its holders, sorted by uid, and its waiters, in queue order.
 //
-// QueueLength is the number of all waiters, if Waiters is incomplete because the
-// request set a limit. Otherwise it is zero.
+// QueueLength is the total number of waiters if the request's limit truncated Waiters, and zero
+// otherwise.
 //
-// AsOf identifies the moment at which the holders were read, for a ForceRequest. It is
-// zero if there are none.
+// AsOf identifies the moment at which the holders were read, for use in a ForceRequest. It is zero
+// if the key has no holders.
 type Lock struct {
 	Key         string
 	Holders     []Holder
@@ -254,8 +248,8 @@ type Lock struct {
 	AsOf        uint64
 }
 
-// LimitWaiters keeps only the first limit waiters. If it removes any, it sets
-// QueueLength. Zero means no limit.
+// LimitWaiters truncates Waiters to limit entries, and sets QueueLength if it removes any. A limit
+// of zero means no limit.
 func (l *Lock) LimitWaiters(limit int) {
 	if limit > 0 && len(l.Waiters) > limit {
 		l.QueueLength = len(l.Waiters)
@@ -298,63 +292,66 @@ func (l *Lock) severity() (severity int) {
 	return severity
 }
 
-// Holder is a hold in a list.
+// Holder describes one hold of a [Lock].
 type Holder struct {
 	UID     string
 	Version uint64
 	Mode    Mode
 	Limit   int
-	Exp     time.Duration // the time left
+	Exp     time.Duration // the remaining TTL
 	Held    time.Duration // the time since the grant, or since this leader took over
 	Note    string
 
-	// Age is the time since the grant by the clocks of the servers, if that is
-	// longer than Held, because the leader has changed or was restarted since the
+	// Age is the time since the grant, measured across the clocks of different servers. It is set
+	// only if it exceeds Held, which happens when the leader has changed or restarted since the
 	// grant.
 	Age time.Duration
 
-	// Heard is the time since the owner last locked or extended the hold, or since this leader took over. Due is the time until
-	// its next sign of life, if it extends its holds after a third of their time to live, as our clients do; negative if that is
-	// late. Due is zero if both are not known.
+	// Heard is the time since the owner last locked or renewed the hold, or since this leader took
+	// over. Due is the time until the next renewal is expected, assuming that the owner renews
+	// three times per TTL as the client libraries do. Due is negative if the renewal is overdue,
+	// and zero if neither value is known.
 	Heard, Due time.Duration
 }
 
-// SinceGrant returns the time since the grant, also after a restart or a change of leader.
+// SinceGrant returns the time since the grant, even across a restart or a change of leader.
 func (h *Holder) SinceGrant() time.Duration { return max(h.Held, h.Age) }
 
-// Waiter is a request that waits for a key, in a list.
+// Waiter describes one request in the queue of a [Lock].
 type Waiter struct {
 	UID    string
 	Mode   Mode
 	Limit  int
-	Waited time.Duration // the time in the queue, or since this leader took over; zero if the time in the queue is not known
+	Waited time.Duration // the time since it was queued or this leader took over; zero if unknown
 	Note   string
 
-	// Age is the time in the queue by the clocks of the servers, under the same condition as that of a Holder.
+	// Age is the time in the queue, measured across the clocks of different servers. Like
+	// Holder.Age, it is set only after the leader has changed or restarted.
 	Age time.Duration
 
-	// Position is the queue position, from 1, in a list in which other waiters
-	// are missing. Otherwise it is zero.
+	// Position is the 1-based queue position. It is set only if the list omits other waiters.
 	Position int
 }
 
-// SinceRequest returns the time in the queue, also after a restart or a change of leader. Zero means that it is not known.
+// SinceRequest returns the time in the queue, even across a restart or a change of leader. It
+// returns zero if the time is unknown.
 func (w *Waiter) SinceRequest() time.Duration { return max(w.Waited, w.Age) }
 
-// ForceRequest releases the holds of all owners on a key. Reason appears in the
+// ForceRequest releases the holds on a key, regardless of who owns them. Reason is recorded in the
 // event and in the audit log.
 //
-// MaxVersion makes the request safe to repeat: holds with a greater version, which
-// were granted later, stay. Set it to the newest version that you have seen. If it
-// is zero, or VersionEnd or more, the request releases all holds that exist when it
-// is carried out.
+// MaxVersion makes the request idempotent: holds with a greater version were granted later, and are
+// not released. Set it to the newest version that you have seen. If it is zero or at least
+// VersionEnd, the request releases all holds that exist when it is executed.
 //
-// UID limits the request to the hold of this owner. AsOf is that of a Lock: holds that were
-// extended since then stay, as their owners are alive. If the leader has changed since then,
-// the request is refused with CodeInvalid.
+// UID restricts the request to one owner's hold.
 //
-// By is the name of the token or certificate of the caller, for the history. A
-// server with access control sets it, and ignores the value of a client.
+// AsOf takes the value of Lock.AsOf. Holds that have been renewed since that moment are not
+// released, because their owners are alive. If the leader has changed since then, the request is
+// rejected with CodeInvalid.
+//
+// By is the name of the caller's access token or certificate, and is recorded in the history. A
+// server with access control sets it and ignores any value from the client.
 type ForceRequest struct {
 	Key        string
 	Reason     string
@@ -378,30 +375,28 @@ type WatchRequest struct {
 	After  uint64 // the ID of the last event seen; zero means from now on
 }
 
-// Service is a lock service. Its implementations keep the state in different
-// places, and follow the same rules. Its methods are safe for concurrent use.
+// Service is a lock service. Implementations store their state in different places but follow the
+// same rules. All methods are safe for concurrent use.
 //
-// A refusal is an [*Error]. Every method may return CodeInvalid, before anything
-// has changed, and CodeUnavailable, when the state cannot be reached. With
-// CodeUnavailable, Error.OutcomeUnknown reports whether the call may have taken
-// effect. Every call is safe to repeat, except Force without a MaxVersion.
+// A rejected request returns an [*Error]. Any method may return CodeInvalid, in which case nothing
+// has changed, or CodeUnavailable if the state cannot be reached. With CodeUnavailable,
+// Error.OutcomeUnknown reports whether the call may have taken effect. Every call is idempotent,
+// except Force without a MaxVersion.
 //
-// If ctx ends before the answer arrives, the method returns the cause of ctx
-// ([context.Cause]). The call may still take effect; Lock undoes it, as described
-// there.
+// If ctx is done before the response arrives, the method returns [context.Cause] of ctx. The call
+// may still take effect, except that Lock undoes its effect as described below.
 type Service interface {
-	// Lock locks all keys or none. It returns CodeLocked, with the blockers, if
-	// the request was not granted within req.Wait, and CodeDeadlock, with the
-	// cycle, if it would wait forever. If ctx ends while the request is queued,
-	// the request leaves the queue; if it was granted at the same moment, the
-	// grant is revoked.
+	// Lock locks all keys or none. It returns CodeLocked, with the blockers, if the request is not
+	// granted within req.Wait, and CodeDeadlock, with the cycle, if it would wait forever. If ctx
+	// is done while the request is waiting, the request leaves the queue. If it was granted at the
+	// same moment, the grant is revoked.
 	Lock(ctx context.Context, req LockRequest) (Grant, error)
 
-	// Unlock releases the holds of req.UID that the tokens name, and returns
-	// their keys in the order of the tokens. It ignores tokens that name no hold.
+	// Unlock releases the holds of req.UID that req.Tokens identify, and returns their keys in
+	// token order. It ignores tokens that match no such hold.
 	Unlock(ctx context.Context, req UnlockRequest) ([]string, error)
 
-	// Extend renews the time to live of holds.
+	// Extend renews holds.
 	Extend(ctx context.Context, req ExtendRequest) (Extension, error)
 
 	// Check reports whether at least one of the keys is held.
@@ -414,13 +409,13 @@ type Service interface {
 	// neither holders nor waiters.
 	Get(ctx context.Context, key string) (Lock, error)
 
-	// Force releases the holds on a key, all or those up to req.MaxVersion, and
-	// returns them. The next requests in the queue are granted.
+	// Force releases the holds on a key, all of them or those up to req.MaxVersion, and returns the
+	// released holds. The key then passes to the next requests in its queue.
 	Force(ctx context.Context, req ForceRequest) ([]Released, error)
 
-	// Watch returns the events that follow the call, or those after req.After.
-	// The sequence ends without an error when ctx ends; if it ends for another
-	// reason, its last element is the error. An EventGap means that events are
-	// missing. The sequence can be iterated only once.
+	// Watch returns the events that occur after the call, or after the event req.After if that is
+	// set. The sequence ends without an error when ctx is done. If it ends for another reason, its
+	// last element carries the error. An EventGap means that events were missed. The sequence can
+	// be iterated only once.
 	Watch(ctx context.Context, req WatchRequest) (iter.Seq2[Event, error], error)
 }

@@ -9,12 +9,12 @@ import (
 	"unicode/utf8"
 )
 
-// Normal returns the request in its normal form, which every service uses: with
-// default values, durations rounded up to whole milliseconds, and without
-// repeated keys. It also removes repeated uids, and UID, from Within. The order
-// stays the same. If the request is malformed, Normal returns CodeInvalid with a
-// message that names the field. Normal does not change the original, but the
-// result may share its memory.
+// Normal validates the request and returns it in the normal form that every service uses. It fills
+// in defaults, rounds durations up to whole milliseconds, removes duplicate keys, and removes
+// duplicates and UID itself from Within. The order of the remaining elements is preserved.
+//
+// If the request is malformed, Normal returns CodeInvalid with a message that names the field. It
+// does not modify the original request, but the result may share memory with it.
 func (r LockRequest) Normal() (LockRequest, error) {
 	if err := ValidUID(r.UID); err != nil {
 		return r, err
@@ -48,8 +48,8 @@ func (r LockRequest) Normal() (LockRequest, error) {
 	return r, validNote("note", r.Note)
 }
 
-// normalWithin returns within without uid and without repeated uids, in the same
-// order. If none are left, it returns nil.
+// normalWithin returns within without uid and without duplicates, preserving the order. It returns
+// nil if nothing is left.
 func normalWithin(within []string, uid string) ([]string, error) {
 	if len(within) == 0 {
 		return nil, nil
@@ -121,8 +121,8 @@ func (r ListRequest) Normal() (ListRequest, error) {
 	return r, validLimit("waiters", r.Waiters)
 }
 
-// ValidLimit returns CodeInvalid unless limit, a number of waiters to return for a
-// key, is from 0 to MaxPage. Zero means no limit.
+// ValidLimit returns CodeInvalid unless limit, the maximum number of entries to return, is between
+// 0 and MaxPage.
 func ValidLimit(limit int) error { return validLimit("limit", limit) }
 
 func validLimit(field string, limit int) error {
@@ -259,8 +259,8 @@ func (a *Ask) valid() error {
 	return nil
 }
 
-// once returns asks without repeated keys, in the same order. Two asks for a key
-// that differ in mode or limit are an error. A single ask is returned without a copy.
+// dedupeAsks returns asks without duplicate keys, preserving the order. It is an error for two asks
+// to have the same key but a different mode or limit. A single ask is returned without copying.
 func dedupeAsks(asks []Ask) ([]Ask, error) {
 	if len(asks) == 1 {
 		return asks, nil
@@ -300,8 +300,8 @@ func wholeMillis(d time.Duration) time.Duration {
 	return d
 }
 
-// isPrintableASCII reports whether s needs no further checks, as most keys and
-// owners.
+// isPrintableASCII reports whether s contains only printable ASCII. Most keys and uids do, and can
+// skip the slower Unicode checks.
 func isPrintableASCII(s string) bool {
 	for i := range len(s) {
 		if s[i] < ' ' || s[i] > '~' {

@@ -15,7 +15,8 @@ import (
 	"holdfast/internal/wire"
 )
 
-// rest is for how long the keys have to stay locked after Unlock.
+// retention returns how much longer the keys must stay locked to satisfy [AtLeast]. It is zero for
+// a lost hold.
 func (h *Held) retention() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -25,7 +26,8 @@ func (h *Held) retention() time.Duration {
 	return max(0, h.atLeast-h.granted.Elapsed())
 }
 
-// keepFor lets the keys stay locked for at least so long from now on: another hold of the same owner needs that.
+// retainFor keeps the keys locked for at least retention from now, even if h is unlocked earlier.
+// It lets h inherit the AtLeast period of another hold of the same owner.
 func (h *Held) retainFor(retention time.Duration) {
 	if retention > 0 {
 		h.mu.Lock()
@@ -37,8 +39,9 @@ func (h *Held) retainFor(retention time.Duration) {
 	}
 }
 
-// leave extends the hold for the last time, so that it expires when its rest has passed. No extension makes a hold expire
-// earlier, so a hold that would last for longer is unlocked then.
+// retain replaces the unlock of a hold whose AtLeast period is not over. It renews the hold one
+// last time, for the rest of that period. A renewal never shortens a TTL, so retain also schedules
+// an unlock for the end of the period.
 func (h *Held) retain(ctx context.Context, tokens []holdfast.Token) error {
 	if h.retained == nil {
 		h.retained = &retainedHold{Held: h, tokens: tokens}
@@ -61,22 +64,24 @@ func (h *Held) retain(ctx context.Context, tokens []holdfast.Token) error {
 
 func (h *Held) extendForRetention(ctx context.Context, tokens []holdfast.Token) (holdfast.Extension, error) {
 	req := holdfast.ExtendRequest{UID: h.uid, Tokens: tokens, Exp: max(time.Millisecond, h.retention())}
-	// Without an Op, it does not go over a stream. So it unbinds the hold, which would end with the process.
+	// A call without an Op bypasses the stream. That unbinds the hold, which would otherwise be
+	// released when the process exits.
 	return callAndDecode(ctx, h.client, &rpc.Call{
 		Method: http.MethodPost, Path: "extend", ResponseField: "tokens", Final: true,
 		Body: func(dst []byte) []byte { return wire.AppendExtend(dst, req) },
 	}, wire.ReadExtension)
 }
 
-// leftHold is a hold that stays locked after its Unlock until its rest has passed. Then the client unlocks it. If the same owner
-// asks for a key before that, it is granted the same version, which then belongs to the new hold.
+// retainedHold is a hold that stays locked after Unlock until its AtLeast period is over, when the
+// client unlocks it. If the same owner requests one of the keys before then, it is granted the same
+// version, and the token passes to the new hold.
 type retainedHold struct {
 	*Held
-	tokens  []holdfast.Token // those that no later hold has; owners.mu guards them
-	elapsed bool             // the rest has passed; owners.mu guards it
+	tokens  []holdfast.Token // tokens that no later hold has taken over; guarded by owners.mu
+	elapsed bool             // the AtLeast period is over; guarded by owners.mu
 }
 
-// leaveHold unlocks a hold when its rest has passed.
+// scheduleUnlock registers a retained hold, and unlocks it when its AtLeast period is over.
 func (c *Client) scheduleUnlock(left *retainedHold) {
 	c.owners.mu.Lock()
 	defer c.owners.mu.Unlock()
@@ -91,8 +96,9 @@ func (c *Client) scheduleUnlock(left *retainedHold) {
 	})
 }
 
-// unlockLeft unlocks the holds of an owner whose rest has passed, unless a request in flight may be granted one of their keys.
-// The caller holds owners.mu: a request that begins later finds the unlock among the unanswered ones.
+// unlockRetained unlocks uid's retained holds whose AtLeast period is over. It skips a hold if a
+// request in flight may be granted one of its keys. The caller must hold owners.mu, so that any
+// later request finds the unlock in c.unanswered and completes it first.
 func (c *Client) unlockRetained(uid string) {
 	owner := c.owners.byUID[uid]
 	if owner == nil {

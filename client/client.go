@@ -16,71 +16,76 @@ import (
 	"holdfast/internal/access/secret"
 )
 
-// DefaultServer is the server of a client for which no other one is named. It is where `holdfast serve` listens by default.
+// DefaultServer is the URL that a client uses if it is given none. It is the default address of
+// `holdfast serve`.
 const DefaultServer = "http://localhost:3000"
 
-// Options configure a client. The zero Options are those of [New].
+// Options configures a client. The zero value gives the defaults that [New] uses.
 type Options struct {
-	// Patience is how long a call is repeated while no server can serve it, or while they have too many connections or requests;
-	// zero means 15 s. If it is negative, each server is asked once. It does not limit a call as the deadline of a ctx does: a
-	// silent server may take 5 s to answer each attempt.
+	// Patience is how long a call is retried while the servers are unavailable or overloaded. Zero
+	// means 15 s. If it is negative, each server is tried once. Unlike a context deadline, it is
+	// not a hard limit: an unresponsive server can add 5 s to each attempt.
 	Patience time.Duration
 
-	// Plain makes each call a separate HTTP request. Otherwise most calls share one connection to each server, the stream, if the
-	// server and the proxies in between support it.
+	// Plain makes each call a separate HTTP request. By default, most calls share one WebSocket per
+	// server (the stream), if the server and any proxies support it.
 	Plain bool
 
-	// Token authenticates the client: `holdfast token new` makes it. It is sent to all
-	// servers, so their URLs should begin with https://.
+	// Token is the access token that authenticates the client; create one with `holdfast token
+	// new`. It is sent to all servers, so their URLs should use https://.
 	Token string
 
-	// TLS is the configuration for https:// URLs, with the CAs to trust and the client's certificate, if it has one. Nil means
-	// the CAs that this machine trusts. With a Transport it is not used.
+	// TLS configures https:// connections: the CAs to trust and, optionally, the client
+	// certificate. If it is nil, the system's CAs are used. It is ignored if Transport is set.
 	TLS *tls.Config
 
-	// Transport carries the requests; nil means one of the client's own, which
-	// speaks HTTP/1.1. It should not limit the connections to a server: without a stream,
-	// each lock request that waits occupies one, and holds need another to be extended.
+	// Transport sends the requests. If it is nil, the client creates its own HTTP/1.1 transport. A
+	// custom transport should not limit the connections per server: without a stream, each waiting
+	// lock request occupies a connection, and renewals need additional ones.
 	Transport http.RoundTripper
 
-	// NoProxy ignores HTTP_PROXY and HTTPS_PROXY. With a Transport it is not used.
+	// NoProxy makes the client ignore HTTP_PROXY and HTTPS_PROXY. It has no effect if Transport is
+	// set.
 	NoProxy bool
 
-	// UIDPrefix begins the uid of each hold that is not given one with [UID]. A token may
-	// be restricted to uids that begin with a text.
+	// UIDPrefix is prepended to every uid that the client generates; it does not apply to [UID].
+	// Set it if the access token is restricted to uids with a certain prefix.
 	UIDPrefix string
 
-	// Observer is told of grants, refusals, failed extensions, losses and releases. It may be nil.
+	// Observer, if not nil, is notified of grants, rejections, failed renewals, lost locks and
+	// releases.
 	Observer Observer
 }
 
-// Client calls lock servers that share one state. It is a [holdfast.Service], and safe for concurrent use.
+// Client is a client for one or more lock servers that share their state. It implements
+// [holdfast.Service] and is safe for concurrent use.
 type Client struct {
 	Operations
 	servers      []*url.URL
 	caller       *rpc.Caller
-	ownTransport bool // no other code uses the transport
+	ownTransport bool // the client created the transport, so no other code uses it
 	uidPrefix    string
-	patience     time.Duration // negative if each server is asked once
-	jobPatience  time.Duration // that of Once
+	patience     time.Duration // Options.Patience or its default; negative means one attempt per server
+	jobPatience  time.Duration // the default patience of Once
 	owners       owners
 	inFlight     unlocksInFlight
 	unanswered   unansweredUnlocks
 	outage       outage
 	observer     Observer
-	reports      rpc.Queue // events that no call reports, in their order
+	reports      rpc.Queue // delivers background events to the observer, in order
 }
 
 var _ holdfast.Service = (*Client)(nil)
 
-// New returns a client of the servers at these URLs, such as "http://10.0.0.7:3000"; without any it is [DefaultServer]. It sends
-// nothing, so the servers need not run yet.
+// New returns a client for the servers at the given URLs, such as "http://10.0.0.7:3000". With no
+// URLs, it uses [DefaultServer]. New does not connect, so the servers need not be running yet.
 //
-// If a name has several addresses, each of them is a server. Only with an
-// [Options.Transport], or through a proxy, the name is one server.
+// If a host name resolves to several addresses, each address counts as a separate server. The
+// exceptions are clients that use [Options.Transport] or a proxy, which treat the name as one
+// server.
 func New(urls ...string) (*Client, error) { return Options{}.New(urls...) }
 
-// New returns a client with these options.
+// New is like the package-level [New] but uses the options o.
 func (o Options) New(urls ...string) (*Client, error) {
 	if len(urls) == 0 {
 		urls = []string{DefaultServer}
@@ -108,9 +113,10 @@ func (o Options) New(urls ...string) (*Client, error) {
 	return c, nil
 }
 
-// Close closes the connections that carry no call. Pending calls continue, and holds are not released. Later calls, such as the
-// Unlock of a hold, still work, but each is a separate request, and its connection does not stay open for long. What calls have
-// left to the background, such as an unlock after a deadline, goes on for up to a minute.
+// Close closes idle connections. It does not interrupt calls in flight or release locks. Later
+// calls, such as [Held.Unlock], still work, but each is a separate HTTP request on a short-lived
+// connection. Background tasks, such as retrying an unlock whose deadline has passed, continue for
+// up to a minute.
 func (c *Client) Close() {
 	c.caller.Close()
 	if c.ownTransport {
@@ -118,7 +124,7 @@ func (c *Client) Close() {
 	}
 }
 
-// parseURL reads the URL of a server. Without a scheme it is plain HTTP.
+// parseURL parses a server's URL. The scheme defaults to http.
 func parseURL(text string) (*url.URL, error) {
 	if secret.Is(text) {
 		return nil, errors.New("server: the value looks like an access token or a private key, not a URL")
@@ -147,8 +153,8 @@ func parseURL(text string) (*url.URL, error) {
 	return server.JoinPath("/"), nil
 }
 
-// withoutSecrets returns a URL for error messages, without the parts that may contain a password or
-// a token: the text before an @, and the values of parameters.
+// withoutSecrets prepares a URL for an error message. It removes the parts that may contain a
+// password or an access token: the text before an @, and parameter values.
 func withoutSecrets(text string) string {
 	if at := strings.LastIndexByte(text, '@'); at >= 0 {
 		text = "…" + text[at:]

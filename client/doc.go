@@ -1,5 +1,5 @@
 /*
-Package client calls lock servers over HTTP.
+Package client is the Go client for Holdfast servers.
 
 	locks, err := client.New("http://locks-1:3000", "http://locks-2:3000")
 	if err != nil {
@@ -7,46 +7,47 @@ Package client calls lock servers over HTTP.
 	}
 	defer locks.Close()
 
-The servers must share one state: the nodes of a cluster, or all servers in front of one
-Redis. The client stays with the server that answers, and goes to the next one when that
-server cannot be reached.
+The servers must share their state: they are either the nodes of one cluster, or servers that use
+the same Redis. The client keeps using a server for as long as it responds, and fails over to the
+next one when it becomes unreachable.
 
-# Work under a lock
+# Running work under a lock
 
-[Client.Do] is for most cases. It waits for the keys, runs the work, and releases the
-keys.
+[Client.Do] covers most uses. It waits for the keys, runs a function, and releases the keys.
 
 	err := locks.Do(ctx, holdfast.Keys("invoice/2031"), func(ctx context.Context, tokens []holdfast.Token) error {
 		return send(ctx, invoice, tokens[0].Version)
 	})
 
-Two things make this safe. Pass on the ctx that the work is given: it ends before another
-owner can hold the keys, when the servers cannot be reached; after a release by force, it
-ends with the next extension. And pass the version (the fencing token) to the resource
-that the keys guard, if it can compare: versions only grow, so it can refuse an owner whose
-hold has ended. A ctx can stop the work, but not a packet already in flight.
+To be safe, the function should do two things. First, it should use the context that it receives. If
+the servers become unreachable, that context is canceled before another owner can acquire the keys.
+After a forced release, it is canceled at the next renewal. Second, the function should pass the
+fencing token (the Version field) to the resource that the keys protect, if that resource can check
+it. Fencing tokens only increase, so the resource can reject an owner whose lock has ended. A
+context can stop the work, but it cannot stop a packet that is already in flight.
 
-Options change the request: [Wait] says how long it may wait in the queue; [Note] says
-what for, and refusals show it to other clients; [Exp] (time to live) is how long the keys
-stay locked when this process dies.
+Options modify the request. [Wait] limits the time in the queue. [Note] describes the purpose of the
+lock to the clients that it blocks. [Exp] sets the TTL, which is how long the keys stay locked if
+this process dies.
 
 	err = locks.Do(ctx, holdfast.Keys("deploy"), run, client.Wait(0), client.Note("release 12"))
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked && !client.WorkBegan(err) {
-		return nil // another process deploys
+		return nil // another process is deploying
 	}
 
-Do excludes others while the work runs. For work that must not be repeated afterwards, such as
-a nightly job that every machine starts, there is [Client.Once].
+Do excludes other owners only while the function runs. For work that must not run again afterwards,
+such as a nightly job that every machine starts, use [Client.Once].
 
-Several owners can hold a key in shared mode, and with a limit at most so many:
+Several owners can hold a key in shared mode. With a limit, the key acts as a semaphore:
 
 	three := []holdfast.Ask{{Key: "gpu", Mode: holdfast.Shared, Limit: 3}}
 
-[Client.Slot] also tells which of the three an owner has. [Path] locks files and directories.
+[Client.Slot] also tells each owner which of the three slots it has. [Path] locks files and
+directories.
 
-# Holds without a callback
+# Locking without a callback
 
-[Client.Hold] returns a [Held], which is extended in the background until it is unlocked.
+[Client.Hold] returns a [Held], a lock that is renewed in the background until it is unlocked.
 
 	held, err := locks.Hold(ctx, holdfast.Keys("shard/7"), client.Wait(5*time.Second))
 	if err != nil {
@@ -55,58 +56,65 @@ Several owners can hold a key in shared mode, and with a limit at most so many:
 	defer held.Unlock(ctx)
 	return serve(held.Context(), held.Token("shard/7").Version)
 
-[Held.Context] is for what may be done only while the keys are held. Its cause says why it
-ended: [ErrEnded], [ErrNotExtended], [ErrUnlocked], or that of the ctx given to Hold. The
-time to live counts from before the request was sent, and a tenth of it is kept in reserve.
-Err and Done of that context, and [Held.Err], read the clock in each call: a process that
-was stopped, or suspended with its machine, sees at once that its hold has ended. (In a virtual
-machine that its host has paused, no clock shows the pause; there the next extension tells.) A
-context that is derived from it ends only a moment later, by a timer. So long work should check
-the context that it was given now and then, or [Held.Left], the time until it ends.
+Use [Held.Context] for everything that requires the lock. When that context is canceled, its cause
+is [ErrEnded], [ErrNotExtended], [ErrUnlocked], or the cause of the context passed to Hold. The
+client counts the TTL from just before it sent the request, and keeps the last tenth as a safety
+margin.
 
-A hold is extended when a third of its time to live has passed, and at once when the connection
-to the server breaks: a server that keeps its state in memory may have been restarted without it.
+[Held.Err], and the Err and Done methods of the context, read the clock on every call. A process
+that was stopped, or whose machine was suspended, therefore sees immediately that its lock has
+ended. (No clock shows that a host has paused a virtual machine; in that case the next renewal
+detects the loss.) A derived context depends on a timer and is canceled a moment later, so
+long-running work should periodically check the original context, or call [Held.Left] for the
+remaining time.
 
-Each hold has an owner of its own, so that two goroutines exclude each other just as two
-machines do. [UID] changes that. A Hold or Do with the context of another one tells the server
-so, which refuses the request if the two would wait for each other through other owners.
+The client renews a lock three times per TTL. It also renews promptly when the connection breaks,
+because an in-memory server may have restarted and lost its state.
 
-When a process dies, its keys stay locked until their Exp has passed. With [Bind] they are
-free a few seconds after its connection has ended, however long their Exp is.
+Each lock has its own owner, so two goroutines exclude each other just as two machines do. Use [UID]
+to choose the owner. If Hold or Do is called with the context of another lock, the client reports
+the nesting to the server, which can then detect deadlocks that involve the outer lock.
+
+When a process dies, its keys stay locked until their TTL runs out. With [Bind], they are released a
+few seconds after the connection closes, regardless of the TTL.
 
 # Leader election
 
-[Client.Election] lets several processes lead one after the other.
+[Client.Election] elects one leader at a time from several processes.
 
 	election := locks.Election("scheduler", client.Note(hostname))
 	for {
-		lead, err := election.Campaign(ctx) // waits until it is elected
+		lead, err := election.Campaign(ctx) // blocks until this process is elected
 		if err != nil {
 			return err
 		}
-		schedule(lead.Context()) // returns when the leadership has ended
+		schedule(lead.Context()) // returns when the leadership ends
 		lead.Unlock(ctx)
 	}
 
-[Election.Observe] follows who leads.
+[Election.Observe] reports changes of leader.
 
-# The calls themselves
+# Low-level calls
 
-A [Client] is also a [holdfast.Service]: Lock, Unlock, Extend, Check, List, Get, Force and
-Watch are the calls of the HTTP interface, one for one, for programs that keep tokens
-themselves. [Operations] has those for operators. Refusals are [*holdfast.Error] with
-everything that the server said.
+A [Client] also implements [holdfast.Service]. Lock, Unlock, Extend, Check, List, Get, Force and
+Watch map directly to the HTTP API, for programs that manage tokens themselves. [Operations] adds
+the administrative calls. An error response is returned as a [*holdfast.Error] with all the details
+that the server sent.
 
-Lock, Unlock, Extend and Check share one connection to each server, the stream. Where a proxy
-does not support it, each call is a request of its own, as with [Options.Plain]. A request that
-waits is sent again every 30 s, before a proxy cuts it off, and keeps its queue position.
+Lock, Unlock, Extend and Check share one WebSocket per server, called the stream. If a proxy does
+not support WebSockets, or [Options.Plain] is set, each call is a separate HTTP request. A waiting
+HTTP request is resent every 30 s, before a proxy can time it out, and keeps its queue position.
 
-A call that gets no answer is sent again, to the next server or after a pause that grows, for
-at most [Options.Patience]. That is harmless: an owner that asks again for what it holds gets
-the same hold. (Force, which has no owner, is sent again only if the earlier attempt cannot have
-succeeded.) After that the error has CodeUnavailable, or CodeLimit if the servers were too busy,
-and OutcomeUnknown says whether an attempt may have succeeded all the same. What no repetition
-cures, such as a certificate that the client does not trust, is returned when each server was
-asked once, unless the client has been served before.
+# Retries
+
+A call that gets no response is retried on the next server, with exponential backoff, for up to
+[Options.Patience]. Retries are safe because the calls are idempotent: an owner that requests keys
+it already holds receives the same lock. Force is the exception, so it is retried only if the
+earlier attempt cannot have succeeded.
+
+When the retries are exhausted, the error has CodeUnavailable, or CodeLimit if the servers were too
+busy. Its OutcomeUnknown field reports whether an attempt may have succeeded anyway. An error that
+retrying cannot fix, such as an untrusted certificate, is returned as soon as every server has been
+tried once, unless a server has already served this client.
 */
 package client

@@ -8,18 +8,19 @@ import (
 	"holdfast/internal/access/clientenv"
 )
 
-// FromEnv returns a client with the settings that the command line reads from the environment:
+// FromEnv returns a client configured by the same environment variables as the holdfast command:
 //
-//	HOLDFAST_SERVER       URLs of the servers, separated by commas; by default [DefaultServer]
-//	HOLDFAST_TOKEN        [Options.Token]
-//	HOLDFAST_CA           file with the CAs to trust (PEM); by default those that this machine trusts
-//	HOLDFAST_CLIENT_CERT  file with the client's certificate (PEM)
-//	HOLDFAST_CLIENT_KEY   file with its key (PEM)
+//	HOLDFAST_SERVER       comma-separated server URLs; the default is [DefaultServer]
+//	HOLDFAST_TOKEN        the access token; see [Options.Token]
+//	HOLDFAST_CA           PEM file with the CAs to trust; the default is the system's CAs
+//	HOLDFAST_CLIENT_CERT  PEM file with the client certificate
+//	HOLDFAST_CLIENT_KEY   PEM file with the certificate's private key
 //
-// An empty variable counts as not set.
+// An empty variable is treated as unset.
 func FromEnv() (*Client, error) { return Options{}.FromEnv() }
 
-// FromEnv is [FromEnv] with options. Token and TLS replace the settings of the environment if they are set.
+// FromEnv is like the package-level [FromEnv] but uses the options o. Token and TLS, if set, take
+// precedence over the environment.
 func (o Options) FromEnv() (*Client, error) {
 	settings := clientenv.Read()
 	o.Token = cmp.Or(o.Token, settings.Token)

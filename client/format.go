@@ -11,10 +11,11 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// The types of this package have mutexes, and access tokens. Without these methods a log line would read both.
+// The types in this package contain access tokens and mutex-protected fields. Without these
+// methods, logging a value would leak the tokens and race on the fields.
 
-// String returns a short text for logs: the keys with their versions, the owner, and how long the hold can still be used, or why
-// it has ended.
+// String returns a short description for logs: the keys with their versions, the owner, and either
+// the remaining time or the reason why the lock ended.
 func (h *Held) String() string {
 	if h == nil {
 		return "no hold"
@@ -25,10 +26,10 @@ func (h *Held) String() string {
 	return fmt.Sprintf("%s of %s for %v", h.versions(), h.uid, h.Left().Round(time.Millisecond))
 }
 
-// GoString is [Held.String], for %#v.
+// GoString returns the same text as [Held.String], for %#v.
 func (h *Held) GoString() string { return h.String() }
 
-// LogValue returns what String does as a group of attributes.
+// LogValue returns the same information as String, as a group of attributes.
 func (h *Held) LogValue() slog.Value {
 	if h == nil {
 		return slog.StringValue("no hold")
@@ -40,7 +41,7 @@ func (h *Held) LogValue() slog.Value {
 	return slog.GroupValue(slog.String("keys", h.versions()), slog.String("uid", h.uid), state)
 }
 
-// versions returns the first keys with their versions.
+// versions formats the first few keys with their versions.
 func (h *Held) versions() string {
 	const limit = 3
 	text := lists.Map(h.tokens[:min(limit, len(h.tokens))], func(t holdfast.Token) string { return fmt.Sprintf("%q@%d", t.Key, t.Version) })
@@ -50,39 +51,39 @@ func (h *Held) versions() string {
 	return strings.Join(text, " ")
 }
 
-// String names the context as package context does.
+// String describes the context in the style of package context.
 func (c *heldContext) String() string {
 	return fmt.Sprintf("%v.Held(%s)", c.Context, c.held.versions())
 }
 
-// GoString is String, for %#v.
+// GoString returns the same text as String, for %#v.
 func (c *heldContext) GoString() string { return c.String() }
 
-// String names the servers.
+// String returns a description that lists the client's servers.
 func (c *Client) String() string {
 	return "client of " + strings.Join(lists.Map(c.servers, (*url.URL).String), ", ")
 }
 
-// GoString is [Client.String], for %#v.
+// GoString returns the same text as [Client.String], for %#v.
 func (c *Client) GoString() string { return c.String() }
 
-// String names the key.
+// String returns a description that includes the election's key.
 func (e *Election) String() string { return fmt.Sprintf("candidate for %q", e.key) }
 
-// GoString is [Election.String], for %#v.
+// GoString returns the same text as [Election.String], for %#v.
 func (e *Election) GoString() string { return e.String() }
 
-// String returns all options but the Token.
+// String formats the options with the access token redacted.
 func (o Options) String() string {
 	if o.Token != "" {
 		o.Token = "…"
 	}
-	type options Options // without this method
+	type options Options // has no String method, which avoids infinite recursion
 	return fmt.Sprintf("%+v", options(o))
 }
 
-// GoString is [Options.String], for %#v.
+// GoString returns the same text as [Options.String], for %#v.
 func (o Options) GoString() string { return o.String() }
 
-// LogValue returns what String does.
+// LogValue returns the same text as String, as a log value.
 func (o Options) LogValue() slog.Value { return slog.StringValue(o.String()) }

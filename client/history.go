@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/wire"
 )
 
-// History returns a page of past locks: who held which key, and when. The latest hold is first; set req.After to Next for the
-// page after it. A server that keeps no history refuses with CodeNotFound.
+// History returns one page of the lock history, newest first. To get the next page, set req.After
+// to the result's Next. A server that keeps no history returns CodeNotFound.
 func (o Operations) History(ctx context.Context, req holdfast.HistoryRequest) (holdfast.History, error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -28,8 +28,9 @@ func (o Operations) History(ctx context.Context, req holdfast.HistoryRequest) (h
 	return h, noHistory(err)
 }
 
-// Contention returns the prefixes of keys for which requests have waited longest, at most limit; zero means
-// [holdfast.DefaultPage]. With a from, it counts only the waits since then. It refuses as History does.
+// Contention returns up to limit key prefixes, those for which requests have waited longest. A
+// limit of zero means [holdfast.DefaultPage]. If from is not zero, only waits since that time are
+// counted. A server that keeps no history returns CodeNotFound.
 func (o Operations) Contention(ctx context.Context, from time.Time, limit int) (holdfast.Contention, error) {
 	if err := holdfast.ValidLimit(limit); err != nil {
 		return holdfast.Contention{}, err
@@ -40,7 +41,8 @@ func (o Operations) Contention(ctx context.Context, from time.Time, limit int) (
 	return contention, noHistory(err)
 }
 
-// noHistory says more about the error of a server that does not know the path.
+// noHistory gives a CodeNotFound error a message that explains it, and returns other errors
+// unchanged.
 func noHistory(err error) error {
 	if holdfast.ErrorCode(err) == holdfast.CodeNotFound {
 		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "the server keeps no history", Cause: err}
@@ -48,7 +50,7 @@ func noHistory(err error) error {
 	return err
 }
 
-// moment returns a time as a parameter, which is empty for the zero time.
+// formatTime formats t as a query parameter. The zero time becomes the empty string.
 func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return ""

@@ -13,16 +13,18 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// Lead campaigns, runs work while the candidate leads, and campaigns again, also after the servers were unreachable. The ctx that
-// work is given ends when the leadership does; the next campaign begins when work has returned. When work returns earlier, the
-// candidate resigns. The version of the token grows from leader to leader.
+// Lead campaigns in a loop and runs work whenever the candidate is elected. It keeps campaigning
+// through server outages. The context passed to work is canceled when the leadership ends, and the
+// next campaign starts once work has returned. If work returns first, the candidate resigns. The
+// token's version is higher for each new leader.
 //
-// work should block until its ctx ends. If it returns immediately, for example after starting a
-// goroutine, all candidates run it again and again, and Lead logs a warning with [slog.Default].
+// work should block until its context is done. If it returns immediately, for example after
+// starting a goroutine, all candidates run it over and over, and Lead logs a warning with
+// [slog.Default].
 //
-// Lead returns the cause of ctx when ctx ends. It returns the error of work if work fails
-// while the candidate leads, and errors that another campaign would not change, such as
-// CodeForbidden, or a certificate that the client does not trust. An Election can run one Lead at a time.
+// Lead returns the cause of ctx when ctx is done. It also returns if work fails while the candidate
+// leads, or on an error that campaigning again cannot fix, such as CodeForbidden or an untrusted
+// certificate. Only one Lead may run on an Election at a time.
 func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, token holdfast.Token) error) error {
 	work = e.warnIfBrief(work)
 	var backoff time.Duration
@@ -78,9 +80,10 @@ func (e *Election) warnIfBrief(work func(context.Context, holdfast.Token) error)
 	}
 }
 
-// lead runs work, and resigns. After the end of the leadership an error of work is expected, and not returned.
+// lead runs work and then resigns. If the leadership has already ended, an error from work is
+// expected and is discarded.
 func (e *Election) lead(ctx context.Context, held *Held, work func(context.Context, holdfast.Token) error) error {
-	defer held.Unlock(ctx) // if it fails, the next campaign tries again, or the hold expires
+	defer held.Unlock(ctx) // if this fails, the next campaign retries it, or the hold expires
 	err := work(held.Context(), held.Token(e.key))
 	if held.Context().Err() != nil {
 		return nil

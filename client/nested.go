@@ -11,20 +11,21 @@ import (
 	"holdfast"
 )
 
-// heldKey is the key under which the context of a hold has its [Held].
+// heldKey is the context key under which a hold's context stores its [Held].
 type heldKey struct{}
 
-// outerHold returns the hold whose context ctx is or is derived from; nil if there is none.
+// outerHold returns the innermost hold from whose context ctx is derived, or nil if there is none.
 func outerHold(ctx context.Context) *Held {
 	held, _ := ctx.Value(heldKey{}).(*Held)
 	return held
 }
 
-// checkNested refuses a request that would wait for a hold of the work that makes it: ctx is the context of that hold, or derived
-// from it, so the wait would end with the hold and could never succeed.
+// checkNested returns CodeDeadlock if req would wait for a key that the calling work itself holds.
+// ctx is then derived from the context of that hold, so the wait would be canceled before the key
+// became free.
 func (c *Client) checkNested(ctx context.Context, req *holdfast.LockRequest) error {
 	if req.Wait == 0 {
-		return nil // the server refuses it at once, and names the blocker
+		return nil // the server rejects it immediately and names the blocker
 	}
 	for held := range c.outerHolds(ctx) {
 		for _, ask := range req.Keys {
@@ -40,8 +41,8 @@ func (c *Client) checkNested(ctx context.Context, req *holdfast.LockRequest) err
 	return nil
 }
 
-// nameOuter adds to a refusal that the work which asks for the keys holds one of them itself.
-// checkNested does not see that if ctx outlives the hold.
+// annotateSelfBlock adds a hint to a CodeLocked error if the calling work itself holds one of the
+// keys. checkNested misses this case when ctx was detached from the hold's cancellation.
 func (c *Client) annotateSelfBlock(ctx context.Context, err error) error {
 	rejection, ok := err.(*holdfast.Error)
 	if !ok || rejection.Code != holdfast.CodeLocked {
@@ -59,8 +60,8 @@ func (c *Client) annotateSelfBlock(ctx context.Context, err error) error {
 	return err
 }
 
-// outerHolds returns the holds of the work that makes a request with ctx, the innermost
-// first: the request ends when one of them does.
+// outerHolds yields the valid holds on the same servers that enclose a request made with ctx,
+// innermost first. A hold encloses the request if the end of the hold would cancel ctx.
 func (c *Client) outerHolds(ctx context.Context) iter.Seq[*Held] {
 	return func(yield func(*Held) bool) {
 		for {
@@ -76,8 +77,9 @@ func (c *Client) outerHolds(ctx context.Context) iter.Seq[*Held] {
 	}
 }
 
-// outerOwners returns the owners of all outer holds, the innermost first: those that ctx
-// knows, and the given ones. If there are too many for a request, the outermost are missing.
+// outerOwners returns the Within list for a request by uid: the owners of the holds that enclose
+// ctx, innermost first, followed by given. If there are more than MaxWithin, the outermost are
+// dropped.
 func (c *Client) outerOwners(ctx context.Context, uid string, given []string) []string {
 	var all, owners []string
 	for held := range c.outerHolds(ctx) {
@@ -91,9 +93,11 @@ func (c *Client) outerOwners(ctx context.Context, uid string, given []string) []
 	return owners
 }
 
-// endsWith reports whether ctx ends when its ancestor does: whether there is no context.WithoutCancel between them. Contexts do not
-// tell, so it follows the parent that each of them embeds. A type that embeds none, such as that of a web framework, may still have
-// the Done channel of the ancestor. If package context embeds none some day, TestWorkThatWaitsForItselfIsToldSo fails.
+// endsWith reports whether canceling ancestor cancels ctx, which is true unless there is a
+// context.WithoutCancel between them. The Context interface does not expose this, so endsWith uses
+// reflection to follow each context's embedded parent. A type without one, such as a web
+// framework's context, still matches if it returns the ancestor's Done channel.
+// TestWorkThatWaitsForItselfIsToldSo fails if package context stops embedding parents.
 func endsWith(ctx context.Context, ancestor *heldContext) bool {
 	for ctx != nil && ctx.Done() != nil {
 		if ctx.Done() == ancestor.Context.Done() {
@@ -112,14 +116,15 @@ func endsWith(ctx context.Context, ancestor *heldContext) bool {
 	return false
 }
 
-// excludes reports whether ask cannot be granted while held is.
+// excludes reports whether ask conflicts with any of the keys in held.
 func excludes(held []holdfast.Ask, ask holdfast.Ask) bool {
 	return slices.ContainsFunc(held, func(h holdfast.Ask) bool {
 		return h.Key == ask.Key && (h.Mode != holdfast.Shared || ask.Mode != holdfast.Shared || ask.Limit == 1)
 	})
 }
 
-// sharesServer reports whether both clients have a server with the same URL, and so use the same locks.
+// sharesServer reports whether c and other have a server URL in common, and therefore use the same
+// locks.
 func (c *Client) sharesServer(other *Client) bool {
 	return slices.ContainsFunc(c.servers, func(a *url.URL) bool {
 		return slices.ContainsFunc(other.servers, func(b *url.URL) bool { return *a == *b })

@@ -9,41 +9,56 @@ import (
 	"holdfast/client/internal/clock"
 )
 
-// Observer is told what becomes of the locks of a client. Logs, metrics and spans can be made from that.
+// An Observer is notified of what happens to a client's locks. Use it to produce logs, metrics or
+// trace spans.
 //
-// If it also has a method TraceParent(context.Context) string, the requests of a call carry what that returns for its ctx, a
-// traceparent as in W3C Trace Context, unless it is empty. The servers then name the trace in their logs.
+// An Observer may also have the method TraceParent(context.Context) string. The client calls it
+// with the context of each call and, unless the result is empty, sends it as a W3C Trace Context
+// traceparent. The servers then include the trace ID in their logs.
 type Observer interface {
-	// Observe is called with the ctx of the call, or the one in which the hold was asked for. It is called by the goroutine of the
-	// call, which it delays. All that happens between two calls is reported by a goroutine that does nothing else, so no
-	// extension waits for it.
+	// Observe handles one event. For an event that a call causes, Observe runs on the calling
+	// goroutine with the call's context, and delays the call. Background events, such as a failed
+	// renewal, are delivered on a separate goroutine with the context that was used to acquire the
+	// lock, so they never delay a renewal.
 	Observe(ctx context.Context, e Event)
 }
 
-// Event is something that has happened to a lock.
+// Event describes something that happened to a lock.
 type Event struct {
 	Type   EventType
 	UID    string
-	Keys   []holdfast.Ask   // what was asked for; nil after [Client.Unlock]
-	Tokens []holdfast.Token // what is or was held; nil for a refusal
-	Took   time.Duration    // with Granted and Refused: how long the call waited; otherwise: how long the keys were held, if that is known
-	Err    error            // why the request was refused, the extension failed, the hold was lost, or the unlock had no answer
+	Keys   []holdfast.Ask   // the requested keys; nil for [Client.Unlock]
+	Tokens []holdfast.Token // the tokens of the lock; nil for Refused
+	Took   time.Duration    // for Granted and Refused, the time waited; otherwise the time held, if known
+	Err    error            // why the request, renewal or unlock failed, or why the lock was lost
 }
 
 // EventType is the type of an [Event]. More types may be added.
 type EventType string
 
 const (
-	Granted     EventType = "granted"
-	Refused     EventType = "refused"      // or given up; [holdfast.ErrorCode] of Err tells a lock of another owner from an outage
-	NotExtended EventType = "not extended" // an extension has failed, and is tried again while there is time
-	Forgotten   EventType = "forgotten"    // its ctx ended a while ago, and it is extended on and on, since it was not unlocked: see [Linger]
-	Lost        EventType = "lost"
-	Released    EventType = "released"     // by an unlock; with an Err, the client goes on in the background
-	NotRecorded EventType = "not recorded" // a job is done, but KEY/done could not be locked, so a later [Client.Once] may repeat it
+	// Granted means that the lock was acquired.
+	Granted EventType = "granted"
+	// Refused means that the request was rejected or abandoned. Use [holdfast.ErrorCode] on Err to
+	// distinguish a conflict from an outage.
+	Refused EventType = "refused"
+	// NotExtended means that a renewal failed. It is retried until the lock is lost.
+	NotExtended EventType = "not extended"
+	// Forgotten means that the lock is still being renewed although its context was canceled more
+	// than a TTL ago, because Unlock was not called. See [Linger].
+	Forgotten EventType = "forgotten"
+	// Lost means that the lock ended without being unlocked. Err wraps [ErrLost].
+	Lost EventType = "lost"
+	// Released means that the lock was unlocked. If Err is set, the client retries the unlock in
+	// the background.
+	Released EventType = "released"
+	// NotRecorded means that a job finished but KEY/done could not be locked, so a later
+	// [Client.Once] may run the job again.
+	NotRecorded EventType = "not recorded"
 )
 
-// reportHold reports the result of a request for a hold, and from then on what becomes of the hold.
+// reportHold reports the result of a lock request to the observer. If h is not nil, it also enables
+// the reporting of h's later events.
 func (c *Client) reportHold(ctx context.Context, req *holdRequest, began clock.Instant, h *Held, err error) {
 	e := Event{Type: Refused, UID: req.UID, Keys: req.Keys, Took: began.Elapsed(), Err: err}
 	if h != nil {
@@ -54,7 +69,7 @@ func (c *Client) reportHold(ctx context.Context, req *holdRequest, began clock.I
 	}
 	returned := false
 	defer func() {
-		if !returned { // the observer has panicked, so the caller never gets the hold
+		if !returned { // the observer panicked, so the caller will never receive the hold
 			_ = h.Unlock(ctx)
 		}
 	}()
@@ -62,7 +77,7 @@ func (c *Client) reportHold(ctx context.Context, req *holdRequest, began clock.I
 	returned = true
 }
 
-// report reports what has happened to the hold between two calls. The caller holds mu.
+// report queues a background event for the observer. The caller must hold mu.
 func (h *Held) report(what EventType, err error) {
 	if !h.reported {
 		return
@@ -73,13 +88,13 @@ func (h *Held) report(what EventType, err error) {
 	}
 }
 
-// reportUnlock reports an unlock, unless the end of the hold has been reported before.
+// reportUnlock reports an unlock, unless the end of the hold has already been reported.
 func (h *Held) reportUnlock(ctx context.Context, err error) {
 	h.mu.Lock()
 	reported, e := h.reported, Event{}
 	if h.reported = false; reported {
 		e = h.event(Released, err)
-		if errors.Is(h.err, ErrLost) { // the unlock was the first to show it
+		if errors.Is(h.err, ErrLost) { // the unlock detected the loss
 			e.Type, e.Err = Lost, h.err
 		}
 	}
@@ -89,7 +104,7 @@ func (h *Held) reportUnlock(ctx context.Context, err error) {
 	}
 }
 
-// event returns an event about the hold. The caller holds mu.
+// event returns an Event for the hold. The caller must hold mu.
 func (h *Held) event(what EventType, err error) Event {
 	return Event{Type: what, UID: h.uid, Keys: h.asks, Tokens: h.tokens, Took: h.granted.Elapsed(), Err: err}
 }

@@ -9,31 +9,32 @@ import (
 	"holdfast"
 )
 
-// owners knows the holds whose uid the program has chosen. Those with the same uid have one owner, so the first Unlock
-// releases their keys for all. It also knows all holds that outlast their Unlock: see leftHold.
+// owners tracks the requests and holds whose uid the program chose. Holds with the same uid share
+// an owner, so the first Unlock releases their keys for all of them. It also tracks every
+// retainedHold, whatever its uid.
 type owners struct {
-	retainedCount atomic.Int64 // their number: Lock must stay fast without any
+	retainedCount atomic.Int64 // number of retained holds; lets Lock skip mu when there are none
 
 	mu    sync.Mutex
 	byUID map[string]*owner
 }
 
-// owner is what the client knows of one uid. It is removed when nothing is left of it.
+// owner is the client's state for one uid. It is removed when it has no requests or holds left.
 type owner struct {
 	pending  []*pendingLock
-	unlocks  int // the number of unlocks since the first of the requests in flight
+	unlocks  int // counts unlocks, so that a request can detect one that overlapped it
 	held     []*Held
 	retained []*retainedHold
 }
 
-// asking is a request in flight.
+// pendingLock is a lock request in flight.
 type pendingLock struct {
 	keys     []holdfast.Ask
-	unlocks  int              // of the owner, when the request began
-	unlocked []holdfast.Token // tokens of keys whose unlock has started since then
+	unlocks  int              // value of owner.unlocks when the request started
+	unlocked []holdfast.Token // tokens for its keys whose unlock started after the request did
 }
 
-// of returns an owner. The caller holds mu.
+// of returns the owner for uid, creating it if necessary. The caller must hold mu.
 func (o *owners) of(uid string) *owner {
 	known := o.byUID[uid]
 	if known == nil {
@@ -43,7 +44,7 @@ func (o *owners) of(uid string) *owner {
 	return known
 }
 
-// ask notes that a request begins.
+// beginLock registers a lock request in flight. The caller must pass the result to endLock.
 func (o *owners) beginLock(uid string, keys []holdfast.Ask) *pendingLock {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -53,7 +54,8 @@ func (o *owners) beginLock(uid string, keys []holdfast.Ask) *pendingLock {
 	return request
 }
 
-// asked notes that a request has ended.
+// endLock unregisters a lock request, and unlocks any retained holds that were waiting for it to
+// finish.
 func (c *Client) endLock(uid string, request *pendingLock) {
 	c.owners.mu.Lock()
 	defer c.owners.mu.Unlock()
@@ -62,7 +64,7 @@ func (c *Client) endLock(uid string, request *pendingLock) {
 	c.unlockRetained(uid)
 }
 
-// asksFor reports whether a request in flight names one of the keys.
+// isRequesting reports whether a request in flight includes the key of any of tokens.
 func (o *owner) isRequesting(tokens []holdfast.Token) bool {
 	return slices.ContainsFunc(o.pending, func(request *pendingLock) bool {
 		return slices.ContainsFunc(request.keys, func(ask holdfast.Ask) bool {
@@ -82,8 +84,8 @@ func (o *owners) unlockedDuring(request *pendingLock, granted []holdfast.Token) 
 	return slices.ContainsFunc(granted, func(t holdfast.Token) bool { return slices.Contains(request.unlocked, t) })
 }
 
-// add adds a hold that was granted to a request in flight. It reports whether the hold may have ended: another one of this owner
-// was unlocked in the meantime.
+// add registers h, the hold that was granted to request. It reports whether h may already have
+// ended because another hold of the same owner was unlocked while the request was in flight.
 func (o *owners) add(h *Held, request *pendingLock) (mayHaveEnded bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -93,8 +95,8 @@ func (o *owners) add(h *Held, request *pendingLock) (mayHaveEnded bool) {
 	return owner.unlocks != request.unlocks
 }
 
-// take takes tokens from the holds that outlast their Unlock, since they were granted again. It returns for how long they have to
-// stay locked. The caller holds owners.mu.
+// takeRetained removes tokens from the owner's retained holds, because they were granted again. It
+// returns how much longer they must stay locked. The caller must hold owners.mu.
 func (o *owner) takeRetained(tokens []holdfast.Token) (retention time.Duration) {
 	for _, left := range o.retained {
 		others := slices.DeleteFunc(slices.Clone(left.tokens), func(t holdfast.Token) bool { return slices.Contains(tokens, t) })
@@ -105,7 +107,8 @@ func (o *owner) takeRetained(tokens []holdfast.Token) (retention time.Duration) 
 	return retention
 }
 
-// granted notes that a request of the program itself was granted these tokens.
+// granted records that Client.Lock granted tokens to uid, so that the client no longer unlocks them
+// as part of a retained hold.
 func (o *owners) granted(uid string, tokens []holdfast.Token) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -114,14 +117,14 @@ func (o *owners) granted(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// remaining returns the tokens of a hold that no later one has.
+// remaining returns the tokens of a retained hold that no later hold has taken over.
 func (o *owners) remaining(left *retainedHold) []holdfast.Token {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return left.tokens
 }
 
-// remove removes a hold that has ended on this side.
+// remove unregisters a hold that is no longer being renewed.
 func (o *owners) remove(h *Held) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -131,15 +134,16 @@ func (o *owners) remove(h *Held) {
 	}
 }
 
-// forget removes an owner of which nothing is left. The caller holds mu.
+// removeIfUnused removes uid's owner if it has no requests or holds. The caller must hold mu.
 func (o *owners) removeIfUnused(uid string) {
 	if owner := o.byUID[uid]; len(owner.pending)+len(owner.held)+len(owner.retained) == 0 {
 		delete(o.byUID, uid)
 	}
 }
 
-// unlocking returns the holds that end when these tokens are unlocked: those that have one of the keys with the same version,
-// or with the one that it had before an upgrade.
+// unlocking records that uid is about to unlock tokens, and returns the holds that the unlock ends.
+// These are the holds that have one of the keys at the same version, or at an older version from
+// before an upgrade.
 func (o *owners) unlocking(uid string, tokens []holdfast.Token) (holds []*Held) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

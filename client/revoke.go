@@ -9,12 +9,14 @@ import (
 	"holdfast/internal/wire"
 )
 
-// undo ends what a lock request has left whose caller has given up: its grant, if that is known, or whatever became of it. It
-// returns after a moment, and then goes on in the background until a server answers.
+// revoke cleans up after a lock request that its caller has abandoned, so that no undelivered grant
+// stays locked. grant is nil if the request's outcome is unknown. revoke blocks only briefly, and
+// then continues in the background until a server responds.
 //
-// Only the servers know whether another request of the same owner was granted the same keys, so the request is withdrawn by its
-// name. If the servers cannot say what is left of it, the hold expires. Only under a uid that the client has made for this
-// request may it unlock whatever the owner holds.
+// Another request by the same owner may have been granted the same keys, and only the servers know
+// whether it was. The request is therefore withdrawn by its ID instead of being unlocked. If the
+// servers cannot confirm the withdrawal, the hold is left to expire. The exception is a uid that
+// the client generated for this request: everything that it holds can safely be unlocked.
 func (c *Client) revoke(ctx context.Context, req holdRequest, grant []holdfast.Token) {
 	known := req.uniqueUID && len(grant) > 0
 	c.caller.CleanUp(ctx, func(ctx context.Context) (done bool) {
@@ -23,7 +25,7 @@ func (c *Client) revoke(ctx context.Context, req holdRequest, grant []holdfast.T
 			if err != nil || withdrawn || !req.uniqueUID {
 				return err == nil
 			}
-			left, err := c.Extend(ctx, holdfast.ExtendRequest{UID: req.UID, Exp: time.Millisecond}) // never makes a hold end earlier
+			left, err := c.Extend(ctx, holdfast.ExtendRequest{UID: req.UID, Exp: time.Millisecond}) // lists the holds without shortening them
 			if err != nil || len(left.Tokens) == 0 {
 				return rpc.Responded(ctx, err)
 			}

@@ -19,16 +19,18 @@ import (
 	"holdfast/internal/wire"
 )
 
-// Each call validates its request before it sends it: the JSON would hide from the
-// server what is wrong with some of them, such as bytes that are not UTF-8.
+// Each call validates its request before sending it, because JSON encoding would hide some mistakes
+// from the server, such as invalid UTF-8.
 
-// Lock is for programs that keep tokens themselves; most want [Client.Do], which also extends the hold. It grants all keys or none.
-// Without an Exp the server decides how long they stay locked: 1 s, unless it has another default. When the request has to be sent
-// again, it waits for what is left of req.Wait.
+// Lock locks all keys or none, and does not renew them. It is meant for programs that manage tokens
+// themselves; most should use [Client.Do]. If req.Exp is zero, the server's default TTL applies,
+// which is 1 s unless configured otherwise. A retried request waits only for the remainder of
+// req.Wait.
 //
-// When ctx ends, the client withdraws the request: only what another call with the same uid was granted stays locked. A grant
-// that has just arrived is returned, so check the error before ctx. If the server is silent, Lock returns 0.1 s after a deadline,
-// and 2 s after a cancellation, and the request is withdrawn in the background.
+// If ctx is done first, the client withdraws the request. Keys stay locked only if another call
+// with the same uid was granted them. A grant that arrives at the last moment is still returned, so
+// check the error before checking ctx. If the server does not respond, Lock returns 0.1 s after a
+// deadline or 2 s after a cancellation, and withdraws the request in the background.
 func (c *Client) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	named := holdRequest{LockRequest: req, requestID: c.caller.NewRequestID()}
 	var began clock.Instant
@@ -55,7 +57,8 @@ func (c *Client) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.G
 	return grant, err
 }
 
-// lock is Lock, but undoes nothing.
+// lock sends a lock request, after completing any earlier unlocks of the same keys by the same
+// owner. If the outcome is Abandoned, the caller must call revoke.
 func (c *Client) lock(ctx context.Context, req holdRequest) (holdfast.Grant, rpc.Outcome, error) {
 	normal, err := req.Normal()
 	if err != nil {
@@ -78,12 +81,14 @@ func (c *Client) lock(ctx context.Context, req holdRequest) (holdfast.Grant, rpc
 	return grant, call.Outcome, err
 }
 
-// Unlock releases the holds that req names exactly, and returns their keys. If an answer was lost, the keys that it named are
-// missing in the next one. Unlock retries after CodeLimit, as it does after CodeUnavailable.
+// Unlock releases the holds that match req exactly, and returns their keys. If a response is lost
+// and the request is retried, the result omits the keys that the first attempt released. Unlock
+// retries after CodeLimit as well as after CodeUnavailable.
 //
-// As [Held.Unlock], it goes on for up to 5 s after a cancellation, and for 0.1 s after a deadline. It then returns the cause of
-// ctx, as each call does, but also the keys if a server has answered. If none answers by then, or within [Options.Patience], the
-// client goes on in the background.
+// Like [Held.Unlock], it keeps trying for up to 5 s after ctx is canceled, and for 0.1 s after its
+// deadline. It then returns the cause of ctx, together with the keys if a server responded. If no
+// server responds by then, or within [Options.Patience], the client keeps retrying in the
+// background.
 func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	limit := noLimit
 	if c.caller.InOutage.Load() {
@@ -96,7 +101,7 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 	if usual {
 		keys, _, err = c.unlock(ctx, req, true)
 	}
-	// Only now, since a context that outlasts ctx costs a fifth of the call.
+	// Create the detached context only when it is needed: it costs a fifth of the call's time.
 	if !usual || ctx.Err() != nil && !rpc.Responded(ctx, err) {
 		late, cancel := c.unlockContext(ctx, limit)
 		defer cancel()
@@ -113,10 +118,11 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 	return keys, err
 }
 
-// Release is Unlock for a program whose work needs the keys to the end: it returns [ErrEnded] if one of the tokens was no longer held,
-// since its time was over or it was released by force.
+// Release is like Unlock, but returns [ErrEnded] if any of the tokens was no longer held because it
+// had expired or was released by force. Use it to confirm that the keys were held until the work
+// finished.
 func (c *Client) Release(ctx context.Context, uid string, tokens ...holdfast.Token) error {
-	var before []holdfast.Token // released by an attempt whose answer was lost
+	var before []holdfast.Token // released by an earlier attempt whose response was lost
 	keys, err := c.Unlock(ctx, holdfast.UnlockRequest{UID: uid, Tokens: tokens, Returned: &before})
 	if err == nil && len(keys)+len(before) < len(tokens) {
 		held := slices.DeleteFunc(slices.Clone(tokens), func(t holdfast.Token) bool { return !slices.Contains(keys, t.Key) })
@@ -125,8 +131,8 @@ func (c *Client) Release(ctx context.Context, uid string, tokens ...holdfast.Tok
 	return err
 }
 
-// send sends a call. If it ends with errNoAnswer, the error is that of its last attempt, which says more: a server refused, or
-// could not be reached.
+// send sends call. If ctx times out with errNoResponse, send returns the last attempt's error
+// instead, which says whether the server rejected the call or was unreachable.
 func (c *Client) send(ctx context.Context, call *rpc.Call) ([]byte, error) {
 	body, err := c.caller.Do(ctx, call)
 	if errors.Is(err, errNoResponse) {
@@ -135,7 +141,7 @@ func (c *Client) send(ctx context.Context, call *rpc.Call) ([]byte, error) {
 	return body, err
 }
 
-// ask sends a call, and reads its answer.
+// callAndDecode sends call and decodes the response body with read.
 func callAndDecode[A any](ctx context.Context, c *Client, call *rpc.Call, read func(body []byte) (A, error)) (result A, err error) {
 	body, err := c.send(ctx, call)
 	if err != nil {
@@ -144,8 +150,10 @@ func callAndDecode[A any](ctx context.Context, c *Client, call *rpc.Call, read f
 	return read(body)
 }
 
-// unlock is Unlock, but ends with ctx, and reports whether the first attempt was answered. Without an answer it goes on in the
-// background, unless again says that the caller calls it again after the end of ctx.
+// unlock sends an unlock request, trying only until ctx is done. first reports that no attempt
+// failed before the successful one. If no server responds, unlock queues a background retry. It
+// skips that if ctx is done and callerRetries is true, which means that the caller will retry with
+// a new context.
 func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, callerRetries bool) (_ []string, first bool, err error) {
 	req, err = req.Normal()
 	if err != nil {
@@ -168,19 +176,20 @@ func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, callerR
 	return response.Unlocked, call.LastError == nil, err
 }
 
-// Extend renews the time to live of holds. Without an Exp the server decides.
+// Extend renews holds. If req.Exp is zero, the server's default TTL applies.
 func (c *Client) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	extension, _, err := c.extend(ctx, req, false)
 	return extension, err
 }
 
-// extend is Extend, and returns the grace of holds that are bound.
+// extend implements Extend. It also returns the grace period if the holds are bound to the
+// connection, and zero otherwise.
 func (c *Client) extend(ctx context.Context, req holdfast.ExtendRequest, bind bool) (holdfast.Extension, time.Duration, error) {
 	if _, err := req.Normal(); err != nil {
 		return holdfast.Extension{}, 0, err
 	}
 	if req.Tokens != nil && len(req.Tokens) == 0 {
-		return holdfast.Extension{}, 0, nil // a server refuses it
+		return holdfast.Extension{}, 0, nil // a server would reject an empty list
 	}
 	if err := c.finishUnlocks(ctx, req.UID, 0, func(token holdfast.Token) bool {
 		return req.Tokens == nil || slices.Contains(req.Tokens, token)
@@ -192,7 +201,7 @@ func (c *Client) extend(ctx context.Context, req holdfast.ExtendRequest, bind bo
 	return extension, call.Grace, err
 }
 
-// Check reports whether one of the keys is held.
+// Check reports whether any of the keys is held.
 func (c *Client) Check(ctx context.Context, keys []string) (bool, error) {
 	return c.check(ctx, keys, 0)
 }
@@ -205,7 +214,7 @@ func (c *Client) check(ctx context.Context, keys []string, patience time.Duratio
 	return callAndDecode(ctx, c, call, wire.ReadChecked)
 }
 
-// List returns one page of the keys that are held or waited for.
+// List returns one page of the keys that have holders or waiters.
 func (c *Client) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -223,7 +232,8 @@ func (c *Client) Get(ctx context.Context, key string) (holdfast.Lock, error) {
 	return c.GetLimited(ctx, key, 0)
 }
 
-// GetLimited is Get with at most the first limit waiters; zero means all. If there are more, QueueLength is their number.
+// GetLimited is like Get, but returns only the first limit waiters. Zero means all. If waiters are
+// omitted, QueueLength is set to the total number.
 func (c *Client) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
 	if err := cmp.Or(holdfast.ValidKey(key), holdfast.ValidLimit(limit)); err != nil {
 		return holdfast.Lock{}, err
@@ -234,10 +244,13 @@ func (c *Client) GetLimited(ctx context.Context, key string, limit int) (holdfas
 	}, wire.Read[holdfast.Lock])
 }
 
-// Force releases the holds on a key up to req.MaxVersion. If that is zero, the client first asks for the newest version, so that
-// a proxy that repeats the request cannot end the hold of the next owner. Without the right to list the key it cannot do that;
-// then, and with [holdfast.VersionEnd], the request ends whatever is held when it arrives. It is not sent again if an earlier
-// attempt may have succeeded.
+// Force releases the holds on a key whose versions are at most req.MaxVersion. If req.MaxVersion is
+// zero, Force first looks up the newest version, so that a request duplicated by a proxy cannot
+// release the next owner's hold.
+//
+// If the caller lacks permission to list the key, or req.MaxVersion is [holdfast.VersionEnd], the
+// request releases whatever is held when it arrives. Force does not retry if an earlier attempt may
+// have succeeded.
 func (c *Client) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	requested := req.MaxVersion
 	req, err := req.Normal()
@@ -250,7 +263,7 @@ func (c *Client) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfa
 		}
 	}
 	header := http.Header{}
-	if req.By != "" { // between the nodes of a cluster; other servers ignore it
+	if req.By != "" { // used between the nodes of a cluster; ignored from other clients
 		header.Set("Holdfast-By", url.QueryEscape(req.By))
 	}
 	return callAndDecode(ctx, c, &rpc.Call{
@@ -266,8 +279,9 @@ func (c *Client) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfa
 	}, wire.ReadReleased)
 }
 
-// newestVersion returns the newest version that holds the key; 1, which no hold has,
-// if the key is free; and 0 if the caller has no right to know.
+// newestVersion returns the highest version among the key's holders. If the key is free, it returns
+// 1, which is lower than any real version. If the caller lacks permission to list the key, it
+// returns 0.
 func (c *Client) newestVersion(ctx context.Context, key string) (uint64, error) {
 	lock, err := c.Get(ctx, key)
 	if holdfast.ErrorCode(err) == holdfast.CodeForbidden {
@@ -280,7 +294,7 @@ func (c *Client) newestVersion(ctx context.Context, key string) (uint64, error) 
 	return newest, err
 }
 
-// queryOf returns the parameters of a query. It leaves out those with the zero value of their type.
+// queryOf converts parameters to a URL query, omitting zero values.
 func queryOf(parameters map[string]any) url.Values {
 	query := url.Values{}
 	for name, value := range parameters {
@@ -291,7 +305,7 @@ func queryOf(parameters map[string]any) url.Values {
 	return query
 }
 
-// pathSegment encodes a key as one segment of a path.
+// pathSegment escapes key for use as a single path segment.
 func pathSegment(key string) string {
 	if key == "." || key == ".." { // a proxy would resolve them
 		return strings.Repeat("%2E", len(key))

@@ -15,29 +15,31 @@ import (
 	"holdfast/internal/wire"
 )
 
-// unansweredUnlocks has the unlocks that have failed without an answer. A server may carry one out later, when the same
-// owner has asked for the same keys again on another connection and was granted the hold that it still had. So the client
-// unlocks once more before it asks: a later grant then has a later version, which no earlier request names.
+// unansweredUnlocks lists the unlocks that got no response. Such an unlock may still reach a server
+// later. If the owner has locked the same keys again by then, it was granted the same hold, and the
+// late unlock would release it. The client therefore completes these unlocks before it sends a new
+// request for the keys. The new grant then has a higher version, which the late unlock does not
+// match.
 type unansweredUnlocks struct {
-	count atomic.Int64 // of unlocks: Lock must stay fast without any
+	count atomic.Int64 // len(all); lets a lock request skip mu when there are none
 
 	mu  sync.Mutex
-	all []*unansweredUnlock // the oldest first
+	all []*unansweredUnlock // oldest first
 }
 
 type unansweredUnlock struct {
 	holdfast.UnlockRequest
-	since clock.Instant // when it had failed
+	since clock.Instant // when the unlock failed
 }
 
-// The client forgets an unlock after maxUnansweredTime, the longest time that a hold lasts without an extension, or when
-// there are maxUnanswered newer ones.
+// The client forgets an unanswered unlock after maxUnansweredTime, which is the longest possible
+// TTL, or when there are maxUnanswered newer ones.
 const (
 	maxUnansweredTime = holdfast.MaxExp
 	maxUnanswered     = 10_000
 )
 
-// add adds an unlock. It returns false if that was added before.
+// add records req. It returns false if an identical unlock is already recorded.
 func (u *unansweredUnlocks) add(req holdfast.UnlockRequest) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -46,7 +48,7 @@ func (u *unansweredUnlocks) add(req holdfast.UnlockRequest) bool {
 	}) {
 		return false
 	}
-	req.Tokens, req.Returned = slices.Clone(req.Tokens), nil // the caller may change both after its call
+	req.Tokens, req.Returned = slices.Clone(req.Tokens), nil // the caller may reuse both after its call returns
 	u.all = append(u.all, &unansweredUnlock{req, clock.Now()})
 	for len(u.all) > maxUnanswered || u.all[0].since.Elapsed() > maxUnansweredTime {
 		u.all = u.all[1:]
@@ -55,7 +57,7 @@ func (u *unansweredUnlocks) add(req holdfast.UnlockRequest) bool {
 	return true
 }
 
-// remove removes an unlock, unless another call has done so.
+// remove removes unlock if it is still in the list.
 func (u *unansweredUnlocks) remove(unlock *unansweredUnlock) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -63,7 +65,7 @@ func (u *unansweredUnlocks) remove(unlock *unansweredUnlock) {
 	u.count.Store(int64(len(u.all)))
 }
 
-// of returns the unlocks of an owner that name one of these tokens.
+// of returns uid's unlocks that have a token for which named returns true.
 func (u *unansweredUnlocks) of(uid string, named func(holdfast.Token) bool) (found []*unansweredUnlock) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -75,9 +77,9 @@ func (u *unansweredUnlocks) of(uid string, named func(holdfast.Token) bool) (fou
 	return found
 }
 
-// finishUnlocks completes the unlocks of uid that have a token for which named returns true: it
-// waits for those in flight, and retries those that got no response. It fails if no server can
-// serve; see rpc.Call.Timeout.
+// finishUnlocks completes uid's unlocks that have a token for which named returns true. It waits
+// for those in flight, and retries those that got no response. It fails if no server is available
+// within timeout, which is interpreted like rpc.Call.Timeout.
 func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Duration, named func(holdfast.Token) bool) error {
 	if err := c.inFlight.await(ctx, uid, named); err != nil {
 		return err
@@ -90,7 +92,7 @@ func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Dur
 		if !rpc.Responded(ctx, err) {
 			if rejection, rejected := errors.AsType[*holdfast.Error](err); rejected {
 				before := *rejection
-				before.OutcomeUnknown = false // the request of the caller was not sent
+				before.OutcomeUnknown = false // the caller's own request was never sent
 				err = &before
 			}
 			return err
@@ -100,17 +102,19 @@ func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Dur
 	return nil
 }
 
-// outage is the time for which no server has answered the calls with which holds end.
+// outage records a period during which unlocks and final renewals got no response. It is meaningful
+// only while caller.InOutage is set.
 type outage struct {
 	mu    sync.Mutex
-	began time.Time // when the first of them began
-	last  time.Time // when the last one had failed
+	began time.Time // when the first failed call started
+	last  time.Time // when the most recent call failed
 }
 
-// maxPause is the longest pause between calls of the same outage. A program that ends makes them in a row.
+// maxOutageGap is the longest gap between two failed calls that count as the same outage. A program
+// that is shutting down makes its calls back to back.
 const maxOutageGap = rpc.DefaultTimeout
 
-// noAnswer notes a call that began at a time and has failed without an answer.
+// recordOutage records that a call that started at began got no response.
 func (c *Client) recordOutage(began time.Time) {
 	o := &c.outage
 	o.mu.Lock()
@@ -122,7 +126,8 @@ func (c *Client) recordOutage(began time.Time) {
 	c.caller.InOutage.Store(true)
 }
 
-// outageAges returns the time since the first call of an outage began, and since the last one failed; zero if there is none.
+// outageAges returns the time since the current outage started and the time since its most recent
+// failure. Both are zero if there is no outage.
 func (c *Client) outageAges() (first, last time.Duration) {
 	if !c.caller.InOutage.Load() {
 		return 0, 0

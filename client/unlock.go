@@ -13,17 +13,21 @@ import (
 )
 
 const (
-	// After a cancellation, an unlock is tried for unlockGrace: the process may be about to end, and the keys would stay locked.
+	// unlockGrace is how long an unlock continues after its context is canceled. The process may be
+	// about to exit, which would leave the keys locked.
 	unlockGrace = 5 * time.Second
 
-	// After a deadline, and when the hold must have expired, it is tried for lastChance.
+	// deadlineGrace is how long an unlock continues after its context's deadline, or after the
+	// hold's TTL has run out.
 	deadlineGrace = 100 * time.Millisecond
 )
 
-// Unlock releases the keys. The hold ends on this side at once. Unlock does nothing if it has succeeded before, or if h is nil.
+// Unlock releases the keys, and cancels the lock's context immediately. It does nothing if h is nil
+// or an earlier Unlock succeeded.
 //
-// It can be deferred: when ctx was cancelled, before the call or during it, it goes on for up to 5 s, and after a deadline for
-// 0.1 s. It gives up when the hold must have expired. Then the client goes on in the background, while the process lives.
+// Unlock is safe to defer with a context that may be done by then: it keeps trying for up to 5 s
+// after a cancellation, and for 0.1 s after a deadline. It also stops waiting once the lock's TTL
+// has run out. If no server has responded, the client keeps retrying in the background.
 func (h *Held) Unlock(ctx context.Context) error {
 	if h == nil {
 		return nil
@@ -33,10 +37,10 @@ func (h *Held) Unlock(ctx context.Context) error {
 	return h.unlock(ctx, late)
 }
 
-// noLimit is the limit of an unlock that has none.
+// noLimit tells unlockContext not to set a time limit of its own.
 const noLimit = time.Duration(math.MaxInt64)
 
-// longestUnlock returns how long an unlock may take while no server answers.
+// longestUnlock returns how long an unlock may block while no server responds.
 func (c *Client) longestUnlock() time.Duration {
 	if c.patience < 0 {
 		return rpc.DefaultTimeout
@@ -44,7 +48,8 @@ func (c *Client) longestUnlock() time.Duration {
 	return c.patience
 }
 
-// unlockContext returns the ctx for an unlock that may take until limit, and goes on for a moment after the end of ctx.
+// unlockContext returns the context for an unlock. It times out after limit, and outlives ctx by
+// unlockGrace after a cancellation or by deadlineGrace after a deadline.
 func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (late context.Context, cancel context.CancelFunc) {
 	cause := errNoResponse
 	until := func(d time.Duration) {
@@ -67,7 +72,7 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (late c
 	if ctx.Err() != nil {
 		return late, cancel
 	}
-	end := cancel // the result is another function
+	end := cancel // the return statement overwrites cancel
 	stop := context.AfterFunc(ctx, func() {
 		if ctx.Err() == context.Canceled {
 			time.AfterFunc(unlockGrace, end)
@@ -76,7 +81,8 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (late c
 	return late, func() { stop(); end() }
 }
 
-// whyEnded returns the error of an unlock that went on after the end of ctx. errors.Is also finds why ctx has ended.
+// withContextCause adds the error and the cause of ctx to err if the unlock failed because ctx was
+// done. The unlock ran with a detached context, whose error does not include them.
 func withContextCause(ctx context.Context, err error) error {
 	if ctx.Err() == nil || !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
 		return err
@@ -90,9 +96,9 @@ func withContextCause(ctx context.Context, err error) error {
 	return err
 }
 
-// unlockTime returns how long an unlock may take that has this long. A program that ends while no server answers unlocks all its
-// holds in a row, and that may take no longer than one of them. So the time since the first one without an answer counts, until a
-// server answers any call. Each is still sent.
+// unlockTime reduces limit by the duration of the current outage. A program that shuts down during
+// an outage unlocks its holds one after another, and all of them together should take no longer
+// than one. The result is always positive, so that each unlock is still sent.
 func (c *Client) unlockTime(limit time.Duration) time.Duration {
 	first, last := c.outageAges()
 	if last < deadlineGrace && first > 0 {
@@ -101,7 +107,7 @@ func (c *Client) unlockTime(limit time.Duration) time.Duration {
 	return max(limit-first, deadlineGrace)
 }
 
-// unlockLater repeats an unlock in the background that got no answer.
+// unlockLater retries an unlock in the background until a server responds.
 func (c *Client) unlockLater(req holdfast.UnlockRequest) {
 	if c.unanswered.add(req) {
 		c.caller.Background(func(ctx context.Context) (done bool) {
@@ -110,9 +116,10 @@ func (c *Client) unlockLater(req holdfast.UnlockRequest) {
 	}
 }
 
-// unlock is Unlock, but ends with late.
+// unlock implements Unlock. ctx is the caller's context, and late is the detached context that
+// limits the request.
 func (h *Held) unlock(ctx, late context.Context) error {
-	h.stop(ErrUnlocked) // no goroutine of the hold outlives Unlock
+	h.stop(ErrUnlocked) // waits for the renewing goroutine, which must not outlive Unlock
 	sent, err := h.sendUnlock(late)
 	err = withContextCause(ctx, err)
 	if sent && h.client.observer != nil {
@@ -121,7 +128,8 @@ func (h *Held) unlock(ctx, late context.Context) error {
 	return err
 }
 
-// sendUnlock unlocks the keys, unless that is done or an outer hold needs them.
+// sendUnlock releases the keys that no enclosing hold needs, or retains them if the AtLeast period
+// is not over. sent is false if an earlier call already succeeded.
 func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 	h.unlocking.Lock()
 	defer h.unlocking.Unlock()
@@ -165,8 +173,9 @@ func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 	return true, err
 }
 
-// notOfOuter returns the tokens that no hold has within whose context h was asked for. That
-// one still needs them: it has the same owner. It also keeps them for the rest of h.
+// ownTokens returns the tokens of h that it does not share with an enclosing hold of the same
+// owner. The shared tokens must stay locked, and the enclosing hold inherits the AtLeast period of
+// h for them.
 func (h *Held) ownTokens() []holdfast.Token {
 	tokens := h.tokens
 	for outer := outerHold(h.outer); outer != nil; outer = outerHold(outer.outer) {
@@ -181,8 +190,9 @@ func (h *Held) ownTokens() []holdfast.Token {
 	return tokens
 }
 
-// checkReleased is called when this owner has released only these keys, with this request or with the same one that a proxy has
-// repeated. If the others cannot have expired, they had been released by force.
+// checkReleased is called when an unlock, or a proxy's duplicate of it, found only keys still held.
+// If the hold's other keys cannot have expired yet, they were released by force, and the hold's
+// error becomes ErrEnded.
 func (h *Held) checkReleased(keys []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

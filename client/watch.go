@@ -17,12 +17,13 @@ import (
 	"holdfast/internal/wire"
 )
 
-// maxWatchSilence is after how long without a byte, heartbeats included, a server counts as unreachable.
+// maxWatchSilence is how long an event stream may deliver nothing, not even a heartbeat, before its
+// server is considered unreachable.
 const maxWatchSilence = 3 * wire.HeartbeatInterval
 
-// Watch returns events as they happen. When the connection is lost, it continues at the next server, after the last event that it
-// has returned; an EventGap says that events may be missing. The sequence ends with an error when no server can be reached within
-// [Options.Patience].
+// Watch returns events as they happen. If the connection is lost, it reconnects to the next server
+// and resumes after the last event that it returned. An EventGap means that events may have been
+// missed. The sequence ends with an error if no server is reachable within [Options.Patience].
 func (c *Client) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2[holdfast.Event, error], error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -35,7 +36,7 @@ func (c *Client) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq
 	return func(yield func(holdfast.Event, error) bool) {
 		defer w.close()
 		var backoff time.Duration
-		active := clock.Now() // when the stream was opened, or returned an event
+		active := clock.Now() // when the stream was opened or last returned an event
 		for ctx.Err() == nil {
 			e, err := w.next()
 			if err == nil {
@@ -59,26 +60,27 @@ func (c *Client) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq
 				return
 			}
 			if w.req.After == 0 && !yield(holdfast.Event{Type: holdfast.EventGap}, nil) {
-				return // without an event so far, the server does not know where to continue
+				return // the gap is reported because there was no event ID to resume from
 			}
 		}
 	}, nil
 }
 
-// watch is a stream of events.
+// watch reads a stream of server-sent events.
 type watch struct {
 	client *Client
-	req    holdfast.WatchRequest // After is the last event that was read
+	req    holdfast.WatchRequest // After is the ID of the last event read
 
 	response *http.Response
 	lines    *bufio.Reader
 	cancel   context.CancelFunc
-	silence  *time.Timer // cancels; it runs while a line is awaited
+	silence  *time.Timer // calls cancel; runs only while next waits for a line
 }
 
 func (w *watch) close() { w.cancel() }
 
-// open begins the stream at the first server that answers. It ends with ctx, also when its events are never read.
+// open connects to the first server that responds. The connection is closed when ctx is done, even
+// if its events are never read.
 func (w *watch) open(ctx context.Context) error {
 	call := &rpc.Call{
 		Method: http.MethodGet, Path: "events", ContentType: "text/event-stream",
@@ -100,7 +102,7 @@ func (w *watch) open(ctx context.Context) error {
 	return nil
 }
 
-// next reads the next event. It skips comments, which only show that the server can be reached.
+// next reads the next event. It skips comment lines, which the server sends as heartbeats.
 func (w *watch) next() (holdfast.Event, error) {
 	var id, event string
 	var data []byte

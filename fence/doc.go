@@ -1,38 +1,38 @@
 /*
-Package fence protects the resource that a key guards: it refuses an owner whose hold
-has ended.
+Package fence implements the resource's side of fencing: it rejects requests from an owner whose
+lock has ended.
 
-Between the end of a hold and the moment when its owner notices, two owners may act. No
-lock service can prevent that, but the resource can. Versions (fencing tokens) only grow,
-so a request whose version is older than the newest seen for its key is late, and is
-refused with [ErrStale].
+An owner keeps working between the moment its lock ends and the moment it notices, so two owners may
+act at once. No lock service can prevent that, but the resource can. Fencing tokens (the Version
+field of a [holdfast.Token]) only increase. A request whose version is older than the newest one
+seen for its key therefore comes from a former owner, and is rejected with [ErrStale].
 
-# The check and the write are one step
+# The check and the write must be atomic
 
-A check before the write is not enough: between the two the newer owner may write, and be
-overwritten. So everything here makes them one step:
+Checking before the write is not enough: a newer owner may write between the check and the write,
+and its change would be overwritten. This package offers three ways to make them atomic:
 
-  - in memory, [Guard.Do] runs the write while no other request for the key passes;
-  - in SQL, [DoTx] and [CheckTx] put the check into the transaction that writes, and
-    [Exec] is for a row that has its own version;
-  - over HTTP, [Handler] runs a handler as Guard.Do runs a function, and [SetTokens] puts
-    tokens into the request of the client.
+  - In memory, [Guard.Do] runs the write while it blocks all other requests for the key.
+  - In SQL, [DoTx] and [CheckTx] run the check in the transaction that writes. [Exec] handles rows
+    that store their own version.
+  - Over HTTP, [Handler] wraps a handler the way Guard.Do wraps a function, and [SetTokens] adds the
+    tokens to the client's request.
 
-Keep the versions where the data is. A Guard loses them with its process. Data that lives
-longer, or that several processes write, needs the SQL form.
+Store the versions with the data. A Guard forgets them when its process exits, so use the SQL
+functions for data that outlives the process or that several processes write.
 
 # What the owner must do
 
-Pass the token before reading the data that you are going to change, not only when writing. A
-version is remembered when it is seen. If the new owner reads without passing its token, an
-old owner can still write after that, and the new owner then overwrites a change that it has
-never seen.
+Present the token before you read the data that you are going to change, not only when you write it.
+The resource learns of a version only when it is presented. If the new owner reads without its
+token, a former owner can still write afterwards, and the new owner then overwrites a change that it
+has never seen.
 
-Pass tokens of exclusive holds. Owners that share a key have different versions, and the
-newest would exclude the others, which still hold the key.
+Use only the tokens of exclusive locks. Owners that share a key have different versions, so the
+newest would lock out the others even though they still hold the key.
 
-Versions are trusted. A client that can pass a token can pass a version that was never
-granted, and exclude every later owner with it. So let only clients that may lock reach the
-resource.
+Versions are not authenticated. A client that can present a token can also present a version that
+was never granted, and lock out every later owner. Allow only clients that have permission to lock
+to reach the resource.
 */
 package fence

@@ -10,21 +10,21 @@ import (
 	"holdfast"
 )
 
-// ErrStale is returned for a token whose version is older than the newest seen for its key: its
-// owner no longer holds the key, and a retry with the same token also fails. Compare with
-// [errors.Is]: the returned errors have more details.
+// ErrStale is returned for a token whose version is older than the newest one seen for its key. The
+// token's owner no longer holds the key, so retrying with the same token fails again. The returned
+// errors carry additional details; test for ErrStale with [errors.Is].
 var ErrStale = errors.New("the version is older than the newest seen")
 
-// Gate runs functions for the owners of tokens. [Guard] is a Gate that keeps the versions in
-// memory; others may keep them elsewhere. A Gate is safe for concurrent use.
+// A Gate runs functions on behalf of owners whose tokens are not stale. [Guard] is a Gate that
+// stores the versions in memory; other implementations may store them elsewhere. A Gate must be
+// safe for concurrent use.
 type Gate interface {
-	// Do runs fn once if no token is older than the newest version seen for its
-	// key, and returns the error of fn. It remembers the versions, and lets no other
-	// token of these keys pass until fn has returned.
+	// Do runs fn once if no token is older than the newest version seen for its key, and returns
+	// fn's error. It records the versions, and blocks other calls for the same keys until fn
+	// returns.
 	//
-	// If it does not run fn, it returns ErrStale, an error with
-	// [holdfast.CodeInvalid], the cause of ctx if ctx ended first, or the reason why
-	// the tokens could not be checked.
+	// If Do does not run fn, it returns ErrStale, an error with [holdfast.CodeInvalid], the cause
+	// of ctx if ctx was done first, or the error that prevented the check.
 	Do(ctx context.Context, tokens []holdfast.Token, fn func() error) error
 }
 
@@ -44,9 +44,9 @@ func (e *staleError) Error() string {
 
 func (e *staleError) Is(target error) bool { return target == ErrStale }
 
-// normal returns the tokens in the order of their keys, without duplicates. All callers lock
-// several keys in this order, so that they cannot deadlock. normal refuses an empty list, which
-// would let every request pass.
+// normalize validates tokens and returns them sorted by key, without duplicates. All callers lock
+// keys in this order, so they cannot deadlock. An empty list is rejected, because it would let
+// every request pass.
 func normalize(tokens []holdfast.Token) ([]holdfast.Token, error) {
 	if len(tokens) == 0 {
 		return nil, holdfast.Invalid("tokens: at least one token is needed")

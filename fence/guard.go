@@ -10,47 +10,47 @@ import (
 	"holdfast/internal/locks/latch"
 )
 
-// Guard is a [Gate] in memory. The zero value is ready to use. It is safe for concurrent
-// use, and must not be copied.
+// Guard is an in-memory [Gate]. The zero value is ready to use. A Guard is safe for concurrent use
+// and must not be copied.
 //
-// It keeps one version for each key that it has seen, about 50 bytes in addition to the key,
-// for as long as it exists: without the version, an old token would pass again. If the data
-// outlives the process, keep the versions with the data, or pass them to [Guard.Check] at the
-// start.
+// A Guard stores one version for every key that it has seen, which costs about 50 bytes plus the
+// key. It never evicts an entry, because a stale token would then be accepted again. If the data
+// outlives the process, store the versions with the data, or load them into the Guard with
+// [Guard.Check] at startup.
 type Guard struct {
 	mu     sync.Mutex
-	newest map[string]uint64 // the newest version that passed, by key
-	turns  latch.Manager     // of the calls for each key, in the order of their arrival
+	newest map[string]uint64 // the newest accepted version of each key
+	turns  latch.Manager     // serializes the calls for each key in arrival order
 }
 
 var _ Gate = (*Guard)(nil)
 
-// Check remembers the versions if none is older than the newest seen for its key.
-// Otherwise it remembers none and returns [ErrStale]. It waits while [Guard.Do] runs a
-// function for one of the keys. It does not protect later writes: use it for requests that
-// write nothing.
+// Check records the tokens' versions if none is older than the newest one seen for its key.
+// Otherwise it records nothing and returns [ErrStale]. It blocks while [Guard.Do] is running a
+// function for any of the keys. Check does not protect writes that follow it, so use it only for
+// read-only requests.
 //
-// It refuses malformed tokens, and an empty list, with [holdfast.CodeInvalid]. When ctx ends
-// first, it returns the cause.
+// Check rejects malformed tokens and an empty list with [holdfast.CodeInvalid]. If ctx is done
+// first, it returns the cause of ctx.
 func (g *Guard) Check(ctx context.Context, tokens ...holdfast.Token) error {
 	return g.Do(ctx, tokens, func() error { return nil })
 }
 
-// Do checks and remembers the versions as [Guard.Check] does, then runs fn and returns its
-// error. Until fn returns, no other token of these keys passes, newer or not, so that the
-// check and the writes of fn are one step. The versions stay remembered when fn fails.
+// Do checks and records the versions like [Guard.Check], then runs fn and returns its error. All
+// other calls for the same keys block until fn returns, even those with newer tokens, which makes
+// the check and fn's writes atomic. The versions remain recorded if fn fails.
 //
-// A newer owner waits for fn, so fn should end within a bounded time. fn must not call the
-// Guard for the same keys: it would wait for itself.
+// A newer owner has to wait for fn, so fn should finish in bounded time. It must not call the Guard
+// for the same keys, which would deadlock.
 func (g *Guard) Do(ctx context.Context, tokens []holdfast.Token, fn func() error) error {
 	tokens, err := normalize(tokens)
 	if err != nil {
 		return err
 	}
 	if err := g.check(tokens, false); err != nil {
-		return err // without waiting
+		return err // a stale token fails without waiting for the keys
 	}
-	// The call takes its turns one by one: while it waits for a key, it does not block the later ones.
+	// Acquire the keys one at a time, so that waiting for one key does not block the later ones.
 	for _, token := range tokens {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -67,8 +67,8 @@ func (g *Guard) Do(ctx context.Context, tokens []holdfast.Token, fn func() error
 	return fn()
 }
 
-// check returns ErrStale if a token is older than the newest seen. To remember the
-// versions, the caller must have the turns of the keys.
+// check returns ErrStale if a token is older than the newest version seen for its key. If remember
+// is true, it records the versions, and the caller must have exclusive access to the keys.
 func (g *Guard) check(tokens []holdfast.Token, remember bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -9,36 +9,37 @@ import (
 	"holdfast"
 )
 
-// CodeStale is the code of [ErrStale] in the body of a refusal.
+// CodeStale is the error code that represents [ErrStale] in an HTTP response.
 const CodeStale holdfast.Code = "stale"
 
-// Handler is HTTP middleware: it passes a request to Next if the tokens in its [Header] are not
-// stale, and refuses others as [Refuse] does. Requests for one key run one after the other, so that
-// the check and the writes of Next are one step. Next must have finished its writes when it
-// returns. An [http.TimeoutHandler] returns earlier: wrap the Handler with it, not Next.
+// Handler is HTTP middleware that passes a request to Next if the tokens in its [Header] are not
+// stale, and otherwise rejects it with [Refuse]. Requests for the same key run serially, which
+// makes the check and Next's writes atomic. Next must finish its writes before it returns. An
+// [http.TimeoutHandler] can return earlier, so wrap it around the Handler, not around Next.
 //
-// A client that stalls while it sends its body blocks newer owners, so set the ReadTimeout of the
-// server. A Handler is safe for concurrent use. Do not change its fields after the first request.
+// A client that stalls while sending its body blocks newer owners, so set the server's ReadTimeout.
+// A Handler is safe for concurrent use. Do not modify its fields after the first request.
 type Handler struct {
-	// Gate, such as a *Guard, remembers the newest version of each key. All handlers
-	// that write the same data must share it.
+	// Gate, such as a *Guard, tracks the newest version of each key. All handlers that write the
+	// same data must share one Gate.
 	Gate Gate
 
 	// Next handles the request. It can read the tokens with [Tokens].
 	Next http.Handler
 
-	// Keys returns the keys that guard the data of the request. The request must have
-	// a token for each. If Keys is nil, any token is accepted, and the client is
-	// responsible for the right one.
+	// Keys returns the keys that protect the data that the request accesses. The request must carry
+	// a token for each of them. If Keys is nil, tokens for any keys are accepted, and the client is
+	// responsible for sending the right ones.
 	Keys func(*http.Request) []string
 
-	// Optional lets requests without tokens pass. They are not protected: this is for
-	// readers that do not lock.
+	// Optional allows requests that carry no tokens. Such requests are not fenced; the option is
+	// meant for readers that do not lock.
 	Optional bool
 }
 
-// ServeHTTP runs Next or refuses the request. If Gate fails after Next has answered, it panics with
-// [http.ErrAbortHandler], so that the client does not rely on a write that may have failed.
+// ServeHTTP runs Next or rejects the request. If Gate fails after Next has responded, ServeHTTP
+// panics with [http.ErrAbortHandler], so that the client does not rely on a write that may have
+// failed.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	tokens, err := Tokens(r.Header)
 	if err != nil {
@@ -76,10 +77,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	Refuse(w, err)
 }
 
-// Refuse sends an error of this package as an HTTP response, for a handler that checks
-// tokens itself, such as with [DoTx]: 409 for [ErrStale], 400 for [holdfast.CodeInvalid], and
-// 503 without details for all other errors. The body is JSON like that of the lock service:
-// {"error": code, "message": sentence}.
+// Refuse writes an error from this package as an HTTP response. It is meant for handlers that check
+// tokens themselves, for example with [DoTx]. The status is 409 for [ErrStale], 400 for
+// [holdfast.CodeInvalid], and 503 for any other error, whose details are not revealed. The body is
+// JSON in the lock service's format: {"error": code, "message": text}.
 func Refuse(w http.ResponseWriter, err error) {
 	status, code, message := http.StatusServiceUnavailable, holdfast.CodeUnavailable, "the tokens could not be checked"
 	if errors.Is(err, ErrStale) {
@@ -87,7 +88,7 @@ func Refuse(w http.ResponseWriter, err error) {
 	} else if e, ok := errors.AsType[*holdfast.Error](err); ok && e.Code == holdfast.CodeInvalid {
 		status, code, message = http.StatusBadRequest, e.Code, e.Message
 	}
-	body, _ := json.Marshal(struct { // two strings: this cannot fail
+	body, _ := json.Marshal(struct { // marshaling two strings cannot fail
 		Code    holdfast.Code `json:"error"`
 		Message string        `json:"message"`
 	}{code, message})

@@ -9,26 +9,26 @@ import (
 	"holdfast"
 )
 
-// Header is the name of the HTTP header that passes tokens to a resource: for each token a
-// key, "=" and the version, separated by commas.
+// Header is the name of the HTTP header that carries tokens to a resource. Its value is a
+// comma-separated list of key=version pairs:
 //
 //	Holdfast-Token: invoice/2031=1790000000000017, customer/7=1790000000000017
 //
-// The key is percent-encoded, including commas and percent signs; encodeURIComponent encodes all
-// necessary characters. Key and version are in one header, so that no proxy can separate them. The
-// header may occur several times.
+// The key is percent-encoded, including any commas and percent signs; JavaScript's
+// encodeURIComponent is sufficient. The key and the version share one header so that a proxy cannot
+// separate them. The header may be repeated.
 const Header = "Holdfast-Token"
 
-// maxField is the maximum number of bytes in one header field, unless a single token is
-// longer. nginx refuses fields of more than 8 KiB.
+// maxField is the maximum size in bytes of one header field, unless a single token is longer. nginx
+// rejects fields larger than 8 KiB.
 const maxField = 4 << 10
 
-// SetTokens sets the tokens in the header of a request, for a [Handler]. It replaces earlier
-// tokens; without tokens, it removes them.
+// SetTokens adds tokens to the header of a request that a [Handler] will check. It replaces any
+// tokens already present, so calling it with no tokens removes them.
 //
-// Many tokens are sent in several fields of that name, of 4 KiB each. Servers and proxies limit
-// their total size: nginx to 32 KiB by default, which is about 400 keys of 60 bytes, and
-// net/http to 1 MiB.
+// A long list is split into several header fields of up to 4 KiB each. Servers and proxies limit
+// the total header size: by default, nginx allows 32 KiB (about 400 keys of 60 bytes) and net/http
+// allows 1 MiB.
 func SetTokens(header http.Header, tokens ...holdfast.Token) {
 	header.Del(Header)
 	if len(tokens) == 0 {
@@ -51,8 +51,8 @@ func SetTokens(header http.Header, tokens ...holdfast.Token) {
 	header.Add(Header, line)
 }
 
-// Tokens returns the tokens of a header, ordered by key and without duplicates. It refuses
-// malformed tokens, and a key with two versions, with [holdfast.CodeInvalid].
+// Tokens returns the tokens in header, sorted by key and without duplicates. It returns
+// [holdfast.CodeInvalid] if a token is malformed or a key appears with two versions.
 func Tokens(header http.Header) ([]holdfast.Token, error) {
 	values := header.Values(Header)
 	if len(values) == 0 {

@@ -1,14 +1,14 @@
-// Package holdfasttest starts a lock service inside a test, for programs that lock. It is the
-// real service, with its state in memory.
+// Package holdfasttest runs a lock service inside a test, for testing programs that use Holdfast.
+// It runs the real service with an in-memory store.
 //
-// In a bubble of testing/synctest, the service and the clients of [Server.Client] use the
-// virtual time of the bubble: a hold of an hour expires as soon as every goroutine waits.
-// Sockets do not support that, so [Server.URL] is not for bubbles.
+// Inside a testing/synctest bubble, the service and the clients returned by [Server.Client] use the
+// bubble's virtual time, so a one-hour lock expires as soon as all goroutines are blocked. Real
+// sockets do not work with virtual time, so do not use [Server.URL] in a bubble.
 //
-// Test what a program does when it loses a hold. [Server.GoAway] disconnects its clients: the
-// context of a hold ends before the hold does. The Force method of a [Server] releases a key at
-// once; the owner notices at its next extension, after a third of its exp. To be another owner,
-// call the Lock method of the Server.
+// Use the package to test how a program handles a lost lock. [Server.GoAway] disconnects the
+// clients, and the context of each lock is then canceled before the lock expires. The Force method
+// of a [Server] releases a key immediately, and the owner notices at its next renewal, within a
+// third of the TTL. To act as a competing owner, call the Server's Lock method.
 //
 //	synctest.Test(t, func(t *testing.T) { // an hour takes no time
 //		server := holdfasttest.Start(t)

@@ -5,11 +5,12 @@ import (
 	"sync"
 )
 
-// switchboard decides whether clients can reach a server.
+// connGate controls whether clients can reach a server. It tracks accepted connections so that it
+// can close them.
 type connGate struct {
 	mu          sync.Mutex
 	unreachable bool
-	conns       []net.Conn // also closed ones
+	conns       []net.Conn // may include closed connections
 }
 
 func (s *connGate) setReachable(reachable bool) {
@@ -35,7 +36,7 @@ func (s *connGate) add(conn net.Conn) bool {
 	return true
 }
 
-// switchedListener closes new connections while the server is unreachable.
+// gatedListener closes new connections while the server is unreachable.
 type gatedListener struct {
 	net.Listener
 	network *connGate

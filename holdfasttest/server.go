@@ -17,13 +17,13 @@ import (
 	"holdfast/internal/test/memnet"
 )
 
-// shutdownTimeout is how long pending requests may take at the end of a test.
+// shutdownTimeout limits the wait for requests in flight at the end of a test.
 const shutdownTimeout = 10 * time.Second
 
-// Server is a lock service that ends with a test. It is safe for concurrent use.
+// Server is a lock service that runs for the duration of a test. It is safe for concurrent use.
 type Server struct {
-	// Service is the store of the server. The test can call it even while clients cannot
-	// reach the server.
+	// Service is the server's store. The test can call it directly, even while clients cannot reach
+	// the server.
 	holdfast.Service
 
 	t        testing.TB
@@ -34,7 +34,7 @@ type Server struct {
 	serving  sync.WaitGroup
 }
 
-// Start starts an empty server. It stops at the end of the test.
+// Start starts a server with no locks. The server is stopped when the test finishes.
 func Start(t testing.TB) *Server {
 	t.Helper()
 	store := memory.New()
@@ -60,8 +60,8 @@ func Start(t testing.TB) *Server {
 	return s
 }
 
-// logHolders logs which keys are still locked at the end of the test. In a bubble, a missing Unlock ends it with a panic that does
-// not name the key.
+// logHolders logs the keys that are still locked at the end of the test. In a synctest bubble, a
+// missing Unlock causes a panic whose message does not name the key.
 func (s *Server) logHolders() {
 	page, _ := s.List(context.Background(), holdfast.ListRequest{})
 	for _, lock := range page.Locks {
@@ -80,14 +80,14 @@ func (s *Server) serve(l net.Listener) {
 	})
 }
 
-// Client returns a new client of the server, which acts like another process. It is closed at
-// the end of the test.
+// Client returns a new client of the server. Each client behaves like a separate process. It is
+// closed when the test finishes.
 func (s *Server) Client() *client.Client {
 	s.t.Helper()
 	return s.ClientWith(client.Options{})
 }
 
-// ClientWith returns a client with options. Transport and TLS are not used.
+// ClientWith is like [Server.Client] but uses the given options. It ignores Transport and TLS.
 func (s *Server) ClientWith(options client.Options) *client.Client {
 	s.t.Helper()
 	transport := &trackingTransport{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -100,24 +100,26 @@ func (s *Server) ClientWith(options client.Options) *client.Client {
 	}
 	s.t.Cleanup(func() {
 		c.Close()
-		s.ComeBack() // for what the client still releases
+		s.ComeBack() // so that background unlocks can finish
 		transport.background.Wait()
 		transport.CloseIdleConnections()
 	})
 	return c
 }
 
-// tracked knows what a client does in the background, such as an unlock that had no answer. No goroutine may outlast a test.
+// trackingTransport tracks a client's background tasks, such as the retry of an unlock, so that the
+// test can wait for them and leaks no goroutine.
 type trackingTransport struct {
 	*http.Transport
 	background sync.WaitGroup
 }
 
-// RunInBackground is called by the client.
+// RunInBackground runs tasks in a tracked goroutine. The client detects this method with a type
+// assertion.
 func (t *trackingTransport) RunInBackground(tasks func()) { t.background.Go(tasks) }
 
-// URL returns the URL of the server, for other processes and for code that makes its own
-// client. The first call makes the server listen on a free port of 127.0.0.1.
+// URL returns the server's URL, for use by other processes and by code that creates its own client.
+// The first call makes the server listen on a free port of 127.0.0.1.
 func (s *Server) URL() string { return s.onSocket() }
 
 func (s *Server) listen() string {
@@ -129,8 +131,8 @@ func (s *Server) listen() string {
 	return "http://" + l.Addr().String()
 }
 
-// GoAway makes the server unreachable: it closes all connections and refuses new ones. The
-// holds last until they expire.
+// GoAway makes the server unreachable: it closes all connections and rejects new ones. Existing
+// locks remain until they expire.
 func (s *Server) GoAway() { s.network.setReachable(false) }
 
 // ComeBack makes the server reachable again.
