@@ -42,12 +42,12 @@ func ReadGrant(body []byte) (holdfast.Grant, error) { return ReadGrantOf(body, n
 // ReadGrantOf is ReadGrant for a client that has the keys of its request. It uses them instead of
 // copies from body.
 func ReadGrantOf(body []byte, asked []holdfast.Ask) (holdfast.Grant, error) {
-	answer, ok := quickGrant(body, asked)
+	resp, ok := fastGrant(body, asked)
 	var err error
 	if !ok {
-		answer, err = readComplete(body, func(a Grant) bool { return a.Tokens != nil })
+		resp, err = readComplete(body, func(a Grant) bool { return a.Tokens != nil })
 	}
-	return holdfast.Grant{Tokens: answer.Tokens, Exp: answer.Exp.Duration()}, err
+	return holdfast.Grant{Tokens: resp.Tokens, Exp: resp.Exp.Duration()}, err
 }
 
 func ReadUnlocked(body []byte) (Unlocked, error) { return ReadUnlockedOf(body, nil) }
@@ -55,15 +55,15 @@ func ReadUnlocked(body []byte) (Unlocked, error) { return ReadUnlockedOf(body, n
 // ReadUnlockedOf is ReadUnlocked for a client that has the tokens of its request. It uses their
 // keys instead of copies from body.
 func ReadUnlockedOf(body []byte, named []holdfast.Token) (Unlocked, error) {
-	if keys, ok := quickUnlocked(body, named); ok {
+	if keys, ok := fastUnlocked(body, named); ok {
 		return Unlocked{Unlocked: keys}, nil
 	}
 	return readComplete(body, func(a Unlocked) bool { return a.Unlocked != nil })
 }
 
 func ReadChecked(body []byte) (bool, error) {
-	answer, err := readComplete(body, func(a Checked) bool { return a.Locked != nil })
-	return err == nil && *answer.Locked, err
+	resp, err := readComplete(body, func(a Checked) bool { return a.Locked != nil })
+	return err == nil && *resp.Locked, err
 }
 
 func ReadExtension(body []byte) (holdfast.Extension, error) {
@@ -71,25 +71,25 @@ func ReadExtension(body []byte) (holdfast.Extension, error) {
 }
 
 func ReadReleased(body []byte) ([]holdfast.Released, error) {
-	answer, err := readComplete(body, func(a Released) bool { return a.Released != nil })
-	return answer.Released, err
+	resp, err := readComplete(body, func(a Released) bool { return a.Released != nil })
+	return resp.Released, err
 }
 
 // readComplete reads an answer, and refuses an incomplete one: another service may also answer in
 // JSON.
 func readComplete[T any](body []byte, complete func(T) bool) (T, error) {
-	answer, err := Read[T](body)
-	if err == nil && !complete(answer) {
-		err = notAnAnswer(errForeign)
+	resp, err := Read[T](body)
+	if err == nil && !complete(resp) {
+		err = unexpectedResponse(errMissingField)
 	}
-	return answer, err
+	return resp, err
 }
 
-var errForeign = errors.New("a field of the answer is missing")
+var errMissingField = errors.New("a field of the answer is missing")
 
 // asRoot reads JSON into the types of package holdfast. Their fields have the names in the JSON, but for case and underscores, and
 // their durations are whole milliseconds there.
-var asRoot = json.JoinOptions(json.MatchCaseInsensitiveNames(true), json.WithUnmarshalers(json.UnmarshalFromFunc(
+var responseOptions = json.JoinOptions(json.MatchCaseInsensitiveNames(true), json.WithUnmarshalers(json.UnmarshalFromFunc(
 	func(d *jsontext.Decoder, to *time.Duration) error {
 		var millis Millis
 		err := json.UnmarshalDecode(d, &millis)
@@ -99,16 +99,16 @@ var asRoot = json.JoinOptions(json.MatchCaseInsensitiveNames(true), json.WithUnm
 
 // Read reads an answer, and skips unknown fields.
 func Read[T any](body []byte) (T, error) {
-	var answer T
-	if err := json.Unmarshal(body, &answer, asRoot); err != nil {
-		return answer, notAnAnswer(err)
+	var resp T
+	if err := json.Unmarshal(body, &resp, responseOptions); err != nil {
+		return resp, unexpectedResponse(err)
 	}
-	return answer, nil
+	return resp, nil
 }
 
 // notAnAnswer returns the error for a response that is not from a lock service. It marks the
 // outcome of the request as unknown.
-func notAnAnswer(cause error) *holdfast.Error {
+func unexpectedResponse(cause error) *holdfast.Error {
 	e := holdfast.Unavailable(cause, "the answer is not that of a lock service")
 	e.OutcomeUnknown = true
 	return e

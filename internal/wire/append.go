@@ -19,9 +19,9 @@ func AppendLock(dst []byte, req holdfast.LockRequest) []byte {
 	} else {
 		dst = appendArray(dst, req.Keys, appendAsk)
 	}
-	dst = appendGiven(dst, `,"exp":`, roundUp(req.Exp), appendMillis)
-	dst = appendGiven(dst, `,"wait":`, roundUp(req.Wait), appendMillis)
-	dst = appendGiven(dst, `,"note":`, req.Note, appendText)
+	dst = appendNonZero(dst, `,"exp":`, roundUp(req.Exp), appendMillis)
+	dst = appendNonZero(dst, `,"wait":`, roundUp(req.Wait), appendMillis)
+	dst = appendNonZero(dst, `,"note":`, req.Note, appendText)
 	if len(req.Within) > 0 {
 		dst = appendArray(append(dst, `,"within":`...), req.Within, appendText)
 	}
@@ -52,7 +52,7 @@ func AppendExtend(dst []byte, req holdfast.ExtendRequest) []byte {
 	if req.Tokens != nil {
 		dst = appendTokens(append(dst, `,"tokens":`...), req.Tokens)
 	}
-	return append(appendGiven(dst, `,"exp":`, roundUp(req.Exp), appendMillis), '}')
+	return append(appendNonZero(dst, `,"exp":`, roundUp(req.Exp), appendMillis), '}')
 }
 
 func AppendCheck(dst []byte, keys []string) []byte {
@@ -106,7 +106,7 @@ func AppendPageWithPermissions(dst []byte, page holdfast.Page, may MayForce) []b
 	dst = appendArray(append(dst, `{"locks":`...), page.Locks, func(dst []byte, lock holdfast.Lock) []byte {
 		return AppendStateWithPermissions(dst, lock, may)
 	})
-	return append(appendGiven(dst, `,"next":`, page.Next, appendText), '}')
+	return append(appendNonZero(dst, `,"next":`, page.Next, appendText), '}')
 }
 
 func AppendState(dst []byte, lock holdfast.Lock) []byte {
@@ -118,8 +118,8 @@ func AppendStateWithPermissions(dst []byte, lock holdfast.Lock, may MayForce) []
 	dst = appendText(append(dst, `{"key":`...), lock.Key)
 	dst = appendArray(append(dst, `,"holders":`...), lock.Holders, appendHolder)
 	dst = appendArray(append(dst, `,"waiters":`...), lock.Waiters, appendWaiter)
-	dst = appendGiven(dst, `,"queue_length":`, lock.QueueLength, appendInt)
-	dst = appendGiven(dst, `,"as_of":`, lock.AsOf, appendUint)
+	dst = appendNonZero(dst, `,"queue_length":`, lock.QueueLength, appendInt)
+	dst = appendNonZero(dst, `,"as_of":`, lock.AsOf, appendUint)
 	if may != nil {
 		dst = strconv.AppendBool(append(dst, `,"may_force":`...), may(lock.Key))
 	}
@@ -132,21 +132,21 @@ func appendHolder(dst []byte, h holdfast.Holder) []byte {
 	dst = appendMode(dst, h.Mode, h.Limit)
 	dst = appendMillis(append(dst, `,"exp":`...), h.Exp)
 	dst = appendMillis(append(dst, `,"held":`...), h.Held)
-	dst = appendGiven(dst, `,"age":`, h.Age, appendMillis)
+	dst = appendNonZero(dst, `,"age":`, h.Age, appendMillis)
 	if h.Due != 0 {
 		dst = appendMillis(append(dst, `,"heard":`...), h.Heard)
 		dst = appendMillis(append(dst, `,"due":`...), h.Due)
 	}
-	return append(appendGiven(dst, `,"note":`, h.Note, appendText), '}')
+	return append(appendNonZero(dst, `,"note":`, h.Note, appendText), '}')
 }
 
 func appendWaiter(dst []byte, w holdfast.Waiter) []byte {
 	dst = appendText(append(dst, `{"uid":`...), w.UID)
 	dst = appendMode(dst, w.Mode, w.Limit)
 	dst = appendMillis(append(dst, `,"waited":`...), w.Waited)
-	dst = appendGiven(dst, `,"age":`, w.Age, appendMillis)
-	dst = appendGiven(dst, `,"position":`, w.Position, appendInt)
-	return append(appendGiven(dst, `,"note":`, w.Note, appendText), '}')
+	dst = appendNonZero(dst, `,"age":`, w.Age, appendMillis)
+	dst = appendNonZero(dst, `,"position":`, w.Position, appendInt)
+	return append(appendNonZero(dst, `,"note":`, w.Note, appendText), '}')
 }
 
 func AppendReleased(dst []byte, released []holdfast.Released) []byte {
@@ -188,7 +188,7 @@ func appendBlocker(dst []byte, b holdfast.Blocker) []byte {
 		dst = appendMillis(append(dst, `,"exp":`...), b.Exp)
 	}
 	dst = appendMode(dst, b.Mode, 0)
-	dst = appendGiven(dst, `,"note":`, b.Note, appendText)
+	dst = appendNonZero(dst, `,"note":`, b.Note, appendText)
 	return append(strconv.AppendBool(append(dst, `,"waiting":`...), b.Waiting), '}')
 }
 
@@ -208,11 +208,11 @@ func appendToken(dst []byte, token holdfast.Token) []byte {
 
 func appendMode(dst []byte, mode holdfast.Mode, limit int) []byte {
 	dst = appendText(append(dst, `,"mode":`...), mode.String())
-	return appendGiven(dst, `,"limit":`, limit, appendInt)
+	return appendNonZero(dst, `,"limit":`, limit, appendInt)
 }
 
 // appendGiven appends a field unless its value is zero. name includes the comma before it and the colon after it.
-func appendGiven[T comparable](dst []byte, name string, value T, appendValue func([]byte, T) []byte) []byte {
+func appendNonZero[T comparable](dst []byte, name string, value T, appendValue func([]byte, T) []byte) []byte {
 	var zero T
 	if value == zero {
 		return dst
@@ -239,7 +239,7 @@ func appendArray[T any](dst []byte, list []T, element func([]byte, T) []byte) []
 // appendText appends a JSON string. Invalid UTF-8 becomes the replacement character.
 func appendText(dst []byte, text string) []byte {
 	for i := range len(text) {
-		if !plainText[text[i]] {
+		if !unescapedASCII[text[i]] {
 			dst, _ = jsontext.AppendQuote(dst, text)
 			return dst
 		}

@@ -23,18 +23,18 @@ type Error struct {
 // ReadError reads a refusal. The caller must set RetryAfter, which is not in the body. If the
 // body is not a refusal, the result has CodeUnavailable and an unknown outcome.
 func ReadError(body []byte) *holdfast.Error {
-	answer, err := readComplete(body, func(a Error) bool { return a.Code != "" })
+	resp, err := readComplete(body, func(a Error) bool { return a.Code != "" })
 	if err != nil {
 		return err.(*holdfast.Error)
 	}
 	return &holdfast.Error{
-		Code:           answer.Code,
-		Message:        answer.Message,
-		Blockers:       answer.Blockers,
-		Cycle:          answer.Cycle,
-		Busy:           answer.Busy,
-		NoCluster:      answer.NoCluster,
-		OutcomeUnknown: answer.Outcome == "unknown",
+		Code:           resp.Code,
+		Message:        resp.Message,
+		Blockers:       resp.Blockers,
+		Cycle:          resp.Cycle,
+		Busy:           resp.Busy,
+		NoCluster:      resp.NoCluster,
+		OutcomeUnknown: resp.Outcome == "unknown",
 	}
 }
 
@@ -47,10 +47,10 @@ func OverLimit(format string, args ...any) *holdfast.Error {
 
 // WholeRefusal returns the whole HTTP answer with a refusal, for a connection without an HTTP server. The connection must be closed
 // after it.
-func RawHTTPError(status int, refusal *holdfast.Error) []byte {
-	body := append(AppendError(nil, refusal), '\n')
+func RawHTTPError(status int, e *holdfast.Error) []byte {
+	body := append(AppendError(nil, e), '\n')
 	after := ""
-	if seconds := RetryAfter(refusal); seconds > 0 {
+	if seconds := RetryAfter(e); seconds > 0 {
 		after = fmt.Sprintf("Retry-After: %d\r\n", seconds)
 	}
 	return fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nContent-Type: application/json\r\nCache-Control: no-store\r\n%sContent-Length: %d\r\nConnection: close\r\n\r\n%s",

@@ -37,17 +37,17 @@ func appendEventData(dst []byte, e holdfast.Event) []byte {
 	dst = appendText(append(dst, `,"key":`...), e.Key)
 	dst = appendText(append(dst, `,"uid":`...), e.UID)
 	dst = appendMode(dst, e.Mode, e.Limit)
-	dst = appendGiven(dst, `,"version":`, e.Version, appendUint)
-	dst = appendGiven(dst, `,"exp":`, e.Exp, appendMillis)
-	dst = appendGiven(dst, `,"note":`, e.Note, appendText)
-	dst = appendGiven(dst, `,"reason":`, e.Reason, appendText)
-	return appendGiven(dst, `,"time":`, e.Time, appendTime)
+	dst = appendNonZero(dst, `,"version":`, e.Version, appendUint)
+	dst = appendNonZero(dst, `,"exp":`, e.Exp, appendMillis)
+	dst = appendNonZero(dst, `,"note":`, e.Note, appendText)
+	dst = appendNonZero(dst, `,"reason":`, e.Reason, appendText)
+	return appendNonZero(dst, `,"time":`, e.Time, appendTime)
 }
 
 func ReadEvent(id, event string, data []byte) (holdfast.Event, error) {
 	number, err := strconv.ParseUint(id, 10, 64)
 	if err != nil {
-		return holdfast.Event{}, notAnAnswer(err)
+		return holdfast.Event{}, unexpectedResponse(err)
 	}
 	e, err := Read[holdfast.Event](data)
 	e.ID, e.Type = number, holdfast.EventType(event)

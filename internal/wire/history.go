@@ -12,8 +12,8 @@ func AppendHistory(dst []byte, h holdfast.History) []byte {
 	const usualHold = 280 // bytes, with short names
 	dst = slices.Grow(dst, usualHold*len(h.Holds))
 	dst = appendSince(dst, h.Since, h.Partial)
-	dst = appendGiven(dst, `,"deadlocks_since":`, h.DeadlocksSince, appendTime)
-	dst = appendGiven(dst, `,"now":`, h.Now, appendTime)
+	dst = appendNonZero(dst, `,"deadlocks_since":`, h.DeadlocksSince, appendTime)
+	dst = appendNonZero(dst, `,"now":`, h.Now, appendTime)
 	if h.AllKeys != nil {
 		dst = strconv.AppendBool(append(dst, `,"all_keys":`...), *h.AllKeys)
 	}
@@ -29,7 +29,7 @@ func AppendHistory(dst []byte, h holdfast.History) []byte {
 	if h.Before != nil {
 		dst = appendPastHold(append(dst, `,"before":`...), *h.Before)
 	}
-	return append(appendGiven(dst, `,"next":`, h.Next, appendText), '}')
+	return append(appendNonZero(dst, `,"next":`, h.Next, appendText), '}')
 }
 
 // appendSince begins an object with the fields that say how complete the history is.
@@ -46,17 +46,17 @@ func appendPastHold(dst []byte, h holdfast.PastHold) []byte {
 	dst = appendText(append(dst, `,"uid":`...), h.UID)
 	dst = appendMode(dst, h.Mode, h.Limit)
 	dst = appendUint(append(dst, `,"version":`...), h.Version)
-	dst = appendGiven(dst, `,"note":`, h.Note, appendText)
+	dst = appendNonZero(dst, `,"note":`, h.Note, appendText)
 	dst = appendMillis(append(dst, `,"waited":`...), h.Waited)
 	dst = appendTime(append(dst, `,"from":`...), h.From)
 	if h.End != "" {
 		dst = appendTime(append(dst, `,"until":`...), h.Until)
 		dst = appendText(append(dst, `,"end":`...), string(h.End))
 	}
-	dst = appendGiven(dst, `,"reason":`, h.Reason, appendText)
-	dst = appendGiven(dst, `,"by":`, h.By, appendText)
-	dst = appendGiven(dst, `,"exp":`, h.Exp, appendMillis)
-	dst = appendGiven(dst, `,"newest":`, h.Newest, appendUint)
+	dst = appendNonZero(dst, `,"reason":`, h.Reason, appendText)
+	dst = appendNonZero(dst, `,"by":`, h.By, appendText)
+	dst = appendNonZero(dst, `,"exp":`, h.Exp, appendMillis)
+	dst = appendNonZero(dst, `,"newest":`, h.Newest, appendUint)
 	if h.TwoClocks {
 		dst = append(dst, `,"two_clocks":true`...)
 	}
@@ -67,9 +67,9 @@ func appendPastWait(dst []byte, w holdfast.PastWait) []byte {
 	dst = appendText(append(dst, `{"key":`...), w.Key)
 	dst = appendText(append(dst, `,"uid":`...), w.UID)
 	dst = appendMode(dst, w.Mode, w.Limit)
-	dst = appendGiven(dst, `,"note":`, w.Note, appendText)
+	dst = appendNonZero(dst, `,"note":`, w.Note, appendText)
 	dst = appendTime(append(dst, `,"from":`...), w.From)
-	return append(appendGiven(dst, `,"until":`, w.Until, appendTime), '}')
+	return append(appendNonZero(dst, `,"until":`, w.Until, appendTime), '}')
 }
 
 func appendTime(dst []byte, t time.Time) []byte {

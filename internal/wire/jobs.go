@@ -19,8 +19,8 @@ func AppendJobs(dst []byte, j holdfast.Jobs) []byte {
 func appendJob(dst []byte, job holdfast.Job) []byte {
 	dst = appendText(append(dst, `{"name":`...), job.Name)
 	dst = appendJobRun(append(dst, `,"last":`...), &job.Last)
-	dst = appendGiven(dst, `,"last_success":`, job.LastSuccess, appendJobRun)
-	dst = appendGiven(dst, `,"last_failure":`, job.LastFailure, appendJobRun)
+	dst = appendNonZero(dst, `,"last_success":`, job.LastSuccess, appendJobRun)
+	dst = appendNonZero(dst, `,"last_failure":`, job.LastFailure, appendJobRun)
 	return append(dst, '}')
 }
 
@@ -30,9 +30,9 @@ func appendJobRun(dst []byte, run *holdfast.JobRun) []byte {
 	dst = appendText(append(dst, `,"uid":`...), run.UID)
 	dst = appendText(append(dst, `,"machine":`...), run.Machine)
 	dst = appendUint(append(dst, `,"version":`...), run.Version)
-	dst = appendGiven(dst, `,"note":`, run.Note, appendText)
-	dst = appendGiven(dst, `,"from":`, run.From, appendTime)
-	dst = appendGiven(dst, `,"until":`, run.Until, appendTime)
+	dst = appendNonZero(dst, `,"note":`, run.Note, appendText)
+	dst = appendNonZero(dst, `,"from":`, run.From, appendTime)
+	dst = appendNonZero(dst, `,"until":`, run.Until, appendTime)
 	if !run.From.IsZero() {
 		dst = appendMillis(append(dst, `,"duration":`...), run.Duration)
 	}
@@ -41,6 +41,6 @@ func appendJobRun(dst []byte, run *holdfast.JobRun) []byte {
 
 // appendOutcome appends the fields that describe the result of a run, if they are set.
 func appendOutcome(dst []byte, outcome holdfast.JobOutcome, failure string) []byte {
-	dst = appendGiven(dst, `,"outcome":`, string(outcome), appendText)
-	return appendGiven(dst, `,"failure":`, failure, appendText)
+	dst = appendNonZero(dst, `,"outcome":`, string(outcome), appendText)
+	return appendNonZero(dst, `,"failure":`, failure, appendText)
 }

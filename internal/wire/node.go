@@ -48,7 +48,7 @@ func (r *Request) readNodeExp(text string) error {
 		return nil
 	}
 	const longest = uint64(holdfast.MaxExp / time.Millisecond)
-	n, ok := parseWhole(text)
+	n, ok := parseInteger(text)
 	if !ok || n < 1 || n > longest {
 		return holdfast.Invalid("exp: must be a whole number of milliseconds from 1 to %d, not %s", longest, quoted([]byte(text)))
 	}
@@ -68,9 +68,9 @@ func (r *Request) readNodeForm(text string) error {
 		}
 		value, err := url.QueryUnescape(rawValue)
 		if err != nil {
-			return holdfast.Invalid("%s: %v", shortened(name), err)
+			return holdfast.Invalid("%s: %v", truncate(name), err)
 		}
-		var again Fields
+		var duplicate Fields
 		name, index, indexed := strings.Cut(name, "[")
 		switch {
 		case name == "keys" && r.Op == OpUnlock:
@@ -82,16 +82,16 @@ func (r *Request) readNodeForm(text string) error {
 			r.Keys = append(r.Keys, holdfast.Ask{Key: value, Mode: modeUnset})
 		case indexed:
 		case name == "uid" && r.Op != OpCheck:
-			again = r.Given & FieldUID
+			duplicate = r.Given & FieldUID
 			r.Given |= FieldUID
 			r.UID = value
 		case name == "exp" && r.Op == OpLock:
-			again = r.Given & FieldExp
+			duplicate = r.Given & FieldExp
 			if err := r.readNodeExp(value); err != nil {
 				return err
 			}
 		}
-		if again != 0 {
+		if duplicate != 0 {
 			return holdfast.Invalid("%s: is given twice", name)
 		}
 	}

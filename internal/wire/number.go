@@ -8,7 +8,7 @@ import (
 // parseWhole reads a whole number in any notation of JSON: 5000, 5000.0, 5e3 or
 // 1.797629474596154E15. It works on the digits, since a float64 would round large versions.
 // ok is false for a fraction, a negative number, a number of more than 64 bits, and other text.
-func parseWhole(text string) (n uint64, ok bool) {
+func parseInteger(text string) (n uint64, ok bool) {
 	text, negative := strings.CutPrefix(text, "-")
 	mantissa, exponent, shift := text, "", 0
 	if e := strings.IndexAny(text, "eE"); e >= 0 {

@@ -22,7 +22,7 @@ func TestWholeNumbersAreReadToTheLastDigit(t *testing.T) {
 		"1" + strings.Repeat("0", 1000) + "e-1000":  1,
 		"0." + strings.Repeat("0", 1000) + "1e1001": 1,
 	} {
-		if got, ok := parseWhole(text); !ok || got != want {
+		if got, ok := parseInteger(text); !ok || got != want {
 			t.Errorf("%.40s: %d, %v; want %d", text, got, ok, want)
 		}
 	}
@@ -30,7 +30,7 @@ func TestWholeNumbersAreReadToTheLastDigit(t *testing.T) {
 		"5000.5", "5e-1", "1.5e0", "0.1", "-1", "-5e3", "18446744073709551616", "1e20", "1e400", "1e99999999999999999999", "1e-99999999999999999999",
 		"", "-", ".", "1.", ".5", "e3", "1e", "1e+", "1e+-3", "1e3.0", "1.2.3", "+1", "--1", " 1", "1 ", "0x10", "1_000", "NaN", "Infinity", "null", `"1"`, "١",
 	} {
-		if got, ok := parseWhole(text); ok {
+		if got, ok := parseInteger(text); ok {
 			t.Errorf("%q is read as %d", text, got)
 		}
 	}
@@ -66,7 +66,7 @@ func FuzzParseWhole(f *testing.F) {
 			slow, _ := new(big.Rat).SetString(text)
 			want, whole = slow.Num(), slow.IsInt() && slow.Num().IsUint64()
 		}
-		if got, ok := parseWhole(text); ok != whole || ok && got != want.Uint64() {
+		if got, ok := parseInteger(text); ok != whole || ok && got != want.Uint64() {
 			t.Fatalf("%q is read as %d, %v; it is %v", text, got, ok, want)
 		}
 	})

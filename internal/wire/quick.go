@@ -14,25 +14,25 @@ import (
 // cursor reads text of a known form. If the text has another form, it sets lost, and the results of
 // its methods are meaningless.
 type cursor struct {
-	input []byte
-	at    int // the offset of the unread rest; moving input itself would cost a write barrier
-	lost  bool
+	input  []byte
+	pos    int // the offset of the unread rest; moving input itself would cost a write barrier
+	failed bool
 }
 
-func (c *cursor) rest() []byte { return c.input[c.at:] }
+func (c *cursor) rest() []byte { return c.input[c.pos:] }
 
 // next skips text if the rest begins with it, and reports whether it does.
-func (c *cursor) next(text string) bool {
-	end := c.at + len(text)
-	if end > len(c.input) || string(c.input[c.at:end]) != text {
+func (c *cursor) accept(text string) bool {
+	end := c.pos + len(text)
+	if end > len(c.input) || string(c.input[c.pos:end]) != text {
 		return false
 	}
-	c.at = end
+	c.pos = end
 	return true
 }
 
 // must skips text. If the rest does not begin with it, the cursor is lost.
-func (c *cursor) must(text string) { c.lost = !c.next(text) || c.lost }
+func (c *cursor) expect(text string) { c.failed = !c.accept(text) || c.failed }
 
 func (c *cursor) number() uint64 {
 	rest, n, i := c.rest(), uint64(0), 0
@@ -40,14 +40,14 @@ func (c *cursor) number() uint64 {
 		n = 10*n + uint64(rest[i]-'0')
 	}
 	if i == 0 || i > 1 && rest[0] == '0' {
-		c.lost = true
+		c.failed = true
 	}
-	c.at += i
+	c.pos += i
 	return n
 }
 
 // plainText has the ASCII bytes that need no escape in a JSON string.
-var plainText = func() (plain [256]bool) {
+var unescapedASCII = func() (plain [256]bool) {
 	for b := ' '; b < utf8.RuneSelf; b++ {
 		plain[b] = b != '"' && b != '\\'
 	}
@@ -56,27 +56,27 @@ var plainText = func() (plain [256]bool) {
 
 // raw reads a string, and returns it as a part of the input.
 func (c *cursor) raw() []byte {
-	c.must(`"`)
+	c.expect(`"`)
 	rest, i := c.rest(), 0
-	for i < len(rest) && plainText[rest[i]] {
+	for i < len(rest) && unescapedASCII[rest[i]] {
 		i++
 	}
 	ascii := i
-	for i < len(rest) && (rest[i] >= utf8.RuneSelf || plainText[rest[i]]) {
+	for i < len(rest) && (rest[i] >= utf8.RuneSelf || unescapedASCII[rest[i]]) {
 		i++
 	}
 	if i == len(rest) || rest[i] != '"' || i > ascii && !utf8.Valid(rest[:i]) {
-		c.lost = true
+		c.failed = true
 		return nil
 	}
-	c.at += i + 1
+	c.pos += i + 1
 	return rest[:i]
 }
 
 func (c *cursor) text() string { return string(c.raw()) }
 
 // textLike reads a string. If it equals expected, no copy is made.
-func (c *cursor) textLike(expected string) string {
+func (c *cursor) textReusing(expected string) string {
 	raw := c.raw()
 	if string(raw) == expected {
 		return expected
@@ -86,11 +86,11 @@ func (c *cursor) textLike(expected string) string {
 
 // token reads a token. Its key is probably the expected one.
 func (c *cursor) token(expected string) holdfast.Token {
-	c.must(`{"key":`)
-	key := c.textLike(expected)
-	c.must(`,"version":`)
-	version := c.whole(0, holdfast.VersionEnd-1)
-	c.must("}")
+	c.expect(`{"key":`)
+	key := c.textReusing(expected)
+	c.expect(`,"version":`)
+	version := c.integer(0, holdfast.VersionEnd-1)
+	c.expect("}")
 	return holdfast.Token{Key: key, Version: version}
 }
 
@@ -99,12 +99,12 @@ func (c *cursor) token(expected string) holdfast.Token {
 func (c *cursor) element(i int) bool {
 	switch {
 	case i == 0:
-		c.must("[")
-	case !c.next(","):
-		c.must("]")
+		c.expect("[")
+	case !c.accept(","):
+		c.expect("]")
 		return false
 	}
-	return !c.lost
+	return !c.failed
 }
 
 func (c *cursor) tokens() (tokens []holdfast.Token) {
@@ -116,13 +116,13 @@ func (c *cursor) tokens() (tokens []holdfast.Token) {
 
 // end reports whether the whole text had the known form.
 func (c *cursor) end() bool {
-	c.next("\n")
-	return !c.lost && c.at == len(c.input)
+	c.accept("\n")
+	return !c.failed && c.pos == len(c.input)
 }
 
-func quickGrant(body []byte, asked []holdfast.Ask) (Grant, bool) {
+func fastGrant(body []byte, asked []holdfast.Ask) (Grant, bool) {
 	c := cursor{input: body}
-	c.must(`{"tokens":`)
+	c.expect(`{"tokens":`)
 	tokens := make([]holdfast.Token, 0, len(asked))
 	for i := 0; c.element(i); i++ {
 		expected := ""
@@ -131,23 +131,23 @@ func quickGrant(body []byte, asked []holdfast.Ask) (Grant, bool) {
 		}
 		tokens = append(tokens, c.token(expected))
 	}
-	c.must(`,"exp":`)
+	c.expect(`,"exp":`)
 	exp := c.number()
-	c.must("}")
+	c.expect("}")
 	return Grant{Tokens: tokens, Exp: Millis(exp)}, c.end()
 }
 
-func quickUnlocked(body []byte, named []holdfast.Token) ([]string, bool) {
+func fastUnlocked(body []byte, named []holdfast.Token) ([]string, bool) {
 	c := cursor{input: body}
-	c.must(`{"unlocked":`)
+	c.expect(`{"unlocked":`)
 	keys := make([]string, 0, len(named))
 	for i := 0; c.element(i); i++ {
 		expected := ""
 		if i < len(named) {
 			expected = named[i].Key
 		}
-		keys = append(keys, c.textLike(expected))
+		keys = append(keys, c.textReusing(expected))
 	}
-	c.must("}")
+	c.expect("}")
 	return keys, c.end()
 }

@@ -10,11 +10,11 @@ import (
 // request reads a request with the allowed fields, in any order. The request must not contain
 // spaces or escapes, and its keys must be strings.
 func (c *cursor) request(r *Request, allowed Fields) {
-	c.must("{")
-	for !c.lost {
+	c.expect("{")
+	for !c.failed {
 		field := c.field()
 		if field&allowed&^r.Given == 0 {
-			c.lost = true // unknown or repeated
+			c.failed = true // unknown or repeated
 		}
 		r.Given |= field
 		switch field {
@@ -31,59 +31,59 @@ func (c *cursor) request(r *Request, allowed Fields) {
 		case FieldNote:
 			r.Note = c.text()
 		case FieldID:
-			r.ID = c.whole(1, holdfast.VersionEnd-1)
+			r.ID = c.integer(1, holdfast.VersionEnd-1)
 		case FieldOp:
 			r.Op = c.op()
 		case FieldBind:
-			c.must("true")
+			c.expect("true")
 			r.Bind = true
 		case FieldRequest:
 			id := c.raw()
 			r.RequestID = hashRequestID(id)
-			c.lost = c.lost || !isRequestID(id)
+			c.failed = c.failed || !isRequestID(id)
 		case FieldTrace:
 			r.TraceParent = c.text()
 		default:
-			c.lost = true
+			c.failed = true
 		}
-		if c.next("}") {
+		if c.accept("}") {
 			return
 		}
-		c.must(",")
+		c.expect(",")
 	}
 }
 
 // field reads the name of a field. It checks the most frequent names first.
 func (c *cursor) field() Fields {
 	switch {
-	case c.next(`"id":`):
+	case c.accept(`"id":`):
 		return FieldID
-	case c.next(`"op":`):
+	case c.accept(`"op":`):
 		return FieldOp
-	case c.next(`"uid":`):
+	case c.accept(`"uid":`):
 		return FieldUID
-	case c.next(`"keys":`):
+	case c.accept(`"keys":`):
 		return FieldKeys
-	case c.next(`"exp":`):
+	case c.accept(`"exp":`):
 		return FieldExp
-	case c.next(`"tokens":`):
+	case c.accept(`"tokens":`):
 		return FieldTokens
-	case c.next(`"request":`):
+	case c.accept(`"request":`):
 		return FieldRequest
 	}
 	field := fieldNamed(c.raw())
-	c.must(":")
+	c.expect(":")
 	return field
 }
 
 func (c *cursor) op() Op {
 	op := Op(max(0, slices.Index(opNames[:], string(c.raw()))))
-	c.lost = c.lost || op == 0
+	c.failed = c.failed || op == 0
 	return op
 }
 
 func (c *cursor) keys() (keys []holdfast.Ask) {
-	if c.at < len(c.input) && c.input[c.at] == '"' {
+	if c.pos < len(c.input) && c.input[c.pos] == '"' {
 		return []holdfast.Ask{{Key: c.text(), Mode: modeUnset}}
 	}
 	for i := 0; c.element(i); i++ {
@@ -92,33 +92,33 @@ func (c *cursor) keys() (keys []holdfast.Ask) {
 	return keys
 }
 
-func (c *cursor) whole(low, high uint64) uint64 {
+func (c *cursor) integer(low, high uint64) uint64 {
 	n := c.number()
-	c.lost = c.lost || n < low || n > high
+	c.failed = c.failed || n < low || n > high
 	return n
 }
 
 func (c *cursor) millis(low, high time.Duration) time.Duration {
-	return Millis(c.whole(uint64(low.Milliseconds()), uint64(high.Milliseconds()))).Duration()
+	return Millis(c.integer(uint64(low.Milliseconds()), uint64(high.Milliseconds()))).Duration()
 }
 
 // quickCalls reads a message of requests, and appends them to calls.
-func quickCalls(message []byte, calls []Call) ([]Call, bool) {
+func fastCalls(message []byte, calls []Call) ([]Call, bool) {
 	c := cursor{input: message}
-	several := c.next("[")
+	several := c.accept("[")
 	for count := 1; ; count++ {
 		calls = append(calls, Call{})
 		call := &calls[len(calls)-1]
 		c.request(&call.Request, ^Fields(0))
-		if c.lost || call.check() != nil || count > MaxCalls {
+		if c.failed || call.check() != nil || count > MaxCalls {
 			return nil, false
 		}
-		if !several || !c.next(",") {
+		if !several || !c.accept(",") {
 			break
 		}
 	}
 	if several {
-		c.must("]")
+		c.expect("]")
 	}
 	return calls, c.end()
 }

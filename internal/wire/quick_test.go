@@ -23,8 +23,8 @@ func TestFastPathReadsAnswersLikeTheSlowPath(t *testing.T) {
 	} {
 		careful, err := Read[Grant]([]byte(body))
 		for _, keys := range expected {
-			if quick, ok := quickGrant([]byte(body), holdfast.Keys(keys...)); ok && (err != nil || !reflect.DeepEqual(quick, careful)) {
-				t.Errorf("%q, expecting %q\nquick  %+v\ncareful %+v, %v", body, keys, quick, careful, err)
+			if fast, ok := fastGrant([]byte(body), holdfast.Keys(keys...)); ok && (err != nil || !reflect.DeepEqual(fast, careful)) {
+				t.Errorf("%q, expecting %q\nquick  %+v\ncareful %+v, %v", body, keys, fast, careful, err)
 			}
 		}
 	}
@@ -35,15 +35,15 @@ func TestFastPathReadsAnswersLikeTheSlowPath(t *testing.T) {
 			for _, key := range keys {
 				tokens = append(tokens, holdfast.Token{Key: key})
 			}
-			if quick, ok := quickUnlocked([]byte(body), tokens); ok && (err != nil || !reflect.DeepEqual(quick, careful.Unlocked)) {
-				t.Errorf("%q, expecting %q\nquick  %+v\ncareful %+v, %v", body, keys, quick, careful, err)
+			if fast, ok := fastUnlocked([]byte(body), tokens); ok && (err != nil || !reflect.DeepEqual(fast, careful.Unlocked)) {
+				t.Errorf("%q, expecting %q\nquick  %+v\ncareful %+v, %v", body, keys, fast, careful, err)
 			}
 		}
 	}
-	if _, ok := quickGrant([]byte(`{"tokens":[{"key":"a","version":1}],"exp":1}`), nil); !ok {
+	if _, ok := fastGrant([]byte(`{"tokens":[{"key":"a","version":1}],"exp":1}`), nil); !ok {
 		t.Error("a plain grant does not take the fast path")
 	}
-	if _, ok := quickUnlocked([]byte(`{"unlocked":["a"]}`), nil); !ok {
+	if _, ok := fastUnlocked([]byte(`{"unlocked":["a"]}`), nil); !ok {
 		t.Error("a plain answer to an unlock does not take the fast path")
 	}
 }
@@ -72,10 +72,10 @@ func TestFastPathReadsRequestsLikeTheSlowPath(t *testing.T) {
 		bodies = append(bodies, `{"tokens":[{"key":`+text+`,"version":1}]}`)
 	}
 	for _, body := range bodies {
-		quick, err := Decode([]byte(body), ^Fields(0))
+		fast, err := Decode([]byte(body), ^Fields(0))
 		careful, refused := decodeSlow([]byte(body), ^Fields(0))
-		if !reflect.DeepEqual(err, refused) || err == nil && !reflect.DeepEqual(quick, careful) {
-			t.Errorf("%q\nquick   %+v, %v\ncareful %+v, %v", body, quick, err, careful, refused)
+		if !reflect.DeepEqual(err, refused) || err == nil && !reflect.DeepEqual(fast, careful) {
+			t.Errorf("%q\nquick   %+v, %v\ncareful %+v, %v", body, fast, err, careful, refused)
 		}
 	}
 }
@@ -97,7 +97,7 @@ func TestPlainRequestsTakeTheFastPath(t *testing.T) {
 	}
 	call := AppendCall(nil, 7, OpLock, true, []byte(`{"uid":"u","keys":"a"}`))
 	for _, message := range []string{string(call), "[" + string(call) + "," + string(AppendCancel(nil, 8)) + "]"} {
-		if _, ok := quickCalls([]byte(message), nil); !ok {
+		if _, ok := fastCalls([]byte(message), nil); !ok {
 			t.Errorf("%s does not take the fast path", message)
 		}
 	}
@@ -119,25 +119,25 @@ func TestReadAnswers(t *testing.T) {
 		odd:                              {{ID: 4, Status: 200}},
 		"[" + odd + "," + bound + " ]  ": {{ID: 4, Status: 200}, {ID: 2, Status: 200, Grace: 5 * time.Second}},
 	} {
-		answers, err := ReadResponses([]byte(message), nil)
-		if err != nil || len(answers) != len(want) {
-			t.Errorf("%s: %v, %v", message, answers, err)
+		responses, err := ReadResponses([]byte(message), nil)
+		if err != nil || len(responses) != len(want) {
+			t.Errorf("%s: %v, %v", message, responses, err)
 			continue
 		}
-		for i, answer := range answers {
-			if answer.Head != want[i] {
-				t.Errorf("%s: got %+v, want %+v", message, answer.Head, want[i])
+		for i, resp := range responses {
+			if resp.Head != want[i] {
+				t.Errorf("%s: got %+v, want %+v", message, resp.Head, want[i])
 			}
 			if want[i].Status == 200 && want[i].ID < 4 {
-				if grant, err := ReadGrant(answer.Body); err != nil || grant.Tokens[0].Key != `"}]{[\` {
-					t.Errorf("%s: %v, %v", answer.Body, grant, err)
+				if grant, err := ReadGrant(resp.Body); err != nil || grant.Tokens[0].Key != `"}]{[\` {
+					t.Errorf("%s: %v, %v", resp.Body, grant, err)
 				}
 			}
 		}
 	}
 	for _, message := range []string{``, `[`, `{`, `x`, one + "x", "[" + one, "[" + one + ",]", "[" + one + one + "]", strings.Replace(one, "}", "]", 1)} {
-		if answers, err := ReadResponses([]byte(message), nil); err == nil && message != strings.Replace(one, "}", "]", 1) {
-			t.Errorf("%s: %v", message, answers)
+		if responses, err := ReadResponses([]byte(message), nil); err == nil && message != strings.Replace(one, "}", "]", 1) {
+			t.Errorf("%s: %v", message, responses)
 		}
 	}
 }
@@ -168,11 +168,11 @@ func FuzzStream(f *testing.F) {
 				t.Fatalf("got %+v", call)
 			}
 		}
-		if answers, err := ReadResponses(message, nil); err == nil {
-			for _, answer := range answers {
-				ReadGrant(answer.Body)
-				ReadUnlocked(answer.Body)
-				ReadError(answer.Body)
+		if responses, err := ReadResponses(message, nil); err == nil {
+			for _, resp := range responses {
+				ReadGrant(resp.Body)
+				ReadUnlocked(resp.Body)
+				ReadError(resp.Body)
 			}
 		}
 		if string(message) != sent {

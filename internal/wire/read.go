@@ -43,7 +43,7 @@ func (d *reader) free() {
 }
 
 // at returns the place of the last value in its request, such as keys[0].limit.
-func (d *reader) at() string { return cmp.Or(pathOf(d.tokens.StackPointer()), "body") }
+func (d *reader) path() string { return cmp.Or(pathOf(d.tokens.StackPointer()), "body") }
 
 // object reads an object. For each name it calls member, which reads the value. It skips fields
 // that are null, which is how serializers write unset fields. That includes the fields of other
@@ -131,7 +131,7 @@ func (d *reader) text() (string, error) {
 	return string(unquote(raw)), nil
 }
 
-func (d *reader) whole(what string, low, high uint64) (uint64, error) {
+func (d *reader) integer(what string, low, high uint64) (uint64, error) {
 	raw, err := d.tokens.ReadValue()
 	if err != nil {
 		return 0, syntaxError(err)
@@ -142,7 +142,7 @@ func (d *reader) whole(what string, low, high uint64) (uint64, error) {
 			return 0, nil // as if it was not given
 		}
 	}
-	n, ok := parseWhole(text)
+	n, ok := parseInteger(text)
 	if !ok || n < low || n > high {
 		return 0, d.mismatch(fmt.Sprintf("%s from %d to %d", what, low, high), raw)
 	}
@@ -184,12 +184,12 @@ func unquote(raw jsontext.Value) []byte {
 
 // mismatch refuses the last value, which is raw.
 func (d *reader) mismatch(want string, raw jsontext.Value) error {
-	return holdfast.Invalid("%s: must be %s, not %s", d.at(), want, describe(raw))
+	return holdfast.Invalid("%s: must be %s, not %s", d.path(), want, describe(raw))
 }
 
 // fieldsElsewhere maps field names of etcd, Consul and others to the corresponding names in a
 // request.
-var fieldsElsewhere = map[string]string{"ttl": "exp", "timeout": "wait", "key": "keys", "owner": "uid"}
+var suggestedFields = map[string]string{"ttl": "exp", "timeout": "wait", "key": "keys", "owner": "uid"}
 
 // unknownField refuses the field whose name was read last, or skips that of a Node client.
 func (d *reader) unknownField(name []byte) error {
@@ -210,7 +210,7 @@ func unknownField(at string, name []byte) error {
 	}
 	if lower := bytes.ToLower(name); !bytes.Equal(lower, name) && isField(lower) {
 		hint = fmt.Sprintf("; it is written %q", lower)
-	} else if ours := fieldsElsewhere[string(lower)]; ours != "" && at == "" {
+	} else if ours := suggestedFields[string(lower)]; ours != "" && at == "" {
 		hint = fmt.Sprintf("; did you mean %q?", ours)
 	}
 	return holdfast.Invalid("%sunknown field %s%s", where, quoted(name), hint)
@@ -221,7 +221,7 @@ func missing(at string) error { return holdfast.Invalid("%s: is missing", at) }
 func describe(raw jsontext.Value) string {
 	switch raw.Kind() {
 	case jsontext.KindNumber:
-		return shortened(string(raw))
+		return truncate(string(raw))
 	case jsontext.KindString:
 		return quoted(unquote(raw))
 	case jsontext.KindBeginObject:
@@ -232,10 +232,10 @@ func describe(raw jsontext.Value) string {
 	return string(raw) // null, true, false
 }
 
-func quoted(text []byte) string { return strconv.Quote(shortened(string(text))) }
+func quoted(text []byte) string { return strconv.Quote(truncate(string(text))) }
 
 // shortened truncates text from a client, so that error messages stay short.
-func shortened(text string) string {
+func truncate(text string) string {
 	const enough = 64
 	if len(text) <= enough {
 		return text
@@ -274,5 +274,5 @@ func pathOf(pointer jsontext.Pointer) string {
 		}
 		path.WriteString(name)
 	}
-	return shortened(path.String())
+	return truncate(path.String())
 }

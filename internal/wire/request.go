@@ -92,16 +92,16 @@ type Request struct {
 
 	TraceParent string // on the stream: the trace to which the call belongs; see [TraceID]
 
-	detailed bool // a key is an object, not a string
+	hasKeyObjects bool // a key is an object, not a string
 }
 
 // Decode reads the body of a request. It refuses malformed bodies, and fields that are not in
 // allowed, with CodeInvalid. The request shares no memory with body.
 func Decode(body []byte, allowed Fields) (Request, error) {
-	var quick Request
+	var fast Request
 	c := cursor{input: body}
-	if c.request(&quick, allowed); c.end() {
-		return quick, nil
+	if c.request(&fast, allowed); c.end() {
+		return fast, nil
 	}
 	return decodeSlow(body, allowed)
 }
@@ -161,7 +161,7 @@ func (r *Request) read(d *reader, allowed Fields) error {
 		case FieldWithin:
 			err = r.readWithin(d)
 		case FieldID:
-			r.ID, err = d.whole("a whole number", 1, holdfast.VersionEnd-1)
+			r.ID, err = d.integer("a whole number", 1, holdfast.VersionEnd-1)
 		case FieldOp:
 			r.Op, err = d.op()
 		case FieldBind:
@@ -207,7 +207,7 @@ func (r *Request) readKey(d *reader) (holdfast.Ask, error) {
 		ask.Key, err = d.text()
 		return ask, err
 	}
-	r.detailed = true
+	r.hasKeyObjects = true
 	named := false
 	err = d.object("a string or an object", func(name []byte) (err error) {
 		switch string(name) {
@@ -224,7 +224,7 @@ func (r *Request) readKey(d *reader) (holdfast.Ask, error) {
 		return err
 	})
 	if err == nil && !named {
-		err = missing(d.at() + ".key")
+		err = missing(d.path() + ".key")
 	}
 	return ask, err
 }
@@ -268,20 +268,20 @@ func (r *Request) readToken(d *reader) (holdfast.Token, error) {
 	switch {
 	case err != nil:
 	case !keyed:
-		err = missing(d.at() + ".key")
+		err = missing(d.path() + ".key")
 	case !versioned:
-		err = missing(d.at() + ".version")
+		err = missing(d.path() + ".version")
 	}
 	return token, err
 }
 
 func (d *reader) millis(low, high time.Duration) (time.Duration, error) {
-	n, err := d.whole("a whole number of milliseconds", uint64(low.Milliseconds()), uint64(high.Milliseconds()))
+	n, err := d.integer("a whole number of milliseconds", uint64(low.Milliseconds()), uint64(high.Milliseconds()))
 	return time.Duration(n) * time.Millisecond, err
 }
 
 func (d *reader) limit() (int, error) {
-	n, err := d.whole("a whole number", 1, holdfast.MaxLimit)
+	n, err := d.integer("a whole number", 1, holdfast.MaxLimit)
 	return int(n), err
 }
 
@@ -342,7 +342,7 @@ func (r *Request) Check() ([]string, error) {
 	if err := r.require(FieldKeys); err != nil {
 		return nil, err
 	}
-	if r.detailed {
+	if r.hasKeyObjects {
 		return nil, holdfast.Invalid("keys: must be a string or an array of strings; a check asks for no mode or limit")
 	}
 	return lists.Map(r.Keys, func(ask holdfast.Ask) string { return ask.Key }), nil

@@ -206,10 +206,10 @@ func TestAllFieldsOfAnswersAreRead(t *testing.T) {
 
 func everyField[T any](t *testing.T, write func([]byte, T) []byte, read func([]byte) (T, error)) {
 	t.Helper()
-	answer := filled.Value[T]()
-	body := write(nil, answer)
-	if got, err := read(body); err != nil || !reflect.DeepEqual(got, answer) {
-		t.Errorf("%s\nis read as %+v, %v\nwant       %+v", body, got, err, answer)
+	resp := filled.Value[T]()
+	body := write(nil, resp)
+	if got, err := read(body); err != nil || !reflect.DeepEqual(got, resp) {
+		t.Errorf("%s\nis read as %+v, %v\nwant       %+v", body, got, err, resp)
 	}
 }
 
@@ -238,7 +238,7 @@ func TestRefusalsRoundTrip(t *testing.T) {
 func exactly[T any](t *rapid.T, body []byte) {
 	t.Helper()
 	var typed T
-	if err := json.Unmarshal(body, &typed, asRoot, json.RejectUnknownMembers(true)); err != nil {
+	if err := json.Unmarshal(body, &typed, responseOptions, json.RejectUnknownMembers(true)); err != nil {
 		t.Fatalf("%s\n%v", body, err)
 	}
 }

@@ -68,8 +68,8 @@ type Call struct {
 // calls. It returns an error only if the whole message is malformed; an invalid request has its
 // error in Err. The calls share no memory with message.
 func DecodeCalls(message []byte, calls []Call) ([]Call, error) {
-	if quick, ok := quickCalls(message, calls); ok {
-		return quick, nil
+	if fast, ok := fastCalls(message, calls); ok {
+		return fast, nil
 	}
 	return decodeCallsSlow(message, calls)
 }
@@ -136,13 +136,13 @@ func decodeCall(raw []byte, i int) Call {
 
 // check refuses fields that the call does not have.
 func (c *Call) check() error {
-	switch foreign := c.Given &^ c.Op.Fields(); {
+	switch extra := c.Given &^ c.Op.Fields(); {
 	case c.Given&FieldID == 0:
 		return missing("id")
 	case c.Given&FieldOp == 0:
 		return missing("op")
-	case foreign != 0:
-		return unknownField("", foreign.first())
+	case extra != 0:
+		return unknownField("", extra.first())
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func idOf(raw []byte) uint64 {
 		ID jsontext.Value `json:"id"`
 	}
 	_ = json.Unmarshal(raw, &request) // without an object, the id stays empty
-	if id, ok := parseWhole(string(request.ID)); ok && id < holdfast.VersionEnd {
+	if id, ok := parseInteger(string(request.ID)); ok && id < holdfast.VersionEnd {
 		return id
 	}
 	return 0

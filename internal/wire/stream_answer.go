@@ -14,10 +14,10 @@ type Response struct {
 
 // ReadAnswers reads a message, which is one answer or an array of them, and appends them to
 // answers. They share no memory with message.
-func ReadResponses(message []byte, answers []Response) ([]Response, error) {
+func ReadResponses(message []byte, responses []Response) ([]Response, error) {
 	message = slices.Clone(message) // once for all bodies
-	if quick, ok := quickAnswers(message, answers); ok {
-		return quick, nil
+	if fast, ok := fastResponses(message, responses); ok {
+		return fast, nil
 	}
 	d := newReader(message)
 	defer d.free()
@@ -26,15 +26,15 @@ func ReadResponses(message []byte, answers []Response) ([]Response, error) {
 		if err != nil {
 			return syntaxError(err)
 		}
-		answer := Response{Body: slices.Clone(raw)}
-		answer.Head, err = readHead(raw)
-		answers = append(answers, answer)
+		resp := Response{Body: slices.Clone(raw)}
+		resp.Head, err = readHead(raw)
+		responses = append(responses, resp)
 		return err
 	})
 	if err != nil {
-		return answers, notAnAnswer(err)
+		return responses, unexpectedResponse(err)
 	}
-	return answers, nil
+	return responses, nil
 }
 
 func readHead(raw []byte) (Head, error) {
@@ -50,36 +50,36 @@ func readHead(raw []byte) (Head, error) {
 
 // quickAnswers is the fast path for answers whose head has only id and status, in the form that
 // AppendHead writes. Each body is a part of message; the comma before it is replaced by a brace.
-func quickAnswers(message []byte, answers []Response) ([]Response, bool) {
+func fastResponses(message []byte, responses []Response) ([]Response, bool) {
 	c := cursor{input: message}
-	several := c.next("[")
+	several := c.accept("[")
 	for {
-		begin := c.at
-		c.must(`{"id":`)
+		begin := c.pos
+		c.expect(`{"id":`)
 		id := c.number()
-		c.must(`,"status":`)
+		c.expect(`,"status":`)
 		status := c.number()
-		body, end := c.at, begin+objectSize(message[begin:])
-		c.must(`,"`)
-		if c.lost || end < body || c.next("retry_after") || c.next("grace") {
+		body, end := c.pos, begin+objectSize(message[begin:])
+		c.expect(`,"`)
+		if c.failed || end < body || c.accept("retry_after") || c.accept("grace") {
 			return nil, false
 		}
-		answers = append(answers, Response{Head: Head{ID: id, Status: int(status)}, Body: message[body:end:end]})
-		c.at = end
-		if !several || !c.next(",") {
+		responses = append(responses, Response{Head: Head{ID: id, Status: int(status)}, Body: message[body:end:end]})
+		c.pos = end
+		if !several || !c.accept(",") {
 			break
 		}
 	}
 	if several {
-		c.must("]")
+		c.expect("]")
 	}
-	if c.lost || c.at < len(message) {
+	if c.failed || c.pos < len(message) {
 		return nil, false
 	}
-	for _, answer := range answers {
-		answer.Body[0] = '{'
+	for _, resp := range responses {
+		resp.Body[0] = '{'
 	}
-	return answers, true
+	return responses, true
 }
 
 // objectSize returns the length of the JSON object at the beginning of text, or 0 if the object is

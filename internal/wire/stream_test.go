@@ -148,14 +148,14 @@ func TestTheStreamLooksAsDocumented(t *testing.T) {
 func TestPlainAnswersTakeTheFastPath(t *testing.T) {
 	const one = `{"id":12,"status":200,"unlocked":["}]\\\"{["]}`
 	for message, want := range map[string]int{one: 1, "[" + one + "]": 1, "[" + one + "," + one + "," + one + "]": 3} {
-		answers, ok := quickAnswers([]byte(message), nil)
-		if !ok || len(answers) != want {
-			t.Errorf("%s: %v, %v", message, answers, ok)
+		responses, ok := fastResponses([]byte(message), nil)
+		if !ok || len(responses) != want {
+			t.Errorf("%s: %v, %v", message, responses, ok)
 			continue
 		}
-		for _, answer := range answers {
-			if answer.Head != (Head{ID: 12, Status: 200}) || string(answer.Body) != `{"unlocked":["}]\\\"{["]}` {
-				t.Errorf("%s: %+v, %s", message, answer.Head, answer.Body)
+		for _, resp := range responses {
+			if resp.Head != (Head{ID: 12, Status: 200}) || string(resp.Body) != `{"unlocked":["}]\\\"{["]}` {
+				t.Errorf("%s: %+v, %s", message, resp.Head, resp.Body)
 			}
 		}
 	}
@@ -164,8 +164,8 @@ func TestPlainAnswersTakeTheFastPath(t *testing.T) {
 		`{"id":12,"status":200,"grace":5,"unlocked":[]}`, `{"id":12,"status":503,"retry_after":1,"error":"limit"}`,
 		`{"status":200,"id":12,"unlocked":[]}`, `{"id":12,"status":2 0,"unlocked":[]}`, `{"id":12,"status":200,"unlocked":[`,
 	} {
-		if answers, ok := quickAnswers([]byte(message), nil); ok {
-			t.Errorf("%s: %+v", message, answers)
+		if responses, ok := fastResponses([]byte(message), nil); ok {
+			t.Errorf("%s: %+v", message, responses)
 		}
 	}
 }

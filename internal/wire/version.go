@@ -17,13 +17,13 @@ import (
 // RoundedVersion is the version of a token that has fewer digits than it may need.
 type RoundedVersion struct {
 	Token int // the index in Request.Tokens
-	at    string
+	path  string
 	text  string // as the client has written it
 }
 
 // Refusal returns the refusal of a version that names no hold.
 func (v RoundedVersion) Err() *holdfast.Error {
-	return holdfast.Invalid("%s: %s names no hold, and seems to be rounded%s", v.at, v.text, allDigitsNeeded)
+	return holdfast.Invalid("%s: %s names no hold, and seems to be rounded%s", v.path, v.text, allDigitsNeeded)
 }
 
 // Rounded returns the refusal of a version that is written as text, and may be rounded.
@@ -61,15 +61,15 @@ func (r *Request) readVersion(d *reader) (n uint64, given bool, err error) {
 	if d.node && text == "" {
 		return 0, false, nil
 	}
-	n, whole := parseWhole(text)
+	n, whole := parseInteger(text)
 	rounded := MayBeRounded(text)
 	switch {
 	case !valid && rounded:
-		return 0, false, RoundedError(d.at(), text)
+		return 0, false, RoundedError(d.path(), text)
 	case !valid || !whole || n >= holdfast.VersionEnd:
 		return 0, false, d.mismatch(fmt.Sprintf("a whole number from 0 to %d", uint64(holdfast.VersionEnd-1)), raw)
 	case rounded:
-		r.Rounded = append(r.Rounded, RoundedVersion{len(r.Tokens), d.at(), shortened(text)})
+		r.Rounded = append(r.Rounded, RoundedVersion{len(r.Tokens), d.path(), truncate(text)})
 	}
 	return n, true, nil
 }

@@ -22,18 +22,18 @@ func TestLedgerForgetsWhatTheClientHasReceived(t *testing.T) {
 		hangup.Counter
 	}{}
 	var l Ledger
-	for i := range uint64(minFull) {
+	for i := range uint64(minPruneAt) {
 		l.Prune(&conn)
 		l.Add(i+1, Grant{Tokens: []holdfast.Token{{Version: i + 1}}})
 	}
-	conn.Record(minFull-5, nil)
+	conn.Record(minPruneAt-5, nil)
 	l.Prune(&conn)
-	if n := len(l.answers); n != 5 {
+	if n := len(l.entries); n != 5 {
 		t.Errorf("%d grants are left, want 5", n)
 	}
 	l.Add(Unsent, Grant{UID: "unsent"})
-	lost := l.Undelivered(minFull - 1)
-	if len(lost) != 2 || lost[0].Tokens[0].Version != minFull || lost[1].UID != "unsent" || !l.Empty() {
+	lost := l.Undelivered(minPruneAt - 1)
+	if len(lost) != 2 || lost[0].Tokens[0].Version != minPruneAt || lost[1].UID != "unsent" || !l.Empty() {
 		t.Errorf("undelivered: %+v", lost)
 	}
 }
@@ -54,7 +54,7 @@ func (s *refusing) Revoke(context.Context, string, []holdfast.Token) (storeapi.R
 }
 
 func TestRevocationIsRepeatedWhileItHasDoneNothing(t *testing.T) {
-	const many = int(revokeTime/revokePause) - 1 // or more
+	const many = int(revokeTimeout/revokeRetryInterval) - 1 // or more
 	noLeader := holdfast.Unavailable(nil, "no leader")
 	for _, test := range []struct {
 		name   string
@@ -67,7 +67,7 @@ func TestRevocationIsRepeatedWhileItHasDoneNothing(t *testing.T) {
 		{"revoked", []error{nil}, time.Hour, storeapi.Revoked, 1, false},
 		{"no leader at first", []error{noLeader, noLeader, nil}, time.Hour, storeapi.RevokeUnknown, 3, false},
 		{"no leader", []error{noLeader}, time.Hour, storeapi.RevokeUnknown, many, true},
-		{"no leader when the server stops", []error{noLeader}, revokePause * 3 / 2, storeapi.RevokeUnknown, 2, true},
+		{"no leader when the server stops", []error{noLeader}, revokeRetryInterval * 3 / 2, storeapi.RevokeUnknown, 2, true},
 		{"unknown outcome", []error{holdfast.Unknown(noLeader)}, time.Hour, storeapi.RevokeUnknown, 1, true},
 		{"unknown outcome after a refusal", []error{noLeader, holdfast.Unknown(noLeader)}, time.Hour, storeapi.RevokeUnknown, 2, true},
 		{"unexpected error", []error{errors.New("?")}, time.Hour, storeapi.RevokeUnknown, 1, true},

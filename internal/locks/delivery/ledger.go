@@ -27,65 +27,65 @@ const Unsent = math.MaxUint64
 
 // Ledger has the grants of one connection that the client may not know of. The zero value is ready for use.
 type Ledger struct {
-	answers []answer
+	entries []entry
 	size    int // the number of their tokens
-	full    int // the size at which Prune asks the system
+	pruneAt int // the size at which Prune asks the system
 }
 
-type answer struct {
+type entry struct {
 	Grant
 	end uint64 // how many bytes the client must have received to know of the grant, of all that were sent to it
 }
 
 const (
-	minFull = 32  // the minimum of Ledger.full: to ask takes two system calls
-	growth  = 8   // how many times as many grants there may be when Prune asks again: the last answers have not arrived yet
-	maxKept = 256 // the maximum length of an empty list whose memory is used again
+	minPruneAt   = 32  // the minimum of Ledger.full: to ask takes two system calls
+	pruneGrowth  = 8   // how many times as many grants there may be when Prune asks again: the last answers have not arrived yet
+	maxReusedCap = 256 // the maximum length of an empty list whose memory is used again
 )
 
 // Add adds grants, and the end of their answer: the number of bytes that the server has sent up to there, or Unsent.
 func (l *Ledger) Add(end uint64, grants ...Grant) {
 	for _, g := range grants {
-		l.answers = append(l.answers, answer{g, end})
+		l.entries = append(l.entries, entry{g, end})
 		l.size += len(g.Tokens)
 	}
 }
 
 // Sent sets the end of the last answer, which was Unsent.
 func (l *Ledger) Sent(end uint64) {
-	if n := len(l.answers); n > 0 {
-		l.answers[n-1].end = end
+	if n := len(l.entries); n > 0 {
+		l.entries[n-1].end = end
 	}
 }
 
 // Empty reports whether the client knows of all grants.
-func (l *Ledger) Empty() bool { return len(l.answers) == 0 }
+func (l *Ledger) Empty() bool { return len(l.entries) == 0 }
 
 // Prune forgets the grants that have reached the client, if there are many. c must be open.
 func (l *Ledger) Prune(c net.Conn) {
-	if l.size < max(l.full, minFull) {
+	if l.size < max(l.pruneAt, minPruneAt) {
 		return
 	}
 	received, known := hangup.Acknowledged(c)
 	if !known {
 		received = hangup.Sent(c) // in doubt the locks stay
 	}
-	l.answers = slices.DeleteFunc(l.answers, func(a answer) bool {
+	l.entries = slices.DeleteFunc(l.entries, func(a entry) bool {
 		if a.end <= received {
 			l.size -= len(a.Tokens)
 		}
 		return a.end <= received
 	})
-	if len(l.answers) == 0 && cap(l.answers) > maxKept {
-		l.answers = nil
+	if len(l.entries) == 0 && cap(l.entries) > maxReusedCap {
+		l.entries = nil
 	}
-	l.full = growth * l.size
+	l.pruneAt = pruneGrowth * l.size
 }
 
 // Undelivered empties the ledger, and returns the grants whose answers end after that number of bytes.
 func (l *Ledger) Undelivered(received uint64) []Grant {
 	var lost []Grant
-	for _, a := range l.answers {
+	for _, a := range l.entries {
 		if a.end > received {
 			lost = append(lost, a.Grant)
 		}

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	revokeTime  = time.Minute // how long a revocation is repeated while the store can do nothing, such as without a leader
-	revokePause = 250 * time.Millisecond
+	revokeTimeout       = time.Minute // how long a revocation is repeated while the store can do nothing, such as without a leader
+	revokeRetryInterval = 250 * time.Millisecond
 )
 
 // Revoker revokes grants after they were answered. Its fields must be set before the first call.
@@ -30,16 +30,16 @@ type Revoker struct {
 // Revoke revokes a grant, as [storeapi.Store] says. While the store can do nothing, it repeats that in the background, but
 // never after an unknown outcome: a second revocation could end a hold that another answer delivers.
 func (r *Revoker) Revoke(uid string, tokens []holdfast.Token) storeapi.RevokeResult {
-	ctx, cancel := context.WithTimeout(context.Background(), revokeTime)
-	left, err := r.Service.Revoke(ctx, uid, tokens)
-	if !hasDoneNothing(err) {
+	ctx, cancel := context.WithTimeout(context.Background(), revokeTimeout)
+	result, err := r.Service.Revoke(ctx, uid, tokens)
+	if !isRetryable(err) {
 		cancel()
 		r.log(err)
-		return left
+		return result
 	}
 	r.Running.Go(func() {
 		defer cancel()
-		for hasDoneNothing(err) && timing.Sleep(r.Stopping, revokePause) && ctx.Err() == nil {
+		for isRetryable(err) && timing.Sleep(r.Stopping, revokeRetryInterval) && ctx.Err() == nil {
 			_, err = r.Service.Revoke(ctx, uid, tokens)
 		}
 		r.log(err)
@@ -48,7 +48,7 @@ func (r *Revoker) Revoke(uid string, tokens []holdfast.Token) storeapi.RevokeRes
 }
 
 // hasDoneNothing reports whether the store was unavailable, and certainly has not revoked the grant.
-func hasDoneNothing(err error) bool {
+func isRetryable(err error) bool {
 	return holdfast.ErrorCode(err) == holdfast.CodeUnavailable && storeapi.HadNoEffect(err)
 }
 

@@ -13,7 +13,7 @@ import (
 
 // A call that changes very many holds is split into commands of bounded size, so that other requests go in between.
 func TestLargeCallsRunInBatches(t *testing.T) {
-	for _, many := range []int{0, 1, batch, batch + 1, 3 * batch} {
+	for _, many := range []int{0, 1, holdBatch, holdBatch + 1, 3 * holdBatch} {
 		for _, test := range []struct {
 			name             string
 			lockInBackground table.Command // for the i-th hold; %d stands for i
@@ -50,7 +50,7 @@ func TestLargeCallsRunInBatches(t *testing.T) {
 					if err != nil || done != many {
 						t.Errorf("the call changed %d of %d holds: %v", done, many, err)
 					}
-					if least := (many + batch - 1) / batch; commands < least || commands > least+1 {
+					if least := (many + holdBatch - 1) / holdBatch; commands < least || commands > least+1 {
 						t.Errorf("%d commands for %d holds", commands, many)
 					}
 				})

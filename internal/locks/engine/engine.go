@@ -27,10 +27,10 @@ import (
 // Engine.mu is locked before the mutex of the feed, to publish events, and before that of the history.
 // Ending must not lock a mutex. For the mutexes of other packages, see internal/README.md.
 type Engine struct {
-	mu    sync.Mutex
-	table *table.Table
-	clock *lease.Clock // nil unless this process runs the lease clock, as the leader does
-	ended *lease.Clock // the last clock, for a moment after this process has stopped leading; see formerlyUndelivered
+	mu          sync.Mutex
+	table       *table.Table
+	clock       *lease.Clock // nil unless this process runs the lease clock, as the leader does
+	formerClock *lease.Clock // the last clock, for a moment after this process has stopped leading; see formerlyUndelivered
 
 	gracePeriod time.Duration // that of the Service; it determines how long ended is kept
 
@@ -44,8 +44,8 @@ type Engine struct {
 	// unless positions are reserved; see ReservePositions.
 	reservedGrants []table.Grant
 
-	wallClock wallClock
-	clockSet  ClockSteps // for commands without a log
+	wallClock  wallClock
+	clockSteps ClockSteps // for commands without a log
 
 	level         atomic.Uint32 // of the table, to be read without the mutex
 	outOfVersions atomic.Bool   // see OutOfVersions
@@ -55,7 +55,7 @@ type Engine struct {
 	wakeAt time.Time     // when RunClock next ends expired holds; zero for never
 	wake   chan struct{} // tells RunClock that wakeAt has become earlier
 
-	returned *returned // tokens that their owners have unlocked
+	recentUnlocks *recentUnlocks // tokens that their owners have unlocked
 
 	// Ending reports whether a command that ends a hold, or makes it expire earlier, may be in flight. It is nil if the log
 	// applies each command at once, and must be set before the first request.
@@ -131,11 +131,11 @@ func New(floor uint64) *Engine {
 
 		wantedLevel: make(chan table.Level, 1),
 
-		returned: new(returned),
-		history:  history.New(0),
-		counts:   stats.NewCounts(),
+		recentUnlocks: new(recentUnlocks),
+		history:       history.New(0),
+		counts:        stats.NewCounts(),
 	}
-	e.clockSet.Start()
+	e.clockSteps.Start()
 	return e
 }
 
@@ -163,7 +163,7 @@ func (e *Engine) Apply(cmd *table.Command) Result {
 // apply also returns where the request of a Lock command waits, if it was proposed here and is queued.
 func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (out *table.Outcome, q *queuePosition) {
 	if cmd.Time == 0 {
-		cmd.Time, cmd.ClockSteps = now.UnixMilli(), e.clockSet.Total(now)
+		cmd.Time, cmd.ClockSteps = now.UnixMilli(), e.clockSteps.Total(now)
 	}
 	before := e.table.Version()
 	if cmd.Op == table.Shorten && e.clock != nil {
@@ -176,7 +176,7 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	if e.clock != nil {
 		e.clock.Apply(now, out.Events)
 		if cmd.Op == table.Transact && (out.Status == table.Done || out.Status == table.Granted) {
-			e.changed(cmd)
+			e.recordChanges(cmd)
 		}
 		if cmd.Op == table.Unlock && len(out.Tokens) < len(cmd.Tokens) {
 			e.clock.Unlocked(cmd.UID, cmd.Tokens)
@@ -190,7 +190,7 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	}
 	switch cmd.Op {
 	case table.Unlock:
-		e.returned.add(cmd.UID, out.Tokens)
+		e.recentUnlocks.add(cmd.UID, out.Tokens)
 	case table.RaiseLevel:
 		e.level.Store(uint32(e.table.Level()))
 	}
@@ -198,24 +198,24 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	e.countRuns(cmd.Time, out)
 	e.history.Add(e.table.Applied(), cmd.Time, out)
 	if proposedHere && out.Position != 0 {
-		q = e.attend(out.Position) // before the grants: the command that queues a request can let others in, and then this one
+		q = e.addWaiter(out.Position) // before the grants: the command that queues a request can let others in, and then this one
 	}
 	for i := range out.Grants {
 		grant := &out.Grants[i]
 		if _, here := e.queue[grant.Position]; here && !proposedHere {
-			e.finish(grant.Position, nil)
+			e.wakeWaiters(grant.Position, nil)
 		} else {
-			e.finish(grant.Position, grant)
+			e.wakeWaiters(grant.Position, grant)
 		}
 	}
 	if cmd.Op == table.Cancel && !e.table.IsQueued(cmd.Position) {
-		e.finish(cmd.Position, nil)
+		e.wakeWaiters(cmd.Position, nil)
 	}
 	return out, q
 }
 
 // attend adds a waiting request to a position.
-func (e *Engine) attend(position uint64) *queuePosition {
+func (e *Engine) addWaiter(position uint64) *queuePosition {
 	q, ok := e.queue[position]
 	if !ok {
 		q = &queuePosition{position: position, since: time.Now(), done: make(chan struct{})}
@@ -226,7 +226,7 @@ func (e *Engine) attend(position uint64) *queuePosition {
 }
 
 // finish wakes the requests that wait at a position, with a grant or, if grant is nil, without.
-func (e *Engine) finish(position uint64, grant *table.Grant) {
+func (e *Engine) wakeWaiters(position uint64, grant *table.Grant) {
 	q, ok := e.queue[position]
 	switch {
 	case ok && grant != nil:
@@ -256,7 +256,7 @@ func (e *Engine) Redirect() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for position := range e.queue {
-		e.finish(position, nil)
+		e.wakeWaiters(position, nil)
 	}
 }
 
@@ -276,7 +276,7 @@ func (e *Engine) result(cmd *table.Command, now time.Time, out *table.Outcome) R
 		OverLimit: out.OverLimit,
 	}
 	if cmd.Op == table.Unlock {
-		r.Returned = e.returned.among(cmd.UID, cmd.Tokens, out.Tokens)
+		r.Returned = e.recentUnlocks.among(cmd.UID, cmd.Tokens, out.Tokens)
 	}
 	if out.Status == table.Granted || cmd.Op == table.Extend {
 		r.Exp = untilExpiry(now, e.deliver(cmd.UID, out.Tokens))
@@ -331,7 +331,7 @@ func (e *Engine) startCancel(q *queuePosition) (*table.Command, error) {
 	defer e.mu.Unlock()
 	q.requests[waiting]--
 	if e.queue[q.position] != q {
-		return nil, errAskAgain
+		return nil, errResubmit
 	}
 	if q.requests[waiting] > 0 {
 		return nil, holdfast.Locked(e.blockers(e.table.Blockers(q.position)))
@@ -386,17 +386,17 @@ func (e *Engine) currentClock() *lease.Clock {
 // undelivered returns the command that revokes the holds of an undelivered grant (rule 9), except those that another answer delivers. If
 // there are no others, undo is nil. It also returns the clock that has counted the grant as undelivered, and what the grant leaves
 // behind if the command succeeds.
-func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.Command, by *lease.Clock, left storeapi.RevokeResult) {
+func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.Command, by *lease.Clock, result storeapi.RevokeResult) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.clock == nil {
 		return nil, nil, storeapi.RevokeUnknown
 	}
-	revoked, left := e.clock.Undelivered(uid, tokens)
+	revoked, result := e.clock.Undelivered(uid, tokens)
 	if len(revoked) > 0 {
 		undo = &table.Command{Op: table.Revoke, UID: uid, Tokens: revoked, AsOf: e.table.Applied()}
 	}
-	return undo, e.clock, left
+	return undo, e.clock, result
 }
 
 // BeginReplay must be called before the commands of a log are applied again, and EndReplay after them. StartClock ends a
@@ -419,7 +419,7 @@ func (e *Engine) ReplaceTable(t *table.Table) {
 	e.history.ContinueAfter(t.Applied(), t.Time())
 	e.runs.Reload()
 	for position := range e.queue {
-		e.finish(position, nil)
+		e.wakeWaiters(position, nil)
 	}
 	if e.clock != nil {
 		inherit := e.startClock()

@@ -64,7 +64,7 @@ func (e *Engine) ExtendLocally(cmd *table.Command) (Result, bool) {
 	e.feed.Publish(events)
 	e.counts.Extensions.Add(uint64(len(events)))
 	if cmd.Op == table.Transact {
-		e.changed(cmd)
+		e.recordChanges(cmd)
 		e.wakeEarlier()
 		return Result{Status: table.Done}, true
 	}

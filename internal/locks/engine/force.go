@@ -48,7 +48,7 @@ func (e *Engine) forceCommand(req *holdfast.ForceRequest, after string) (cmd tab
 	defer e.mu.Unlock()
 	cmd = table.Command{Op: table.Expire, Forced: true, Reason: req.Reason, By: req.By, AsOf: math.MaxUint64}
 	if req.UID == "" {
-		cmd.Ended, next = e.table.HoldsUpTo(req.Key, req.MaxVersion, after, batch)
+		cmd.Ended, next = e.table.HoldsUpTo(req.Key, req.MaxVersion, after, holdBatch)
 	} else if h := e.table.HoldAtVersion(req.UID, req.Key, req.MaxVersion); h != nil {
 		cmd.Ended = []table.OwnedToken{{UID: h.UID, Token: holdfast.Token{Key: h.Key, Version: h.Version}}}
 	}

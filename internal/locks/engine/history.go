@@ -24,7 +24,7 @@ func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visi
 		return holdfast.History{}, err
 	}
 	if req.ByKey {
-		return s.engine.history.ReadByKey(req, visible.Allows, s.engine.eachPresent)
+		return s.engine.history.ReadByKey(req, visible.Allows, s.engine.eachCurrentHold)
 	}
 	now := time.Now() // the page may lack what happens from here on
 	page, err := history.NewPage(req, visible.Allows)
@@ -32,7 +32,7 @@ func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visi
 		return holdfast.History{}, err
 	}
 	if page.WantsCurrent() {
-		s.engine.addPresent(page, req, visible)
+		s.engine.addCurrent(page, req, visible)
 	}
 	h := s.engine.history.Read(page)
 	h.Now = now.UTC()
@@ -40,8 +40,8 @@ func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visi
 	return h, err
 }
 
-func (e *Engine) eachPresent(key string, yield func(*table.Past)) {
-	e.inTurn(func() {
+func (e *Engine) eachCurrentHold(key string, yield func(*table.Past)) {
+	e.withLock(func() {
 		e.table.EachHeldOn(key, func(h *table.Past) {
 			h.Since = e.history.TimeOrStart(h.Since)
 			yield(h)
@@ -50,13 +50,13 @@ func (e *Engine) eachPresent(key string, yield func(*table.Past)) {
 }
 
 // addPresent adds the present holds and the queued requests to a page of the history.
-func (e *Engine) addPresent(page *history.Page, req holdfast.HistoryRequest, visible storeapi.Scope) {
-	present := e.presentState(req, visible)
-	present.eachHeld(func(h *table.Past) {
+func (e *Engine) addCurrent(page *history.Page, req holdfast.HistoryRequest, visible storeapi.Scope) {
+	current := e.currentState(req, visible)
+	current.eachHeld(func(h *table.Past) {
 		h.Since = e.history.TimeOrStart(h.Since)
 		page.AddCurrent(h)
 	})
-	present.eachWaiting(func(w *table.Waiting) bool {
+	current.eachWaiting(func(w *table.Waiting) bool {
 		for i := range w.Asks {
 			ask := &w.Asks[i]
 			wait := holdfast.PastWait{Key: ask.Key, UID: w.UID, Mode: ask.Mode, Limit: ask.Limit, Note: w.Note}
@@ -77,9 +77,9 @@ func (s *Service) Contention(ctx context.Context, from time.Time, limit int, vis
 	}
 	now := time.Now()
 	waits := history.NewContention(from, visible.Covers)
-	present := s.engine.presentState(holdfast.HistoryRequest{}, visible)
-	present.eachWaiting(func(w *table.Waiting) bool {
-		since := max(s.engine.history.TimeOrStart(w.Since), present.snapshot.LeaderSince())
+	current := s.engine.currentState(holdfast.HistoryRequest{}, visible)
+	current.eachWaiting(func(w *table.Waiting) bool {
+		since := max(s.engine.history.TimeOrStart(w.Since), current.snapshot.LeaderSince())
 		waited := max(0, now.Sub(time.UnixMilli(since)))
 		for i := range w.Asks {
 			waits.AddCurrent(w.Asks[i].Key, waited)

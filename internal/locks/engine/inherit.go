@@ -30,14 +30,14 @@ func (e *Engine) startClock() (inherit func()) {
 		return e.table.HoldAtVersion(uid, key, version)
 	})
 	clock.OnEnd = func(held time.Duration) { e.counts.Held.Add(int64(held)) }
-	e.clock, e.ended, e.wakeAt = clock, nil, time.Time{}
+	e.clock, e.formerClock, e.wakeAt = clock, nil, time.Time{}
 	s := e.table.Snapshot()
 	return func() { e.inheritHolds(clock, s) }
 }
 
 // inheritPart is the number of holds that get their leases under one lock of the mutex. That takes a few tenths of a
 // millisecond.
-const inheritPart = 512
+const inheritBatch = 512
 
 // inheritHolds adds a lease for each hold of a snapshot to the clock, the shortest time to live first. After each part it
 // pauses for the time that the part took, so that requests get half of the time. It ends early if the clock is stopped.
@@ -50,7 +50,7 @@ func (e *Engine) inheritHolds(clock *lease.Clock, s *table.Snapshot) {
 	holds := make([]timed, 0, s.Holds())
 	s.EachHold(func(h *holdfast.Hold) { holds = append(holds, timed{h.Exp, h}) })
 	slices.SortFunc(holds, func(a, b timed) int { return cmp.Compare(a.exp, b.exp) })
-	for part := range slices.Chunk(holds, inheritPart) {
+	for part := range slices.Chunk(holds, inheritBatch) {
 		var took time.Duration
 		if !e.withClock(clock, func() {
 			began := time.Now()

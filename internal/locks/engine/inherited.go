@@ -11,7 +11,7 @@ import (
 )
 
 // successors is a [Log] with several processes, of which another one may become the leader.
-type successors interface {
+type replicatedLog interface {
 	// Term returns a number for the last time at which this process has begun to lead.
 	Term() uint64
 
@@ -23,16 +23,16 @@ type successors interface {
 // endedClockMargin is how much longer than the grace period the last lease clock is kept after this
 // process has stopped leading. An undelivered grant is revoked when the grace period of its client
 // ends, and only that clock knows whether another response has delivered the grant.
-const endedClockMargin = 15 * time.Second
+const formerClockMargin = 15 * time.Second
 
 // forgetEndedClock lets the memory of the last clock be freed later. The caller must hold the mutex.
-func (e *Engine) forgetEndedClock() {
-	ended := e.ended
-	time.AfterFunc(e.gracePeriod+endedClockMargin, func() {
+func (e *Engine) dropFormerClockLater() {
+	ended := e.formerClock
+	time.AfterFunc(e.gracePeriod+formerClockMargin, func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		if e.ended == ended {
-			e.ended = nil
+		if e.formerClock == ended {
+			e.formerClock = nil
 		}
 	})
 }
@@ -42,10 +42,10 @@ func (e *Engine) forgetEndedClock() {
 func (e *Engine) formerlyUndelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, known bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.clock != nil || e.ended == nil || !e.ended.HasDelivered(uid, tokens) {
+	if e.clock != nil || e.formerClock == nil || !e.formerClock.HasDelivered(uid, tokens) {
 		return nil, false
 	}
-	undelivered, _ = e.ended.Undelivered(uid, tokens)
+	undelivered, _ = e.formerClock.Undelivered(uid, tokens)
 	return undelivered, true
 }
 
@@ -53,7 +53,7 @@ func (e *Engine) formerlyUndelivered(uid string, tokens []holdfast.Token) (undel
 func (e *Engine) lastClock() *lease.Clock {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return cmp.Or(e.clock, e.ended)
+	return cmp.Or(e.clock, e.formerClock)
 }
 
 // undeliveredAt counts a grant as undelivered at an earlier clock, and returns the holds that no other answer of that time has delivered.
@@ -69,7 +69,7 @@ func (e *Engine) undeliveredAt(clock *lease.Clock, uid string, tokens []holdfast
 // RevokeFormer revokes a grant that this process has answered as the leader, after it has stopped leading. The next leader
 // does that. RevokeFormer returns false if this process does not know the grant, and has done nothing.
 func (s *Service) RevokeAsFormerLeader(uid string, tokens []holdfast.Token) bool {
-	log, ok := s.log.(successors)
+	log, ok := s.log.(replicatedLog)
 	if !ok {
 		return false
 	}

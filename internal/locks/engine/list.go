@@ -16,7 +16,7 @@ func (e *Engine) anyHeld(keys []string) bool {
 func (e *Engine) tokensOf(uid, after string) []holdfast.Token {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.table.TokensOf(uid, after, batch)
+	return e.table.TokensOf(uid, after, holdBatch)
 }
 
 func (e *Engine) size() holdfast.Count {
@@ -25,47 +25,49 @@ func (e *Engine) size() holdfast.Count {
 	return holdfast.Count{Holds: e.table.Holds(), Waiters: e.table.Waiters()}
 }
 
-func (e *Engine) list(req holdfast.ListRequest) holdfast.Page { return e.listInParts(req, e.inTurn) }
+func (e *Engine) list(req holdfast.ListRequest) holdfast.Page {
+	return e.listInBatches(req, e.withLock)
+}
 
 // listInParts returns a page of a list. It copies each part of the page in a call of inTurn, as getLong does. A page
 // that fits in one part shows the state of one moment.
-func (e *Engine) listInParts(req holdfast.ListRequest, inTurn func(read func())) (page holdfast.Page) {
+func (e *Engine) listInBatches(req holdfast.ListRequest, withLock func(read func())) (page holdfast.Page) {
 	req.Waiters = cmp.Or(req.Waiters, math.MaxInt)
 	for more := true; more; {
-		var long string
-		inTurn(func() { long, more = e.addToPage(&page, &req) })
-		if long == "" {
+		var large string
+		withLock(func() { large, more = e.addToPage(&page, &req) })
+		if large == "" {
 			continue
 		}
-		if lock := e.getLong(long, req.Waiters, inTurn); len(lock.Holders)+len(lock.Waiters) > 0 {
+		if lock := e.getLarge(large, req.Waiters, withLock); len(lock.Holders)+len(lock.Waiters) > 0 {
 			page.Locks = append(page.Locks, lock)
 		}
-		req.After = long
+		req.After = large
 	}
 	return page
 }
 
 // addToPage adds the next keys to a page, up to a total of statePart holders and waiters, and sets req.After to the last of
 // them. more reports that the page is not complete. long is the next key if it does not fit in one part.
-func (e *Engine) addToPage(page *holdfast.Page, req *holdfast.ListRequest) (long string, more bool) {
-	room := statePart
+func (e *Engine) addToPage(page *holdfast.Page, req *holdfast.ListRequest) (large string, more bool) {
+	budget := stateBatch
 	e.table.EachKey(req.Prefix, req.UID, req.After, req.Waited, func(key string) bool {
 		if len(page.Locks) == req.Limit {
 			page.Next = page.Locks[req.Limit-1].Key
 			return false
 		}
-		lock, fits := e.state(key, req.Waiters, room)
+		lock, fits := e.state(key, req.Waiters, budget)
 		if !fits {
 			more = true
-			if room == statePart {
-				long = key
+			if budget == stateBatch {
+				large = key
 			}
 			return false
 		}
-		room -= len(lock.Holders) + len(lock.Waiters)
+		budget -= len(lock.Holders) + len(lock.Waiters)
 		page.Locks = append(page.Locks, lock)
 		req.After = key
 		return true
 	})
-	return long, more
+	return large, more
 }

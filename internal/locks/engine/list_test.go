@@ -18,7 +18,7 @@ func enqueue(k *Engine, key string, waiters int) {
 }
 
 func TestListReadsLongQueuesInParts(t *testing.T) {
-	queues := map[string]int{"a": 1, "b": 600, "c": 600, "d": 3 * statePart, "e": 0, "f": statePart, "g": 2}
+	queues := map[string]int{"a": 1, "b": 600, "c": 600, "d": 3 * stateBatch, "e": 0, "f": stateBatch, "g": 2}
 	k := New(0)
 	k.StartClock()
 	var keys []string
@@ -33,7 +33,7 @@ func TestListReadsLongQueuesInParts(t *testing.T) {
 		req := holdfast.ListRequest{Limit: limit}
 		for more := true; more; more = req.After != "" {
 			parts := 0
-			page := k.listInParts(req, func(read func()) { parts++; read() })
+			page := k.listInBatches(req, func(read func()) { parts++; read() })
 			copied := len(page.Locks)
 			for _, lock := range page.Locks {
 				listed = append(listed, lock.Key)
@@ -42,7 +42,7 @@ func TestListReadsLongQueuesInParts(t *testing.T) {
 					t.Errorf("limit %d: %s has %d holders and %d waiters", limit, lock.Key, len(lock.Holders), len(lock.Waiters))
 				}
 			}
-			if parts*statePart < copied {
+			if parts*stateBatch < copied {
 				t.Errorf("limit %d: %d holders and waiters in %d parts", limit, copied, parts)
 			}
 			if req.After = page.Next; page.Next != "" && len(page.Locks) != limit {
@@ -62,10 +62,10 @@ func TestPageIsFullWhenLocksEndMeanwhile(t *testing.T) {
 		for _, key := range []string{"a", "b", "c", "d", "e", "f"} {
 			k.Apply(&table.Command{Op: table.Lock, UID: "holder", Keys: holdfast.Keys(key), Exp: time.Hour})
 		}
-		enqueue(k, "a", statePart-1)
-		enqueue(k, "b", 2*statePart)
+		enqueue(k, "a", stateBatch-1)
+		enqueue(k, "b", 2*stateBatch)
 		parts := 0
-		page := k.listInParts(holdfast.ListRequest{Limit: 3}, func(read func()) {
+		page := k.listInBatches(holdfast.ListRequest{Limit: 3}, func(read func()) {
 			read()
 			if parts++; parts != at+1 {
 				return
@@ -92,7 +92,7 @@ func BenchmarkListOfQueue(b *testing.B) {
 	for _, waiters := range []int{500, 5_000, 50_000} {
 		b.Run(fmt.Sprint(waiters), func(b *testing.B) {
 			k := withQueue(waiters)
-			measureParts(b, func(inTurn func(read func())) { k.listInParts(holdfast.ListRequest{Limit: 1}, inTurn) })
+			measureParts(b, func(withLock func(read func())) { k.listInBatches(holdfast.ListRequest{Limit: 1}, withLock) })
 		})
 	}
 }

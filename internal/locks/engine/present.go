@@ -16,7 +16,7 @@ import (
 // A snapshot is read without the engine's mutex, but it has no index of holds by owner or of queued
 // requests by key. These are copied from the table's indexes instead, if there are at most
 // statePart of them. Only a larger selection scans the snapshot.
-type presentState struct {
+type currentState struct {
 	req      holdfast.HistoryRequest
 	visible  storeapi.Scope
 	snapshot *table.Snapshot
@@ -28,12 +28,12 @@ type presentState struct {
 	waitingCopied bool
 }
 
-func (e *Engine) presentState(req holdfast.HistoryRequest, visible storeapi.Scope) *presentState {
+func (e *Engine) currentState(req holdfast.HistoryRequest, visible storeapi.Scope) *currentState {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	p := &presentState{req: req, visible: visible, snapshot: e.table.Snapshot()}
+	p := &currentState{req: req, visible: visible, snapshot: e.table.Snapshot()}
 	if req.UID != "" && req.Key == "" {
-		p.owned, p.ownedCopied = e.table.HeldBy(req.UID, statePart)
+		p.owned, p.ownedCopied = e.table.HeldBy(req.UID, stateBatch)
 	}
 	p.waiting, p.waitingCopied = p.copyWaiting(e.table)
 	return p
@@ -41,12 +41,12 @@ func (e *Engine) presentState(req holdfast.HistoryRequest, visible storeapi.Scop
 
 // copyWaiting returns the requests that wait for the selected keys, in queue order. It returns
 // false if their queues have more than statePart entries.
-func (p *presentState) copyWaiting(t *table.Table) ([]table.Waiting, bool) {
+func (p *currentState) copyWaiting(t *table.Table) ([]table.Waiting, bool) {
 	var positions []uint64
 	fits := true
 	keyOf := func(key string) string { return key }
 	scan(p, t.QueuedKeysFrom, keyOf, func(key string) bool {
-		fits = len(positions)+t.QueueLength(key) <= statePart
+		fits = len(positions)+t.QueueLength(key) <= stateBatch
 		if !fits {
 			return false
 		}
@@ -67,7 +67,7 @@ func (p *presentState) copyWaiting(t *table.Table) ([]table.Waiting, bool) {
 	return waiting, true
 }
 
-func (p *presentState) eachWaiting(yield func(*table.Waiting) bool) {
+func (p *currentState) eachWaiting(yield func(*table.Waiting) bool) {
 	if !p.waitingCopied {
 		p.snapshot.EachWaiting(yield)
 		return
@@ -79,7 +79,7 @@ func (p *presentState) eachWaiting(yield func(*table.Waiting) bool) {
 	}
 }
 
-func (p *presentState) eachHeld(yield func(*table.Past)) {
+func (p *currentState) eachHeld(yield func(*table.Past)) {
 	if p.ownedCopied {
 		for i := range p.owned {
 			yield(&p.owned[i])
@@ -96,7 +96,7 @@ func (p *presentState) eachHeld(yield func(*table.Past)) {
 // scan yields the items of an index whose keys p selects, until yield returns false. ascend must
 // yield the items in the order of their keys, starting at the key from. scan visits only one item
 // of each range of excluded keys.
-func scan[T any](p *presentState, ascend func(from string, yield func(T) bool), keyOf func(T) string, yield func(T) bool) {
+func scan[T any](p *currentState, ascend func(from string, yield func(T) bool), keyOf func(T) string, yield func(T) bool) {
 	stopped := false
 	for cursor := p.visible.Cursor(cmp.Or(p.req.Key, p.req.Prefix), ""); !cursor.Done() && !stopped; {
 		prefix, after := cursor.Range()

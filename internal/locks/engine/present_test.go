@@ -18,9 +18,9 @@ func applyLock(e *Engine, uid string, keys ...string) {
 // readPresent returns the keys of the holds, and the owners of the queued requests, that a history
 // request reads.
 func readPresent(e *Engine, req holdfast.HistoryRequest, visible storeapi.Scope) (held, waiting []string) {
-	present := e.presentState(req, visible)
-	present.eachHeld(func(h *table.Past) { held = append(held, h.Key) })
-	present.eachWaiting(func(w *table.Waiting) bool {
+	current := e.currentState(req, visible)
+	current.eachHeld(func(h *table.Past) { held = append(held, h.Key) })
+	current.eachWaiting(func(w *table.Waiting) bool {
 		waiting = append(waiting, w.UID)
 		return true
 	})
@@ -60,7 +60,7 @@ func TestHistoryDoesNotReadExcludedKeys(t *testing.T) {
 }
 
 func TestHistoryReadsASelectionThatIsTooLargeToCopy(t *testing.T) {
-	for _, count := range []int{statePart, statePart + 1} {
+	for _, count := range []int{stateBatch, stateBatch + 1} {
 		e := New(0)
 		e.StartClock()
 		var keys, waiters []string

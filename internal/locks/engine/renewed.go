@@ -9,18 +9,18 @@ import (
 
 // NotRenewedSince returns the tokens whose holds exist, and which their owner has neither extended nor locked again since
 // moment.
-func (e *Engine) NotRenewedSince(uid string, tokens []holdfast.Token, moment time.Time) (left []holdfast.Token) {
+func (e *Engine) NotRenewedSince(uid string, tokens []holdfast.Token, moment time.Time) (stale []holdfast.Token) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.notRenewedSince(uid, tokens, moment)
 }
 
-func (e *Engine) notRenewedSince(uid string, tokens []holdfast.Token, moment time.Time) (left []holdfast.Token) {
+func (e *Engine) notRenewedSince(uid string, tokens []holdfast.Token, moment time.Time) (stale []holdfast.Token) {
 	for i := range tokens {
 		held := e.table.OnlyExtended(&table.Command{Op: table.Extend, UID: uid, Tokens: tokens[i : i+1]})
 		if len(held) > 0 && e.clock != nil && !e.clock.RenewedSince(held[0].Key, uid, held[0].Exp, moment) {
-			left = append(left, tokens[i])
+			stale = append(stale, tokens[i])
 		}
 	}
-	return left
+	return stale
 }

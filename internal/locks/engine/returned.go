@@ -14,21 +14,21 @@ import (
 // It has rows of hashes, the newest first. A new hash removes the oldest one from its row.
 // All rows take 512 KiB. More would not fit in the cache of the processor, and slow down
 // each unlock.
-type returned [1 << 13][8]uint64
+type recentUnlocks [1 << 13][8]uint64
 
-var returnedSeed = maphash.MakeSeed()
+var recentUnlocksSeed = maphash.MakeSeed()
 
 // find returns the hash of a token, which is never zero, and its row.
-func (r *returned) find(uid string, token holdfast.Token) (hash uint64, row *[8]uint64) {
+func (r *recentUnlocks) find(uid string, token holdfast.Token) (hash uint64, row *[8]uint64) {
 	type owned struct {
 		uid   string
 		token holdfast.Token
 	}
-	hash = maphash.Comparable(returnedSeed, owned{uid, token}) | 1<<63
+	hash = maphash.Comparable(recentUnlocksSeed, owned{uid, token}) | 1<<63
 	return hash, &r[hash%uint64(len(r))]
 }
 
-func (r *returned) add(uid string, tokens []holdfast.Token) {
+func (r *recentUnlocks) add(uid string, tokens []holdfast.Token) {
 	for _, token := range tokens {
 		hash, row := r.find(uid, token)
 		copy(row[1:], row[:])
@@ -38,7 +38,7 @@ func (r *returned) add(uid string, tokens []holdfast.Token) {
 
 // among returns the tokens that uid had unlocked before the present command. released has
 // the tokens that this command has unlocked, in the same order.
-func (r *returned) among(uid string, tokens, released []holdfast.Token) (found []holdfast.Token) {
+func (r *recentUnlocks) among(uid string, tokens, released []holdfast.Token) (found []holdfast.Token) {
 	for _, token := range tokens {
 		if len(released) > 0 && token == released[0] {
 			released = released[1:]

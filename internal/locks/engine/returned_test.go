@@ -9,7 +9,7 @@ import (
 )
 
 func TestReturnedTokensAreRememberedByOwner(t *testing.T) {
-	var r returned
+	var r recentUnlocks
 	tokens := []holdfast.Token{{Key: "a", Version: 1}, {Key: "b", Version: 1}, {Key: "c", Version: 2}}
 	if got := r.among("u", tokens, nil); got != nil {
 		t.Errorf("got %v before any token was unlocked", got)
@@ -31,7 +31,7 @@ func TestReturnedTokensAreRememberedByOwner(t *testing.T) {
 }
 
 func TestNewestReturnedTokensAreRemembered(t *testing.T) {
-	var r returned
+	var r recentUnlocks
 	const all, newest = 10 * len(r), 100
 	token := func(i int) []holdfast.Token { return []holdfast.Token{{Key: "a", Version: uint64(i)}} }
 	for i := range all {
@@ -45,7 +45,7 @@ func TestNewestReturnedTokensAreRemembered(t *testing.T) {
 }
 
 func BenchmarkReturned(b *testing.B) {
-	var r returned
+	var r recentUnlocks
 	tokens := make([][]holdfast.Token, 1<<12)
 	for i := range tokens {
 		tokens[i] = []holdfast.Token{{Key: fmt.Sprint("bench/key-", i), Version: uint64(i)}}

@@ -10,14 +10,14 @@ import (
 // RevokeLater revokes a grant after the grace period, until which its client may ask again: for example one whose answer could not be
 // sent to the other server that has passed on the request.
 func (s *Service) RevokeLater(uid string, tokens []holdfast.Token) {
-	log, several := s.log.(successors)
+	log, replicated := s.log.(replicatedLog)
 	var term uint64
-	if several {
+	if replicated {
 		term = log.Term()
 	}
 	counted := s.engine.lastClock()
 	s.afterGrace(func() {
-		if now := s.engine.currentClock(); !several || now == nil || now == counted {
+		if now := s.engine.currentClock(); !replicated || now == nil || now == counted {
 			s.revoke(uid, tokens)
 			return
 		}

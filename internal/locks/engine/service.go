@@ -142,7 +142,7 @@ func (s *Service) interpret(ctx context.Context, req holdfast.LockRequest, r Res
 func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *queuePosition, end time.Time) (holdfast.Grant, error) {
 	for {
 		grant, err := s.waitForGrant(ctx, q, end)
-		if err != errAskAgain {
+		if err != errResubmit {
 			return grant, err
 		}
 		cmd := s.lockCommand(req)
@@ -163,7 +163,7 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 
 // errAskAgain means that a wait has ended without an answer, because the leader has changed, or because the hold expired before it could be
 // delivered. The Lock command must be sent again, and after that the expired grant, if there is one, must be revoked.
-var errAskAgain = errors.New("the wait has ended without an answer")
+var errResubmit = errors.New("the wait has ended without an answer")
 
 // waitForGrant waits for the grant of a queue position until end. It leaves nothing behind (rule 9): it cancels the
 // position if no other request waits there, and revokes an undelivered grant. With errAskAgain, it may return an expired grant.
@@ -192,7 +192,7 @@ func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, end time.T
 	case granted != nil:
 		exp := untilExpiry(time.Now(), q.expires) // leaving the queue may have taken a while
 		if exp == 0 {
-			err = errAskAgain
+			err = errResubmit
 		}
 		return holdfast.Grant{Tokens: slices.Clone(granted.Tokens), Exp: exp}, err
 	case ended && storeapi.HadNoEffect(err):
@@ -231,7 +231,7 @@ func (s *Service) afterGrace(cleanUp func()) {
 func (s *Service) leaveQueue(ctx context.Context, q *queuePosition) (*table.Grant, error) {
 	cancel, err := s.engine.startCancel(q)
 	if cancel == nil {
-		if err == errAskAgain && q.grant != nil {
+		if err == errResubmit && q.grant != nil {
 			return q.grant, nil
 		}
 		return nil, err
@@ -247,7 +247,7 @@ func (s *Service) leaveQueue(ctx context.Context, q *queuePosition) (*table.Gran
 	case err != nil:
 		return nil, holdfast.Unknown(err)
 	case len(r.Blockers) == 0: // a queued position always has a blocker
-		return nil, errAskAgain
+		return nil, errResubmit
 	}
 	return nil, holdfast.Locked(r.Blockers)
 }
@@ -267,33 +267,33 @@ func (s *Service) revokeUndelivered(ctx context.Context, uid string, tokens []ho
 // revoke revokes the holds of a grant that no other answer delivers, and returns what the grant has left behind. A failed
 // command is retried later.
 func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeResult {
-	log, several := s.log.(successors)
+	log, replicated := s.log.(replicatedLog)
 	var term uint64
-	if several {
+	if replicated {
 		term = log.Term()
 	}
-	undo, clock, left := s.engine.undelivered(uid, tokens)
+	undo, clock, result := s.engine.undelivered(uid, tokens)
 	if undo == nil {
-		if left == storeapi.RevokeUnknown {
+		if result == storeapi.RevokeUnknown {
 			s.RevokeAsFormerLeader(uid, tokens)
 		}
-		return left
+		return result
 	}
 	r, err := s.log.Propose(context.Background(), *undo)
 	if err != nil {
-		s.repeatRevocation(undo, clock, term)
+		s.retryRevocation(undo, clock, term)
 		return storeapi.RevokeUnknown
 	}
 	if len(r.Tokens) < len(undo.Tokens) {
-		left = min(left, storeapi.StillHeld) // the owner has asked for a hold again before the command was applied
+		result = min(result, storeapi.StillHeld) // the owner has asked for a hold again before the command was applied
 	}
-	return left
+	return result
 }
 
 // repeatRevocation sends a failed revocation again after a while, or lets the next leader revoke the holds. clock has counted the grant
 // as undelivered in this term. The table spares a hold if the owner has asked for it since the first attempt.
-func (s *Service) repeatRevocation(undo *table.Command, clock *lease.Clock, term uint64) {
-	if log, several := s.log.(successors); several {
+func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term uint64) {
+	if log, replicated := s.log.(replicatedLog); replicated {
 		log.RevokeAtNextLeader(term, undo.UID, func() []holdfast.Token { return s.engine.unconfirmed(undo, clock) })
 	}
 	s.afterGrace(func() {
@@ -301,7 +301,7 @@ func (s *Service) repeatRevocation(undo *table.Command, clock *lease.Clock, term
 			return // a later clock may extend holds without the table
 		}
 		if _, err := s.log.Propose(context.Background(), *undo); err != nil {
-			s.repeatRevocation(undo, clock, term)
+			s.retryRevocation(undo, clock, term)
 		}
 	})
 }
@@ -382,7 +382,7 @@ func (s *Service) extendAll(ctx context.Context, req holdfast.ExtendRequest) (ho
 	var all holdfast.Extension
 	var end time.Time // when the first of the holds expires
 	for tokens := s.engine.tokensOf(req.UID, ""); len(tokens) > 0; tokens = s.engine.tokensOf(req.UID, tokens[len(tokens)-1].Key) {
-		if len(tokens) < batch && len(all.Tokens) == 0 {
+		if len(tokens) < holdBatch && len(all.Tokens) == 0 {
 			break
 		}
 		r, err := s.propose(ctx, table.Command{Op: table.Extend, UID: req.UID, Tokens: tokens, Exp: req.Exp})
@@ -418,14 +418,14 @@ func (s *Service) propose(ctx context.Context, cmd table.Command) (Result, error
 
 // read returns what from reads once the engine has applied every command that was answered before. invalid is why the request is refused;
 // nil if it is valid.
-func read[T any](ctx context.Context, s *Service, invalid error, from func() T) (answer T, err error) {
+func read[T any](ctx context.Context, s *Service, invalid error, get func() T) (result T, err error) {
 	if err = invalid; err == nil {
 		err = s.verify(ctx)
 	}
 	if err == nil {
-		answer = from()
+		result = get()
 	}
-	return answer, err
+	return result, err
 }
 
 func (s *Service) Check(ctx context.Context, keys []string) (bool, error) {

@@ -11,18 +11,18 @@ import (
 )
 
 // statePart is the number of holders and waiters that are copied under one lock of the mutex.
-const statePart = 1024
+const stateBatch = 1024
 
 // get returns the state of a key, with at most limit waiters.
 func (e *Engine) get(key string, limit int) holdfast.Lock {
 	if lock, fits := e.shortState(key, limit); fits {
 		return lock
 	}
-	return e.getLong(key, limit, e.inTurn)
+	return e.getLarge(key, limit, e.withLock)
 }
 
 // inTurn calls read while the table cannot change. After that, requests that wait for the mutex go first.
-func (e *Engine) inTurn(read func()) {
+func (e *Engine) withLock(read func()) {
 	e.mu.Lock()
 	read()
 	e.mu.Unlock()
@@ -32,23 +32,23 @@ func (e *Engine) inTurn(read func()) {
 func (e *Engine) shortState(key string, limit int) (lock holdfast.Lock, fits bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.state(key, limit, statePart)
+	return e.state(key, limit, stateBatch)
 }
 
 // state returns the state of a key, with at most limit waiters. fits is false, and the state incomplete, if there are more
 // than room holders and waiters. The caller must hold mu.
-func (e *Engine) state(key string, limit, room int) (lock holdfast.Lock, fits bool) {
+func (e *Engine) state(key string, limit, budget int) (lock holdfast.Lock, fits bool) {
 	lock = holdfast.Lock{Key: key, Holders: []holdfast.Holder{}, Waiters: []holdfast.Waiter{}}
 	queued := e.table.QueueLength(key)
 	if queued > limit {
 		lock.QueueLength, queued = queued, limit
 	}
-	if queued > room {
+	if queued > budget {
 		return lock, false
 	}
 	fits = true
 	e.table.EachHoldOn(key, func(h *holdfast.Hold) bool {
-		if fits = queued+len(lock.Holders) < room; fits {
+		if fits = queued+len(lock.Holders) < budget; fits {
 			lock.Holders = append(lock.Holders, e.holder(h))
 		}
 		return fits
@@ -85,18 +85,18 @@ func (e *Engine) firstHolders(keys []string) []holdfast.Lock {
 
 // getLong does the same as get for a state of any length. It reads a snapshot, and then the times of the holders and waiters in turns
 // of inTurn. Those of a hold or a waiter that has ended since are zero.
-func (e *Engine) getLong(key string, limit int, inTurn func(read func())) holdfast.Lock {
+func (e *Engine) getLarge(key string, limit int, withLock func(read func())) holdfast.Lock {
 	lock := holdfast.Lock{Key: key}
 	var snapshot *table.Snapshot
-	inTurn(func() {
+	withLock(func() {
 		snapshot, lock.AsOf = e.table.Snapshot(), e.asOf()
 		if queued := e.table.QueueLength(key); queued > limit {
 			lock.QueueLength = queued
 		}
 	})
 	state, now := snapshot.Key(key, limit), time.Now()
-	lock.Holders = inParts(inTurn, state.Holds, e.holder)
-	lock.Waiters = inParts(inTurn, state.Waiters, func(w *table.Waiter) holdfast.Waiter { return e.waiter(w, now) })
+	lock.Holders = mapInBatches(withLock, state.Holds, e.holder)
+	lock.Waiters = mapInBatches(withLock, state.Waiters, func(w *table.Waiter) holdfast.Waiter { return e.waiter(w, now) })
 	if len(lock.Holders) == 0 {
 		lock.AsOf = 0
 	}
@@ -104,10 +104,10 @@ func (e *Engine) getLong(key string, limit int, inTurn func(read func())) holdfa
 }
 
 // inParts converts the elements of a list, up to statePart in each turn of inTurn.
-func inParts[A, B any](inTurn func(read func()), list []A, convert func(*A) B) []B {
+func mapInBatches[A, B any](withLock func(read func()), list []A, convert func(*A) B) []B {
 	converted := make([]B, 0, len(list))
-	for part := range slices.Chunk(list, statePart) {
-		inTurn(func() {
+	for part := range slices.Chunk(list, stateBatch) {
+		withLock(func() {
 			for i := range part {
 				converted = append(converted, convert(&part[i]))
 			}

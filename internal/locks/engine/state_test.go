@@ -26,14 +26,14 @@ func withQueue(waiters int) *Engine {
 
 // Locks are granted while a long state is read.
 func TestLongStateIsOfOneMoment(t *testing.T) {
-	const waiters = 3 * statePart
+	const waiters = 3 * stateBatch
 	for at := range 4 { // after which part
 		k := withQueue(waiters)
 		parts := 0
-		lock := k.getLong("x", math.MaxInt, func(read func()) {
+		lock := k.getLarge("x", math.MaxInt, func(read func()) {
 			read()
 			if parts++; parts == at+1 {
-				for range statePart {
+				for range stateBatch {
 					k.Apply(&table.Command{Op: table.Force, Key: "x"})
 				}
 			}
@@ -55,7 +55,7 @@ func BenchmarkGetOfQueue(b *testing.B) {
 	for _, waiters := range []int{500, 5_000, 50_000} {
 		b.Run(fmt.Sprint(waiters), func(b *testing.B) {
 			k := withQueue(waiters)
-			measureParts(b, func(inTurn func(read func())) { k.getLong("x", math.MaxInt, inTurn) })
+			measureParts(b, func(withLock func(read func())) { k.getLarge("x", math.MaxInt, withLock) })
 		})
 	}
 }
@@ -75,7 +75,7 @@ func BenchmarkGetLimited(b *testing.B) {
 // measureParts reports the longest time that a part of a read takes: the median of all reads, since any of them may have
 // lost its processor to another process for a while. Garbage is collected between the reads: when a collection begins, the
 // scheduler may stop any goroutine for some milliseconds.
-func measureParts(b *testing.B, read func(inTurn func(read func()))) {
+func measureParts(b *testing.B, read func(withLock func(read func()))) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	var longest []time.Duration
 	for b.Loop() {

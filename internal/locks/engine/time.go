@@ -16,7 +16,7 @@ import (
 // batch is the maximum number of holds that one command expires or extends, unless the client has named them one
 // by one. Other requests are carried out between two batches, so an owner with thousands of holds does not delay
 // them.
-const batch = 256
+const holdBatch = 256
 
 // cancelBatch is the maximum number of unclaimed positions that are cancelled at the same time.
 const cancelBatch = 256
@@ -28,8 +28,8 @@ func (e *Engine) RunClock(ctx context.Context, log Log) {
 	defer func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		e.clock, e.ended = nil, e.clock
-		e.forgetEndedClock()
+		e.clock, e.formerClock = nil, e.clock
+		e.dropFormerClockLater()
 	}()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -67,7 +67,7 @@ func (e *Engine) expireSome(ctx context.Context, log Log) bool {
 	var ended []table.OwnedToken
 	e.mu.Lock()
 	asOf := e.table.Applied()
-	e.clock.Expired(batch, func(key, uid string, version uint64) {
+	e.clock.Expired(holdBatch, func(key, uid string, version uint64) {
 		ended = append(ended, table.OwnedToken{UID: uid, Token: holdfast.Token{Key: key, Version: version}})
 	})
 	e.mu.Unlock()
@@ -75,7 +75,7 @@ func (e *Engine) expireSome(ctx context.Context, log Log) bool {
 		// If this fails, the clock yields the holds again a second later.
 		log.Propose(ctx, table.Command{Op: table.Expire, Ended: ended, AsOf: asOf})
 	}
-	return len(ended) == batch
+	return len(ended) == holdBatch
 }
 
 // ReservePositions reserves all queue positions of the table when this process becomes the leader, since
@@ -102,31 +102,31 @@ func (e *Engine) ReservePositions() (cancelUnclaimed func(ctx context.Context, l
 // tryCancelUnclaimed cancels the positions at which no request waits, and revokes their grants. It returns false if
 // a command has failed. Then it must be called again.
 func (e *Engine) tryCancelUnclaimed(ctx context.Context, log Log, positions []uint64) bool {
-	var again atomic.Bool
+	var failed atomic.Bool
 	inParallel(positions, func(position uint64) {
 		e.mu.Lock()
-		_, attended := e.queue[position]
+		_, claimed := e.queue[position]
 		cancel := table.Command{Op: table.Cancel, Position: position, AsOf: e.table.Applied()}
-		empty := !attended && e.table.IsQueued(position)
+		unclaimed := !claimed && e.table.IsQueued(position)
 		e.mu.Unlock()
-		if empty {
+		if unclaimed {
 			if _, err := log.Propose(ctx, cancel); err != nil {
-				again.Store(true)
+				failed.Store(true)
 			}
 		}
 	})
-	if again.Load() {
+	if failed.Load() {
 		return false
 	}
 	inParallel(e.takeReservedGrants(), func(grant table.Grant) {
 		if undo, _, _ := e.undelivered(grant.UID, grant.Tokens); undo != nil {
 			if _, err := log.Propose(ctx, *undo); err != nil {
-				again.Store(true)
+				failed.Store(true)
 				e.returnReservedGrant(table.Grant{UID: grant.UID, Tokens: undo.Tokens})
 			}
 		}
 	})
-	return !again.Load()
+	return !failed.Load()
 }
 
 // inParallel calls do for all items, up to cancelBatch at a time, so that their commands can share one write

@@ -128,7 +128,7 @@ func TestFollowerHasNoLeaseClock(t *testing.T) {
 
 // The lease clock proposes the end of all expired holds, in batches, and writes nothing while none expires.
 func TestExpiredHoldsAreProposed(t *testing.T) {
-	for _, many := range []int{0, 1, batch, batch + 1, 3 * batch} {
+	for _, many := range []int{0, 1, holdBatch, holdBatch + 1, 3 * holdBatch} {
 		bubble.Test(t, func(t *testing.T) {
 			f := newFixture(t)
 			ctx, end := context.WithCancel(t.Context())
@@ -141,7 +141,7 @@ func TestExpiredHoldsAreProposed(t *testing.T) {
 			go f.engine.RunClock(ctx, f)
 			time.Sleep(2 * time.Minute)
 			synctest.Wait()
-			if want := (many + batch - 1) / batch; proposed != want {
+			if want := (many + holdBatch - 1) / holdBatch; proposed != want {
 				t.Errorf("%d commands for %d holds, want %d", proposed, many, want)
 			}
 			if got := f.Stats().Holds; got != 1 {

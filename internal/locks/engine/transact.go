@@ -46,13 +46,13 @@ func (s *Service) transactCommand(t *storeapi.Transaction) (table.Command, error
 	cmd := table.Command{Op: table.Transact, UID: t.Owner, Limits: s.limits, Changes: make([]table.Change, len(t.Changes))}
 	for i := range t.Changes {
 		u := &t.Changes[i]
-		like, err := holdfast.LockRequest{UID: cmp.Or(u.UID, t.Owner), Keys: holdfast.Keys(u.Token.Key), Exp: max(u.Exp, time.Millisecond), Note: u.NewNote}.Normal()
+		normal, err := holdfast.LockRequest{UID: cmp.Or(u.UID, t.Owner), Keys: holdfast.Keys(u.Token.Key), Exp: max(u.Exp, time.Millisecond), Note: u.NewNote}.Normal()
 		if err != nil {
 			return cmd, err
 		}
 		cmd.Changes[i] = table.Change{UID: u.UID, Token: u.Token, Note: u.Note, Release: u.Release, NewNote: u.NewNote}
 		if u.Exp > 0 {
-			cmd.Changes[i].Exp = like.Exp
+			cmd.Changes[i].Exp = normal.Exp
 		}
 	}
 	return cmd, nil
@@ -60,7 +60,7 @@ func (s *Service) transactCommand(t *storeapi.Transaction) (table.Command, error
 
 // changed tells the lease clock of the holds that a Transact command has changed. Their owner knows them, and they may end earlier than
 // before.
-func (e *Engine) changed(cmd *table.Command) {
+func (e *Engine) recordChanges(cmd *table.Command) {
 	for i := range cmd.Changes {
 		if c := &cmd.Changes[i]; c.UID != "" && !c.Release && (c.Exp > 0 || c.NewNote != "") {
 			tokens := []holdfast.Token{c.Token}

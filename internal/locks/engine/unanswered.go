@@ -44,8 +44,8 @@ func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []tabl
 func (e *Engine) Undelivered(grants []table.Grant) ([]table.Grant, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.clock != nil || e.ended == nil {
+	if e.clock != nil || e.formerClock == nil {
 		return grants, false
 	}
-	return slices.DeleteFunc(grants, func(g table.Grant) bool { return e.ended.HasDelivered(g.UID, g.Tokens) }), true
+	return slices.DeleteFunc(grants, func(g table.Grant) bool { return e.formerClock.HasDelivered(g.UID, g.Tokens) }), true
 }

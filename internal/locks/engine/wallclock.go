@@ -21,30 +21,30 @@ func (c *wallClock) now() time.Time {
 
 // ClockSet finds out by how much the wall clock of this machine was set. It is safe for concurrent use.
 type ClockSteps struct {
-	begun time.Time
+	start time.Time
 	wall  int64        // begun in ms since 1970
-	by    atomic.Int64 // ms
+	total atomic.Int64 // ms
 }
 
 // setMargin is the least change that counts, in ms. Time services correct a clock by less than that, and two readings of the two
 // clocks differ by a moment.
-const setMargin = 50
+const minClockStep = 50
 
 // Begin begins to compare the clocks. It must be called before By, which otherwise returns 0.
 func (c *ClockSteps) Start() {
-	c.begun = time.Now()
-	c.wall = c.begun.UnixMilli()
+	c.start = time.Now()
+	c.wall = c.start.UnixMilli()
 }
 
 // By returns by how much the clock was set since the beginning, in ms. now is a time with a monotonic reading.
 func (c *ClockSteps) Total(now time.Time) int64 {
-	if c.begun.IsZero() {
+	if c.start.IsZero() {
 		return 0
 	}
-	by, last := now.UnixMilli()-c.wall-now.Sub(c.begun).Milliseconds(), c.by.Load()
-	if max(by-last, last-by) < setMargin {
+	by, last := now.UnixMilli()-c.wall-now.Sub(c.start).Milliseconds(), c.total.Load()
+	if max(by-last, last-by) < minClockStep {
 		return last
 	}
-	c.by.Store(by)
+	c.total.Store(by)
 	return by
 }

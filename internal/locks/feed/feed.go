@@ -46,8 +46,8 @@ type Feed struct {
 
 	reset chan struct{} // closed and replaced by Reset, to end the watchers that began before it
 
-	closed   chan struct{}
-	closeOne sync.Once
+	closed    chan struct{}
+	closeOnce sync.Once
 }
 
 // New returns an empty feed. Its IDs begin at the wall clock in microseconds, so that they grow across restarts.
@@ -125,7 +125,7 @@ func (f *Feed) Reset() {
 }
 
 // Close ends all watchers with CodeUnavailable.
-func (f *Feed) Close() { f.closeOne.Do(func() { close(f.closed) }) }
+func (f *Feed) Close() { f.closeOnce.Do(func() { close(f.closed) }) }
 
 // ExpectWatcher makes the feed keep the next events for a watcher that is about to begin, and does not know its first ID yet.
 func (f *Feed) ExpectWatcher() {

@@ -80,11 +80,11 @@ func (s *groups) wakeAll() {
 
 // fewWatchers is the size up to which a group is woken synchronously. Waking a larger group takes longer than a lock request, so
 // the store does not wait for it.
-const fewWatchers = 16
+const maxSyncWake = 16
 
 func (g *group) wake(after uint64) {
 	g.after = after
-	if g.size <= fewWatchers {
+	if g.size <= maxSyncWake {
 		close(g.woken)
 	} else {
 		go close(g.woken)

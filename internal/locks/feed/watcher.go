@@ -76,13 +76,13 @@ func (w *watcher) read() (events []holdfast.Event, gap holdfast.Event) {
 }
 
 // If fewer than one in rare events match, waking the watcher for each match costs less than letting it filter all events.
-const rare = 1024
+const rareMatchRatio = 1024
 
 // wait returns when there may be a matching event, or when the watcher has to end. If events match often, and watchers wake at a
 // higher rate than the pacer allows, it pauses until there are several events.
 func (w *watcher) wait(ctx context.Context) error {
 	f := w.feed
-	often := w.matches*rare > w.after-w.from
+	often := w.matches*rareMatchRatio > w.after-w.from
 	w.from, w.matches = w.after, 0
 	f.mu.Lock()
 	if w.after+1 != f.next {

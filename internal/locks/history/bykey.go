@@ -10,13 +10,13 @@ import (
 )
 
 // usualRecord is the size of a record with short names, in bytes.
-const usualRecord = 50
+const typicalRecordSize = 50
 
 // ReadByKey returns a page for a request with ByKey: whole keys, each with its latest record first, until the page has as many
 // entries as the request asks for. present yields the current holds on a key. ReadByKey calls it after it has read the records of
 // the key, so these holds end later than all records.
 func (m *Memory) ReadByKey(
-	req holdfast.HistoryRequest, visible func(key string) bool, present func(key string, yield func(*table.Past)),
+	req holdfast.HistoryRequest, visible func(key string) bool, current func(key string, yield func(*table.Past)),
 ) (holdfast.History, error) {
 	from := 0
 	if req.After != "" {
@@ -41,16 +41,16 @@ func (m *Memory) ReadByKey(
 	p.addDeadlocks(deadlocks)
 	h := p.result(since)
 	h.Next = ""
-	var part copies
+	var part logBatch
 	for more := true; more && len(h.Holds)+len(h.Abandoned) < req.Limit; {
 		from, more = m.copyPart(&part, from, p.matchesKey)
 		size := 0
 		for i := range part.logs {
 			size += len(part.logs[i].records)
 		}
-		h.Holds = slices.Grow(h.Holds, size/usualRecord)
+		h.Holds = slices.Grow(h.Holds, size/typicalRecordSize)
 		for i := range part.logs {
-			appendLog(&h, &part.logs[i], present)
+			appendLog(&h, &part.logs[i], current)
 		}
 		if h.Next = ""; more {
 			h.Next = strconv.Itoa(from)
@@ -60,10 +60,10 @@ func (m *Memory) ReadByKey(
 }
 
 // appendLog appends the current holds on a key, and then its records, the latest first.
-func appendLog(h *holdfast.History, l *copied, present func(key string, yield func(*table.Past))) {
+func appendLog(h *holdfast.History, l *logCopy, current func(key string, yield func(*table.Past))) {
 	holds, waits := len(h.Holds), len(h.Abandoned)
 	for records := l.records; len(records) > 0; {
-		r, rest, err := next(records)
+		r, rest, err := readRecord(records)
 		if err != nil {
 			break // records are checked when a file is read
 		}
@@ -74,7 +74,7 @@ func appendLog(h *holdfast.History, l *copied, present func(key string, yield fu
 			h.Holds = append(h.Holds, pastHold(&r.past, r.end))
 		}
 	}
-	present(l.key, func(p *table.Past) { h.Holds = append(h.Holds, pastHold(p, 0)) })
+	current(l.key, func(p *table.Past) { h.Holds = append(h.Holds, pastHold(p, 0)) })
 	slices.Reverse(h.Holds[holds:])
 	slices.Reverse(h.Abandoned[waits:])
 }

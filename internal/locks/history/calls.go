@@ -18,16 +18,16 @@ type Recorder struct {
 	clock func() Timestamp
 	began int64 // Moment.Steady
 
-	mu      sync.Mutex
-	applied uint64
-	offset  int64 // Moment.Offset when the clock was last set
-	setAt   int64 // when that was, in ms since 1970, by the clock that is ahead: that before or that after
-	held    map[holdfast.Released]*heldLock
-	asked   uint64 // how often the store was asked for its holds
-	sweepAt int    // the number of held locks at which sweep removes the expired ones
-	early   map[holdfast.Released]earlyEnd
-	pruneAt int // the number of early ends at which the old ones are removed
-	runs    runCounts
+	mu        sync.Mutex
+	applied   uint64
+	offset    int64 // Moment.Offset when the clock was last set
+	steppedAt int64 // when that was, in ms since 1970, by the clock that is ahead: that before or that after
+	held      map[holdfast.Released]*heldLock
+	scans     uint64 // how often the store was asked for its holds
+	sweepAt   int    // the number of held locks at which sweep removes the expired ones
+	early     map[holdfast.Released]earlyEnd
+	pruneAt   int // the number of early ends at which the old ones are removed
+	runs      runCounts
 }
 
 // Moment is a time of the clock of a store, in ms. Steady is monotonic. Offset changes when the clock is set.
@@ -40,8 +40,8 @@ func (m Timestamp) Time() int64 { return m.Monotonic + m.Offset }
 type heldLock struct {
 	table.Past        // Since is a Moment.Steady
 	expires    int64  // a Moment.Steady; later, if another process has extended it
-	seen       uint64 // Calls.asked when the store last had it
-	gone       int64  // a Moment.Steady at which the store did not have it, although no end was reported; otherwise zero
+	lastScan   uint64 // Calls.asked when the store last had it
+	missingAt  int64  // a Moment.Steady at which the store did not have it, although no end was reported; otherwise zero
 }
 
 type Ended struct {
@@ -74,7 +74,7 @@ func NewRecorder(limit int, clock func() Timestamp) *Recorder {
 }
 
 // setMargin is the least change of Moment.Offset that counts, in ms, since the offset is an estimate.
-const setMargin = 100
+const minClockStep = 100
 
 // now returns the time. The caller must hold mu.
 func (c *Recorder) now() Timestamp {
@@ -84,11 +84,11 @@ func (c *Recorder) now() Timestamp {
 		c.offset = now.Offset
 		c.ContinueAfter(1, c.began+now.Offset)
 	}
-	if set := now.Offset - c.offset; max(set, -set) > setMargin {
-		c.setAt = now.Monotonic + max(c.offset, now.Offset)
+	if set := now.Offset - c.offset; max(set, -set) > minClockStep {
+		c.steppedAt = now.Monotonic + max(c.offset, now.Offset)
 		c.offset = now.Offset
 		if set < 0 {
-			c.setBack(now.Time())
+			c.clockSteppedBack(now.Time())
 		}
 	}
 	return now
@@ -103,7 +103,7 @@ func (c *Recorder) add(now int64, out table.Outcome) {
 
 // Locked records the grant of a request that was sent at the time asked. It was queued at the time queued, or granted at once if that
 // is zero.
-func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, asked, queued time.Time) {
+func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, sent, queued time.Time) {
 	if !c.Enabled() {
 		return
 	}
@@ -126,10 +126,10 @@ func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, as
 		}
 		// A version is the time of the grant in µs, or more if versions are ahead of the clock.
 		began := min(now.Monotonic, int64(token.Version/1000)-now.Offset)
-		if now.Monotonic-began > time.Since(asked).Milliseconds()+grantMargin {
+		if now.Monotonic-began > time.Since(sent).Milliseconds()+grantMargin {
 			continue // granted through another process; this request has only extended it
 		}
-		c.held[id] = &heldLock{expires: now.Monotonic + req.Exp.Milliseconds(), seen: c.asked, Past: table.Past{Since: began, Waited: waited, Hold: holdfast.Hold{
+		c.held[id] = &heldLock{expires: now.Monotonic + req.Exp.Milliseconds(), lastScan: c.scans, Past: table.Past{Since: began, Waited: waited, Hold: holdfast.Hold{
 			Key: token.Key, UID: req.UID, Mode: req.Keys[i].Mode, Limit: req.Keys[i].Limit, Version: token.Version, Exp: req.Exp, Note: req.Note,
 		}}}
 		c.countGrant(token, began+now.Offset)
@@ -169,8 +169,8 @@ func (c *Recorder) sweep(now Timestamp) {
 			p := h.past(now)
 			p.End = holdfast.EndUnknown
 			end := h.expires
-			if h.gone > 0 {
-				end = min(end, h.gone)
+			if h.missingAt > 0 {
+				end = min(end, h.missingAt)
 			}
 			c.add(end+now.Offset, table.Outcome{Past: []table.Past{p}})
 		}
@@ -189,24 +189,24 @@ func (c *Recorder) Sweep() {
 func (c *Recorder) BeginScan() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.asked++
-	return c.asked
+	c.scans++
+	return c.scans
 }
 
 // Read adds the matching records to a page, and returns it. asked is zero, or the result of Ask if [Calls.Present] was called since for all
 // holds that the page asks for. The store may have lost others with its data, so their end is unknown.
-func (c *Recorder) Read(p *Page, asked uint64) holdfast.History {
+func (c *Recorder) Read(p *Page, scan uint64) holdfast.History {
 	c.mu.Lock()
 	now := c.now()
 	c.sweep(now)
 	for _, h := range c.held {
-		if h.seen < asked && h.gone == 0 && p.matches(h.Key, h.UID) {
-			h.gone = now.Monotonic
+		if h.lastScan < scan && h.missingAt == 0 && p.matches(h.Key, h.UID) {
+			h.missingAt = now.Monotonic
 		}
-		if h.gone > 0 {
+		if h.missingAt > 0 {
 			past := h.past(now)
 			past.End = holdfast.EndUnknown
-			p.addEnded(&past, h.gone+now.Offset)
+			p.addEnded(&past, h.missingAt+now.Offset)
 		}
 	}
 	c.mu.Unlock()
@@ -282,7 +282,7 @@ func (c *Recorder) ended(now Timestamp, ended []Ended, end holdfast.End, reason,
 		p := table.Past{Since: now.Time(), Hold: holdfast.Hold{Key: e.Key, UID: e.UID, Version: e.Version}} // only the end is known
 		if e.Hold != nil {
 			p = *e.Hold
-			p.TwoClocks = p.TwoClocks || p.Since < c.setAt
+			p.TwoClocks = p.TwoClocks || p.Since < c.steppedAt
 		}
 		if h := c.held[e.Released]; h != nil {
 			h.Note = cmp.Or(p.Note, h.Note) // the store's note is the latest
@@ -325,7 +325,7 @@ func (c *Recorder) Observe(p *table.Past, held, exp time.Duration) {
 	now := c.now()
 	if h := c.held[idOf(p)]; h != nil {
 		h.extend(now, exp)
-		h.seen, h.gone = c.asked, 0
+		h.lastScan, h.missingAt = c.scans, 0
 		p.Since, p.Waited = h.Since+now.Offset, h.Waited
 		return
 	}
@@ -334,5 +334,5 @@ func (c *Recorder) Observe(p *table.Past, held, exp time.Duration) {
 	if granted <= now.Time() {
 		p.Since = max(p.Since, granted) // held includes the shared hold from before an upgrade
 	}
-	p.TwoClocks = granted > now.Time() || p.Since < c.setAt
+	p.TwoClocks = granted > now.Time() || p.Since < c.steppedAt
 }

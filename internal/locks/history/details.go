@@ -41,7 +41,7 @@ func (d *details) addTo(p *table.Past) {
 
 // join returns records with their details. Files up to 6b439c89 have them in separate parts, with three zeros for a record without any.
 // It returns false if the details do not fit the records.
-func join(plain, details []byte) (records []byte, ok bool) {
+func mergeDetails(plain, details []byte) (records []byte, ok bool) {
 	records = make([]byte, 0, len(plain)+len(details))
 	for len(plain) > 0 {
 		size := lengthSize + binary.LittleEndian.Uint32(plain)
@@ -58,7 +58,7 @@ func join(plain, details []byte) (records []byte, ok bool) {
 			records = append(append(records, kind+detailed), details[:length]...)
 		}
 		records = append(records, record[headSize:]...)
-		finish(records, start)
+		setLength(records, start)
 		details = details[length:]
 	}
 	return records, len(details) == 0

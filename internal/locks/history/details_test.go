@@ -70,7 +70,7 @@ func separate(records []byte) (plain, details []byte) {
 		}
 		plain = append(append(plain, record[:headSize]...), record[headSize+length:]...)
 		plain[start+headSize-1] = kind
-		finish(plain, start)
+		setLength(plain, start)
 	}
 	return plain, details
 }

@@ -45,7 +45,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 var ErrDamaged = errors.New("the history is damaged")
 
 // pieceSize is the size from which Save writes what it has.
-const pieceSize = 64 << 10
+const flushSize = 64 << 10
 
 // Save begins to write the memory at the time now. The returned function writes a file to w while the memory changes; applied must
 // return the number of the last command.
@@ -70,12 +70,12 @@ func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64
 			}
 			b = b[:0]
 		}
-		m.eachPart(func(string) bool { return true }, func(part []copied) {
+		m.eachPart(func(string) bool { return true }, func(part []logCopy) {
 			for _, l := range part {
 				b = appendPart(b, partKey, func(b []byte) []byte {
 					return append(binary.AppendUvarint(appendText(b, l.key), uint64(l.dropped)), l.records...)
 				})
-				if len(b) >= pieceSize {
+				if len(b) >= flushSize {
 					write()
 				}
 			}
@@ -203,22 +203,22 @@ func (m *Memory) readKey(in *reader, more keyDetails) {
 		return
 	}
 	if more.key == key {
-		if detailed, ok := join(records, more.details); ok {
+		if detailed, ok := mergeDetails(records, more.details); ok {
 			records = detailed
 		}
 	}
 	l := m.log(key)
 	before := len(l.records)
 	l.records, l.n, l.last, l.dropped = records, n, in.last, dropped
-	l.group.byRecords.move(l, &l.busy, bits.Len(uint(n)))
+	l.group.byRecords.move(l, &l.rank, bits.Len(uint(n)))
 	m.resize(l.group, len(l.records)-before)
-	m.makeRoom()
+	m.evict()
 }
 
 // records returns a copy of the remaining records, and their number. Either all or none must be deadlocks.
 func (in *reader) records(deadlocks bool) (records []byte, n int) {
 	for rest := in.rest; len(rest) > 0; n++ {
-		r, others, err := next(rest)
+		r, others, err := readRecord(rest)
 		if err != nil || deadlocks != (r.cycle != nil) {
 			in.failed = true
 			return nil, 0

@@ -17,7 +17,7 @@ func CurrentHold(p *table.Past) holdfast.PastHold { return pastHold(p, 0) }
 func (m *Memory) EachHold(match func(key string) bool, yield func(*holdfast.PastHold)) (dropped time.Time) {
 	var last int64
 	var hold holdfast.PastHold
-	m.eachPart(match, func(part []copied) {
+	m.eachPart(match, func(part []logCopy) {
 		for _, l := range part {
 			last = max(last, l.dropped)
 			eachHold(l.key, l.records, &hold, yield)
@@ -43,7 +43,7 @@ func (m *Memory) AppendHolds(holds []holdfast.PastHold, key string) []holdfast.P
 // eachHold decodes each hold in records into *hold, and yields it.
 func eachHold(key string, records []byte, hold *holdfast.PastHold, yield func(*holdfast.PastHold)) {
 	for len(records) > 0 {
-		r, rest, err := next(records)
+		r, rest, err := readRecord(records)
 		if err != nil {
 			return // Records are validated when a file is loaded, so this does not happen.
 		}
@@ -85,7 +85,7 @@ func (c *Recorder) EachHeld(match func(key string) bool, yield func(*holdfast.Pa
 	c.mu.Lock()
 	now := c.now()
 	for _, h := range c.held {
-		if h.gone == 0 && h.expires >= now.Monotonic && match(h.Key) {
+		if h.missingAt == 0 && h.expires >= now.Monotonic && match(h.Key) {
 			held = append(held, h.past(now))
 		}
 	}

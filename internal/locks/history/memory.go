@@ -39,13 +39,13 @@ type Memory struct {
 	recentRecords []byte
 
 	applied   uint64 // the number of the last command that the memory has
-	file      covered
+	file      fileCoverage
 	deadlocks keyLog
 	waits     waits
 }
 
 // covered says which commands are already in the file from which the memory was read. They are applied again after a restart.
-type covered struct {
+type fileCoverage struct {
 	time        int64  // no command in the file is later
 	partialUpTo uint64 // the file may have the commands up to this number for some keys only, since the memory changes while it is written
 }
@@ -69,7 +69,7 @@ type keyLog struct {
 	dropped int64  // the end of the last record that was dropped; zero for none
 	index   int    // in Memory.all
 	group   *group
-	busy    rank // in group.byRecords, by the number of records
+	rank    rank // in group.byRecords, by the number of records
 }
 
 // group has the keys with the same [Prefix].
@@ -78,7 +78,7 @@ type group struct {
 	size      int   // in bytes
 	dropped   int64 // the end of the last record of the keys that are no longer in the memory
 	byRecords ranking[keyLog]
-	large     rank // in Memory.bySize
+	rank      rank // in Memory.bySize
 }
 
 // The memory in use may be up to twice the size, since a log has spare capacity for the next records.
@@ -141,7 +141,7 @@ func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 	}
 	m.applied = max(m.applied, applied)
 	if out.ClockStep < 0 {
-		m.setBack(now)
+		m.clockSteppedBack(now)
 	}
 	if m.begun && len(out.Past) == 0 && len(out.Grants) == 0 && out.Status != table.Deadlock {
 		return // the usual case for a lock, which needs no mutex
@@ -179,7 +179,7 @@ func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 
 // setBack follows a wall clock that was set back to now. The memory has all records from here on, so it is not complete only since a time
 // to come.
-func (m *Memory) setBack(now int64) {
+func (m *Memory) clockSteppedBack(now int64) {
 	m.lock()
 	defer m.mu.Unlock()
 	m.since, m.waits.since, m.deadlocks.dropped = min(m.since, now), min(m.waits.since, now), min(m.deadlocks.dropped, now)
@@ -243,12 +243,12 @@ func (m *Memory) group(prefix string) *group {
 	return g
 }
 
-func (m *Memory) resize(g *group, more int) {
+func (m *Memory) resize(g *group, delta int) {
 	before := bits.Len(uint(g.size))
-	g.size += more
-	m.size += more
+	g.size += delta
+	m.size += delta
 	if class := bits.Len(uint(g.size)); class != before {
-		m.bySize.move(g, &g.large, class)
+		m.bySize.move(g, &g.rank, class)
 	}
 }
 
@@ -262,16 +262,16 @@ func (m *Memory) add(r *recentRecord, record []byte) {
 	l.last = r.end
 	l.n++
 	if l.n&(l.n-1) == 0 {
-		l.group.byRecords.move(l, &l.busy, bits.Len(uint(l.n)))
+		l.group.byRecords.move(l, &l.rank, bits.Len(uint(l.n)))
 	}
 	m.resize(l.group, len(record))
 	if len(l.records) > m.limit/maxShare {
 		m.halve(l)
 	}
-	m.makeRoom()
+	m.evict()
 }
 
-func (m *Memory) makeRoom() {
+func (m *Memory) evict() {
 	for m.size > m.limit && len(m.keys) > 0 {
 		m.halve(m.bySize.top().byRecords.top())
 	}
@@ -280,7 +280,7 @@ func (m *Memory) makeRoom() {
 // halve drops the older half of the records of a key, or the key if it has only one.
 func (m *Memory) halve(l *keyLog) {
 	if l.n < 2 {
-		m.forget(l)
+		m.dropLog(l)
 		return
 	}
 	before := len(l.records)
@@ -290,14 +290,14 @@ func (m *Memory) halve(l *keyLog) {
 	}
 	l.records, l.n = append(l.records[:0], kept...), l.n/2
 	l.dropped = max(l.dropped, last)
-	l.group.byRecords.move(l, &l.busy, bits.Len(uint(l.n)))
+	l.group.byRecords.move(l, &l.rank, bits.Len(uint(l.n)))
 	m.resize(l.group, len(l.records)-before)
 }
 
-func (m *Memory) forget(l *keyLog) {
+func (m *Memory) dropLog(l *keyLog) {
 	g := l.group
 	g.dropped = max(g.dropped, l.dropped, l.last)
-	l.busy.leave()
+	l.rank.leave()
 	delete(m.keys, l.key)
 	m.all[l.index] = nil
 	m.free = append(m.free, l.index)
@@ -309,7 +309,7 @@ func (m *Memory) forget(l *keyLog) {
 	if g.byRecords.top() == nil {
 		m.since = max(m.since, g.dropped)
 		m.resize(g, -g.size)
-		g.large.leave()
+		g.rank.leave()
 		delete(m.groups, g.prefix)
 	}
 }

@@ -18,7 +18,7 @@ type Page struct {
 	search  string // of req, in lower case
 	from    int64  // of req, in ms since 1970
 	until   int64
-	after   place
+	after   sortKey
 	found   []entry // unordered; after prune, the first entries of the page
 	oldest  int64   // entries that ended earlier are not on the page
 	waiting []holdfast.PastWait
@@ -30,35 +30,35 @@ type Page struct {
 
 // entry is a record or a current hold.
 type entry struct {
-	place
+	sortKey
 	record
 }
 
 // place is the place of an entry in the order of the pages, which is descending. It is the same on each node.
-type place struct {
+type sortKey struct {
 	time    int64 // the end of the entry. For a current hold, the time of the grant plus lasting
 	version uint64
 	hash    uint64
 }
 
 // lasting is greater than any time in ms, so that current holds come before all records.
-const lasting = 1 << 60
+const currentOffset = 1 << 60
 
-func compare(a, b place) int {
+func compare(a, b sortKey) int {
 	return cmp.Or(cmp.Compare(b.time, a.time), cmp.Compare(b.version, a.version), cmp.Compare(b.hash, a.hash))
 }
 
 // OrderOf returns the time by which the pages order a hold, in ms.
 func SortTime(h *holdfast.PastHold) int64 {
 	if h.End == "" {
-		return lasting + h.From.UnixMilli()
+		return currentOffset + h.From.UnixMilli()
 	}
 	return h.Until.UnixMilli()
 }
 
 // After returns the After of a request for the entries that come after all those of a time, as OrderOf returns it. Unlike Next, it is
 // the same for all servers over one Redis.
-func CursorAfter(time int64) string { return place{time: time}.String() }
+func CursorAfter(time int64) string { return sortKey{time: time}.String() }
 
 // NewPage returns an empty page of the keys for which visible returns true; nil means all.
 func NewPage(req holdfast.HistoryRequest, visible func(key string) bool) (*Page, error) {
@@ -67,7 +67,7 @@ func NewPage(req holdfast.HistoryRequest, visible func(key string) bool) (*Page,
 		return nil, err
 	}
 	p := &Page{
-		req: req, visible: visible, search: strings.ToLower(req.Search), from: req.From.UnixMilli(), until: lasting, after: place{time: 2 * lasting},
+		req: req, visible: visible, search: strings.ToLower(req.Search), from: req.From.UnixMilli(), until: currentOffset, after: sortKey{time: 2 * currentOffset},
 		waiting: []holdfast.PastWait{},
 	}
 	if !req.Until.IsZero() {
@@ -75,16 +75,16 @@ func NewPage(req holdfast.HistoryRequest, visible func(key string) bool) (*Page,
 	}
 	p.wantsBefore = req.Key != "" && !req.From.IsZero() && req.UID == "" && req.Search == "" && req.After == ""
 	if req.After != "" {
-		if p.after, err = readPlace(req.After); err != nil {
+		if p.after, err = parseSortKey(req.After); err != nil {
 			return nil, err
 		}
 	}
 	return p, nil
 }
 
-func (p place) String() string { return fmt.Sprintf("%x-%x-%x", p.time, p.version, p.hash) }
+func (p sortKey) String() string { return fmt.Sprintf("%x-%x-%x", p.time, p.version, p.hash) }
 
-func readPlace(text string) (p place, err error) {
+func parseSortKey(text string) (p sortKey, err error) {
 	if n, err := fmt.Sscanf(text, "%x-%x-%x", &p.time, &p.version, &p.hash); n != 3 || err != nil || p.String() != text {
 		return p, holdfast.Invalid("after: must be the next of an earlier answer, not %.64q", text)
 	}
@@ -92,25 +92,25 @@ func readPlace(text string) (p place, err error) {
 }
 
 // WantsPresent reports whether the page may have current holds.
-func (p *Page) WantsCurrent() bool { return p.after.time >= lasting }
+func (p *Page) WantsCurrent() bool { return p.after.time >= currentOffset }
 
 func (p *Page) AddCurrent(h *table.Past) {
-	if lasting+h.Since < p.oldest || h.Since-h.Waited > p.until || !p.matches(h.Key, h.UID) || !p.contained(h.Key, h.UID, h.Note) {
+	if currentOffset+h.Since < p.oldest || h.Since-h.Waited > p.until || !p.matches(h.Key, h.UID) || !p.matchesSearch(h.Key, h.UID, h.Note) {
 		return
 	}
-	p.add(place{lasting + h.Since, h.Version, hash(h.Key, h.UID, 0)}, record{past: *h})
+	p.add(sortKey{currentOffset + h.Since, h.Version, hash(h.Key, h.UID, 0)}, record{past: *h})
 }
 
 // addEnded adds a hold that the memory does not have.
 func (p *Page) addEnded(h *table.Past, end int64) {
-	if end >= p.from && h.Since-h.Waited <= p.until && p.matches(h.Key, h.UID) && p.contained(h.Key, h.UID, h.Note) {
-		p.add(place{end, h.Version, hash(h.Key, h.UID, uint64(h.Since))}, record{end: end, past: *h})
+	if end >= p.from && h.Since-h.Waited <= p.until && p.matches(h.Key, h.UID) && p.matchesSearch(h.Key, h.UID, h.Note) {
+		p.add(sortKey{end, h.Version, hash(h.Key, h.UID, uint64(h.Since))}, record{end: end, past: *h})
 	}
 }
 
 // AddWaiting adds a request that still waits, and was queued at since. It returns false if the page is full.
 func (p *Page) AddWaiting(w *holdfast.PastWait, since int64) bool {
-	if since <= p.until && p.matches(w.Key, w.UID) && p.contained(w.Key, w.UID, w.Note) {
+	if since <= p.until && p.matches(w.Key, w.UID) && p.matchesSearch(w.Key, w.UID, w.Note) {
 		wait := *w
 		wait.From = timeOf(since)
 		p.waiting = append(p.waiting, wait)
@@ -126,12 +126,12 @@ func (p *Page) matchesKey(key string) bool {
 	return (p.req.Key == "" || key == p.req.Key) && strings.HasPrefix(key, p.req.Prefix) && (p.visible == nil || p.visible(key))
 }
 
-func (p *Page) contained(texts ...string) bool {
+func (p *Page) matchesSearch(texts ...string) bool {
 	return p.search == "" || slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), p.search) })
 }
 
 func (p *Page) addRecords(key string, records []byte) {
-	inKey := p.contained(key)
+	inKey := p.matchesSearch(key)
 	var before []byte
 	defer func() { p.addBefore(key, before) }()
 	for len(records) > 0 {
@@ -143,14 +143,14 @@ func (p *Page) addRecords(key string, records []byte) {
 			records, _ = dropOldest(records, 1) // the usual case after the page is full
 			continue
 		}
-		r, rest, err := next(records)
+		r, rest, err := readRecord(records)
 		if err != nil {
 			return // records are checked when a file is read
 		}
 		records = rest
 		r.past.Key = key
-		if r.past.Since-r.past.Waited <= p.until && (p.req.UID == "" || r.past.UID == p.req.UID) && (inKey || p.contained(r.past.UID, r.past.Note)) {
-			p.add(place{r.end, r.past.Version, hash(key, r.past.UID, uint64(r.past.Since))}, r)
+		if r.past.Since-r.past.Waited <= p.until && (p.req.UID == "" || r.past.UID == p.req.UID) && (inKey || p.matchesSearch(r.past.UID, r.past.Note)) {
+			p.add(sortKey{r.end, r.past.Version, hash(key, r.past.UID, uint64(r.past.Since))}, r)
 		}
 	}
 }
@@ -160,7 +160,7 @@ func (p *Page) addBefore(key string, records []byte) {
 	if len(records) == 0 {
 		return
 	}
-	if r, _, err := next(records); err == nil {
+	if r, _, err := readRecord(records); err == nil {
 		r.past.Key = key
 		hold := pastHold(&r.past, r.end)
 		p.before = &hold
@@ -170,7 +170,7 @@ func (p *Page) addBefore(key string, records []byte) {
 // addDeadlocks adds the deadlocks with a key and an owner that the request asks for, if every key is visible.
 func (p *Page) addDeadlocks(records []byte) {
 	for len(records) > 0 {
-		r, rest, err := next(records)
+		r, rest, err := readRecord(records)
 		if err != nil {
 			return
 		}
@@ -179,18 +179,18 @@ func (p *Page) addDeadlocks(records []byte) {
 		for _, link := range r.cycle {
 			hidden = hidden || p.visible != nil && !p.visible(link.Key)
 			asked = asked || p.matchesKey(link.Key)
-			contained = contained || p.contained(link.Key, link.UID)
+			contained = contained || p.matchesSearch(link.Key, link.UID)
 		}
 		if p.req.UID != "" && !slices.ContainsFunc(r.cycle, func(link holdfast.Link) bool { return link.UID == p.req.UID }) {
 			asked = false
 		}
 		if asked && contained && !hidden && r.end >= p.from && r.end <= p.until {
-			p.add(place{r.end, 0, hash(r.cycle[0].Key, r.cycle[0].UID, 1)}, r)
+			p.add(sortKey{r.end, 0, hash(r.cycle[0].Key, r.cycle[0].UID, 1)}, r)
 		}
 	}
 }
 
-func (p *Page) add(at place, r record) {
+func (p *Page) add(at sortKey, r record) {
 	if compare(p.after, at) >= 0 {
 		return
 	}
@@ -203,8 +203,8 @@ func (p *Page) add(at place, r record) {
 // prune keeps the first entries: one more than the limit, to show whether there is another page. It removes duplicates, which
 // appear if the log of a key was dropped and created again while the memory was read.
 func (p *Page) prune() {
-	slices.SortFunc(p.found, func(a, b entry) int { return compare(a.place, b.place) })
-	p.found = slices.CompactFunc(p.found, func(a, b entry) bool { return a.place == b.place })
+	slices.SortFunc(p.found, func(a, b entry) int { return compare(a.sortKey, b.sortKey) })
+	p.found = slices.CompactFunc(p.found, func(a, b entry) bool { return a.sortKey == b.sortKey })
 	if len(p.found) > p.req.Limit+1 {
 		clear(p.found[p.req.Limit+1:])
 		p.found = p.found[:p.req.Limit+1]
@@ -227,7 +227,7 @@ func (p *Page) result(since int64) holdfast.History {
 	began := map[holdfast.Released]int64{} // the same holds
 	for i := range p.found {
 		e := &p.found[i]
-		if id := idOf(&e.past); e.time >= lasting || e.past.End != "" && e.past.End != holdfast.EndUnknown && e.past.End != holdfast.EndUpgraded {
+		if id := idOf(&e.past); e.time >= currentOffset || e.past.End != "" && e.past.End != holdfast.EndUnknown && e.past.End != holdfast.EndUpgraded {
 			ended[id] = ended[id] || e.past.End != ""
 			began[id] = e.past.Since
 		}
@@ -239,7 +239,7 @@ func (p *Page) result(since int64) holdfast.History {
 		switch {
 		case e.cycle != nil:
 			h.Deadlocks = append(h.Deadlocks, holdfast.PastDeadlock{Time: timeOf(e.end), Cycle: e.cycle})
-		case e.time < lasting && past.End == "":
+		case e.time < currentOffset && past.End == "":
 			h.Abandoned = append(h.Abandoned, pastWait(past, e.end))
 		case past.End == "" && hasEnded:
 			// The hold ended after the current holds were read.

@@ -67,7 +67,7 @@ func appendPast(b []byte, now int64, p *table.Past) []byte {
 		b = appendText(b, p.Reason)
 		b = appendText(b, p.By)
 	}
-	return finish(b, start)
+	return setLength(b, start)
 }
 
 func appendDeadlock(b []byte, now int64, cycle []holdfast.Link) []byte {
@@ -76,7 +76,7 @@ func appendDeadlock(b []byte, now int64, cycle []holdfast.Link) []byte {
 	for _, link := range cycle {
 		b = appendText(appendText(b, link.UID), link.Key)
 	}
-	return finish(b, start)
+	return setLength(b, start)
 }
 
 func appendHead(b []byte, now int64, kind byte) []byte {
@@ -85,7 +85,7 @@ func appendHead(b []byte, now int64, kind byte) []byte {
 }
 
 // finish sets the length of the record that begins at start.
-func finish(b []byte, start int) []byte {
+func setLength(b []byte, start int) []byte {
 	binary.LittleEndian.PutUint32(b[start:], uint32(len(b)-start-lengthSize))
 	return b
 }
@@ -117,7 +117,7 @@ type record struct {
 }
 
 // next reads the first record, and returns the others.
-func next(records []byte) (r record, rest []byte, err error) {
+func readRecord(records []byte) (r record, rest []byte, err error) {
 	if len(records) < headSize {
 		return r, nil, errRecord
 	}

@@ -41,42 +41,42 @@ type Manager struct {
 
 // Turn is the position of one request in the queues of its names.
 type Guard struct {
-	of      *Manager
+	manager *Manager
 	arrived time.Time
 	names   []Name
-	room    [1]Name // for names: most requests have one
+	inline  [1]Name // for names: most requests have one
 
 	// Guarded by of.mu.
-	begins chan struct{} // closed when the turn begins; nil unless Begin waits
-	queued bool
-	begun  bool // no other turn is inserted before this one
+	ready    chan struct{} // closed when the turn begins; nil unless Begin waits
+	queued   bool
+	acquired bool // no other turn is inserted before this one
 }
 
 // Take returns the turn of a request that arrived at the given time. It comes after the turns of earlier requests, and after
 // turns that have begun. The caller must call End.
-func (t *Manager) Enqueue(arrived time.Time, names ...Name) *Guard {
-	turn := &Guard{of: t, arrived: arrived}
-	turn.names = append(turn.room[:0], names...)
+func (m *Manager) Enqueue(arrived time.Time, names ...Name) *Guard {
+	g := &Guard{manager: m, arrived: arrived}
+	g.names = append(g.inline[:0], names...)
 	if len(names) > 1 {
-		slices.Sort(turn.names)
-		turn.names = slices.Compact(turn.names)
+		slices.Sort(g.names)
+		g.names = slices.Compact(g.names)
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.insert(turn)
-	return turn
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.insert(g)
+	return g
 }
 
-func (t *Manager) InUse(names ...Name) bool {
-	if t.count.Load() == 0 {
+func (m *Manager) InUse(names ...Name) bool {
+	if m.count.Load() == 0 {
 		return false
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return slices.ContainsFunc(names, func(name Name) bool { return len(t.queues[name]) > 0 })
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(names, func(name Name) bool { return len(m.queues[name]) > 0 })
 }
 
-func (t *Manager) AnyInUse() bool { return t.count.Load() > 0 }
+func (m *Manager) AnyInUse() bool { return m.count.Load() > 0 }
 
 // ErrTimeout is returned by Begin when earlier requests have taken too long.
 var ErrTimeout error = &holdfast.Error{
@@ -84,131 +84,131 @@ var ErrTimeout error = &holdfast.Error{
 }
 
 // Begin waits until the turn begins, ctx ends, or the timeout has passed.
-func (turn *Guard) Acquire(ctx context.Context, timeout time.Duration) error {
-	t := turn.of
-	t.mu.Lock()
-	if !turn.queued {
-		t.insert(turn)
+func (g *Guard) Acquire(ctx context.Context, timeout time.Duration) error {
+	m := g.manager
+	m.mu.Lock()
+	if !g.queued {
+		m.insert(g)
 	}
-	if turn.begun = turn.begun || t.isFirst(turn); turn.begun {
-		t.mu.Unlock()
+	if g.acquired = g.acquired || m.isFirst(g); g.acquired {
+		m.mu.Unlock()
 		return nil
 	}
-	begins := make(chan struct{})
-	turn.begins = begins
-	t.mu.Unlock()
+	ready := make(chan struct{})
+	g.ready = ready
+	m.mu.Unlock()
 	err := ErrTimeout
 	select {
-	case <-begins:
+	case <-ready:
 		return nil
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	case <-time.After(timeout):
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if turn.begun { // at the same moment
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if g.acquired { // at the same moment
 		return nil
 	}
-	turn.begins = nil
+	g.ready = nil
 	return err
 }
 
 // IsFirst reports whether a turn that has not ended could begin without waiting.
-func (turn *Guard) IsFirst() bool {
-	turn.of.mu.Lock()
-	defer turn.of.mu.Unlock()
-	return turn.of.isFirst(turn)
+func (g *Guard) IsFirst() bool {
+	g.manager.mu.Lock()
+	defer g.manager.mu.Unlock()
+	return g.manager.isFirst(g)
 }
 
 // IsFollowed reports whether another turn is queued behind this one. turn may be nil.
-func (turn *Guard) HasSuccessor() bool {
-	if turn == nil {
+func (g *Guard) HasSuccessor() bool {
+	if g == nil {
 		return false
 	}
-	t := turn.of
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return turn.queued && slices.ContainsFunc(turn.names, func(name Name) bool {
-		queue := t.queues[name]
-		return queue[len(queue)-1] != turn
+	m := g.manager
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return g.queued && slices.ContainsFunc(g.names, func(name Name) bool {
+		queue := m.queues[name]
+		return queue[len(queue)-1] != g
 	})
 }
 
 // Retreat undoes Begin, for a request that has to be repeated: turns of earlier requests may now come before it.
-func (turn *Guard) Requeue() {
-	t := turn.of
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !turn.queued {
-		t.insert(turn)
+func (g *Guard) Requeue() {
+	m := g.manager
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !g.queued {
+		m.insert(g)
 		return
 	}
-	next := t.remove(turn)
-	t.insert(turn)
+	next := m.remove(g)
+	m.insert(g)
 	for _, other := range next {
-		t.beginIfFirst(other)
+		m.wakeIfFirst(other)
 	}
 }
 
 // End lets the next turns begin. It may be called more than once, and turn may be nil.
-func (turn *Guard) Release() {
-	if turn == nil {
+func (g *Guard) Release() {
+	if g == nil {
 		return
 	}
-	t := turn.of
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !turn.queued {
+	m := g.manager
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !g.queued {
 		return
 	}
-	for _, other := range t.remove(turn) {
-		t.beginIfFirst(other)
+	for _, other := range m.remove(g) {
+		m.wakeIfFirst(other)
 	}
 }
 
-func (t *Manager) insert(turn *Guard) {
-	if t.queues == nil {
-		t.queues = map[Name][]*Guard{}
+func (m *Manager) insert(g *Guard) {
+	if m.queues == nil {
+		m.queues = map[Name][]*Guard{}
 	}
-	for _, name := range turn.names {
-		queue := t.queues[name]
+	for _, name := range g.names {
+		queue := m.queues[name]
 		i := len(queue)
-		for i > 0 && !queue[i-1].begun && queue[i-1].arrived.After(turn.arrived) {
+		for i > 0 && !queue[i-1].acquired && queue[i-1].arrived.After(g.arrived) {
 			i--
 		}
-		t.queues[name] = slices.Insert(queue, i, turn)
+		m.queues[name] = slices.Insert(queue, i, g)
 	}
-	turn.queued = true
-	t.count.Add(1)
+	g.queued = true
+	m.count.Add(1)
 }
 
 // remove removes a turn from its queues, and returns the turns that have become the first of a queue.
-func (t *Manager) remove(turn *Guard) (next []*Guard) {
-	for _, name := range turn.names {
-		queue := t.queues[name]
-		i := slices.Index(queue, turn)
+func (m *Manager) remove(g *Guard) (next []*Guard) {
+	for _, name := range g.names {
+		queue := m.queues[name]
+		i := slices.Index(queue, g)
 		if queue = slices.Delete(queue, i, i+1); len(queue) == 0 {
-			delete(t.queues, name)
+			delete(m.queues, name)
 			continue
 		}
-		if t.queues[name] = queue; i == 0 {
+		if m.queues[name] = queue; i == 0 {
 			next = append(next, queue[0])
 		}
 	}
-	turn.queued, turn.begun, turn.begins = false, false, nil
-	t.count.Add(-1)
+	g.queued, g.acquired, g.ready = false, false, nil
+	m.count.Add(-1)
 	return next
 }
 
 // beginIfFirst lets a turn begin if it waits in Begin, and is the first in all of its queues.
-func (t *Manager) beginIfFirst(turn *Guard) {
-	if turn.begins != nil && t.isFirst(turn) {
-		close(turn.begins)
-		turn.begins, turn.begun = nil, true
+func (m *Manager) wakeIfFirst(g *Guard) {
+	if g.ready != nil && m.isFirst(g) {
+		close(g.ready)
+		g.ready, g.acquired = nil, true
 	}
 }
 
-func (t *Manager) isFirst(turn *Guard) bool {
-	return !slices.ContainsFunc(turn.names, func(name Name) bool { return t.queues[name][0] != turn })
+func (m *Manager) isFirst(g *Guard) bool {
+	return !slices.ContainsFunc(g.names, func(name Name) bool { return m.queues[name][0] != g })
 }

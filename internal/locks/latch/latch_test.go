@@ -18,9 +18,9 @@ func TestTurnsBeginInOrderOfArrival(t *testing.T) {
 		a, b, c := NameOf("one", "a"), NameOf("one", "b"), NameOf("two", "a")
 		var mu sync.Mutex
 		began := ""
-		start := func(name string, turn *Guard) {
+		start := func(name string, g *Guard) {
 			go func() {
-				if err := turn.Acquire(t.Context(), time.Hour); err != nil {
+				if err := g.Acquire(t.Context(), time.Hour); err != nil {
 					t.Error(err)
 				}
 				mu.Lock()
@@ -46,8 +46,8 @@ func TestTurnsBeginInOrderOfArrival(t *testing.T) {
 		if len(began) != 4 || !strings.Contains(began, "2") || !strings.Contains(began, "3") {
 			t.Fatalf("began: %s", began)
 		}
-		for _, turn := range []*Guard{first, second, third, other} {
-			turn.Release()
+		for _, g := range []*Guard{first, second, third, other} {
+			g.Release()
 		}
 		if all.AnyInUse() || all.InUse(a, b, c) || len(all.queues) > 0 {
 			t.Error("turns are left")
@@ -101,18 +101,18 @@ func TestTurnsExcludeEachOther(t *testing.T) {
 					for n := range names {
 						names[n] = Name(rng.IntN(len(busy)))
 					}
-					turn := all.Enqueue(start.Add(time.Duration(rng.IntN(3))), names...)
+					g := all.Enqueue(start.Add(time.Duration(rng.IntN(3))), names...)
 					for again := true; again; again = rng.IntN(4) == 0 {
 						if again {
-							turn.Requeue()
+							g.Requeue()
 						}
-						if turn.Acquire(t.Context(), time.Duration(rng.IntN(20))*time.Millisecond) != nil {
+						if g.Acquire(t.Context(), time.Duration(rng.IntN(20))*time.Millisecond) != nil {
 							continue
 						}
 						change := func(by int) {
 							mu.Lock()
 							defer mu.Unlock()
-							for _, name := range turn.names {
+							for _, name := range g.names {
 								if busy[name] += by; busy[name] > 1 {
 									t.Errorf("two turns have the name %d", name)
 								}
@@ -122,7 +122,7 @@ func TestTurnsExcludeEachOther(t *testing.T) {
 						time.Sleep(time.Duration(rng.IntN(3)) * time.Millisecond)
 						change(-1)
 					}
-					turn.Release()
+					g.Release()
 				}
 			})
 		}

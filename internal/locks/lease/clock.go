@@ -40,14 +40,14 @@ type holdID struct{ key, uid string }
 
 type lease struct {
 	holdID
-	next     *lease // in Clock.leases: another lease with the same hash
-	version  uint64
-	since    int64  // the time of the grant, in ms since Clock.start
-	renewed  int64  // the time of the grant or of the last extension, in ms since Clock.start
-	deadline int64  // in ms since Clock.start
-	check    int64  // when Expired next yields the hold: at the deadline, and again later until the end of the hold is confirmed
-	renewal  uint64 // the number of its last renewal; zero if an earlier clock has counted it
-	index    int    // in Clock.queue
+	next      *lease // in Clock.leases: another lease with the same hash
+	version   uint64
+	since     int64  // the time of the grant, in ms since Clock.start
+	renewed   int64  // the time of the grant or of the last extension, in ms since Clock.start
+	deadline  int64  // in ms since Clock.start
+	nextCheck int64  // when Expired next yields the hold: at the deadline, and again later until the end of the hold is confirmed
+	renewal   uint64 // the number of its last renewal; zero if an earlier clock has counted it
+	index     int    // in Clock.queue
 	status
 
 	// shared is the shared hold from before an upgrade. The owner gets it back if the upgrade is revoked. It is nil without an
@@ -66,7 +66,7 @@ type status struct {
 
 	// presumed is set if an earlier leader may have delivered the hold. Such a hold is never revoked as
 	// undelivered.
-	presumed bool
+	presumedDelivered bool
 
 	// endPending is set while a command that ends the hold may be in flight. The log decides whether the hold ends, so the clock
 	// alone must not extend it.
@@ -74,7 +74,7 @@ type status struct {
 }
 
 // delivered reports whether the owner may know of the hold. Otherwise the hold may be revoked.
-func (s *status) delivered() bool { return s.deliveries > 0 || s.presumed }
+func (s *status) delivered() bool { return s.deliveries > 0 || s.presumedDelivered }
 
 type sharedHold struct {
 	version uint64
@@ -140,7 +140,7 @@ func (c *Clock) renew(now int64, key, uid string, version uint64, exp time.Durat
 		if before := l.statusOf(version); before != nil {
 			l.status = *before
 		} else {
-			l.status = status{presumed: true}
+			l.status = status{presumedDelivered: true}
 		}
 		if !l.delivered() {
 			exp = 0
@@ -151,7 +151,7 @@ func (c *Clock) renew(now int64, key, uid string, version uint64, exp time.Durat
 	c.renewals++
 	l.renewal, l.renewed = c.renewals, now
 	l.deadline = max(l.deadline, now+exp.Milliseconds())
-	l.check = l.deadline
+	l.nextCheck = l.deadline
 	heap.Fix(&c.queue, l.index)
 }
 
@@ -208,21 +208,21 @@ func (c *Clock) Reserve(uid string, tokens []holdfast.Token) (until time.Time) {
 // Undelivered undoes a call of Deliver whose answer could not be sent. The caller must revoke the tokens that it returns: no
 // other answer delivers their holds. The other holds stay. left is LeftUnknown if the owner of one of them may know nothing of it:
 // perhaps only an earlier leader has delivered it, or no answer yet.
-func (c *Clock) Undelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, left storeapi.RevokeResult) {
-	left = storeapi.Revoked
+func (c *Clock) Undelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, result storeapi.RevokeResult) {
+	result = storeapi.Revoked
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
 		s.deliveries--
 		switch {
 		case s.delivered() && (s.deliveries <= 0 || s.reserved):
-			left = storeapi.RevokeUnknown
+			result = storeapi.RevokeUnknown
 		case s.delivered():
-			left = min(left, storeapi.StillHeld)
+			result = min(result, storeapi.StillHeld)
 		case s == &l.status:
 			s.endPending = true
 			undelivered = append(undelivered, holdfast.Token{Key: l.key, Version: l.version})
 		}
 	})
-	return undelivered, left
+	return undelivered, result
 }
 
 // HasDelivered reports whether one of these holds counts as delivered to its owner.
@@ -266,7 +266,7 @@ func (c *Clock) NextDeadline() time.Time {
 	if c.queue.n == 0 {
 		return time.Time{}
 	}
-	return c.start.Add(millis(c.queue.first().check))
+	return c.start.Add(millis(c.queue.first().nextCheck))
 }
 
 // Expired yields up to limit holds that have expired, the earliest deadline first. They stay in the clock until Apply gets the
@@ -274,18 +274,18 @@ func (c *Clock) NextDeadline() time.Time {
 func (c *Clock) Expired(limit int, yield func(key, uid string, version uint64)) {
 	now := time.Since(c.start).Milliseconds()
 	for range limit {
-		if c.queue.n == 0 || c.queue.first().check > now {
+		if c.queue.n == 0 || c.queue.first().nextCheck > now {
 			return
 		}
 		l := c.queue.first()
 		yield(l.key, l.uid, l.version)
 		l.endPending = true
-		l.check = now + retryExpiry.Milliseconds()
+		l.nextCheck = now + expiryRetryInterval.Milliseconds()
 		heap.Fix(&c.queue, 0)
 	}
 }
 
-const retryExpiry = time.Second
+const expiryRetryInterval = time.Second
 
 // roundedUp returns the time from start to t in whole milliseconds, rounded up.
 func (c *Clock) roundedUp(t time.Time) int64 {

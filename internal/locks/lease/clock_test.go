@@ -285,7 +285,7 @@ func TestExpiredIsBoundedAndInOrder(t *testing.T) {
 		if len(keys) != 3 {
 			t.Fatal("yielded again at once")
 		}
-		time.Sleep(retryExpiry)
+		time.Sleep(expiryRetryInterval)
 		c.Expired(3, note)
 		if len(keys) != 6 {
 			t.Fatal("not yielded again")
@@ -406,5 +406,5 @@ func testNewLeader(t *testing.T, atOnce bool) {
 // acknowledge marks a hold as one of an earlier leader.
 func acknowledge(c *Clock, key, uid string) {
 	_, l := c.leases.find(holdID{key, uid})
-	l.presumed = true
+	l.presumedDelivered = true
 }

@@ -8,18 +8,18 @@ import (
 // index finds the lease of a hold. It is a hash table of many small maps, because Go's maps never shrink: a map from which
 // most leases have been removed is replaced by a smaller one, which takes no longer than a few requests.
 type index struct {
-	seed  maphash.Seed
-	parts [256]part
+	seed   maphash.Seed
+	shards [256]shard
 }
 
 // part contains leases by their hash. Those with the same hash are linked through lease.next.
-type part struct {
+type shard struct {
 	leases map[uint64]*lease
 	peak   int // the largest size since leases was made
 }
 
 // smallestShrink is the peak size below which a part is not replaced.
-const smallestShrink = 64
+const minShrinkSize = 64
 
 func newIndex() index { return index{seed: maphash.MakeSeed()} }
 
@@ -29,18 +29,18 @@ func (x *index) find(id holdID) (hash uint64, l *lease) {
 }
 
 func (x *index) findAt(hash uint64, id holdID) *lease {
-	l := x.part(hash).leases[hash]
+	l := x.shard(hash).leases[hash]
 	for l != nil && l.holdID != id {
 		l = l.next
 	}
 	return l
 }
 
-func (x *index) part(hash uint64) *part { return &x.parts[hash>>56] }
+func (x *index) shard(hash uint64) *shard { return &x.shards[hash>>56] }
 
 // add adds the lease of a hold that has none yet.
 func (x *index) add(hash uint64, l *lease) {
-	p := x.part(hash)
+	p := x.shard(hash)
 	if p.leases == nil {
 		p.leases = make(map[uint64]*lease)
 	}
@@ -50,7 +50,7 @@ func (x *index) add(hash uint64, l *lease) {
 }
 
 func (x *index) remove(hash uint64, l *lease) {
-	p := x.part(hash)
+	p := x.shard(hash)
 	if first := p.leases[hash]; first != l {
 		for first.next != l {
 			first = first.next
@@ -63,12 +63,12 @@ func (x *index) remove(hash uint64, l *lease) {
 		return
 	}
 	delete(p.leases, hash)
-	if p.peak >= smallestShrink && len(p.leases) <= p.peak/4 {
+	if p.peak >= minShrinkSize && len(p.leases) <= p.peak/4 {
 		p.shrink()
 	}
 }
 
-func (p *part) shrink() {
+func (p *shard) shrink() {
 	smaller := make(map[uint64]*lease, len(p.leases))
 	maps.Copy(smaller, p.leases)
 	p.leases, p.peak = smaller, len(smaller)

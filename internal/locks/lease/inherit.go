@@ -38,8 +38,8 @@ func (c *Clock) find(id holdID) (hash uint64, l *lease) {
 	if h == nil {
 		return hash, nil
 	}
-	l = &lease{holdID: holdID{h.Key, h.UID}, version: h.Version, deadline: h.Exp.Milliseconds(), status: status{presumed: true}}
-	l.check = l.deadline
+	l = &lease{holdID: holdID{h.Key, h.UID}, version: h.Version, deadline: h.Exp.Milliseconds(), status: status{presumedDelivered: true}}
+	l.nextCheck = l.deadline
 	c.leases.add(hash, l)
 	heap.Push(&c.queue, l)
 	return hash, l

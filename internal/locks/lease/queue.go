@@ -3,19 +3,19 @@ package lease
 // queue is a heap of leases, the earliest check first. It consists of parts of a fixed size: growing never copies the whole
 // queue, which would hold up requests.
 type queue struct {
-	parts []*[queuePart]*lease
-	n     int
+	chunks []*[chunkSize]*lease
+	n      int
 }
 
-const queuePart = 1024
+const chunkSize = 1024
 
-func (q *queue) at(i int) **lease { return &q.parts[i/queuePart][i%queuePart] }
+func (q *queue) at(i int) **lease { return &q.chunks[i/chunkSize][i%chunkSize] }
 
-func (q *queue) first() *lease { return q.parts[0][0] }
+func (q *queue) first() *lease { return q.chunks[0][0] }
 
 func (q *queue) Len() int { return q.n }
 
-func (q *queue) Less(i, j int) bool { return (*q.at(i)).check < (*q.at(j)).check }
+func (q *queue) Less(i, j int) bool { return (*q.at(i)).nextCheck < (*q.at(j)).nextCheck }
 
 func (q *queue) Swap(i, j int) {
 	a, b := q.at(i), q.at(j)
@@ -24,8 +24,8 @@ func (q *queue) Swap(i, j int) {
 }
 
 func (q *queue) Push(l any) {
-	if q.n == len(q.parts)*queuePart {
-		q.parts = append(q.parts, new([queuePart]*lease))
+	if q.n == len(q.chunks)*chunkSize {
+		q.chunks = append(q.chunks, new([chunkSize]*lease))
 	}
 	l.(*lease).index = q.n
 	*q.at(q.n) = l.(*lease)
@@ -37,9 +37,9 @@ func (q *queue) Pop() any {
 	last := q.at(q.n)
 	l := *last
 	*last = nil
-	if spare := len(q.parts) - 1; q.n <= (spare-1)*queuePart { // one empty part stays for the next Push
-		q.parts[spare] = nil
-		q.parts = q.parts[:spare]
+	if spare := len(q.chunks) - 1; q.n <= (spare-1)*chunkSize { // one empty part stays for the next Push
+		q.chunks[spare] = nil
+		q.chunks = q.chunks[:spare]
 	}
 	return l
 }

@@ -11,10 +11,10 @@ func TestQueueOfSeveralPartsStaysInOrder(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var q queue
 	var all []*lease
-	for _, most := range []int{5 * queuePart, 2, 3 * queuePart, 0} {
+	for _, most := range []int{5 * chunkSize, 2, 3 * chunkSize, 0} {
 		for len(all) != most {
 			if len(all) < most {
-				l := &lease{check: random.Int64N(1000)}
+				l := &lease{nextCheck: random.Int64N(1000)}
 				all = append(all, l)
 				heap.Push(&q, l)
 			} else {
@@ -27,7 +27,7 @@ func TestQueueOfSeveralPartsStaysInOrder(t *testing.T) {
 			}
 			if len(all) > 0 {
 				l := all[random.IntN(len(all))]
-				l.check = random.Int64N(1000)
+				l.nextCheck = random.Int64N(1000)
 				heap.Fix(&q, l.index)
 			}
 		}

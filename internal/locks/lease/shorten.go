@@ -14,7 +14,7 @@ func (c *Clock) Shorten(uid string, tokens []holdfast.Token, exp time.Duration) 
 			return // a shared hold from before an upgrade
 		}
 		if end := c.roundedUp(time.Now()) + exp.Milliseconds(); end < l.deadline {
-			l.deadline, l.check = end, end
+			l.deadline, l.nextCheck = end, end
 			heap.Fix(&c.queue, l.index)
 		}
 	})

@@ -87,8 +87,8 @@ var ErrMayReconnect = errors.New("the request has ended, and its client may reco
 
 // HasFailed reports whether a request with this error has left nothing. Otherwise it was carried out, or may have been.
 func HadNoEffect(err error) bool {
-	refusal, refused := errors.AsType[*holdfast.Error](err)
-	return refused && !refusal.OutcomeUnknown
+	e, ok := errors.AsType[*holdfast.Error](err)
+	return ok && !e.OutcomeUnknown
 }
 
 func ErrNoHistory() error {
@@ -102,7 +102,7 @@ func CombineHandlers(first, second func(ctx context.Context, message []byte) boo
 		return second
 	}
 	return func(ctx context.Context, message []byte) bool {
-		heard := first(ctx, message)
-		return second(ctx, message) || heard
+		handled := first(ctx, message)
+		return second(ctx, message) || handled
 	}
 }

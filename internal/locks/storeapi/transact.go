@@ -48,14 +48,14 @@ func (t *Transaction) CheckSize() error {
 	if len(t.Changes) > MaxChanges {
 		return holdfast.Invalid("a transaction with %d keys; at most %d are allowed", len(t.Changes), MaxChanges)
 	}
-	taken := 0
+	created := 0
 	for _, u := range t.Changes {
 		if u.CreatesHold() {
-			taken++
+			created++
 		}
 	}
-	if taken > holdfast.MaxKeys {
-		return holdfast.Invalid("a transaction that creates %d keys; at most %d are allowed", taken, holdfast.MaxKeys)
+	if created > holdfast.MaxKeys {
+		return holdfast.Invalid("a transaction that creates %d keys; at most %d are allowed", created, holdfast.MaxKeys)
 	}
 	return nil
 }

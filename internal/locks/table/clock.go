@@ -7,31 +7,31 @@ package table
 // clock is behind theirs.
 type clock struct {
 	now     int64  // the time of the current command; zero if it is not known
-	moved   int64  // how far the wall clock is ahead of the times in the table, because it was set
+	offset  int64  // how far the wall clock is ahead of the times in the table, because it was set
 	process uint64 // Command.Process of the last command
-	set     int64  // Command.ClockSet of the last command
+	steps   int64  // Command.ClockSet of the last command
 	began   int64  // the time of the first command of this process
 }
 
 // follow reads the time of a command. It returns by how much the clock was set since the last command of the same leader.
-func (c *clock) follow(cmd *Command) (set int64) {
+func (c *clock) follow(cmd *Command) (step int64) {
 	if cmd.Process == c.process {
-		set = cmd.ClockSteps - c.set
-		c.moved += set
+		step = cmd.ClockSteps - c.steps
+		c.offset += step
 	}
-	c.set = cmd.ClockSteps
+	c.steps = cmd.ClockSteps
 	last := c.now
 	if c.now = cmd.Time; cmd.Time != 0 {
-		c.now -= c.moved
+		c.now -= c.offset
 		if cmd.Process != c.process && c.now <= last {
 			c.now = last + 1
-			c.moved = cmd.Time - c.now
+			c.offset = cmd.Time - c.now
 		}
 	}
 	if cmd.Process != c.process {
 		c.process, c.began = cmd.Process, c.now
 	}
-	return set
+	return step
 }
 
 // wall converts a time of the table to the present wall clock of the leader.
@@ -39,7 +39,7 @@ func (c *clock) wall(at int64) int64 {
 	if at == 0 {
 		return 0
 	}
-	return at + c.moved
+	return at + c.offset
 }
 
 // leaderSince is [Snapshot.LeaderSince].

@@ -110,7 +110,7 @@ func (m *message) token(token *holdfast.Token) {
 
 func (h *hold) fields(m *message) {
 	m.hold(&h.Hold)
-	number(m, 8, &h.touched)
+	number(m, 8, &h.renewedIndex)
 	if h.prior != nil || m.next.number == 9 {
 		var prior holdfast.Hold
 		if h.prior != nil {
@@ -147,7 +147,7 @@ func (r *request) fields(m *message) {
 	}
 	m.millis(4, &r.exp)
 	m.text(5, &r.note)
-	number(m, 6, &r.asked)
+	number(m, 6, &r.sentIndex)
 	m.texts(7, &r.within)
 	m.time(8, &r.since)
 }

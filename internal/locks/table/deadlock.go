@@ -267,13 +267,13 @@ type searchedKey struct {
 	blocked []blockedAsk
 
 	ofTarget bool // a target is one of the holders
-	passed   bool // shortestCycle has visited the holders
+	visited  bool // shortestCycle has visited the holders
 }
 
 // blockedAsk is an ask of owner for a key. It can be granted when at most room of the holders are stuck.
 type blockedAsk struct {
-	owner *searchedOwner
-	room  int
+	owner    *searchedOwner
+	maxStuck int
 }
 
 // visitAll visits r, the queued requests that stall the targets, and everything that is reached from there.
@@ -309,21 +309,21 @@ func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 		if own != nil && own.Covers(ask.Mode) {
 			continue
 		}
-		room := 0
+		maxStuck := 0
 		if ask.Mode == holdfast.Shared && first.Mode == holdfast.Shared {
 			if ask.Limit == 0 || s.t.countShared(ask.Key) < ask.Limit {
 				continue
 			}
-			room = ask.Limit - 1
+			maxStuck = ask.Limit - 1
 		}
 		except := ""
 		if own != nil && o.uid != r.uid {
 			except = own.UID // o does not wait for that hold
 		} else if own != nil {
-			room++ // its own hold does not conflict
+			maxStuck++ // its own hold does not conflict
 		}
 		k := s.key(ask.Key, except)
-		k.blocked = append(k.blocked, blockedAsk{o, room})
+		k.blocked = append(k.blocked, blockedAsk{o, maxStuck})
 		o.waits = append(o.waits, k)
 		o.blocked++
 	}
@@ -370,7 +370,7 @@ func (s *cycleSearch) releaseAll() {
 		}
 	}
 	unblock := func(k *searchedKey) {
-		for len(k.blocked) > 0 && k.blocked[0].room >= k.stuck {
+		for len(k.blocked) > 0 && k.blocked[0].maxStuck >= k.stuck {
 			o := k.blocked[0].owner
 			k.blocked = k.blocked[1:]
 			o.blocked--
@@ -387,7 +387,7 @@ func (s *cycleSearch) releaseAll() {
 		check(o)
 	}
 	for _, k := range s.keys {
-		slices.SortFunc(k.blocked, func(a, b blockedAsk) int { return cmp.Compare(b.room, a.room) })
+		slices.SortFunc(k.blocked, func(a, b blockedAsk) int { return cmp.Compare(b.maxStuck, a.maxStuck) })
 		unblock(k)
 	}
 	for len(free) > 0 {
@@ -410,10 +410,10 @@ func (s *cycleSearch) shortestCycle() []holdfast.Link {
 				s.start.uid = s.firstTarget(k).uid
 				return cycleTo(o, k.key)
 			}
-			if k.passed {
+			if k.visited {
 				continue
 			}
-			k.passed = true
+			k.visited = true
 			for _, h := range k.holders {
 				if !h.free && h.from == nil && !h.isTarget {
 					h.from, h.fromKey = o, k.key

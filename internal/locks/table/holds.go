@@ -76,7 +76,7 @@ func (s *holdSet) beginCommand() {
 
 // empty returns an unused hold, to avoid an allocation: with millions of holds, the garbage collector would otherwise take most
 // of the time of a command.
-func (s *holdSet) empty() *hold {
+func (s *holdSet) alloc() *hold {
 	last := len(s.unused) - 1
 	if last < 0 {
 		return &hold{}
@@ -124,7 +124,7 @@ func (s *holdSet) put(h *hold) (before *hold) {
 	if first == nil {
 		s.n++
 		s.index.add(hash, h)
-		s.sort(recent)
+		s.flush(recent)
 		*recent = h
 		return nil
 	}
@@ -133,7 +133,7 @@ func (s *holdSet) put(h *hold) (before *hold) {
 			*first, *recent = h, h
 			return before
 		}
-		s.sort(recent)
+		s.flush(recent)
 	}
 	s.byUID.Set(h)
 	before, _ = s.byKey.SetHint(h, &s.hint)
@@ -176,7 +176,7 @@ func (s *holdSet) remove(h *hold) {
 }
 
 // sort moves the hold in a slot of recent, if there is one, to the trees.
-func (s *holdSet) sort(recent **hold) {
+func (s *holdSet) flush(recent **hold) {
 	if h := *recent; h != nil {
 		*recent = nil
 		s.byUID.Set(h)
@@ -185,7 +185,7 @@ func (s *holdSet) sort(recent **hold) {
 }
 
 // sortAll moves all recent holds to the trees, which are then complete.
-func (s *holdSet) sortAll() {
+func (s *holdSet) flushAll() {
 	if s.replaying {
 		s.endReplay()
 	}
@@ -193,7 +193,7 @@ func (s *holdSet) sortAll() {
 		return
 	}
 	for i := range s.recent {
-		s.sort(&s.recent[i])
+		s.flush(&s.recent[i])
 	}
 }
 
@@ -221,20 +221,20 @@ func (s *holdSet) eachInTree(key, after string, yield func(*hold) bool) {
 
 // fromKey yields all holds from key on, in the order of key and uid.
 func (s *holdSet) fromKey(key string, yield func(*hold) bool) {
-	s.sortAll()
+	s.flushAll()
 	s.probe.Key, s.probe.UID = key, ""
 	s.byKey.Ascend(&s.probe, yield)
 }
 
 // eachOf yields the holds of uid from key on, in the order of key.
 func (s *holdSet) eachOf(uid, key string, yield func(*hold) bool) {
-	s.sortAll()
+	s.flushAll()
 	s.probe.Key, s.probe.UID = key, uid
 	s.byUID.Ascend(&s.probe, func(h *hold) bool { return h.UID == uid && yield(h) })
 }
 
 // snapshot returns all holds in the order of key and uid. Later changes to the set do not affect it.
 func (s *holdSet) snapshot() *btree.BTreeG[*hold] {
-	s.sortAll()
+	s.flushAll()
 	return s.byKey.Copy()
 }

@@ -41,19 +41,19 @@ func (t *Table) exceededLimit(r *request, limits *Limits, wait bool) string {
 	if *limits == (Limits{}) {
 		return ""
 	}
-	more := 0
+	added := 0
 	for i := range r.asks {
 		if wait || t.holdOf(r.uid, r.asks[i].Key) == nil {
-			more++
+			added++
 		}
 	}
-	if more == 0 {
+	if added == 0 {
 		return ""
 	}
-	if limits.Holds > 0 && t.Holds()+t.queuedKeys+more > limits.Holds {
+	if limits.Holds > 0 && t.Holds()+t.queuedKeys+added > limits.Holds {
 		return limits.ExceededMessage(LimitHolds, "")
 	}
-	if limits.HoldsOfUID > 0 && t.countOfUID(r.uid)+more > limits.HoldsOfUID {
+	if limits.HoldsOfUID > 0 && t.countOfUID(r.uid)+added > limits.HoldsOfUID {
 		return limits.ExceededMessage(LimitHoldsOfUID, r.uid)
 	}
 	if !wait {
@@ -85,11 +85,11 @@ func (t *Table) countOfUID(uid string) int {
 }
 
 // addToUID updates the numbers of countOfUID, if they are kept.
-func (t *Table) addToUID(uid string, more int) {
+func (t *Table) addToUID(uid string, delta int) {
 	if t.holdsOfUID == nil {
 		return
 	}
-	if t.holdsOfUID[uid] += more; t.holdsOfUID[uid] == 0 {
+	if t.holdsOfUID[uid] += delta; t.holdsOfUID[uid] == 0 {
 		delete(t.holdsOfUID, uid)
 	}
 }

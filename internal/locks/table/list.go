@@ -78,7 +78,7 @@ func (t *Table) IsQueued(position uint64) bool { return t.waiterAt(position) != 
 func (t *Table) Blockers(position uint64) []holdfast.Blocker {
 	t.out.reset()
 	if w := t.waiterAt(position); w != nil {
-		t.nameBlockers(w.request)
+		t.addBlockers(w.request)
 	}
 	return t.out.Blockers
 }
@@ -166,21 +166,21 @@ func (t *Table) EachKey(prefix, uid, after string, waited bool, yield func(key s
 func (t *Table) keysFrom(from string, yield func(string) bool) {
 	queues := t.queues.Iter()
 	waited := queues.Seek(from)
-	goOn := true
+	more := true
 	last := ""
 	t.holds.fromKey(from, func(h *hold) bool {
-		for ; waited && goOn && queues.Key() <= h.Key; waited = queues.Next() {
+		for ; waited && more && queues.Key() <= h.Key; waited = queues.Next() {
 			last = queues.Key()
-			goOn = yield(last)
+			more = yield(last)
 		}
-		if goOn && h.Key != last {
+		if more && h.Key != last {
 			last = h.Key
-			goOn = yield(last)
+			more = yield(last)
 		}
-		return goOn
+		return more
 	})
-	for ; waited && goOn; waited = queues.Next() {
-		goOn = yield(queues.Key())
+	for ; waited && more; waited = queues.Next() {
+		more = yield(queues.Key())
 	}
 }
 
@@ -201,20 +201,20 @@ func (t *Table) keysOfUID(uid, from string, yield func(string) bool) {
 	}
 	slices.Sort(waits)
 	waits = slices.Compact(waits)
-	goOn := true
+	more := true
 	t.holds.eachOf(uid, from, func(h *hold) bool {
-		for ; goOn && len(waits) > 0 && waits[0] <= h.Key; waits = waits[1:] {
+		for ; more && len(waits) > 0 && waits[0] <= h.Key; waits = waits[1:] {
 			if waits[0] < h.Key {
-				goOn = yield(waits[0])
+				more = yield(waits[0])
 			}
 		}
-		goOn = goOn && yield(h.Key)
-		return goOn
+		more = more && yield(h.Key)
+		return more
 	})
 	for _, key := range waits {
-		if !goOn {
+		if !more {
 			return
 		}
-		goOn = yield(key)
+		more = yield(key)
 	}
 }

@@ -19,14 +19,14 @@ type Past struct {
 }
 
 // remember adds a hold that ends to Outcome.Past.
-func (t *Table) remember(h *hold, end holdfast.End, reason string) {
+func (t *Table) recordHold(h *hold, end holdfast.End, reason string) {
 	p := t.clock.past(h, t.version)
 	p.End, p.Reason = end, reason
 	t.out.Past = append(t.out.Past, p)
 }
 
 // rememberRequest adds a request that leaves the queue to Outcome.Past.
-func (t *Table) rememberRequest(r *request, ask *holdfast.Ask) {
+func (t *Table) recordRequest(r *request, ask *holdfast.Ask) {
 	t.out.Past = append(t.out.Past, Past{
 		Hold:  holdfast.Hold{Key: ask.Key, UID: r.uid, Mode: ask.Mode, Limit: ask.Limit, Note: r.note},
 		Since: t.clock.wall(r.since),

@@ -10,13 +10,13 @@ import (
 
 // request is a lock request with its queue position. It is immutable: a change replaces it, so that snapshots can share it.
 type request struct {
-	position uint64
-	uid      string
-	asks     []holdfast.Ask
-	exp      time.Duration
-	note     string
-	asked    uint64 // Table.applied when the request was last sent
-	since    int64  // when it was queued, see clock; zero if it is not queued, or if the time is not known
+	position  uint64
+	uid       string
+	asks      []holdfast.Ask
+	exp       time.Duration
+	note      string
+	sentIndex uint64 // Table.applied when the request was last sent
+	since     int64  // when it was queued, see clock; zero if it is not queued, or if the time is not known
 
 	// within has the outer owners that cannot go on while the request waits; see outerOwners.
 	within []string
@@ -86,7 +86,7 @@ func (t *Table) updateOwner(o *owner) {
 	if len(o.waiters) == 0 && o.contended == 0 {
 		delete(t.owners, o.uid)
 	}
-	if o.contended > 0 && (len(o.waiters) > 0 || t.hasInner(o.uid)) {
+	if o.contended > 0 && (len(o.waiters) > 0 || t.hasNested(o.uid)) {
 		t.waitingHolders[o] = struct{}{}
 	} else {
 		delete(t.waitingHolders, o)
@@ -101,16 +101,16 @@ func (t *Table) updateOuter(uid string) {
 }
 
 // addContended adds more, which may be negative, to the number of contended holds of uid.
-func (t *Table) addContended(uid string, more int) {
+func (t *Table) addContended(uid string, delta int) {
 	o := t.owner(uid)
-	o.contended += more
+	o.contended += delta
 	t.updateOwner(o)
 }
 
 // addContendedToHolders calls addContended for all holders of a key.
-func (t *Table) addContendedToHolders(key string, more int) {
+func (t *Table) addContendedToHolders(key string, delta int) {
 	for h := range t.holdsOn(key) {
-		t.addContended(h.UID, more)
+		t.addContended(h.UID, delta)
 	}
 }
 
@@ -123,14 +123,14 @@ func (t *Table) waitersOf(uid string) []*waiter {
 }
 
 // hasInner reports whether a queued request was made inside a hold of uid.
-func (t *Table) hasInner(uid string) bool { return len(t.inner) > 0 && len(t.inner[uid]) > 0 }
+func (t *Table) hasNested(uid string) bool { return len(t.nested) > 0 && len(t.nested[uid]) > 0 }
 
 // stalling returns the queued requests that keep uid from going on: its own, and those made inside its holds.
 func (t *Table) stalling(uid string) []*waiter {
-	if !t.hasInner(uid) {
+	if !t.hasNested(uid) {
 		return t.waitersOf(uid)
 	}
-	return slices.Concat(t.waitersOf(uid), t.inner[uid])
+	return slices.Concat(t.waitersOf(uid), t.nested[uid])
 }
 
 // hasQueue reports whether a request waits for key.
@@ -145,7 +145,7 @@ func (t *Table) hasQueue(key string) bool {
 // enqueue adds a request to the end of the queues of its keys, and returns its position.
 func (t *Table) enqueue(r *request) uint64 {
 	t.position++
-	w := t.insertWaiter(&request{position: t.position, uid: r.uid, asks: r.asks, exp: r.exp, note: r.note, asked: t.applied, since: t.clock.now, within: r.within})
+	w := t.insertWaiter(&request{position: t.position, uid: r.uid, asks: r.asks, exp: r.exp, note: r.note, sentIndex: t.applied, since: t.clock.now, within: r.within})
 	for i := range w.asks {
 		t.emitRequest(holdfast.EventWaiting, w.request, &w.asks[i])
 	}
@@ -171,7 +171,7 @@ func (t *Table) insertWaiter(r *request) *waiter {
 	o.waiters = append(o.waiters, w)
 	t.updateOwner(o)
 	for _, uid := range r.within {
-		t.inner[uid] = append(t.inner[uid], w)
+		t.nested[uid] = append(t.nested[uid], w)
 		t.updateOuter(uid)
 	}
 	t.requests.Set(r)
@@ -200,12 +200,12 @@ func (t *Table) dequeue(w *waiter) {
 	}
 	t.updateOwner(o)
 	for _, uid := range w.within {
-		inner := t.inner[uid]
+		inner := t.nested[uid]
 		if len(inner) == 1 {
-			delete(t.inner, uid)
+			delete(t.nested, uid)
 		} else {
 			i := slices.Index(inner, w)
-			t.inner[uid] = slices.Delete(inner, i, i+1)
+			t.nested[uid] = slices.Delete(inner, i, i+1)
 		}
 		t.updateOuter(uid)
 	}
@@ -254,9 +254,9 @@ func (t *Table) shortestQueue(asks []holdfast.Ask) *queue {
 }
 
 // refresh replaces the exp and the note of a waiter by those of again, a repetition of its request.
-func (t *Table) refresh(w *waiter, again *request) {
+func (t *Table) refresh(w *waiter, retry *request) {
 	changed := *w.request
-	changed.exp, changed.note, changed.asked = again.exp, again.note, t.applied
+	changed.exp, changed.note, changed.sentIndex = retry.exp, retry.note, t.applied
 	w.request = &changed
 	t.requests.Set(w.request)
 }

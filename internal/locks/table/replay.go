@@ -61,7 +61,7 @@ func (s *holdSet) all(yield func(*hold)) {
 			}
 		})
 	} else {
-		s.sortAll()
+		s.flushAll()
 	}
 	s.byKey.Scan(func(h *hold) bool {
 		yield(h)

@@ -23,7 +23,7 @@ func (t *Table) grantable(r *request) bool {
 }
 
 // nameBlockers adds the conflicts of r to the outcome.
-func (t *Table) nameBlockers(r *request) {
+func (t *Table) addBlockers(r *request) {
 	s := waitSearch{t: t, r: r}
 	t.eachConflict(r, s.waitsForTarget, func(c conflict) bool {
 		b := holdfast.Blocker{Key: c.ask.Key, UID: c.uid()}
@@ -102,12 +102,12 @@ func (t *Table) countShared(key string) int {
 }
 
 // updateShared adds more to the number that countShared keeps for the key of h, if there is one.
-func (t *Table) updateShared(h *hold, more int) {
+func (t *Table) updateShared(h *hold, delta int) {
 	if len(t.sharedHolds) == 0 || h.Mode != holdfast.Shared {
 		return
 	}
 	n, kept := t.sharedHolds[h.Key]
-	switch n += more; {
+	switch n += delta; {
 	case !kept:
 	case n == 0:
 		delete(t.sharedHolds, h.Key)

@@ -109,7 +109,7 @@ func (t *Table) holdGained(r *request, h *hold) {
 	if !contended {
 		return // no request waits for the new hold
 	}
-	asksMore := len(t.waitersOf(h.UID)) > 0 || t.hasInner(h.UID)
+	asksMore := len(t.waitersOf(h.UID)) > 0 || t.hasNested(h.UID)
 	if asksMore || q.limited > 0 {
 		t.addWaitingHolders() // otherwise each request that waits for h waited before for r, or for another hold of its owner
 	}
@@ -165,8 +165,8 @@ func (t *Table) addWaitingHolders() {
 	}
 	for o := range t.waitingHolders {
 		add(o.waiters)
-		if len(t.inner) > 0 {
-			add(t.inner[o.uid])
+		if len(t.nested) > 0 {
+			add(t.nested[o.uid])
 		}
 	}
 }

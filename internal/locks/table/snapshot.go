@@ -127,7 +127,7 @@ func (h *header) fields(m *message) {
 	number(m, 5, &h.applied)
 	m.time(6, &h.clock.now)
 	number(m, 7, &h.clock.process)
-	m.signed(8, &h.clock.set)
+	m.signed(8, &h.clock.steps)
 	m.time(9, &h.clock.began)
 	m.text(10, &h.service)
 }

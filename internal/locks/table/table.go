@@ -29,7 +29,7 @@ type Table struct {
 	requests       *btree.BTreeG[*request]
 	queues         btree.Map[string, *queue]
 	owners         map[string]*owner
-	inner          map[string][]*waiter // by uid: the waiters that name it in within
+	nested         map[string][]*waiter // by uid: the waiters that name it in within
 	waitingHolders map[*owner]struct{}  // the owners that wait while others wait for what they hold
 
 	queuedKeys  int            // number of keys in all queued requests together
@@ -47,7 +47,7 @@ type hold struct {
 	holdfast.Hold
 
 	// touched is Table.applied when its time to live was last renewed.
-	touched uint64
+	renewedIndex uint64
 
 	since  int64 // the time of the grant, see clock; zero if it is not known
 	waited int64 // the time in the queue before the grant, in ms
@@ -66,7 +66,7 @@ func New(floor uint64) *Table {
 		holds:          newHoldSet(),
 		requests:       btree.NewBTreeGOptions(byPosition, btree.Options{NoLocks: true}),
 		owners:         make(map[string]*owner),
-		inner:          make(map[string][]*waiter),
+		nested:         make(map[string][]*waiter),
 		waitingHolders: make(map[*owner]struct{}),
 		sharedHolds:    make(map[string]int),
 	}
@@ -112,24 +112,24 @@ func (t *Table) Apply(cmd *Command) *Outcome {
 func (o *Outcome) reset() {
 	o.Status, o.Position, o.Cycle, o.OverLimit, o.LeaderSince, o.ClockStep = 0, 0, nil, "", 0, 0
 	o.WantedLevel = 0
-	empty(&o.Tokens)
-	empty(&o.Lost)
-	empty(&o.Freed)
-	empty(&o.Blockers)
-	empty(&o.Grants)
-	empty(&o.Events)
-	empty(&o.Past)
+	truncate(&o.Tokens)
+	truncate(&o.Lost)
+	truncate(&o.Freed)
+	truncate(&o.Blockers)
+	truncate(&o.Grants)
+	truncate(&o.Events)
+	truncate(&o.Past)
 }
 
 // empty empties a slice. It drops a large one, since an owner may extend a million holds at once.
-func empty[T any](list *[]T) {
+func truncate[T any](list *[]T) {
 	if *list = (*list)[:0]; cap(*list) > 4096 {
 		*list = nil
 	}
 }
 
 func (t *Table) lock(cmd *Command) {
-	r := t.read(cmd)
+	r := t.requestOf(cmd)
 	if t.grantable(r) {
 		if t.out.OverLimit = t.exceededLimit(r, &cmd.Limits, false); t.out.OverLimit != "" {
 			t.out.Status = Limited
@@ -141,7 +141,7 @@ func (t *Table) lock(cmd *Command) {
 	}
 	if !cmd.Wait {
 		t.out.Status = Rejected
-		t.nameBlockers(r)
+		t.addBlockers(r)
 		if w := t.findSameRequest(r); w != nil {
 			t.out.Position = w.position
 		}
@@ -164,7 +164,7 @@ func (t *Table) lock(cmd *Command) {
 }
 
 // read returns the request of a Lock command, valid until the next call.
-func (t *Table) read(cmd *Command) *request {
+func (t *Table) requestOf(cmd *Command) *request {
 	r := &t.incoming
 	*r = request{position: notQueued, uid: cmd.UID, asks: cmd.Keys, exp: cmd.Exp, note: cmd.Note}
 	if len(cmd.Within) > 0 {
@@ -220,13 +220,13 @@ func (t *Table) shorten(cmd *Command) {
 
 func (t *Table) cancel(cmd *Command) {
 	if w := t.waiterAt(cmd.Position); w != nil {
-		t.nameBlockers(w.request)
-		if w.asked > cmd.AsOf {
+		t.addBlockers(w.request)
+		if w.sentIndex > cmd.AsOf {
 			return
 		}
 		for i := range w.asks {
 			t.emitRequest(holdfast.EventCancelled, w.request, &w.asks[i])
-			t.rememberRequest(w.request, &w.asks[i])
+			t.recordRequest(w.request, &w.asks[i])
 		}
 		t.dequeue(w)
 		for i := range w.asks {
@@ -242,7 +242,7 @@ func (t *Table) cancel(cmd *Command) {
 func (t *Table) revoke(cmd *Command) {
 	for _, token := range cmd.Tokens {
 		h := t.exactHold(cmd.UID, token)
-		if h == nil || h.touched > cmd.AsOf {
+		if h == nil || h.renewedIndex > cmd.AsOf {
 			continue
 		}
 		t.out.Tokens = append(t.out.Tokens, token)
@@ -251,12 +251,12 @@ func (t *Table) revoke(cmd *Command) {
 			t.out.Past[len(t.out.Past)-1].End = holdfast.EndUndelivered
 			continue
 		}
-		t.remember(h, holdfast.EndUndelivered, "")
-		back := &hold{Hold: *h.prior, touched: t.applied, since: t.clock.now}
-		t.putHold(back)
-		t.emitHold(holdfast.EventGranted, back, back.Exp, "")
+		t.recordHold(h, holdfast.EndUndelivered, "")
+		restored := &hold{Hold: *h.prior, renewedIndex: t.applied, since: t.clock.now}
+		t.putHold(restored)
+		t.emitHold(holdfast.EventGranted, restored, restored.Exp, "")
 		t.addWaitingHolders() // its owner may wait for others again, and fill their limits
-		t.conflictRemoved(back.Key, holdfast.Exclusive)
+		t.conflictRemoved(restored.Key, holdfast.Exclusive)
 	}
 }
 
@@ -264,7 +264,7 @@ func (t *Table) expire(cmd *Command) {
 	for i := range cmd.Ended {
 		h := t.exactHold(cmd.Ended[i].UID, cmd.Ended[i].Token)
 		switch {
-		case h == nil || h.touched > cmd.AsOf:
+		case h == nil || h.renewedIndex > cmd.AsOf:
 		case cmd.Forced:
 			t.endHold(h, holdfast.EventForced, cmd.Reason)
 			t.out.Past[len(t.out.Past)-1].By = cmd.By
@@ -313,13 +313,13 @@ func (t *Table) grant(r *request, tokens []holdfast.Token) []holdfast.Token {
 
 // beginHold creates a hold for the owner of r. own is the shared hold that it upgrades, or nil.
 func (t *Table) beginHold(r *request, ask *holdfast.Ask, version uint64, own *hold) {
-	h := t.holds.empty()
-	*h = hold{touched: t.applied, since: t.clock.now, waited: r.waited(t.clock.now), Hold: holdfast.Hold{
+	h := t.holds.alloc()
+	*h = hold{renewedIndex: t.applied, since: t.clock.now, waited: r.waited(t.clock.now), Hold: holdfast.Hold{
 		Key: ask.Key, UID: r.uid, Mode: ask.Mode, Limit: ask.Limit,
 		Version: version, Exp: r.exp, Note: r.note,
 	}}
 	if own != nil {
-		t.remember(own, holdfast.EndUpgraded, "")
+		t.recordHold(own, holdfast.EndUpgraded, "")
 		h.prior = &own.Hold
 		h.Exp = max(h.Exp, own.Exp)
 		h.Note = cmp.Or(h.Note, own.Note)
@@ -331,13 +331,13 @@ func (t *Table) beginHold(r *request, ask *holdfast.Ask, version uint64, own *ho
 
 // extendHold renews the time to live of a hold.
 func (t *Table) extendHold(h *hold, exp time.Duration, note string) {
-	again := &hold{Hold: h.Hold, touched: t.applied, since: h.since, waited: h.waited, prior: h.prior}
-	again.Exp = max(h.Exp, exp)
+	renewed := &hold{Hold: h.Hold, renewedIndex: t.applied, since: h.since, waited: h.waited, prior: h.prior}
+	renewed.Exp = max(h.Exp, exp)
 	if note != "" {
-		again.Note = note
+		renewed.Note = note
 	}
-	t.putHold(again)
-	t.emitHold(holdfast.EventExtended, again, exp, "")
+	t.putHold(renewed)
+	t.emitHold(holdfast.EventExtended, renewed, exp, "")
 }
 
 // endHold removes a hold, and adds the waiters that this may unblock to the candidates.
@@ -356,7 +356,7 @@ func (t *Table) removeHold(h *hold, how holdfast.EventType, reason string) {
 		t.addContended(h.UID, -1)
 	}
 	t.emitHold(how, h, 0, reason)
-	t.remember(h, endOf(how), reason)
+	t.recordHold(h, endOf(how), reason)
 	t.holdLost(h.UID)
 }
 

@@ -20,10 +20,10 @@ type Change struct {
 }
 
 // takes reports whether the change creates a hold on a free key.
-func (c *Change) takes() bool { return c.UID == "" && c.Exp > 0 }
+func (c *Change) createsHold() bool { return c.UID == "" && c.Exp > 0 }
 
 // Takes reports whether a Transact command creates holds.
-func (cmd *Command) CreatesHolds() bool { return len(takenKeys(cmd)) > 0 }
+func (cmd *Command) CreatesHolds() bool { return len(newHoldAsks(cmd)) > 0 }
 
 // transact makes all changes, or none if one of the keys or holds is not as the command says. The caller must make sure that an
 // owner agrees to a change of its note; the table does not check that. Like a Lock command that does not wait, transact grants no
@@ -31,14 +31,14 @@ func (cmd *Command) CreatesHolds() bool { return len(takenKeys(cmd)) > 0 }
 func (t *Table) transact(cmd *Command) {
 	t.out.Status = Rejected
 	for i := range cmd.Changes {
-		if !t.isAsRead(&cmd.Changes[i]) {
+		if !t.matches(&cmd.Changes[i]) {
 			return
 		}
 	}
 	r := &t.incoming
-	*r = request{position: notQueued, uid: cmd.UID, asks: takenKeys(cmd)}
+	*r = request{position: notQueued, uid: cmd.UID, asks: newHoldAsks(cmd)}
 	if !t.grantable(r) {
-		t.nameBlockers(r)
+		t.addBlockers(r)
 		return
 	}
 	if t.out.OverLimit = t.exceededLimit(r, &cmd.Limits, false); t.out.OverLimit != "" {
@@ -57,15 +57,15 @@ func (t *Table) transact(cmd *Command) {
 	}
 	if t.out.Status = Done; len(asks) > 0 {
 		t.out.Status = Granted
-		t.takeFree(cmd)
+		t.createHolds(cmd)
 	}
 }
 
 // takeFree creates the new holds of the command's owner, which share one version.
-func (t *Table) takeFree(cmd *Command) {
+func (t *Table) createHolds(cmd *Command) {
 	t.version++
 	for i := range cmd.Changes {
-		if c := &cmd.Changes[i]; c.takes() {
+		if c := &cmd.Changes[i]; c.createsHold() {
 			r := &request{position: notQueued, uid: cmd.UID, exp: c.Exp, note: c.NewNote, asks: []holdfast.Ask{{Key: c.Token.Key}}}
 			t.beginHold(r, &r.asks[0], t.version, nil)
 			t.out.Tokens = append(t.out.Tokens, holdfast.Token{Key: c.Token.Key, Version: t.version})
@@ -74,7 +74,7 @@ func (t *Table) takeFree(cmd *Command) {
 }
 
 // isAsRead reports whether the hold or the free key is still as the change says.
-func (t *Table) isAsRead(c *Change) bool {
+func (t *Table) matches(c *Change) bool {
 	if c.UID == "" {
 		return t.firstHold(c.Token.Key) == nil
 	}
@@ -82,9 +82,9 @@ func (t *Table) isAsRead(c *Change) bool {
 	return h != nil && h.Note == c.Note
 }
 
-func takenKeys(cmd *Command) (asks []holdfast.Ask) {
+func newHoldAsks(cmd *Command) (asks []holdfast.Ask) {
 	for i := range cmd.Changes {
-		if c := &cmd.Changes[i]; c.takes() {
+		if c := &cmd.Changes[i]; c.createsHold() {
 			asks = append(asks, holdfast.Ask{Key: c.Token.Key})
 		}
 	}
@@ -93,8 +93,8 @@ func takenKeys(cmd *Command) (asks []holdfast.Ask) {
 
 // renewHold replaces the note and the time to live of a hold, which may get shorter.
 func (t *Table) renewHold(h *hold, c *Change) {
-	again := *h
-	again.touched, again.Note, again.Exp = t.applied, cmp.Or(c.NewNote, h.Note), cmp.Or(c.Exp, h.Exp)
-	t.putHold(&again)
-	t.emitHold(holdfast.EventExtended, &again, max(c.Exp, time.Millisecond), "")
+	renewed := *h
+	renewed.renewedIndex, renewed.Note, renewed.Exp = t.applied, cmp.Or(c.NewNote, h.Note), cmp.Or(c.Exp, h.Exp)
+	t.putHold(&renewed)
+	t.emitHold(holdfast.EventExtended, &renewed, max(c.Exp, time.Millisecond), "")
 }

@@ -22,10 +22,10 @@ type HistoryChecker struct {
 	queues  queues
 	partial bool
 
-	unordered int // holds without Newest
-	seeming   int // those that had a second owner if clocks are right
-	clocks    int // times that contradict the versions
-	clockAt   time.Time
+	unordered        int // holds without Newest
+	apparentOverlaps int // those that had a second owner if clocks are right
+	clocks           int // times that contradict the versions
+	clockAt          time.Time
 }
 
 // Add adds a page of the history that has everything of its keys. The holds on a key come one after the other, in the order in which
@@ -69,7 +69,7 @@ func (p *HistoryChecker) checkCounter(holds []holdfast.PastHold) {
 			continue
 		}
 		if last != nil && h.Newest < last.Newest {
-			p.find(VersionFell, h, "the highest version was %d when the hold of %q ended, and %d when that of %q ended later", last.Newest, last.UID, h.Newest, h.UID)
+			p.addFinding(VersionFell, h, "the highest version was %d when the hold of %q ended, and %d when that of %q ended later", last.Newest, last.UID, h.Newest, h.UID)
 		}
 		last = h
 	}
@@ -82,11 +82,11 @@ func (p *HistoryChecker) checkOwners(holds []holdfast.PastHold) {
 		h := &holds[i]
 		current.advance(h.Version)
 		if i > 0 && holds[i-1].Version == h.Version && holds[i-1].UID != h.UID {
-			p.find(VersionFell, h, "version %d was granted to %q and to %q", h.Version, holds[i-1].UID, h.UID)
+			p.addFinding(VersionFell, h, "version %d was granted to %q and to %q", h.Version, holds[i-1].UID, h.UID)
 		} else if other := current.excluding(h); other != nil {
-			p.find(SecondOwner, h, "%q was granted version %d, while %q held version %d of %s", h.UID, h.Version, other.UID, other.Version, clock(other.From))
+			p.addFinding(SecondOwner, h, "%q was granted version %d, while %q held version %d of %s", h.UID, h.Version, other.UID, other.Version, formatTime(other.From))
 		} else if others := current.others(h.UID); h.Mode == holdfast.Shared && h.Limit > 0 && others >= h.Limit {
-			p.find(SecondOwner, h, "%q was granted version %d with the limit %d, while %d others held the key", h.UID, h.Version, h.Limit, others)
+			p.addFinding(SecondOwner, h, "%q was granted version %d with the limit %d, while %d others held the key", h.UID, h.Version, h.Limit, others)
 		}
 		current.add(h)
 		if h.Newest != 0 {
@@ -95,7 +95,7 @@ func (p *HistoryChecker) checkOwners(holds []holdfast.PastHold) {
 		p.unordered++
 		if i+1 < len(holds) && h.End != holdfast.EndUnknown && Excludes(h.Mode, holds[i+1].Mode) && h.UID != holds[i+1].UID &&
 			(h.End == "" || h.Until.Sub(holds[i+1].From) > clockSkew) {
-			p.seeming++
+			p.apparentOverlaps++
 		}
 	}
 }
@@ -125,8 +125,8 @@ func (p *HistoryChecker) checkClocks(holds []holdfast.PastHold) {
 	}
 }
 
-func (p *HistoryChecker) find(rule Rule, h *holdfast.PastHold, format string, args ...any) {
-	p.report.find(rule, &holdfast.Event{Key: h.Key, Time: h.From}, format, args...)
+func (p *HistoryChecker) addFinding(rule Rule, h *holdfast.PastHold, format string, args ...any) {
+	p.report.addFinding(rule, &holdfast.Event{Key: h.Key, Time: h.From}, format, args...)
 }
 
 // Report returns the result. Nothing can be added afterwards.
@@ -143,9 +143,9 @@ func (p *HistoryChecker) Report() Report {
 	if p.partial {
 		r.unseen(Gap, 1, "other servers change the locks, too, and this one may have missed some changes")
 	}
-	r.unseen(Clocks, p.clocks, "a clock was set, or those of the servers differ: %d times contradict the versions, the first one at %s", p.clocks, clock(p.clockAt))
+	r.unseen(Clocks, p.clocks, "a clock was set, or those of the servers differ: %d times contradict the versions, the first one at %s", p.clocks, formatTime(p.clockAt))
 	r.unseen(NoOrder, p.unordered, "it is not known what came before and what after the end of %d holds: a server of an earlier version recorded them, or missed their end", p.unordered)
-	r.unseen(ApparentOverlap, p.seeming, "by the clocks, %d of these holds lasted until after the next grant; versions would tell whether that is so", p.seeming)
+	r.unseen(ApparentOverlap, p.apparentOverlaps, "by the clocks, %d of these holds lasted until after the next grant; versions would tell whether that is so", p.apparentOverlaps)
 	if p.clocks > 0 || p.queues.uncertain {
 		r.unseen(Passed, p.queues.suspects(), "the order of the queues of %d keys was not checked, since it depends on clocks", p.queues.suspects())
 	}

@@ -18,10 +18,10 @@ type hold struct {
 }
 
 type key struct {
-	name  string
-	holds holdSet
-	whole bool // holds has all of them: an exclusive hold was seen
-	queue queue
+	name     string
+	holds    holdSet
+	complete bool // holds has all of them: an exclusive hold was seen
+	queue    queue
 
 	// grants are the last grants of the key, the newest last. They are remembered when events are missing: a hold of an
 	// older version that still exists afterwards shows that there were two owners.
@@ -53,7 +53,7 @@ func (k *key) grantedSince(h *hold) *hold {
 
 // forget drops what missing events may have changed.
 func (k *key) forget() {
-	k.holds, k.whole, k.queue, k.last = holdSet{}, false, queue{}, time.Time{}
+	k.holds, k.complete, k.queue, k.last = holdSet{}, false, queue{}, time.Time{}
 }
 
 // covers reports whether the owner of a hold needs no other one for a request.

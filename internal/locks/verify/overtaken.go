@@ -54,7 +54,7 @@ func (q *queues) check(r *Report) {
 	}
 	slices.Sort(q.owners)
 	for _, past := range q.suspicious {
-		for _, f := range past.overtaken(q.isKnown) {
+		for _, f := range past.overtaken(q.hasOneRequest) {
 			if len(r.Findings) == maxFindings {
 				r.More++
 				continue
@@ -67,7 +67,7 @@ func (q *queues) check(r *Report) {
 }
 
 // isKnown reports whether the owner has made one request in all, for one key.
-func (q *queues) isKnown(uid string) bool {
+func (q *queues) hasOneRequest(uid string) bool {
 	owner := hashOf(uid)
 	at, _ := slices.BinarySearch(q.owners, owner)
 	return at+1 == len(q.owners) || q.owners[at+1] != owner
@@ -76,7 +76,7 @@ func (q *queues) isKnown(uid string) bool {
 func hashOf(uid string) uint64 { return maphash.String(seed, uid) }
 
 // overtaken returns the requests that were overtaken. isKnown reports whether an owner counts.
-func (past *pastOfKey) overtaken(isKnown func(uid string) bool) (found []Finding) {
+func (past *pastOfKey) overtaken(eligible func(uid string) bool) (found []Finding) {
 	var events []holdfast.Event
 	add := func(e holdfast.Event, what holdfast.EventType, version uint64, at time.Time) {
 		e.Type, e.Version, e.Time = what, version, at
@@ -115,13 +115,13 @@ func (past *pastOfKey) overtaken(isKnown func(uid string) bool) (found []Finding
 	slices.SortStableFunc(events, func(a, b holdfast.Event) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Version, b.Version), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.UID, b.UID))
 	})
-	s := StreamChecker{similar: clockSkew, isAlone: func(e *holdfast.Event) bool { return isKnown(e.UID) }}
+	s := StreamChecker{tolerance: clockSkew, isSingleKey: func(e *holdfast.Event) bool { return eligible(e.UID) }}
 	for i := range events {
 		events[i].ID = uint64(i + 1)
 		s.Add(events[i])
 	}
 	for _, f := range s.Report().Findings {
-		if f.Rule == Overtaken && isKnown(events[f.Event-1].UID) {
+		if f.Rule == Overtaken && eligible(events[f.Event-1].UID) {
 			found = append(found, f)
 		}
 	}

@@ -15,11 +15,11 @@ type request struct {
 	limit int
 	since time.Time
 
-	alone     bool // it asks for no other key
-	first     bool // all requests ahead of it are known
-	times     int  // the number of requests of this owner for the key
-	several   bool // there were several, so it is not known to which of them the other fields belong
-	overtaken bool // this was reported
+	singleKey  bool // it asks for no other key
+	aheadKnown bool // all requests ahead of it are known
+	count      int  // the number of requests of this owner for the key
+	several    bool // there were several, so it is not known to which of them the other fields belong
+	overtaken  bool // this was reported
 }
 
 // queue has the waiting requests of a key in their order, one for each owner.
@@ -32,23 +32,23 @@ type queue struct {
 	several map[string]bool
 
 	// passed has the owners of the last grants that show that no unknown request waits: see whole.
-	passed []string
+	witnesses []string
 }
 
 // whole reports whether all waiting requests are known. Each of several owners was granted the key when it would have had
 // to wait for an unknown request. One of them may have been an exception to that rule.
-func (q *queue) whole() bool { return len(q.passed) == 3 }
+func (q *queue) complete() bool { return len(q.witnesses) == 3 }
 
 // pass remembers a grant to an owner that an unknown request would have prevented.
-func (q *queue) pass(uid string) {
-	if !q.whole() && !slices.Contains(q.passed, uid) {
-		q.passed = append(q.passed, uid)
+func (q *queue) addWitness(uid string) {
+	if !q.complete() && !slices.Contains(q.witnesses, uid) {
+		q.witnesses = append(q.witnesses, uid)
 	}
 }
 
 func (q *queue) enter(r request) {
 	if first := q.of(r.uid); first != nil {
-		first.times++
+		first.count++
 		first.several = true
 		if q.several == nil {
 			q.several = map[string]bool{}
@@ -62,7 +62,7 @@ func (q *queue) enter(r request) {
 	if q.byUID == nil {
 		q.byUID = map[string]*list.Element{}
 	}
-	r.times = 1
+	r.count = 1
 	q.byUID[r.uid] = q.requests.PushBack(&r)
 	q.size += itemSize + len(r.uid)
 }
@@ -73,7 +73,7 @@ func (q *queue) leave(uid string) {
 	if r == nil {
 		return
 	}
-	if r.times--; r.times == 0 {
+	if r.count--; r.count == 0 {
 		q.requests.Remove(q.byUID[uid])
 		delete(q.byUID, uid)
 		q.size -= itemSize + len(uid)
@@ -101,27 +101,27 @@ func (q *queue) grantedBy(e *holdfast.Event) *request {
 // for another hold of the new owner, or for one inside which that owner works. Events do not show the latter. So a
 // finding needs a request that had nothing else to wait for; all others are only counted.
 func (s *StreamChecker) checkOrder(k *key) {
-	e := &s.now
+	e := &s.current
 	own := k.queue.grantedBy(e)
-	free := k.whole && k.holds.others(e.UID) == 0
+	free := k.complete && k.holds.others(e.UID) == 0
 	switch {
 	case k.queue.several[e.UID]:
 		return
-	case own == nil && !s.alone():
+	case own == nil && !s.singleKey():
 		return // it may have waited since before the first event
-	case own != nil || k.queue.whole():
+	case own != nil || k.queue.complete():
 		s.checkPassed(k, own, free)
 	}
 	// The granted request had to wait, or did not wait although the key had been free for some time. In
 	// both cases no earlier one is left.
-	if free && (own != nil && own.alone || own == nil && !k.last.IsZero() && e.Time.After(k.last)) {
-		k.queue.pass(e.UID)
+	if free && (own != nil && own.singleKey || own == nil && !k.last.IsZero() && e.Time.After(k.last)) {
+		k.queue.addWitness(e.UID)
 	}
 }
 
 // checkPassed checks the requests that were ahead of the granted one: own, or a request that did not wait.
 func (s *StreamChecker) checkPassed(k *key, own *request, free bool) {
-	e := &s.now
+	e := &s.current
 	asked := e.Time
 	if own != nil {
 		asked = own.since
@@ -135,16 +135,16 @@ func (s *StreamChecker) checkPassed(k *key, own *request, free bool) {
 			continue // it waits for other keys
 		}
 		sameOrLess := r.mode == holdfast.Shared && e.Mode == holdfast.Shared && (r.limit == 0 || e.Limit > 0 && r.limit >= e.Limit)
-		if !r.first {
+		if !r.aheadKnown {
 			return // it may wait for an unknown one
 		}
-		if !free && !sameOrLess || !r.alone || r.several {
-			s.seen.doubtful++
+		if !free && !sameOrLess || !r.singleKey || r.several {
+			s.unchecked.doubtful++
 			return // the requests behind it may wait for it
 		}
-		if !r.overtaken && asked.Sub(r.since) >= s.similar {
+		if !r.overtaken && asked.Sub(r.since) >= s.tolerance {
 			r.overtaken = true
-			s.find(Overtaken, "%q was granted version %d before %q, which had waited since %s", e.UID, e.Version, r.uid, clock(r.since))
+			s.addFinding(Overtaken, "%q was granted version %d before %q, which had waited since %s", e.UID, e.Version, r.uid, formatTime(r.since))
 		}
 	}
 }

@@ -41,7 +41,7 @@ func (s *StreamChecker) Read(file io.Reader) error {
 	}
 	r.end()
 	if !r.begun && r.err == nil {
-		r.err = r.foreign
+		r.err = r.formatErr
 	}
 	switch err := lines.Err(); {
 	case errors.Is(err, bufio.ErrTooLong):
@@ -67,8 +67,8 @@ type reader struct {
 	begun bool  // the file has a line of a record
 	err   error // the file is something else
 
-	foreign error // the file may be something else: its first lines are not events
-	cut     int   // the number of these lines
+	formatErr error // the file may be something else: its first lines are not events
+	cut       int   // the number of these lines
 
 	headers bool // of HTTP, which curl -i prints
 
@@ -152,7 +152,7 @@ func (r *reader) json(object []byte) {
 
 func (r *reader) add(e holdfast.Event) {
 	if !r.begun && r.cut > 0 {
-		r.to.seen.cut++
+		r.to.unchecked.cut++
 	}
 	r.begun = true
 	r.to.Add(e)
@@ -175,11 +175,11 @@ const maxCut = 3
 // unreadable handles a line that is not an event. If several come before the first event, the file is something else.
 func (r *reader) unreadable(line []byte) {
 	if !r.begun {
-		if r.foreign == nil {
-			r.foreign = foreign(r.line, line)
+		if r.formatErr == nil {
+			r.formatErr = formatError(r.line, line)
 		}
 		if r.cut++; r.cut > maxCut {
-			r.err = r.foreign
+			r.err = r.formatErr
 		}
 		return
 	}
@@ -191,14 +191,14 @@ func (r *reader) unreadable(line []byte) {
 }
 
 // printed matches what holdfast watch prints for people.
-var printed = regexp.MustCompile(`^\d\d:\d\d:\d\d\.\d{3} [a-z]+ `)
+var humanOutput = regexp.MustCompile(`^\d\d:\d\d:\d\d\.\d{3} [a-z]+ `)
 
-func foreign(number int, line []byte) error {
-	var refusal wire.Error
-	if json.Unmarshal(line, &refusal) == nil && refusal.Code != "" {
-		return fmt.Errorf("has a refusal instead of events: %s", refusal.Message)
+func formatError(number int, line []byte) error {
+	var response wire.Error
+	if json.Unmarshal(line, &response) == nil && response.Code != "" {
+		return fmt.Errorf("has a refusal instead of events: %s", response.Message)
 	}
-	if printed.Match(line) {
+	if humanOutput.Match(line) {
 		return errors.New("was printed for people; save the events with holdfast watch --json")
 	}
 	const enough = 60

@@ -65,7 +65,7 @@ type Report struct {
 
 const maxFindings = 100
 
-func (r *Report) find(rule Rule, e *holdfast.Event, format string, args ...any) {
+func (r *Report) addFinding(rule Rule, e *holdfast.Event, format string, args ...any) {
 	if len(r.Findings) == maxFindings {
 		r.More++
 		return
@@ -81,7 +81,7 @@ func (r *Report) unseen(reason Reason, count int, format string, args ...any) {
 }
 
 // clock formats a moment in a message, in local time.
-func clock(at time.Time) string {
+func formatTime(at time.Time) string {
 	if at.IsZero() {
 		return "an unknown time"
 	}

@@ -18,10 +18,10 @@ type StreamChecker struct {
 	Filtered bool
 
 	// similar is the time within which the order of two requests is not certain.
-	similar time.Duration
+	tolerance time.Duration
 
 	// isAlone reports whether a request asks for one key only. It is nil if the order of the events has to show that.
-	isAlone func(*holdfast.Event) bool
+	isSingleKey func(*holdfast.Event) bool
 
 	onlyFirst bool // see FirstID
 
@@ -31,13 +31,13 @@ type StreamChecker struct {
 
 	// now is the event that is checked. The events before and after it show whether it belongs to a request for several
 	// keys. They are empty where events are missing.
-	before, now, after holdfast.Event
+	before, current, after holdfast.Event
 
-	lastID  uint64 // the highest ID
-	resumed bool   // any higher ID may follow, since a gap was reported
-	owner   string // the uid of all events, if there is only one
-	seen    seen
-	sums    []uint64 // of the latest events, at their ID modulo the length
+	lastID    uint64 // the highest ID
+	resumed   bool   // any higher ID may follow, since a gap was reported
+	owner     string // the uid of all events, if there is only one
+	unchecked uncheckedCounts
+	sums      []uint64 // of the latest events, at their ID modulo the length
 }
 
 // maxSums is the number of events that copies are compared with: a sum takes 8 bytes.
@@ -51,7 +51,7 @@ func sumOf(e holdfast.Event) uint64 {
 }
 
 // seen counts the reasons why something was not checked.
-type seen struct {
+type uncheckedCounts struct {
 	gaps     int // events that say that others are missing
 	holes    int // places where IDs are missing
 	repeated int // events with an ID that is not higher than the one before
@@ -66,20 +66,20 @@ type seen struct {
 // Add adds the next event. It is checked when the event after it is known.
 func (s *StreamChecker) Add(e holdfast.Event) {
 	if e.Type == holdfast.EventGap {
-		s.seen.gaps++
-		s.lose()
+		s.unchecked.gaps++
+		s.markGap()
 		s.lastID = max(s.lastID, e.ID)
 		return
 	}
 	if e.ID <= s.lastID {
-		s.seen.repeated++
+		s.unchecked.repeated++
 		if s.sums != nil && s.sums[e.ID%maxSums] == sumOf(e) {
-			s.seen.copies++
+			s.unchecked.copies++
 		}
 		return
 	}
 	if e.ID != s.lastID+1 && s.lastID != 0 && !s.resumed {
-		s.seen.holes++
+		s.unchecked.holes++
 		s.step()
 		if !s.Filtered {
 			s.keys.epoch++
@@ -87,7 +87,7 @@ func (s *StreamChecker) Add(e holdfast.Event) {
 	}
 	s.lastID, s.resumed = e.ID, false
 	s.count(e)
-	if s.isAlone == nil { // a history has no copies
+	if s.isSingleKey == nil { // a history has no copies
 		if s.sums == nil {
 			s.sums = make([]uint64, maxSums)
 		}
@@ -98,7 +98,7 @@ func (s *StreamChecker) Add(e holdfast.Event) {
 }
 
 // lose says that events may be missing before the next one.
-func (s *StreamChecker) lose() {
+func (s *StreamChecker) markGap() {
 	s.step()
 	s.keys.epoch++
 	s.resumed = true
@@ -106,19 +106,19 @@ func (s *StreamChecker) lose() {
 
 // unreadable handles a line that is not an event. It may stand for any events.
 func (s *StreamChecker) unreadable(line int) {
-	if s.seen.unreadable == 0 {
-		s.seen.firstUnreadable = line
+	if s.unchecked.unreadable == 0 {
+		s.unchecked.firstUnreadable = line
 	}
-	s.seen.unreadable++
-	s.lose()
+	s.unchecked.unreadable++
+	s.markGap()
 }
 
 // step checks the last event. If the next one is adjacent to it, that is after.
 func (s *StreamChecker) step() {
-	if s.now.Type != "" && strings.HasPrefix(s.now.Key, s.Prefix) {
+	if s.current.Type != "" && strings.HasPrefix(s.current.Key, s.Prefix) {
 		s.check()
 	}
-	s.before, s.now, s.after = s.now, s.after, holdfast.Event{}
+	s.before, s.current, s.after = s.current, s.after, holdfast.Event{}
 }
 
 func (s *StreamChecker) count(e holdfast.Event) {
@@ -129,27 +129,27 @@ func (s *StreamChecker) count(e holdfast.Event) {
 		}
 		s.report.To = e.Time
 	}
-	if s.seen.owners == 0 || s.seen.owners == 1 && e.UID != s.owner {
-		s.seen.owners++
+	if s.unchecked.owners == 0 || s.unchecked.owners == 1 && e.UID != s.owner {
+		s.unchecked.owners++
 		s.owner = e.UID
 	}
 }
 
 // alone reports whether the event that is checked is certain to belong to a request for one key: the events of one
 // request are adjacent.
-func (s *StreamChecker) alone() bool {
-	if s.isAlone != nil {
-		return s.isAlone(&s.now)
+func (s *StreamChecker) singleKey() bool {
+	if s.isSingleKey != nil {
+		return s.isSingleKey(&s.current)
 	}
-	waits := s.now.Type == holdfast.EventWaiting
+	waits := s.current.Type == holdfast.EventWaiting
 	other := func(e *holdfast.Event) bool {
 		switch e.Type {
 		case "":
 			return false // it is not known
 		case holdfast.EventWaiting:
-			return !waits || e.UID != s.now.UID || e.Key == s.now.Key
+			return !waits || e.UID != s.current.UID || e.Key == s.current.Key
 		case holdfast.EventGranted, holdfast.EventExtended:
-			return waits || e.UID != s.now.UID || e.Key == s.now.Key
+			return waits || e.UID != s.current.UID || e.Key == s.current.Key
 		}
 		return true
 	}
@@ -157,51 +157,51 @@ func (s *StreamChecker) alone() bool {
 }
 
 func (s *StreamChecker) check() {
-	e := &s.now
+	e := &s.current
 	k := s.keys.get(e.Key)
 	switch e.Type {
 	case holdfast.EventWaiting:
-		k.queue.enter(request{uid: e.UID, mode: e.Mode, limit: e.Limit, since: e.Time, alone: s.alone(), first: k.queue.whole()})
+		k.queue.enter(request{uid: e.UID, mode: e.Mode, limit: e.Limit, since: e.Time, singleKey: s.singleKey(), aheadKnown: k.queue.complete()})
 	case holdfast.EventCancelled:
 		k.queue.leave(e.UID)
 	case holdfast.EventGranted:
 		s.granted(k)
 	case holdfast.EventExtended:
-		known := s.exists(k)
+		known := s.checkExisting(k)
 		if !known.disputed {
-			k.whole = k.whole || e.Mode == holdfast.Exclusive
+			k.complete = k.complete || e.Mode == holdfast.Exclusive
 		}
 		if r := k.queue.of(e.UID); r != nil && covers(e.Mode, r.mode) {
 			k.queue.leave(e.UID) // the grant of a request may extend a hold
 		}
 	case holdfast.EventReleased, holdfast.EventExpired, holdfast.EventForced:
-		s.exists(k)
+		s.checkExisting(k)
 		k.holds.remove(e.UID)
-		k.whole = k.whole || e.Mode == holdfast.Exclusive
+		k.complete = k.complete || e.Mode == holdfast.Exclusive
 	}
 	k.last = e.Time
 	s.keys.resized(k)
 }
 
-func (s *StreamChecker) find(rule Rule, format string, args ...any) {
-	s.report.find(rule, &s.now, format, args...)
+func (s *StreamChecker) addFinding(rule Rule, format string, args ...any) {
+	s.report.addFinding(rule, &s.current, format, args...)
 }
 
 // granted checks the beginning of a hold.
 func (s *StreamChecker) granted(k *key) {
-	e := &s.now
+	e := &s.current
 	h := hold{uid: e.UID, version: e.Version, mode: e.Mode, at: e.Time}
 	own := k.holds.of(e.UID)
-	if s.returned(k, own) {
+	if s.isRestoredShared(k, own) {
 		k.holds.put(h)
 		return
 	}
 	s.checkVersion(h)
 	if other := k.holds.excluding(e.UID, e.Mode); other != nil {
-		s.find(SecondOwner, "%q was granted version %d, while %q held version %d of %s", e.UID, e.Version, other.uid, other.version, clock(other.at))
+		s.addFinding(SecondOwner, "%q was granted version %d, while %q held version %d of %s", e.UID, e.Version, other.uid, other.version, formatTime(other.at))
 		k.holds.dispute(other)
 	} else if others := k.holds.others(e.UID); e.Mode == holdfast.Shared && e.Limit > 0 && others >= e.Limit {
-		s.find(SecondOwner, "%q was granted version %d with the limit %d, while %d others held the key", e.UID, e.Version, e.Limit, others)
+		s.addFinding(SecondOwner, "%q was granted version %d with the limit %d, while %d others held the key", e.UID, e.Version, e.Limit, others)
 	}
 	if own == nil {
 		s.checkOrder(k)
@@ -211,33 +211,33 @@ func (s *StreamChecker) granted(k *key) {
 	}
 	k.holds.put(h)
 	k.granted(h)
-	k.whole = k.whole || e.Mode == holdfast.Exclusive
+	k.complete = k.complete || e.Mode == holdfast.Exclusive
 }
 
 // returned reports whether the grant returns a shared hold whose upgrade was revoked. Such a hold has its old version.
-func (s *StreamChecker) returned(k *key, own *hold) bool {
-	e := &s.now
+func (s *StreamChecker) isRestoredShared(k *key, own *hold) bool {
+	e := &s.current
 	if e.Mode != holdfast.Shared || e.Version >= s.newest.version {
 		return false
 	}
-	return own == nil && !k.whole || own != nil && own.mode == holdfast.Exclusive
+	return own == nil && !k.complete || own != nil && own.mode == holdfast.Exclusive
 }
 
 // checkVersion checks that versions grow (rule 5). The keys of one grant have the same.
 func (s *StreamChecker) checkVersion(h hold) {
 	switch newest := s.newest; {
 	case h.version < newest.version:
-		s.find(VersionFell, "version %d was granted to %q after version %d of %s", h.version, h.uid, newest.version, clock(newest.at))
+		s.addFinding(VersionFell, "version %d was granted to %q after version %d of %s", h.version, h.uid, newest.version, formatTime(newest.at))
 	case h.version == newest.version && h.uid != newest.uid:
-		s.find(VersionFell, "version %d was granted to %q, and to %q at %s", h.version, h.uid, newest.uid, clock(newest.at))
+		s.addFinding(VersionFell, "version %d was granted to %q, and to %q at %s", h.version, h.uid, newest.uid, formatTime(newest.at))
 	}
 	s.newest = h
 }
 
 // exists checks an event about a hold that began earlier, and returns the hold. If its beginning was not seen, it existed
 // before the holds that were.
-func (s *StreamChecker) exists(k *key) *hold {
-	e := &s.now
+func (s *StreamChecker) checkExisting(k *key) *hold {
+	e := &s.current
 	if own := k.holds.of(e.UID); own != nil && own.version == e.Version {
 		return own
 	}
@@ -247,7 +247,7 @@ func (s *StreamChecker) exists(k *key) *hold {
 		other = k.grantedSince(&h)
 	}
 	if other != nil {
-		s.find(SecondOwner, "%q still held version %d, after %q was granted version %d at %s", e.UID, e.Version, other.uid, other.version, clock(other.at))
+		s.addFinding(SecondOwner, "%q still held version %d, after %q was granted version %d at %s", e.UID, e.Version, other.uid, other.version, formatTime(other.at))
 		h.disputed = true
 	}
 	return k.holds.put(h)
@@ -258,12 +258,12 @@ func (s *StreamChecker) Report() Report {
 	s.step()
 	r := &s.report
 	r.OK = len(r.Findings) == 0
-	r.Incomplete = r.Events <= s.seen.repeated-s.seen.copies+s.seen.unreadable
+	r.Incomplete = r.Events <= s.unchecked.repeated-s.unchecked.copies+s.unchecked.unreadable
 	if r.OK {
 		r.Findings = []Finding{} // an empty list in JSON, and not null
 	}
 	r.Unseen = []Unseen{}
-	n := &s.seen
+	n := &s.unchecked
 	r.unseen(Gap, n.gaps, "the record says in %s that events are missing", places(n.gaps))
 	if s.Filtered {
 		if n.holes > 0 && n.owners == 1 {
