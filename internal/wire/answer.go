@@ -13,34 +13,36 @@ import (
 // Millis is a duration in whole milliseconds.
 type Millis int64
 
+// Duration converts m to a time.Duration.
 func (m Millis) Duration() time.Duration { return time.Duration(m) * time.Millisecond }
 
-// Grant is the answer to a request to lock, as AppendGrant writes it.
+// Grant is the response to a lock request, as written by AppendGrant.
 type Grant struct {
 	Tokens []holdfast.Token `json:"tokens"`
 	Exp    Millis           `json:"exp"`
 }
 
-// Unlocked is the answer to a request to unlock, as AppendUnlocked writes it.
+// Unlocked is the response to an unlock request, as written by AppendUnlocked.
 type Unlocked struct {
 	Unlocked []string         `json:"unlocked"`
 	Returned []holdfast.Token `json:"returned,omitzero"`
 }
 
-// Checked is the answer to a request to check, as AppendChecked writes it.
+// Checked is the response to a check request, as written by AppendChecked.
 type Checked struct {
 	Locked *bool `json:"locked"`
 }
 
-// Released is the answer to a forced release, as AppendReleased writes it.
+// Released is the response to a forced release, as written by AppendReleased.
 type Released struct {
 	Released []holdfast.Released `json:"released"`
 }
 
+// ReadGrant parses the response to a lock request.
 func ReadGrant(body []byte) (holdfast.Grant, error) { return ReadGrantOf(body, nil) }
 
-// ReadGrantOf is ReadGrant for a client that has the keys of its request. It uses them instead of
-// copies from body.
+// ReadGrantOf is like ReadGrant, but avoids allocations by reusing the key strings in asked, the
+// keys of the request.
 func ReadGrantOf(body []byte, asked []holdfast.Ask) (holdfast.Grant, error) {
 	resp, ok := fastGrant(body, asked)
 	var err error
@@ -50,10 +52,11 @@ func ReadGrantOf(body []byte, asked []holdfast.Ask) (holdfast.Grant, error) {
 	return holdfast.Grant{Tokens: resp.Tokens, Exp: resp.Exp.Duration()}, err
 }
 
+// ReadUnlocked parses the response to an unlock request.
 func ReadUnlocked(body []byte) (Unlocked, error) { return ReadUnlockedOf(body, nil) }
 
-// ReadUnlockedOf is ReadUnlocked for a client that has the tokens of its request. It uses their
-// keys instead of copies from body.
+// ReadUnlockedOf is like ReadUnlocked, but avoids allocations by reusing the key strings in named,
+// the tokens of the request.
 func ReadUnlockedOf(body []byte, named []holdfast.Token) (Unlocked, error) {
 	if keys, ok := fastUnlocked(body, named); ok {
 		return Unlocked{Unlocked: keys}, nil
@@ -75,8 +78,8 @@ func ReadReleased(body []byte) ([]holdfast.Released, error) {
 	return resp.Released, err
 }
 
-// readComplete reads an answer, and refuses an incomplete one: another service may also answer in
-// JSON.
+// readComplete parses a response and rejects it unless complete returns true. This detects valid
+// JSON that came from a different service.
 func readComplete[T any](body []byte, complete func(T) bool) (T, error) {
 	resp, err := Read[T](body)
 	if err == nil && !complete(resp) {
@@ -87,8 +90,8 @@ func readComplete[T any](body []byte, complete func(T) bool) (T, error) {
 
 var errMissingField = errors.New("a field of the answer is missing")
 
-// asRoot reads JSON into the types of package holdfast. Their fields have the names in the JSON, but for case and underscores, and
-// their durations are whole milliseconds there.
+// responseOptions decode JSON directly into the types of package holdfast. Their field names match
+// the JSON names except for case and underscores, and the JSON encodes durations as milliseconds.
 var responseOptions = json.JoinOptions(json.MatchCaseInsensitiveNames(true), json.WithUnmarshalers(json.UnmarshalFromFunc(
 	func(d *jsontext.Decoder, to *time.Duration) error {
 		var millis Millis
@@ -97,7 +100,7 @@ var responseOptions = json.JoinOptions(json.MatchCaseInsensitiveNames(true), jso
 		return err
 	})))
 
-// Read reads an answer, and skips unknown fields.
+// Read parses a response into a T, ignoring unknown fields.
 func Read[T any](body []byte) (T, error) {
 	var resp T
 	if err := json.Unmarshal(body, &resp, responseOptions); err != nil {
@@ -106,8 +109,8 @@ func Read[T any](body []byte) (T, error) {
 	return resp, nil
 }
 
-// notAnAnswer returns the error for a response that is not from a lock service. It marks the
-// outcome of the request as unknown.
+// unexpectedResponse returns the error for a response that did not come from a lock service. The
+// outcome of the request is then unknown.
 func unexpectedResponse(cause error) *holdfast.Error {
 	e := holdfast.Unavailable(cause, "the answer is not that of a lock service")
 	e.OutcomeUnknown = true

@@ -9,7 +9,7 @@ import (
 	"holdfast"
 )
 
-// AppendLock appends the body of a request to lock. It omits Exp, Wait, Note and Within if they are
+// AppendLock appends the body of a lock request. It omits Exp, Wait, Note and Within if they are
 // zero, so that the server uses its defaults.
 func AppendLock(dst []byte, req holdfast.LockRequest) []byte {
 	dst = appendText(append(dst, `{"uid":`...), req.UID)
@@ -45,7 +45,7 @@ func AppendUnlock(dst []byte, req holdfast.UnlockRequest) []byte {
 	return append(dst, '}')
 }
 
-// AppendExtend appends the body of a request to extend. It omits Tokens if they are nil, and Exp if
+// AppendExtend appends the body of an extend request. It omits Tokens if they are nil, and Exp if
 // it is zero.
 func AppendExtend(dst []byte, req holdfast.ExtendRequest) []byte {
 	dst = appendText(append(dst, `{"uid":`...), req.UID)
@@ -64,8 +64,8 @@ func AppendGrant(dst []byte, grant holdfast.Grant) []byte {
 	return append(appendMillis(append(dst, `,"exp":`...), grant.Exp), '}')
 }
 
-// AppendUnlocked appends the answer to a request to unlock: the keys that were released, and
-// the tokens that the same uid had unlocked before.
+// AppendUnlocked appends the response to an unlock request. keys are the keys that the request
+// released, and returned are the tokens that the same owner had already unlocked.
 func AppendUnlocked(dst []byte, keys []string, returned []holdfast.Token) []byte {
 	dst = appendArray(append(dst, `{"unlocked":`...), keys, appendText)
 	if len(returned) > 0 {
@@ -93,15 +93,15 @@ func AppendCount(dst []byte, count holdfast.Count) []byte {
 	return append(appendInt(append(dst, `,"waiters":`...), count.Waiters), '}')
 }
 
-// MayForce reports whether the client may release a key by force. If it is nil, the answer does not
-// say that.
+// MayForce reports whether the client has permission to force-release key. With a nil MayForce,
+// responses omit the may_force field.
 type MayForce func(key string) bool
 
 func AppendPage(dst []byte, page holdfast.Page) []byte {
 	return AppendPageWithPermissions(dst, page, nil)
 }
 
-// AppendPageWithRights appends a page of a list that says which keys the client may force.
+// AppendPageWithPermissions appends a page of locks, each with its may_force field.
 func AppendPageWithPermissions(dst []byte, page holdfast.Page, may MayForce) []byte {
 	dst = appendArray(append(dst, `{"locks":`...), page.Locks, func(dst []byte, lock holdfast.Lock) []byte {
 		return AppendStateWithPermissions(dst, lock, may)
@@ -113,7 +113,7 @@ func AppendState(dst []byte, lock holdfast.Lock) []byte {
 	return AppendStateWithPermissions(dst, lock, nil)
 }
 
-// AppendStateWithRights appends the state of one key, and whether the client may force it.
+// AppendStateWithPermissions appends the state of one key, with its may_force field.
 func AppendStateWithPermissions(dst []byte, lock holdfast.Lock, may MayForce) []byte {
 	dst = appendText(append(dst, `{"key":`...), lock.Key)
 	dst = appendArray(append(dst, `,"holders":`...), lock.Holders, appendHolder)
@@ -158,7 +158,7 @@ func AppendReleased(dst []byte, released []holdfast.Released) []byte {
 	return append(dst, '}')
 }
 
-// AppendError appends a refusal, without its cause, which is for logs.
+// AppendError appends the body of an error response. It omits e's cause, which is meant for logs.
 func AppendError(dst []byte, e *holdfast.Error) []byte {
 	dst = appendText(append(dst, `{"error":`...), string(e.Code))
 	dst = appendText(append(dst, `,"message":`...), e.Message)
@@ -183,7 +183,7 @@ func AppendError(dst []byte, e *holdfast.Error) []byte {
 func appendBlocker(dst []byte, b holdfast.Blocker) []byte {
 	dst = appendText(append(dst, `{"key":`...), b.Key)
 	dst = appendText(append(dst, `,"uid":`...), b.UID)
-	if !b.Waiting { // a waiter has neither
+	if !b.Waiting { // a waiter has no version or TTL
 		dst = appendUint(append(dst, `,"version":`...), b.Version)
 		dst = appendMillis(append(dst, `,"exp":`...), b.Exp)
 	}
@@ -211,7 +211,8 @@ func appendMode(dst []byte, mode holdfast.Mode, limit int) []byte {
 	return appendNonZero(dst, `,"limit":`, limit, appendInt)
 }
 
-// appendGiven appends a field unless its value is zero. name includes the comma before it and the colon after it.
+// appendNonZero appends a field unless value is zero. name must include the leading comma and the
+// trailing colon.
 func appendNonZero[T comparable](dst []byte, name string, value T, appendValue func([]byte, T) []byte) []byte {
 	var zero T
 	if value == zero {
@@ -224,7 +225,7 @@ func appendInt(dst []byte, n int) []byte { return strconv.AppendInt(dst, int64(n
 
 func appendUint(dst []byte, n uint64) []byte { return strconv.AppendUint(dst, n, 10) }
 
-// appendArray appends a list. A nil list is written as an empty array.
+// appendArray appends list as a JSON array. A nil list becomes an empty array.
 func appendArray[T any](dst []byte, list []T, element func([]byte, T) []byte) []byte {
 	dst = append(dst, '[')
 	for i := range list {
@@ -247,7 +248,7 @@ func appendText(dst []byte, text string) []byte {
 	return append(append(append(dst, '"'), text...), '"')
 }
 
-// appendMillis appends a duration, rounded down.
+// appendMillis appends d in milliseconds, rounded down.
 func appendMillis(dst []byte, d time.Duration) []byte {
 	return strconv.AppendInt(dst, d.Milliseconds(), 10)
 }

@@ -9,7 +9,7 @@ import (
 func AppendCluster(out []byte, c holdfast.Cluster) []byte {
 	b, err := json.Marshal(c)
 	if err != nil {
-		panic(err) // invalid UTF-8, which the settings of a node cannot have
+		panic(err) // only invalid UTF-8 fails, and node settings are valid UTF-8
 	}
 	return append(out, b...)
 }

@@ -1,25 +1,24 @@
 /*
-Package wire reads and writes requests, answers and refusals as JSON, for the server
-and for the Go client.
+Package wire encodes and decodes the JSON of requests, responses and errors, for both the server and
+the Go client.
 
-[Decode] reads a request strictly. It refuses an unknown field, a field that is given
-twice, a number that is not whole, invalid UTF-8, and anything after the object, with
-CodeInvalid and a message that names the field: a misspelt exp must not silently become
-the default. It accepts what serializers write for the same value: 5000.0 for 5000, null
-for a field that is not set, and a byte-order mark.
+Requests are decoded strictly, so that a misspelled field cannot silently fall back to its default.
+[Decode] rejects unknown or duplicate fields, non-integer numbers, invalid UTF-8 and trailing data,
+with CodeInvalid and a message that names the field. It accepts the variations that serializers
+produce for the same value: 5000.0 for 5000, null for an unset field, and a byte-order mark.
 
-Answers are read leniently, by Read, ReadGrant and similar functions. They skip unknown fields,
-so that an older client understands a newer server.
+Responses are decoded leniently. [Read], [ReadGrant] and the other Read functions ignore unknown
+fields, so that an older client can talk to a newer server.
 
-All durations are whole milliseconds. Those of a request are rounded up, so that a hold
-never ends earlier than its owner expects; for the same reason, those of an answer are
-rounded down.
+Each Append function appends an encoding to dst and returns the extended slice.
 
-# The stream
+All durations are whole milliseconds. They are rounded up in requests and down in responses, so that
+a hold never expires earlier than its owner expects.
 
-A message of the stream is one of these objects with more fields in front, such as id and
-op. To write one, append those fields without the closing brace, then the object, and
-replace the object's opening brace by a comma. This works because every Append function
-appends one object that is not empty.
+# Stream messages
+
+A request or response on the stream is the same JSON object as over HTTP, with extra leading fields
+such as id and op. To write one, append those fields without a closing brace, append the object, and
+replace the object's opening brace with a comma. This works because no body is an empty object.
 */
 package wire

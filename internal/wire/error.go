@@ -9,7 +9,7 @@ import (
 	"holdfast"
 )
 
-// Error is a refusal, as AppendError writes it.
+// Error is the body of an error response, as written by AppendError.
 type Error struct {
 	Code      holdfast.Code      `json:"error"`
 	Message   string             `json:"message"`
@@ -20,8 +20,8 @@ type Error struct {
 	Outcome   string             `json:"outcome"`
 }
 
-// ReadError reads a refusal. The caller must set RetryAfter, which is not in the body. If the
-// body is not a refusal, the result has CodeUnavailable and an unknown outcome.
+// ReadError parses an error response. The caller must set RetryAfter, which is not in the body. If
+// body is not an error response, the result has CodeUnavailable and an unknown outcome.
 func ReadError(body []byte) *holdfast.Error {
 	resp, err := readComplete(body, func(a Error) bool { return a.Code != "" })
 	if err != nil {
@@ -38,15 +38,14 @@ func ReadError(body []byte) *holdfast.Error {
 	}
 }
 
-// OverLimit returns the refusal of a request that this server cannot serve at the moment. It sets
-// Busy, unlike the refusals because of limits on holds and waiters, which are for the whole
-// service.
+// OverLimit returns the error for a request that this server is too busy to serve. It sets Busy,
+// which distinguishes it from the service-wide limits on holds and waiters.
 func OverLimit(format string, args ...any) *holdfast.Error {
 	return &holdfast.Error{Code: holdfast.CodeLimit, Message: fmt.Sprintf(format, args...), RetryAfter: time.Second, Busy: true}
 }
 
-// WholeRefusal returns the whole HTTP answer with a refusal, for a connection without an HTTP server. The connection must be closed
-// after it.
+// RawHTTPError returns a complete HTTP/1.1 error response, for writing directly to a connection
+// that no HTTP server manages. The caller must close the connection afterwards.
 func RawHTTPError(status int, e *holdfast.Error) []byte {
 	body := append(AppendError(nil, e), '\n')
 	after := ""
@@ -71,10 +70,11 @@ var statuses = map[holdfast.Code]int{
 	holdfast.CodeCancelled:        499,
 }
 
+// Status returns the HTTP status for an error code. Codes without a status of their own get 503.
 func Status(code holdfast.Code) int { return cmp.Or(statuses[code], 503) }
 
-// RetryAfter returns the number of whole seconds after which the client should try again. It is
-// at least 1, or 0 if the code does not ask for a retry.
+// RetryAfter returns the number of seconds that the client should wait before it retries, rounded
+// up to at least 1. It returns 0 if e's code does not call for a retry.
 func RetryAfter(e *holdfast.Error) int64 {
 	if e.Code != holdfast.CodeUnavailable && e.Code != holdfast.CodeLimit {
 		return 0

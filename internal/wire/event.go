@@ -7,8 +7,8 @@ import (
 	"holdfast"
 )
 
-// AppendEvent appends an event as a server-sent event: its ID, its type, and the rest as JSON. The
-// JSON has the type too, for clients that see only the data. See
+// AppendEvent appends e as a server-sent event with an ID, a type and JSON data. The data also
+// contains the type, for clients that see only the data. See
 // https://html.spec.whatwg.org/multipage/server-sent-events.html.
 func AppendEvent(dst []byte, e holdfast.Event) []byte {
 	dst = strconv.AppendUint(append(dst, "id: "...), e.ID, 10)
@@ -17,8 +17,8 @@ func AppendEvent(dst []byte, e holdfast.Event) []byte {
 	return append(dst, "}\n\n"...)
 }
 
-// AppendEventLine appends an event as one JSON object: its id, its type, and the fields in
-// the data of a server-sent event.
+// AppendEventLine appends e as a single JSON object: the ID, followed by the same fields as the
+// data of a server-sent event.
 func AppendEventLine(dst []byte, e holdfast.Event) []byte {
 	dst = strconv.AppendUint(append(dst, `{"id":`...), e.ID, 10)
 	dst = appendEventData(append(dst, ','), e)
@@ -44,6 +44,7 @@ func appendEventData(dst []byte, e holdfast.Event) []byte {
 	return appendNonZero(dst, `,"time":`, e.Time, appendTime)
 }
 
+// ReadEvent parses the id, event and data fields of a server-sent event.
 func ReadEvent(id, event string, data []byte) (holdfast.Event, error) {
 	number, err := strconv.ParseUint(id, 10, 64)
 	if err != nil {
@@ -54,8 +55,9 @@ func ReadEvent(id, event string, data []byte) (holdfast.Event, error) {
 	return e, err
 }
 
-// Heartbeat is a comment that the server sends at this interval while there are no events. If a
-// client has received nothing for several intervals, it may assume that the connection has failed.
+// Heartbeat is a server-sent-events comment that the server sends every HeartbeatInterval while
+// there are no events. A client that receives nothing for several intervals may assume that the
+// connection has failed.
 const (
 	Heartbeat         = ": still here\n\n"
 	HeartbeatInterval = 15 * time.Second

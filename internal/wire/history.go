@@ -32,7 +32,7 @@ func AppendHistory(dst []byte, h holdfast.History) []byte {
 	return append(appendNonZero(dst, `,"next":`, h.Next, appendText), '}')
 }
 
-// appendSince begins an object with the fields that say how complete the history is.
+// appendSince opens a JSON object and appends the fields that describe how complete the history is.
 func appendSince(dst []byte, since time.Time, partial bool) []byte {
 	dst = appendTime(append(dst, `{"since":`...), since)
 	if partial {

@@ -9,15 +9,15 @@ import (
 	"holdfast"
 )
 
-// Clients of the Node service that Holdfast replaces call /api/lock, /api/unlock and
-// /api/check. The format of their bodies is less strict than that of the other calls: unknown
-// fields are ignored, numbers may be strings, and a body may be a form.
+// Holdfast replaces a Node service whose clients call /api/lock, /api/unlock and /api/check. Their
+// request bodies are parsed more leniently than others: unknown fields are ignored, numbers may be
+// strings, and the body may be a URL-encoded form.
 
-// nodeFields has the fields that each call of these clients accepts. The keys of an unlock are tokens.
+// nodeFields lists the fields that each Node operation accepts. For an unlock, "keys" holds tokens.
 var nodeFields = [...]Fields{OpLock: FieldUID | FieldKeys | FieldExp, OpUnlock: FieldUID | FieldKeys, OpCheck: FieldKeys}
 
-// DecodeNode reads the body of such a client to lock, unlock or check. form says that its
-// Content-Type is application/x-www-form-urlencoded. Malformed bodies are refused with
+// DecodeNode parses the body of a Node client's lock, unlock or check request. form must be true if
+// the Content-Type is application/x-www-form-urlencoded. Malformed bodies are rejected with
 // CodeInvalid.
 func DecodeNode(body []byte, op Op, form bool) (Request, error) {
 	r, err := Request{Op: op}, checkUTF8(body)
@@ -25,7 +25,8 @@ func DecodeNode(body []byte, op Op, form bool) (Request, error) {
 		return r, err
 	}
 	text := bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff")))
-	if form && !bytes.HasPrefix(text, []byte("{")) { // curl sends the Content-Type of a form by default, even with JSON
+	// By default, curl labels any body as a form, even JSON.
+	if form && !bytes.HasPrefix(text, []byte("{")) {
 		err = r.readNodeForm(string(text))
 	} else {
 		err = r.decode(body, nodeFields[op], true)
@@ -42,7 +43,7 @@ func DecodeNode(body []byte, op Op, form bool) (Request, error) {
 	return r, err
 }
 
-// readNodeExp reads the exp of a form. An empty one counts as not given.
+// readNodeExp parses the exp field of a form. An empty value is treated as absent.
 func (r *Request) readNodeExp(text string) error {
 	if text = strings.TrimSpace(text); text == "" {
 		return nil
@@ -57,8 +58,8 @@ func (r *Request) readNodeExp(text string) error {
 	return nil
 }
 
-// readNodeForm reads a form. A list has several fields with the same name: keys=a&keys=b. Some
-// libraries add brackets: keys[]=a, keys[0]=a.
+// readNodeForm parses a URL-encoded form. A list is sent as several fields with the same name, as
+// in keys=a&keys=b. Some libraries add brackets: keys[]=a or keys[0]=a.
 func (r *Request) readNodeForm(text string) error {
 	for field := range strings.SplitSeq(text, "&") {
 		rawName, rawValue, _ := strings.Cut(field, "=")

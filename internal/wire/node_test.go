@@ -120,8 +120,8 @@ func TestMalformedRequestsOfNodeClientsAreRefusedByName(t *testing.T) {
 	}
 }
 
-// DecodeNode never panics, refuses only with CodeInvalid, and reads the same as the strict reader,
-// if that accepts the body.
+// DecodeNode never panics, fails only with CodeInvalid, and agrees with the strict decoder on
+// bodies that both accept.
 func FuzzDecodeNode(f *testing.F) {
 	for _, body := range []string{
 		`{"uid":"u","keys":"a","exp":"5000"}`, `{"uid":"u","keys":[{"key":"a","version":"7"}]}`, `{"keys":["a","b"],"x":{"y":[1]}}`,

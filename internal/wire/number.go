@@ -5,9 +5,10 @@ import (
 	"strings"
 )
 
-// parseWhole reads a whole number in any notation of JSON: 5000, 5000.0, 5e3 or
-// 1.797629474596154E15. It works on the digits, since a float64 would round large versions.
-// ok is false for a fraction, a negative number, a number of more than 64 bits, and other text.
+// parseInteger parses a non-negative integer in any JSON notation, such as 5000, 5000.0, 5e3 or
+// 1.797629474596154E15. It works on the digits, because a float64 would round large fencing tokens.
+// ok is false for a fraction, a negative number, a number that overflows 64 bits, and any other
+// text.
 func parseInteger(text string) (n uint64, ok bool) {
 	text, negative := strings.CutPrefix(text, "-")
 	mantissa, exponent, shift := text, "", 0
@@ -25,16 +26,17 @@ func parseInteger(text string) (n uint64, ok bool) {
 	digits := strings.TrimLeft(whole+fraction, "0")
 	significant := strings.TrimRight(digits, "0")
 	if significant == "" {
-		return 0, true // also -0, and 0e9
+		return 0, true // includes -0 and 0e9
 	}
 	if exponent != "" {
 		var err error
 		if shift, err = strconv.Atoi(exponent); err != nil {
-			return 0, false // the exponent is out of range, and no body is long enough to compensate for it
+			// The exponent overflows an int, and no body has enough digits to offset that.
+			return 0, false
 		}
 	}
 	shift += len(digits) - len(significant) - len(fraction)
-	const maxDigits = 20 // of a number of 64 bits
+	const maxDigits = 20 // digits in the largest uint64
 	if negative || shift < 0 || shift > maxDigits || len(significant) > maxDigits {
 		return 0, false
 	}

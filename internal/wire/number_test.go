@@ -48,11 +48,11 @@ func TestVersionsWithAnExponentAndFewerThan16DigitsMayBeRounded(t *testing.T) {
 	}
 }
 
-// number is how a whole number may be written. JSON allows no leading zeros,
-// which the parser has refused before.
+// number matches the notations of an integer. It excludes leading zeros, which the JSON parser
+// rejects earlier.
 var number = regexp.MustCompile(`^-?[0-9]+(\.[0-9]+)?([eE][+-]?[0-9]+)?$`)
 
-// The test compares parseWhole with big.Rat, which is slow but exact.
+// The test compares parseInteger with big.Rat, which is slow but exact.
 func FuzzParseWhole(f *testing.F) {
 	for _, text := range []string{"5000.0", "5e3", "1.797629474596154E15", "-0", "5000.5", "1e-3", "100e-2", "18446744073709551616", "1.e1", "0e5"} {
 		f.Add(text)

@@ -6,22 +6,22 @@ import (
 	"holdfast"
 )
 
-// The most frequent requests and answers have a fast path: they are read without a JSON parser if
-// they have exactly the form that this package writes. Everything else, such as a string with an
-// escape or a number out of range, takes the slow path, which also produces the error messages. A
-// new field must be added here, or set cursor.lost.
+// The most frequent requests and responses have a fast path that bypasses the JSON parser when the
+// input has exactly the layout that this package writes. Anything else, such as an escaped string
+// or an out-of-range number, falls back to the slow path, which also produces all error messages.
+// The fast path must either handle a new field or set cursor.failed when it sees one.
 
-// cursor reads text of a known form. If the text has another form, it sets lost, and the results of
-// its methods are meaningless.
+// cursor scans JSON with a known layout. At the first mismatch it sets failed, after which the
+// results of its methods are meaningless.
 type cursor struct {
 	input  []byte
-	pos    int // the offset of the unread rest; moving input itself would cost a write barrier
+	pos    int // offset of the next byte; reslicing input instead would cost a write barrier
 	failed bool
 }
 
 func (c *cursor) rest() []byte { return c.input[c.pos:] }
 
-// next skips text if the rest begins with it, and reports whether it does.
+// accept consumes text if it comes next in the input, and reports whether it did.
 func (c *cursor) accept(text string) bool {
 	end := c.pos + len(text)
 	if end > len(c.input) || string(c.input[c.pos:end]) != text {
@@ -31,7 +31,7 @@ func (c *cursor) accept(text string) bool {
 	return true
 }
 
-// must skips text. If the rest does not begin with it, the cursor is lost.
+// expect consumes text, or sets failed if something else comes next.
 func (c *cursor) expect(text string) { c.failed = !c.accept(text) || c.failed }
 
 func (c *cursor) number() uint64 {
@@ -46,7 +46,7 @@ func (c *cursor) number() uint64 {
 	return n
 }
 
-// plainText has the ASCII bytes that need no escape in a JSON string.
+// unescapedASCII marks the ASCII bytes that need no escaping in a JSON string.
 var unescapedASCII = func() (plain [256]bool) {
 	for b := ' '; b < utf8.RuneSelf; b++ {
 		plain[b] = b != '"' && b != '\\'
@@ -54,7 +54,7 @@ var unescapedASCII = func() (plain [256]bool) {
 	return plain
 }()
 
-// raw reads a string, and returns it as a part of the input.
+// raw scans a string and returns its contents as a slice of the input.
 func (c *cursor) raw() []byte {
 	c.expect(`"`)
 	rest, i := c.rest(), 0
@@ -75,7 +75,8 @@ func (c *cursor) raw() []byte {
 
 func (c *cursor) text() string { return string(c.raw()) }
 
-// textLike reads a string. If it equals expected, no copy is made.
+// textReusing scans a string. If it equals expected, textReusing returns expected without
+// allocating.
 func (c *cursor) textReusing(expected string) string {
 	raw := c.raw()
 	if string(raw) == expected {
@@ -84,7 +85,7 @@ func (c *cursor) textReusing(expected string) string {
 	return string(raw)
 }
 
-// token reads a token. Its key is probably the expected one.
+// token scans a token. expected is its likely key; see textReusing.
 func (c *cursor) token(expected string) holdfast.Token {
 	c.expect(`{"key":`)
 	key := c.textReusing(expected)
@@ -94,8 +95,7 @@ func (c *cursor) token(expected string) holdfast.Token {
 	return holdfast.Token{Key: key, Version: version}
 }
 
-// element moves to the i-th element of an array, and reports whether there is one. The array
-// must not be empty.
+// element advances to element i of a non-empty array, and reports whether that element exists.
 func (c *cursor) element(i int) bool {
 	switch {
 	case i == 0:
@@ -114,7 +114,7 @@ func (c *cursor) tokens() (tokens []holdfast.Token) {
 	return tokens
 }
 
-// end reports whether the whole text had the known form.
+// end reports whether the entire input was consumed without a mismatch.
 func (c *cursor) end() bool {
 	c.accept("\n")
 	return !c.failed && c.pos == len(c.input)

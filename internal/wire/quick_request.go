@@ -7,14 +7,14 @@ import (
 	"holdfast"
 )
 
-// request reads a request with the allowed fields, in any order. The request must not contain
-// spaces or escapes, and its keys must be strings.
+// request scans a request object into r. It accepts the allowed fields in any order, but no white
+// space, no escapes, and no keys other than plain strings.
 func (c *cursor) request(r *Request, allowed Fields) {
 	c.expect("{")
 	for !c.failed {
 		field := c.field()
 		if field&allowed&^r.Given == 0 {
-			c.failed = true // unknown or repeated
+			c.failed = true // unknown or duplicate field
 		}
 		r.Given |= field
 		switch field {
@@ -53,7 +53,7 @@ func (c *cursor) request(r *Request, allowed Fields) {
 	}
 }
 
-// field reads the name of a field. It checks the most frequent names first.
+// field scans a field name and its colon. It tries the most frequent names first.
 func (c *cursor) field() Fields {
 	switch {
 	case c.accept(`"id":`):
@@ -102,7 +102,7 @@ func (c *cursor) millis(low, high time.Duration) time.Duration {
 	return Millis(c.integer(uint64(low.Milliseconds()), uint64(high.Milliseconds()))).Duration()
 }
 
-// quickCalls reads a message of requests, and appends them to calls.
+// fastCalls is the fast path of DecodeCalls. It returns false if the slow path is needed.
 func fastCalls(message []byte, calls []Call) ([]Call, bool) {
 	c := cursor{input: message}
 	several := c.accept("[")

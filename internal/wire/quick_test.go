@@ -48,8 +48,8 @@ func TestFastPathReadsAnswersLikeTheSlowPath(t *testing.T) {
 	}
 }
 
-// The same for requests, with values at and beyond their limits, and with malformed numbers and
-// texts.
+// The fast and slow paths also agree on requests, including values at and beyond their limits and
+// malformed numbers and strings.
 func TestFastPathReadsRequestsLikeTheSlowPath(t *testing.T) {
 	numbers := []string{
 		"0", "1", "2", "01", "00", "1/", "1:", "/", ":", "-1", "1.0", "1e1", "86400000", "86400001", "9007199254740991", "9007199254740992",

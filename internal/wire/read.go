@@ -15,19 +15,19 @@ import (
 	"holdfast"
 )
 
-// reader reads the JSON of a request. jsontext checks the grammar, UTF-8 and duplicate names;
-// reader checks the values, and names the field in a refusal.
+// reader parses the JSON of a request. jsontext checks the grammar, the UTF-8 and duplicate names;
+// reader checks the values and names the offending field in its errors.
 type reader struct {
 	source bytes.Buffer
 	tokens jsontext.Decoder
-	name   []byte // of the last field
-	node   bool   // of a client of the Node service: see DecodeNode
+	name   []byte // name of the field read last
+	node   bool   // parse leniently; see DecodeNode
 }
 
 var readers = sync.Pool{New: func() any { return new(reader) }}
 
-// newReader returns a reader of body, and skips a byte-order mark. The caller must call free
-// at the end.
+// newReader returns a pooled reader for body, skipping any byte-order mark. The caller must call
+// free when it is done.
 func newReader(body []byte) *reader {
 	d := readers.Get().(*reader)
 	body = bytes.TrimPrefix(body, []byte("\ufeff"))
@@ -42,13 +42,14 @@ func (d *reader) free() {
 	readers.Put(d)
 }
 
-// at returns the place of the last value in its request, such as keys[0].limit.
+// path returns the location of the value read last, such as keys[0].limit.
 func (d *reader) path() string { return cmp.Or(pathOf(d.tokens.StackPointer()), "body") }
 
-// object reads an object. For each name it calls member, which reads the value. It skips fields
-// that are null, which is how serializers write unset fields. That includes the fields of other
-// calls, since some programs use the same class for several requests. member must refuse unknown
-// names.
+// object reads a JSON object and calls member with each name. member must read the value or reject
+// the name. want describes the expected value in error messages.
+//
+// Null fields are skipped, because serializers write null for unset fields. This includes fields
+// that belong to other operations, since some programs use one class for several request types.
 func (d *reader) object(want string, member func(name []byte) error) error {
 	if err := d.open(jsontext.KindBeginObject, want); err != nil {
 		return err
@@ -73,7 +74,7 @@ func (d *reader) object(want string, member func(name []byte) error) error {
 	return err
 }
 
-// array reads an array. For each value it calls element, which reads it.
+// array reads a JSON array and calls element for each index. element must read the value.
 func (d *reader) array(want string, element func(i int) error) error {
 	if err := d.open(jsontext.KindBeginArray, want); err != nil {
 		return err
@@ -102,7 +103,7 @@ func (d *reader) open(kind jsontext.Kind, want string) error {
 	return nil
 }
 
-// end refuses anything but white space after the value.
+// end returns an error if anything but white space follows the value.
 func (d *reader) end() error {
 	_, err := d.tokens.ReadToken()
 	if err == io.EOF {
@@ -111,7 +112,7 @@ func (d *reader) end() error {
 	return holdfast.Invalid("body: something follows the JSON object at byte %d", d.tokens.InputOffset())
 }
 
-// scalar reads a value of one kind, and returns its JSON, which is valid until the next read.
+// scalar reads a value of the given kind and returns its JSON, which is valid until the next read.
 func (d *reader) scalar(kind jsontext.Kind, want string) (jsontext.Value, error) {
 	raw, err := d.tokens.ReadValue()
 	if err != nil {
@@ -139,7 +140,7 @@ func (d *reader) integer(what string, low, high uint64) (uint64, error) {
 	text := string(raw)
 	if d.node && raw.Kind() == jsontext.KindString {
 		if text = strings.TrimSpace(string(unquote(raw))); text == "" {
-			return 0, nil // as if it was not given
+			return 0, nil // treated as absent
 		}
 	}
 	n, ok := parseInteger(text)
@@ -173,25 +174,26 @@ func (d *reader) boolean() (bool, error) {
 	return raw.Kind() == jsontext.KindTrue, nil
 }
 
-// unquote returns the value of a JSON string. If it has no escapes, the result is a part of raw.
+// unquote returns the contents of a JSON string. Without escapes, the result aliases raw.
 func unquote(raw jsontext.Value) []byte {
 	if bytes.IndexByte(raw, '\\') < 0 {
 		return raw[1 : len(raw)-1]
 	}
-	plain, _ := jsontext.AppendUnquote(nil, raw) // the decoder has checked it
+	plain, _ := jsontext.AppendUnquote(nil, raw) // the decoder has validated raw
 	return plain
 }
 
-// mismatch refuses the last value, which is raw.
+// mismatch returns the error for raw, the value read last, when want was expected instead.
 func (d *reader) mismatch(want string, raw jsontext.Value) error {
 	return holdfast.Invalid("%s: must be %s, not %s", d.path(), want, describe(raw))
 }
 
-// fieldsElsewhere maps field names of etcd, Consul and others to the corresponding names in a
-// request.
+// suggestedFields maps field names used by etcd, Consul and other services to Holdfast's names, for
+// the hints in error messages.
 var suggestedFields = map[string]string{"ttl": "exp", "timeout": "wait", "key": "keys", "owner": "uid"}
 
-// unknownField refuses the field whose name was read last, or skips that of a Node client.
+// unknownField rejects the field whose name was read last. For a Node client it skips the field
+// instead.
 func (d *reader) unknownField(name []byte) error {
 	if !d.node {
 		return unknownField(pathOf(d.tokens.StackPointer().Parent()), name)
@@ -202,7 +204,8 @@ func (d *reader) unknownField(name []byte) error {
 	return nil
 }
 
-// unknownField refuses a field of the object at a place, which is empty for the request itself.
+// unknownField returns the error for an unknown field in the object at the path at. The path of the
+// top-level object is empty.
 func unknownField(at string, name []byte) error {
 	where, hint := "", ""
 	if at != "" {
@@ -234,7 +237,7 @@ func describe(raw jsontext.Value) string {
 
 func quoted(text []byte) string { return strconv.Quote(truncate(string(text))) }
 
-// shortened truncates text from a client, so that error messages stay short.
+// truncate shortens text from a client, so that error messages stay short.
 func truncate(text string) string {
 	const enough = 64
 	if len(text) <= enough {
@@ -261,7 +264,7 @@ func syntaxError(err error) error {
 	return holdfast.Invalid("body: broken JSON at byte %d%s: %v", syntax.ByteOffset, where, syntax.Err)
 }
 
-// pathOf returns a JSON pointer as a path, such as keys[0].limit.
+// pathOf formats a JSON pointer as a path, such as keys[0].limit.
 func pathOf(pointer jsontext.Pointer) string {
 	var path strings.Builder
 	for name := range pointer.Tokens() {

@@ -9,9 +9,10 @@ import (
 	"holdfast/internal/platform/textfile"
 )
 
+// Fields is a bit set of request fields.
 type Fields uint16
 
-// The fields. Request.read checks their values, and fieldNames has their names.
+// The request fields. Request.read validates their values, and fieldNames lists their JSON names.
 const (
 	FieldUID Fields = 1 << iota
 	FieldKeys
@@ -23,7 +24,7 @@ const (
 	FieldNote
 	FieldWithin
 
-	// Only on the stream.
+	// The remaining fields are valid only on the stream.
 	FieldID
 	FieldOp
 	FieldBind
@@ -31,7 +32,7 @@ const (
 	FieldTrace
 )
 
-// The fields that each call accepts.
+// The fields that each operation accepts.
 const (
 	LockFields   = FieldUID | FieldKeys | FieldExp | FieldMode | FieldLimit | FieldWait | FieldNote | FieldWithin
 	UnlockFields = FieldUID | FieldTokens
@@ -39,7 +40,7 @@ const (
 	CheckFields  = FieldKeys
 )
 
-// fieldNames has the names of the fields, in the order of the constants.
+// fieldNames lists the JSON names of the fields, in the order of the constants.
 var fieldNames = [...]string{
 	"uid", "keys", "tokens", "exp", "wait", "mode", "limit", "note", "within",
 	"id", "op", "bind", "request", "traceparent",
@@ -62,41 +63,42 @@ func isField(name []byte) bool {
 	return fieldNamed(name) != 0 || string(name) == "key" || string(name) == "version"
 }
 
-// modeUnset is the mode of a key without a mode. Request.Lock replaces it.
+// modeUnset marks a key that has no mode of its own. Request.Lock replaces it with the request's
+// mode.
 const modeUnset = holdfast.Mode(0xff)
 
-// Request is the body of any call, with the fields that were set. Lock, Unlock, Extend and Check
-// convert it to the request of their call.
+// Request is the decoded body of any operation. Given records which fields were present. The
+// methods Lock, Unlock, Extend and Check convert it to the arguments of that operation.
 type Request struct {
 	Given Fields
 
 	UID    string
-	Keys   []holdfast.Ask // Mode may be modeUnset, and Limit 0
+	Keys   []holdfast.Ask // Mode may be modeUnset, and Limit may be 0
 	Tokens []holdfast.Token
 	Exp    time.Duration
 	Wait   time.Duration
-	Mode   holdfast.Mode // of the keys without a mode
-	Limit  int           // of the keys without a limit
+	Mode   holdfast.Mode // default for keys without a mode
+	Limit  int           // default for keys without a limit
 	Note   string
 	Within []string
 
-	ID   uint64 // on the stream: the answer has the same ID
-	Op   Op     // the call; on the stream, it is read from the body
-	Bind bool   // on the stream: the holds are released when the connection has ended
+	ID   uint64 // stream only: echoed in the response
+	Op   Op     // the operation; on the stream it comes from the body
+	Bind bool   // stream only: release the holds when the connection closes
 
-	RequestID RequestID // on the stream; zero without one
+	RequestID RequestID // stream only; zero if absent
 
-	// Rounded has the versions that a JSON library may have rounded. The request must be refused if
-	// no hold has them.
+	// Rounded lists the versions that the client's JSON library may have rounded. The caller must
+	// reject the request if one of them matches no hold.
 	Rounded []RoundedVersion
 
-	TraceParent string // on the stream: the trace to which the call belongs; see [TraceID]
+	TraceParent string // stream only: the request's trace context; see [TraceID]
 
-	hasKeyObjects bool // a key is an object, not a string
+	hasKeyObjects bool // at least one key is an object instead of a string
 }
 
-// Decode reads the body of a request. It refuses malformed bodies, and fields that are not in
-// allowed, with CodeInvalid. The request shares no memory with body.
+// Decode parses a request body. It rejects malformed bodies, and fields that are not in allowed,
+// with CodeInvalid. The result does not alias body.
 func Decode(body []byte, allowed Fields) (Request, error) {
 	var fast Request
 	c := cursor{input: body}
@@ -113,7 +115,7 @@ func decodeSlow(body []byte, allowed Fields) (r Request, err error) {
 	return r, err
 }
 
-// decode reads a body without the fast path. node says that it comes from a client of the Node service.
+// decode parses body on the slow path. node selects the lenient rules of DecodeNode.
 func (r *Request) decode(body []byte, allowed Fields, node bool) error {
 	d := newReader(body)
 	defer d.free()
@@ -124,8 +126,9 @@ func (r *Request) decode(body []byte, allowed Fields, node bool) error {
 	return d.end()
 }
 
-// checkUTF8 refuses a body in UTF-16, in which PowerShell writes files. The parser would only
-// report its first byte. JSON must be sent as UTF-8 (RFC 8259, section 8.1).
+// checkUTF8 rejects a body in UTF-16 or UTF-32 with a clear message; the parser would only report a
+// bad first byte. PowerShell writes files in UTF-16, but JSON must be sent as UTF-8 (RFC 8259,
+// section 8.1).
 func checkUTF8(body []byte) error {
 	if encoding, _ := textfile.Detect(body); encoding != textfile.UTF8 {
 		return holdfast.Invalid("body: is encoded as UTF-16 or UTF-32; send it as UTF-8")
@@ -292,7 +295,7 @@ func (r *Request) require(fields Fields) error {
 	return nil
 }
 
-// Lock returns the lock request. Exp is 0 if the body does not have it.
+// Lock converts r to a lock request. Exp is 0 if the body omits it.
 func (r *Request) Lock() (holdfast.LockRequest, error) {
 	if err := r.require(FieldUID | FieldKeys); err != nil {
 		return holdfast.LockRequest{}, err
@@ -300,7 +303,7 @@ func (r *Request) Lock() (holdfast.LockRequest, error) {
 	used := r.Limit == 0 || len(r.Keys) == 0
 	for i := range r.Keys {
 		ask := &r.Keys[i]
-		// A limit for all keys does not apply to a key with the mode exclusive.
+		// The request's limit does not apply to keys that are explicitly exclusive.
 		if ask.Mode != holdfast.Exclusive {
 			used = true
 			if ask.Limit == 0 {
@@ -314,10 +317,11 @@ func (r *Request) Lock() (holdfast.LockRequest, error) {
 	if !used {
 		return holdfast.LockRequest{}, holdfast.Invalid(`limit: goes with mode "shared" only, and every key says "exclusive"`)
 	}
-	r.Limit = 0 // the limit is now in the keys, and Lock may be called again
+	r.Limit = 0 // moved into the keys; clearing it lets Lock be called again
 	return holdfast.LockRequest{UID: r.UID, Keys: r.Keys, Exp: r.Exp, Wait: r.Wait, Note: r.Note, Within: r.Within}, nil
 }
 
+// Unlock converts r to an unlock request.
 func (r *Request) Unlock() (holdfast.UnlockRequest, error) {
 	if err := r.require(FieldUID | FieldTokens); err != nil {
 		return holdfast.UnlockRequest{}, err
@@ -325,8 +329,8 @@ func (r *Request) Unlock() (holdfast.UnlockRequest, error) {
 	return holdfast.UnlockRequest{UID: r.UID, Tokens: r.Tokens}, nil
 }
 
-// Extend returns the extend request. Exp is 0 and Tokens is nil if the body does not have them. It
-// refuses an empty array of tokens, which would extend nothing, and so must be a mistake.
+// Extend converts r to an extend request. Exp is 0 and Tokens is nil if the body omits them. An
+// empty array of tokens is rejected: it would extend nothing, so it must be a mistake.
 func (r *Request) Extend() (holdfast.ExtendRequest, error) {
 	if err := r.require(FieldUID); err != nil {
 		return holdfast.ExtendRequest{}, err
@@ -338,6 +342,7 @@ func (r *Request) Extend() (holdfast.ExtendRequest, error) {
 	return holdfast.ExtendRequest{UID: r.UID, Tokens: r.Tokens, Exp: r.Exp}, nil
 }
 
+// Check returns the keys of a check request.
 func (r *Request) Check() ([]string, error) {
 	if err := r.require(FieldKeys); err != nil {
 		return nil, err

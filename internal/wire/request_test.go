@@ -135,7 +135,7 @@ func TestDecodeOtherRequests(t *testing.T) {
 	}
 }
 
-// Every refusal has a message that names the field, or the position of the error in the body.
+// Every error message names the field, or the position of the error in the body.
 func TestRefusalNamesTheField(t *testing.T) {
 	const exp = "exp: must be a whole number of milliseconds from 1 to 86400000"
 	const wait = "wait: must be a whole number of milliseconds from 0 to 86400000"

@@ -12,8 +12,8 @@ import (
 	"holdfast/internal/test/filled"
 )
 
-// The server reads the request that the client has written, and the client reads the answer that
-// the server has written.
+// The server decodes the request that the client encoded, and the client decodes the response that
+// the server encoded.
 
 var (
 	anyText   = rapid.StringN(0, 20, -1) // of any runes: escapes, U+2028, astral planes
@@ -138,8 +138,8 @@ func TestRequestsRoundTrip(t *testing.T) {
 	})
 }
 
-// Every answer also has only fields of its type: the code that writes it and the code that reads it
-// must not diverge.
+// A response contains only the fields of its Go type, so that the encoder and decoder cannot
+// diverge.
 func TestAnswersRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tokens := anyTokens.Draw(t, "tokens")
@@ -194,7 +194,7 @@ func TestAnswersRoundTrip(t *testing.T) {
 	})
 }
 
-// A new field of an answer must be both written and read: otherwise the Go client does not get it.
+// A new response field must be both encoded and decoded, or the Go client will not see it.
 func TestAllFieldsOfAnswersAreRead(t *testing.T) {
 	everyField(t, AppendGrant, ReadGrant)
 	everyField(t, AppendExtension, ReadExtension)
@@ -234,7 +234,7 @@ func TestRefusalsRoundTrip(t *testing.T) {
 	})
 }
 
-// exactly proves that body has no member that T does not know.
+// exactly checks that body has no field that T lacks.
 func exactly[T any](t *rapid.T, body []byte) {
 	t.Helper()
 	var typed T
@@ -278,7 +278,7 @@ func TestClusterRoundTrips(t *testing.T) {
 	}
 }
 
-// The exact bytes of answers, as openapi.yaml describes them.
+// The exact bytes of responses, as openapi.yaml describes them.
 func TestAnswersLookAsDocumented(t *testing.T) {
 	tokens := []holdfast.Token{{Key: "a", Version: 17}, {Key: "b", Version: 17}}
 	for _, test := range []struct{ name, got, want string }{

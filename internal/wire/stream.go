@@ -15,6 +15,7 @@ import (
 // MaxCalls is the maximum number of requests in one message of the stream.
 const MaxCalls = 4096
 
+// Op is the operation of a request on the stream.
 type Op uint8
 
 const (
@@ -29,7 +30,7 @@ var opNames = [...]string{OpLock: "lock", OpUnlock: "unlock", OpExtend: "extend"
 
 func (op Op) String() string { return opNames[op] }
 
-// Fields returns the fields of the call on the stream.
+// Fields returns the fields that op accepts on the stream.
 func (op Op) Fields() Fields {
 	switch op {
 	case OpLock:
@@ -57,16 +58,16 @@ func (d *reader) op() (Op, error) {
 	return Op(op), nil
 }
 
-// Call is one request of a message. If the request is invalid, Err is set, and ID is 0 unless the
-// request has a valid one.
+// Call is one request in a stream message. If the request is invalid, Err is set, and ID is 0
+// unless the request had a valid ID.
 type Call struct {
 	Request
 	Err error
 }
 
-// DecodeCalls reads a message, which is one request or an array of requests, and appends them to
-// calls. It returns an error only if the whole message is malformed; an invalid request has its
-// error in Err. The calls share no memory with message.
+// DecodeCalls parses a message, which is one request or an array of requests, and appends the
+// requests to calls. It returns an error only if the message as a whole is malformed; an invalid
+// request gets its error in Call.Err. The calls do not alias message.
 func DecodeCalls(message []byte, calls []Call) ([]Call, error) {
 	if fast, ok := fastCalls(message, calls); ok {
 		return fast, nil
@@ -74,7 +75,8 @@ func DecodeCalls(message []byte, calls []Call) ([]Call, error) {
 	return decodeCallsSlow(message, calls)
 }
 
-// decodeCallsSlow reads each request by itself, so that an invalid one does not affect the others.
+// decodeCallsSlow decodes each request separately, so that an invalid one does not affect the
+// others.
 func decodeCallsSlow(message []byte, calls []Call) ([]Call, error) {
 	d := newReader(message)
 	defer d.free()
@@ -93,7 +95,8 @@ func decodeCallsSlow(message []byte, calls []Call) ([]Call, error) {
 	return calls, nil
 }
 
-// elements calls element for each request of a message. element must read the request.
+// elements calls element for each request or response in a stream message. element must read the
+// value.
 func (d *reader) elements(element func(i int) error) error {
 	if d.tokens.PeekKind() != jsontext.KindBeginArray {
 		if err := element(0); err != nil {
@@ -118,7 +121,7 @@ func (d *reader) elements(element func(i int) error) error {
 	return d.end()
 }
 
-// decodeCall reads the i-th request of a message.
+// decodeCall decodes the request at index i of a message.
 func decodeCall(raw []byte, i int) Call {
 	d := newReader(raw)
 	defer d.free()
@@ -134,7 +137,7 @@ func decodeCall(raw []byte, i int) Call {
 	return c
 }
 
-// check refuses fields that the call does not have.
+// check requires the id and op fields, and rejects fields that the operation does not accept.
 func (c *Call) check() error {
 	switch extra := c.Given &^ c.Op.Fields(); {
 	case c.Given&FieldID == 0:
@@ -152,14 +155,14 @@ func idOf(raw []byte) uint64 {
 	var request struct {
 		ID jsontext.Value `json:"id"`
 	}
-	_ = json.Unmarshal(raw, &request) // without an object, the id stays empty
+	_ = json.Unmarshal(raw, &request) // on error, the ID stays empty
 	if id, ok := parseInteger(string(request.ID)); ok && id < holdfast.VersionEnd {
 		return id
 	}
 	return 0
 }
 
-// AppendCall appends a request with this body.
+// AppendCall appends a stream request. body must be a non-empty JSON object.
 func AppendCall(dst []byte, id uint64, op Op, bind bool, body []byte) []byte {
 	dst = strconv.AppendUint(append(dst, `{"id":`...), id, 10)
 	dst = append(append(append(dst, `,"op":"`...), op.String()...), '"')
@@ -169,20 +172,21 @@ func AppendCall(dst []byte, id uint64, op Op, bind bool, body []byte) []byte {
 	return append(append(dst, ','), body[1:]...)
 }
 
+// AppendCancel appends a stream request that cancels the request with the given id.
 func AppendCancel(dst []byte, id uint64) []byte {
 	return append(strconv.AppendUint(append(dst, `{"id":`...), id, 10), `,"op":"cancel"}`...)
 }
 
-// Head has the fields of an answer on the stream before its body.
+// Head contains the fields that precede the body of a response on the stream.
 type Head struct {
 	ID         uint64
 	Status     int
 	RetryAfter int64         // in seconds, see RetryAfter; 0 for none
-	Grace      time.Duration // with bound holds: how long after the end of the connection they are released
+	Grace      time.Duration // how long bound holds outlive the connection; 0 for none
 }
 
-// AppendHead appends the head of an answer. The body must follow, with its opening brace
-// replaced by a comma.
+// AppendHead appends the start of a stream response. The caller must then append the body and
+// replace its opening brace with a comma.
 func AppendHead(dst []byte, h Head) []byte {
 	dst = strconv.AppendUint(append(dst, `{"id":`...), h.ID, 10)
 	dst = strconv.AppendInt(append(dst, `,"status":`...), int64(h.Status), 10)
@@ -195,7 +199,7 @@ func AppendHead(dst []byte, h Head) []byte {
 	return dst
 }
 
-// AppendRefusal appends a refusal as an answer on the stream.
+// AppendErrorResponse appends e as the complete stream response to the request with the given id.
 func AppendErrorResponse(dst []byte, id uint64, e *holdfast.Error) []byte {
 	dst = AppendHead(dst, Head{ID: id, Status: Status(e.Code), RetryAfter: RetryAfter(e)})
 	body := len(dst)

@@ -6,16 +6,17 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Answer is one answer on the stream. Body is for ReadGrant and similar functions.
+// Response is one response on the stream. Body is parsed by ReadGrant, ReadError and similar
+// functions.
 type Response struct {
 	Head
 	Body []byte
 }
 
-// ReadAnswers reads a message, which is one answer or an array of them, and appends them to
-// answers. They share no memory with message.
+// ReadResponses parses a message, which is one response or an array of responses, and appends them
+// to responses. The results do not alias message.
 func ReadResponses(message []byte, responses []Response) ([]Response, error) {
-	message = slices.Clone(message) // once for all bodies
+	message = slices.Clone(message) // one copy, shared by all bodies
 	if fast, ok := fastResponses(message, responses); ok {
 		return fast, nil
 	}
@@ -48,8 +49,9 @@ func readHead(raw []byte) (Head, error) {
 	return Head{ID: head.ID, Status: head.Status, RetryAfter: head.RetryAfter, Grace: head.Grace.Duration()}, err
 }
 
-// quickAnswers is the fast path for answers whose head has only id and status, in the form that
-// AppendHead writes. Each body is a part of message; the comma before it is replaced by a brace.
+// fastResponses is the fast path for responses whose head is exactly the id and status that
+// AppendHead writes. It modifies message: each body is a slice of it whose leading comma is
+// overwritten with a brace.
 func fastResponses(message []byte, responses []Response) ([]Response, bool) {
 	c := cursor{input: message}
 	several := c.accept("[")

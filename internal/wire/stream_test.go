@@ -10,8 +10,7 @@ import (
 	"holdfast"
 )
 
-// Each call takes its own fields, and no others, whether it is read quickly or
-// with care.
+// Each operation accepts only its own fields, on both the fast and the slow path.
 func TestEachCallHasItsFields(t *testing.T) {
 	values := map[string]string{
 		"uid": `"u"`, "keys": `"a"`, "tokens": `[{"key":"a","version":1}]`, "exp": "5", "wait": "5", "mode": `"shared"`, "limit": "5", "note": `"n"`, "within": `["v"]`, "bind": "true",
@@ -41,8 +40,8 @@ func TestEachCallHasItsFields(t *testing.T) {
 	}
 }
 
-// What is wrong with one request of a message is said under its id, or under its
-// place if it has none, and concerns no other.
+// An invalid request is reported under its ID, or its index if it has none, and does not affect the
+// others in its message.
 func TestInvalidRequestOfAMessageDoesNotAffectOthers(t *testing.T) {
 	const good = `{"id":9007199254740991,"op":"check","keys":"a"}`
 	for request, want := range map[string]struct {
@@ -89,7 +88,8 @@ func TestInvalidRequestOfAMessageDoesNotAffectOthers(t *testing.T) {
 	}
 }
 
-// An invalid message is refused as a whole, and does not change the calls that were decoded before.
+// A malformed message is rejected as a whole, and does not change the calls that were decoded
+// earlier.
 func TestInvalidMessages(t *testing.T) {
 	const good = `{"id":1,"op":"cancel"}`
 	for message, want := range map[string]string{

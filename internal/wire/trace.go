@@ -2,11 +2,12 @@ package wire
 
 import "strings"
 
-// TraceParentLength is the length of a Traceparent of version 00. Later versions may have more fields.
+// TraceParentLength is the length of a version 00 traceparent header. Later versions may add
+// fields.
 const TraceParentLength = len("00-0123456789abcdef0123456789abcdef-0123456789abcdef-01")
 
-// TraceID returns the trace-id in a Traceparent, as https://www.w3.org/TR/trace-context/
-// defines it, or "" if it is malformed.
+// TraceID returns the trace-id of a traceparent header, or "" if the header is malformed. See
+// https://www.w3.org/TR/trace-context/.
 func TraceID(parent string) string {
 	if len(parent) < TraceParentLength || parent[2] != '-' || parent[35] != '-' || parent[52] != '-' {
 		return ""

@@ -9,24 +9,26 @@ import (
 	"holdfast"
 )
 
-// Some JSON libraries write large numbers with 14 or 15 digits: Lua's cjson writes the version 1797913696832281 as
-// 1.7979136968323e+15. The token then names no hold, and its client would unlock nothing, without an error. So a request
-// lists such versions in Rounded, and package calls refuses those that name no hold. A version may also be a string of
-// digits, which no library rounds.
+// Some JSON libraries keep only 14 or 15 significant digits: Lua's cjson writes the version
+// 1797913696832281 as 1.7979136968323e+15. Such a token matches no hold, so an unlock would
+// silently do nothing. The decoder therefore lists suspicious versions in Request.Rounded, and
+// package calls rejects those that match no hold. Clients can avoid rounding by sending the version
+// as a string of digits.
 
-// RoundedVersion is the version of a token that has fewer digits than it may need.
+// RoundedVersion describes a token whose version may have lost digits.
 type RoundedVersion struct {
 	Token int // the index in Request.Tokens
 	path  string
-	text  string // as the client has written it
+	text  string // the version as the client sent it
 }
 
-// Refusal returns the refusal of a version that names no hold.
+// Err returns the error to report if the version matches no hold.
 func (v RoundedVersion) Err() *holdfast.Error {
 	return holdfast.Invalid("%s: %s names no hold, and seems to be rounded%s", v.path, v.text, allDigitsNeeded)
 }
 
-// Rounded returns the refusal of a version that is written as text, and may be rounded.
+// RoundedError returns the error for a version that arrived as a string in field and appears to
+// have been rounded.
 func RoundedError(field, text string) *holdfast.Error {
 	return holdfast.Invalid("%s: %.64q seems to be rounded%s", field, text, allDigitsNeeded)
 }
@@ -36,15 +38,16 @@ const (
 	allDigitsNeeded = ": versions have 16 digits; send all of them, as a number or as a string"
 )
 
-// MayBeRounded reports whether text is a number with an exponent and fewer digits than a version has.
+// MayBeRounded reports whether text is a number in exponent notation with fewer significant digits
+// than a version.
 func MayBeRounded(text string) bool {
 	mantissa, _, found := strings.Cut(strings.ToLower(text), "e")
 	digits := strings.TrimLeft(strings.Replace(mantissa, ".", "", 1), "0")
 	return found && allDigits(digits) && len(digits) < versionDigits
 }
 
-// readVersion reads the version of the next token: a number, or a string of digits. A Node client may send a string with any
-// notation of a number, and an empty one counts as not given.
+// readVersion reads the version of the next token, which is a number or a string of digits. A Node
+// client's string may use any number notation, and an empty string is treated as absent.
 func (r *Request) readVersion(d *reader) (n uint64, given bool, err error) {
 	raw, err := d.tokens.ReadValue()
 	if err != nil {

@@ -8,15 +8,15 @@ import (
 	"holdfast"
 )
 
-// Withdraw is the body of a request to withdraw a lock request. Request is the id of the lock request,
-// which the client has chosen.
+// Withdraw is the body of a request that withdraws a lock request. Request is the ID that the
+// client gave the lock request.
 type Withdraw struct {
 	UID     string
 	Request string
 }
 
-// DecodeWithdraw parses and validates the body of a request to withdraw. Unlike Decode, it keeps the
-// text of the request ID, which is forwarded to the other servers.
+// DecodeWithdraw parses and validates a withdrawal. Unlike Decode, it keeps the text of the request
+// ID, which is forwarded to the other servers.
 func DecodeWithdraw(body []byte) (Withdraw, error) {
 	if err := checkUTF8(body); err != nil {
 		return Withdraw{}, err
@@ -49,23 +49,24 @@ func AppendWithdrawn(dst []byte, withdrawn bool) []byte {
 	return append(strconv.AppendBool(append(dst, `{"withdrawn":`...), withdrawn), '}')
 }
 
-// Limits on the length of the id of a lock request, in bytes. No other client can guess a random id
-// of this length.
+// Limits on the length of a request ID, in bytes. The minimum keeps other clients from guessing a
+// random ID.
 const (
 	minRequestID = 16
 	maxRequestID = 64
 )
 
-// RequestID is the id by which a client can withdraw its lock request. Ids are only compared, so a hash stands for the text: no
-// other id is likely to have the same in the lifetime of a process. Zero stands for none.
+// RequestID is the hash of the ID with which a client can withdraw its lock request. IDs are only
+// compared for equality, and a collision is unlikely in the lifetime of a process. Zero means no
+// ID.
 type RequestID uint64
 
 var requestIDs = maphash.MakeSeed()
 
 func hashRequestID(id []byte) RequestID { return max(1, RequestID(maphash.Bytes(requestIDs, id))) }
 
-// ReadRequestID returns CodeInvalid unless id is a valid id of a lock request. field is the name of the
-// field or header that contains it.
+// ReadRequestID validates and hashes id. If id is malformed, the error has CodeInvalid and names
+// field, the JSON field or header that contained it.
 func ReadRequestID(field, id string) (RequestID, error) {
 	if !isRequestID([]byte(id)) {
 		return 0, holdfast.Invalid("%s: must have %d to %d letters, digits, - or _, and not be %.64q", field, minRequestID, maxRequestID, id)

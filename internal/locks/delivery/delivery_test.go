@@ -38,7 +38,7 @@ func TestLedgerForgetsWhatTheClientHasReceived(t *testing.T) {
 	}
 }
 
-// refusing is a service that answers revocations with these errors, one after the other.
+// refusing is a store whose Revoke returns the given errors in order.
 type refusing struct {
 	storeapi.Store
 	errors []error

@@ -22,7 +22,8 @@ import (
 	"holdfast/internal/test/apitest"
 )
 
-// slow is a service that grants a lock only when it may, even if the client has gone.
+// slow is a store that delays each grant until the test allows it, even if the client has
+// disconnected.
 type slow struct {
 	storeapi.Store
 	asked, may  chan struct{}
@@ -98,7 +99,7 @@ func askStream(t *testing.T, address string) *net.TCPConn {
 	return c.NetConn().(*net.TCPConn)
 }
 
-// Every front end revokes a grant if its client has gone before the answer, and no other one.
+// Every front end revokes a grant if, and only if, its client disconnected before the response.
 func TestGrantIsRevokedIfItsAnswerIsLost(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux says what was acknowledged")

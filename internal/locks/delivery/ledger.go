@@ -1,8 +1,10 @@
-// Package delivery revokes grants whose answers did not reach their clients (rule 9). A client may close its connection
-// while the server is about to answer, or is suspended, and then has locks that it does not know of.
+// Package delivery revokes grants whose responses did not reach their clients (rule 9). A client
+// may close its connection just before the server responds, or while the server is suspended, and
+// would otherwise own locks that it does not know about.
 //
-// A front end adds each grant that it answers to the [Ledger] of the connection. When the connection has ended, it asks
-// [hangup.Received] what has arrived, and gives all other grants to a [Revoker].
+// A front end records each grant that it sends in the connection's [Ledger]. After the connection
+// closes, it calls [hangup.Received] to learn how many bytes reached the client, and passes the
+// grants beyond that offset to a [Revoker].
 package delivery
 
 import (
@@ -15,35 +17,40 @@ import (
 	"holdfast/internal/wire"
 )
 
-// Grant is a grant that was answered, or is about to be.
+// Grant is a grant whose response has been sent or is about to be.
 type Grant struct {
 	UID     string
 	Request wire.RequestID
 	Tokens  []holdfast.Token
 }
 
-// Unsent is the end of an answer that was not sent, or not completely.
+// Unsent is the end offset of a response that has not been completely written.
 const Unsent = math.MaxUint64
 
-// Ledger has the grants of one connection that the client may not know of. The zero value is ready for use.
+// Ledger tracks the grants on one connection that may not have reached the client. It is not safe
+// for concurrent use. The zero value is ready to use.
 type Ledger struct {
 	entries []entry
-	size    int // the number of their tokens
-	pruneAt int // the size at which Prune asks the system
+	size    int // total number of tokens in entries
+	pruneAt int // size at which Prune next queries the socket for acknowledged bytes
 }
 
 type entry struct {
 	Grant
-	end uint64 // how many bytes the client must have received to know of the grant, of all that were sent to it
+	end uint64 // offset in the connection's output at which the response ends
 }
 
 const (
-	minPruneAt   = 32  // the minimum of Ledger.full: to ask takes two system calls
-	pruneGrowth  = 8   // how many times as many grants there may be when Prune asks again: the last answers have not arrived yet
-	maxReusedCap = 256 // the maximum length of an empty list whose memory is used again
+	minPruneAt = 32 // lower bound for Ledger.pruneAt, because the query costs two system calls
+	// pruneGrowth is the factor by which the ledger must grow before Prune queries the socket
+	// again. The most recent responses are usually still unacknowledged.
+	pruneGrowth = 8
+	// maxReusedCap is the largest capacity that an empty ledger keeps for reuse.
+	maxReusedCap = 256
 )
 
-// Add adds grants, and the end of their answer: the number of bytes that the server has sent up to there, or Unsent.
+// Add records grants that were sent in one response. end is the total number of bytes written to
+// the connection through the end of that response, or Unsent.
 func (l *Ledger) Add(end uint64, grants ...Grant) {
 	for _, g := range grants {
 		l.entries = append(l.entries, entry{g, end})
@@ -51,24 +58,25 @@ func (l *Ledger) Add(end uint64, grants ...Grant) {
 	}
 }
 
-// Sent sets the end of the last answer, which was Unsent.
+// Sent sets the end offset of the last grant, which was added as Unsent.
 func (l *Ledger) Sent(end uint64) {
 	if n := len(l.entries); n > 0 {
 		l.entries[n-1].end = end
 	}
 }
 
-// Empty reports whether the client knows of all grants.
+// Empty reports whether the ledger has no grants that could still be undelivered.
 func (l *Ledger) Empty() bool { return len(l.entries) == 0 }
 
-// Prune forgets the grants that have reached the client, if there are many. c must be open.
+// Prune drops the grants that have reached the client. It does nothing while the ledger is small. c
+// must be open.
 func (l *Ledger) Prune(c net.Conn) {
 	if l.size < max(l.pruneAt, minPruneAt) {
 		return
 	}
 	received, known := hangup.Acknowledged(c)
 	if !known {
-		received = hangup.Sent(c) // in doubt the locks stay
+		received = hangup.Sent(c) // when in doubt, assume delivery and keep the locks
 	}
 	l.entries = slices.DeleteFunc(l.entries, func(a entry) bool {
 		if a.end <= received {
@@ -82,7 +90,8 @@ func (l *Ledger) Prune(c net.Conn) {
 	l.pruneAt = pruneGrowth * l.size
 }
 
-// Undelivered empties the ledger, and returns the grants whose answers end after that number of bytes.
+// Undelivered empties the ledger and returns the grants whose responses end beyond the first
+// received bytes.
 func (l *Ledger) Undelivered(received uint64) []Grant {
 	var lost []Grant
 	for _, a := range l.entries {

@@ -13,22 +13,24 @@ import (
 )
 
 const (
-	revokeTimeout       = time.Minute // how long a revocation is repeated while the store can do nothing, such as without a leader
+	revokeTimeout       = time.Minute // how long to retry while the store is unavailable
 	revokeRetryInterval = 250 * time.Millisecond
 )
 
-// Revoker revokes grants after they were answered. Its fields must be set before the first call.
+// Revoker revokes grants that the store has already returned. Its exported fields must be set
+// before first use. It is safe for concurrent use.
 type Revoker struct {
-	Service  storeapi.Store  // without access control
-	Stopping context.Context // ends the repetitions
-	Running  *sync.WaitGroup // counts the repetitions
+	Service  storeapi.Store  // must bypass access control
+	Stopping context.Context // cancels background retries
+	Running  *sync.WaitGroup // tracks background retries
 	Logger   *slog.Logger
 
 	logged logs.Throttle
 }
 
-// Revoke revokes a grant, as [storeapi.Store] says. While the store can do nothing, it repeats that in the background, but
-// never after an unknown outcome: a second revocation could end a hold that another answer delivers.
+// Revoke calls [storeapi.Store.Revoke]. If the store is unavailable, it retries in the background
+// and returns RevokeUnknown. It never retries after an unknown outcome, because a second revocation
+// could release a hold that another response delivered.
 func (r *Revoker) Revoke(uid string, tokens []holdfast.Token) storeapi.RevokeResult {
 	ctx, cancel := context.WithTimeout(context.Background(), revokeTimeout)
 	result, err := r.Service.Revoke(ctx, uid, tokens)
@@ -47,7 +49,8 @@ func (r *Revoker) Revoke(uid string, tokens []holdfast.Token) storeapi.RevokeRes
 	return storeapi.RevokeUnknown
 }
 
-// hasDoneNothing reports whether the store was unavailable, and certainly has not revoked the grant.
+// isRetryable reports whether err means that the store was unavailable and certainly did not revoke
+// the grant.
 func isRetryable(err error) bool {
 	return holdfast.ErrorCode(err) == holdfast.CodeUnavailable && storeapi.HadNoEffect(err)
 }

@@ -9,7 +9,8 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// The lease clock begins again when the process leads again, even if no other process has led. The ages of holds and waiters go on.
+// The lease clock restarts with each term, even if no other process was leader in between. The ages
+// of holds and waiters keep counting.
 func TestAgesSurviveNewLeaseClock(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)

@@ -6,14 +6,15 @@ import (
 	"holdfast"
 )
 
-// The engine of one process has no other servers, and its log keeps the order of calls.
-
+// Sequence returns nil functions, because the log of a single process already orders its
+// operations.
 func (s *Service) Sequence(string, []holdfast.Ask, []holdfast.Token) (in func(context.Context) context.Context, end func()) {
 	return nil, nil
 }
 
-// Announce reaches no server.
+// Announce returns false, because a standalone service has no other servers.
 func (s *Service) Announce(context.Context, []byte) bool { return false }
 
-// OnAnnouncement returns false: there are no messages.
+// OnAnnouncement ignores the handler and returns false, because a standalone service receives no
+// messages.
 func (s *Service) OnAnnouncement(func(context.Context, []byte) bool) (others bool) { return false }

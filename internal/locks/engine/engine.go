@@ -1,8 +1,13 @@
-// Package engine runs the lock table in one process: it applies commands, measures the time to live of holds,
-// wakes waiting requests, and publishes events.
+// Package engine runs a lock table in one process. It applies commands, expires holds, wakes
+// waiting requests and publishes events.
 //
-// The stores in memory and on disk share it. They differ in the [Log], which carries a command to the table: at
-// once, or through a replicated log.
+// The memory store and the Raft store both use it. They differ only in their [Log], which takes a
+// command to the table either directly or through replication:
+//
+//	Service ─► Log.Propose ─► Engine.Apply ─► table ─► lease clock, feed, history, waiters
+//
+// Only the leader runs the lease clock and has waiting requests. Followers apply the same commands
+// with [Engine.ApplyReplicated]. The rules cited by number are listed in internal/README.md.
 package engine
 
 import (
@@ -21,44 +26,46 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
-// Engine has the lock table and everything that depends on it. All methods are safe for concurrent use, and none
-// blocks except for the mutex.
+// Engine owns the lock table and the state derived from it. Its methods are safe for concurrent
+// use. Except for RunClock, they wait for nothing but the mutex.
 //
-// Engine.mu is locked before the mutex of the feed, to publish events, and before that of the history.
-// Ending must not lock a mutex. For the mutexes of other packages, see internal/README.md.
+// Lock order: Engine.mu is acquired before the feed's mutex and before the history's mutex.
+// ReleaseInFlight is called with Engine.mu held and must not acquire a mutex. internal/README.md
+// gives the lock order across packages.
 type Engine struct {
 	mu          sync.Mutex
 	table       *table.Table
-	clock       *lease.Clock // nil unless this process runs the lease clock, as the leader does
-	formerClock *lease.Clock // the last clock, for a moment after this process has stopped leading; see formerlyUndelivered
+	clock       *lease.Clock // nil unless this process is the leader
+	formerClock *lease.Clock // kept briefly after leadership is lost; see formerlyUndelivered
 
-	gracePeriod time.Duration // that of the Service; it determines how long ended is kept
+	gracePeriod time.Duration // copied from the Service; determines how long formerClock is kept
 
-	// inherited has the last version and the last queue position from before the lease clock. The times of these holds and
-	// waiters are known from the table only.
+	// inherited holds the last version and queue position assigned before the lease clock started.
+	// Only the table knows when those holds were granted and those waiters queued.
 	inherited struct{ version, position uint64 }
 
-	queue map[uint64]*queuePosition // the positions at which requests wait at this server
+	queue map[uint64]*queuePosition // positions that have requests waiting on this server
 
-	// reservedGrants has the grants to reserved positions whose clients have not reconnected yet. It is nil
-	// unless positions are reserved; see ReservePositions.
+	// reservedGrants collects grants to reserved positions whose clients have not reconnected yet.
+	// It is non-nil only while positions are reserved; see ReservePositions.
 	reservedGrants []table.Grant
 
 	wallClock  wallClock
-	clockSteps ClockSteps // for commands without a log
+	clockSteps ClockSteps // for commands that the log has not stamped with a time
 
-	level         atomic.Uint32 // of the table, to be read without the mutex
+	level         atomic.Uint32 // the table's level, readable without mu
 	outOfVersions atomic.Bool   // see OutOfVersions
 
 	wantedLevel chan table.Level // passes [table.Outcome.WantedLevel] to raiseWantedLevels
 
-	wakeAt time.Time     // when RunClock next ends expired holds; zero for never
-	wake   chan struct{} // tells RunClock that wakeAt has become earlier
+	wakeAt time.Time     // when RunClock next looks for expired holds; zero means never
+	wake   chan struct{} // tells RunClock that wakeAt has moved earlier
 
-	recentUnlocks *recentUnlocks // tokens that their owners have unlocked
+	recentUnlocks *recentUnlocks // recently unlocked tokens, for recognizing a retried unlock
 
-	// Ending reports whether a command that ends a hold, or makes it expire earlier, may be in flight. It is nil if the log
-	// applies each command at once, and must be set before the first request.
+	// ReleaseInFlight reports whether a command that ends or shortens uid's hold on key may be in
+	// flight. It may be nil if the log applies commands immediately. It must be set before the
+	// first request.
 	ReleaseInFlight func(uid, key string) bool
 
 	feed    *feed.Feed
@@ -67,28 +74,35 @@ type Engine struct {
 	runs    jobs.Counter
 }
 
-// queuePosition is a queue position, and the requests that wait at this server for its grant. Usually there is one
-// request, but the same owner may send it again before the first answer.
+// queuePosition tracks the requests on this server that wait for one queue position to be granted.
+// There is usually one, but an owner may retry before it has received a response.
 //
-// A grant counts as one delivery to each request in the lease clock, so each must either answer its client or call
-// undelivered. When no request is waiting any more, a Cancel command removes the position, even if it is reserved for an
-// earlier attempt of the same owner.
+// The lease clock counts a grant as one delivery per request, so each request must either respond
+// to its client or call Engine.undelivered. When no request is in the waiting state any more, a
+// Cancel command removes the position, even if an earlier attempt by the same owner has reserved
+// it.
 type queuePosition struct {
 	position uint64
 	since    time.Time
 	requests [requestStates]int // the number of requests in each state
-	done     chan struct{}      // closed when the position was granted or cancelled, or the requests must be sent again
-	grant    *table.Grant       // set before done is closed; nil without a grant
-	expires  time.Time          // with grant: the earliest expiry among its holds
+	done     chan struct{}      // closed on a grant or cancellation, or to force a resubmission
+	grant    *table.Grant       // set before done is closed; nil if the position was not granted
+	expires  time.Time          // earliest deadline among the holds of grant
 }
 
-// requestState is the state of a request at a queue position. internal/README.md has a drawing of the whole life of a request.
+// requestState is the state of a request at a queue position. internal/README.md has a diagram of a
+// request's life cycle.
 type requestState int
 
 const (
-	waiting    requestState = iota // the client waits for the answer
-	reserved                       // the position is cancelled after the grace period: the client may reconnect, or a Cancel command has failed
-	cancelling                     // a Cancel command is in flight, and the position may be granted before it is applied
+	// waiting means that the client is waiting for the response.
+	waiting requestState = iota
+	// reserved means that the position will be cancelled after the grace period, because the client
+	// may reconnect or because a Cancel command failed.
+	reserved
+	// cancelling means that a Cancel command is in flight. The position may still be granted before
+	// the command is applied.
+	cancelling
 
 	requestStates // the number of states
 )
@@ -103,25 +117,28 @@ func (q *queuePosition) isDone() bool {
 	}
 }
 
-// Result is the outcome of a command. Unlike a table.Outcome, it shares no memory with the table.
+// Result is the outcome of a command. Unlike a table.Outcome, it does not alias the table's memory
+// and may be retained.
 type Result struct {
 	Status   table.Status
 	Tokens   []holdfast.Token
 	Lost     []holdfast.Token
-	Returned []holdfast.Token // table.Unlock: the tokens that their owner had unlocked before
+	Returned []holdfast.Token // Unlock: tokens that the owner had already unlocked
 	Freed    []holdfast.Released
-	Blockers []holdfast.Blocker // with the remaining time to live of their holds
+	Blockers []holdfast.Blocker // with the remaining TTL of each blocking hold
 	Cycle    []holdfast.Link
 
-	OverLimit string // table.Limited: the message that names the limit
+	OverLimit string // Limited: the message that names the limit
 
-	Exp time.Duration // of granted or extended Tokens: the shortest remaining time to live
+	Exp time.Duration // shortest remaining TTL among granted or extended Tokens
 
-	queued *queuePosition // table.Queued: where to wait. Refused: the position of an earlier attempt, to be cancelled, or nil
+	// queued is the position to wait at if Status is Queued. If Status is Rejected, it is the
+	// position of an earlier attempt of the same request, which must be cancelled, or nil.
+	queued *queuePosition
 }
 
-// New returns an engine with an empty table whose first version is greater than floor. The lease clock does not
-// run yet.
+// New returns an engine with an empty table whose first version is greater than floor. The lease
+// clock does not run until StartClock is called.
 func New(floor uint64) *Engine {
 	e := &Engine{
 		table: table.New(floor),
@@ -139,17 +156,19 @@ func New(floor uint64) *Engine {
 	return e
 }
 
-// ApplyReplicated applies a command that another process has proposed, or this one before a restart. No request waits
-// here for its result. If the command grants requests that wait here, they must be sent again, because only the process
-// that proposed the command knows when the holds expire.
+// ApplyReplicated applies a command that was proposed by another process, or by this one before a
+// restart, so no request here awaits its result. If the command grants a position that has requests
+// waiting here, they are woken without the grant and must resubmit, because only the proposer knows
+// when the holds expire.
 func (e *Engine) ApplyReplicated(cmd *table.Command) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.apply(cmd, e.wallClock.now(), false)
 }
 
-// Apply applies a command as the leader. The result of a Lock or Extend must reach the client, or be passed
-// to [Service.Abandon], which revokes an undelivered grant and frees an unattended queue position.
+// Apply applies a command on the leader. The result of a Lock or Extend command must either reach
+// the client or be passed to [Service.Abandon], which revokes an undelivered grant and frees an
+// unclaimed queue position.
 func (e *Engine) Apply(cmd *table.Command) Result {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -160,14 +179,17 @@ func (e *Engine) Apply(cmd *table.Command) Result {
 	return r
 }
 
-// apply also returns where the request of a Lock command waits, if it was proposed here and is queued.
+// apply applies cmd to the table and updates all derived state. If cmd was proposed here and its
+// request has a queue position, apply also returns that position. The caller must hold mu.
 func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (out *table.Outcome, q *queuePosition) {
 	if cmd.Time == 0 {
 		cmd.Time, cmd.ClockSteps = now.UnixMilli(), e.clockSteps.Total(now)
 	}
 	before := e.table.Version()
 	if cmd.Op == table.Shorten && e.clock != nil {
-		e.clock.Shorten(cmd.UID, cmd.Tokens, cmd.Exp) // before the table changes: the clock reads holds without a lease from it
+		// This must precede the table change, because the clock reads inherited holds from the
+		// table.
+		e.clock.Shorten(cmd.UID, cmd.Tokens, cmd.Exp)
 	}
 	out = e.table.Apply(cmd)
 	if e.table.Version() >= LastVersion {
@@ -198,7 +220,9 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	e.countRuns(cmd.Time, out)
 	e.history.Add(e.table.Applied(), cmd.Time, out)
 	if proposedHere && out.Position != 0 {
-		q = e.addWaiter(out.Position) // before the grants: the command that queues a request can let others in, and then this one
+		// Register before handling the grants: queuing a request can unblock others, and so lead to
+		// its own grant within the same command.
+		q = e.addWaiter(out.Position)
 	}
 	for i := range out.Grants {
 		grant := &out.Grants[i]
@@ -214,7 +238,7 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	return out, q
 }
 
-// attend adds a waiting request to a position.
+// addWaiter registers a waiting request at position.
 func (e *Engine) addWaiter(position uint64) *queuePosition {
 	q, ok := e.queue[position]
 	if !ok {
@@ -225,7 +249,9 @@ func (e *Engine) addWaiter(position uint64) *queuePosition {
 	return q
 }
 
-// finish wakes the requests that wait at a position, with a grant or, if grant is nil, without.
+// wakeWaiters wakes the requests at position and counts a delivery for each. grant is nil if the
+// position was not granted. A grant to a position without requests is kept in reservedGrants while
+// positions are reserved.
 func (e *Engine) wakeWaiters(position uint64, grant *table.Grant) {
 	q, ok := e.queue[position]
 	switch {
@@ -249,8 +275,8 @@ func (e *Engine) wakeWaiters(position uint64, grant *table.Grant) {
 	}
 }
 
-// Redirect ends the wait of all requests and watchers, which must then be sent again, perhaps to another server. The
-// requests keep their queue positions.
+// Redirect wakes all waiting requests and terminates all watchers, which must then be retried,
+// possibly on another server. The requests keep their queue positions.
 func (e *Engine) Redirect() {
 	e.feed.Reset()
 	e.mu.Lock()
@@ -261,7 +287,8 @@ func (e *Engine) Redirect() {
 }
 
 func (e *Engine) result(cmd *table.Command, now time.Time, out *table.Outcome) Result {
-	tokens := cmd.Tokens // memory of the caller; an unlock or an extension usually returns the same tokens
+	// An unlock or extension usually returns the caller's own tokens, so reuse that slice.
+	tokens := cmd.Tokens
 	if !slices.Equal(tokens, out.Tokens) {
 		tokens = slices.Clone(out.Tokens)
 	}
@@ -284,7 +311,7 @@ func (e *Engine) result(cmd *table.Command, now time.Time, out *table.Outcome) R
 	return r
 }
 
-// blockers copies blockers and adds the remaining time to live of each hold.
+// blockers returns a copy of blockers with the remaining TTL of each hold filled in.
 func (e *Engine) blockers(blockers []holdfast.Blocker) []holdfast.Blocker {
 	blockers = slices.Clone(blockers)
 	for i := range blockers {
@@ -302,7 +329,8 @@ func (e *Engine) remaining(key, uid string) (left, held time.Duration) {
 	return e.clock.Remaining(key, uid)
 }
 
-// reserve changes the state of a waiting request to reserved: its client may reconnect within the grace period.
+// reserve moves a request at q from waiting to reserved, so that its client can reconnect within
+// the grace period.
 func (e *Engine) reserve(q *queuePosition) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -310,8 +338,9 @@ func (e *Engine) reserve(q *queuePosition) {
 	q.requests[reserved]++
 }
 
-// endReservation ends the grace period of a reserved request. If no other request uses the position, it returns true, and
-// the request is waiting again: the caller must cancel the position, or revoke its grant.
+// endReservation ends the grace period of a reserved request. It returns false if other requests
+// still use the position. Otherwise it moves the request back to waiting, and the caller must
+// cancel the position or revoke its grant.
 func (e *Engine) endReservation(q *queuePosition) (last bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -323,9 +352,12 @@ func (e *Engine) endReservation(q *queuePosition) (last bool) {
 	return true
 }
 
-// startCancel removes a waiting request. If no other one is waiting at the position, it returns the Cancel command to
-// propose, even if the position is reserved for an earlier attempt of the same owner; the caller must then call
-// finishCancel. Otherwise the error is that for the request, or errAskAgain if the wait at the position had ended before.
+// startCancel removes a waiting request from q. If it was the last one, startCancel returns a
+// Cancel command, even if an earlier attempt by the same owner has reserved the position. The
+// caller must propose the command and then call finishCancel.
+//
+// Otherwise the error is CodeLocked if other requests keep waiting, or errResubmit if the wait at q
+// had already ended.
 func (e *Engine) startCancel(q *queuePosition) (*table.Command, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -340,9 +372,10 @@ func (e *Engine) startCancel(q *queuePosition) (*table.Command, error) {
 	return &table.Command{Op: table.Cancel, Position: q.position, AsOf: e.table.Applied()}, nil
 }
 
-// finishCancel must be called after the command of startCancel. It reports whether the position is still queued here, since its owner
-// has asked again in the meantime, or because the command has failed. After a failure, the request is then reserved, to be cancelled
-// again later.
+// finishCancel must be called after proposing the command from startCancel. It reports whether the
+// position is still queued here, which happens if the owner retried in the meantime or the command
+// failed. After a failure the request becomes reserved, so that the cancellation can be retried
+// later.
 func (e *Engine) finishCancel(q *queuePosition, failed bool) (queued bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -354,8 +387,9 @@ func (e *Engine) finishCancel(q *queuePosition, failed bool) (queued bool) {
 	return queued
 }
 
-// deliver records that an answer with these tokens is about to be sent. It returns the earliest expiry among the holds, or
-// the zero time if the lease clock does not run here. If the answer cannot be sent, the caller must call undelivered.
+// deliver records that a response with tokens is about to be sent. It returns the earliest deadline
+// among the holds, or the zero time if this process is not the leader. If the response cannot be
+// sent, the caller must call undelivered.
 func (e *Engine) deliver(uid string, tokens []holdfast.Token) (until time.Time) {
 	if e.clock == nil {
 		return time.Time{}
@@ -363,7 +397,7 @@ func (e *Engine) deliver(uid string, tokens []holdfast.Token) (until time.Time) 
 	return e.clock.Deliver(uid, tokens)
 }
 
-// reserveGrant is deliver for a client that may reconnect within the grace period.
+// reserveGrant is like deliver for a client that may reconnect within the grace period.
 func (e *Engine) reserveGrant(grant *table.Grant) (until time.Time) {
 	if e.clock == nil {
 		return time.Time{}
@@ -371,21 +405,22 @@ func (e *Engine) reserveGrant(grant *table.Grant) (until time.Time) {
 	return e.clock.Reserve(grant.UID, grant.Tokens)
 }
 
-// untilExpiry returns the time from now until a hold expires, in whole milliseconds, or 0 if until has passed or is zero.
+// untilExpiry returns the time from now until a hold expires, in whole milliseconds, or 0 if until
+// has passed or is zero.
 func untilExpiry(now, until time.Time) time.Duration {
 	return max(0, until.Sub(now).Truncate(time.Millisecond))
 }
 
-// currentClock returns the clock that counts the answers; nil while another process leads.
+// currentClock returns the running lease clock, or nil if this process is not the leader.
 func (e *Engine) currentClock() *lease.Clock {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.clock
 }
 
-// undelivered returns the command that revokes the holds of an undelivered grant (rule 9), except those that another answer delivers. If
-// there are no others, undo is nil. It also returns the clock that has counted the grant as undelivered, and what the grant leaves
-// behind if the command succeeds.
+// undelivered records that a grant was not delivered (rule 9). undo is the command that revokes
+// those of its holds that no other response delivers, or nil if there are none. by is the clock
+// that recorded the failed delivery, and result is the outcome if undo succeeds.
 func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.Command, by *lease.Clock, result storeapi.RevokeResult) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -399,17 +434,19 @@ func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.C
 	return undo, e.clock, result
 }
 
-// BeginReplay must be called before the commands of a log are applied again, and EndReplay after them. StartClock ends a
-// replay, too.
+// BeginReplay must be called before the commands of a log are replayed, and EndReplay afterwards.
+// StartClock also ends a replay.
 func (e *Engine) BeginReplay() { e.table.BeginReplay() }
 
+// EndReplay ends the replay that BeginReplay started.
 func (e *Engine) EndReplay() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.table.EndReplay()
 }
 
-// ReplaceTable replaces the table with one from a snapshot. Waiting requests must be sent again.
+// ReplaceTable replaces the table with one restored from a snapshot. Waiting requests are woken and
+// must resubmit.
 func (e *Engine) ReplaceTable(t *table.Table) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -427,24 +464,26 @@ func (e *Engine) ReplaceTable(t *table.Table) {
 	}
 }
 
-// Snapshot takes a snapshot of the table. It can be written while the table changes.
+// Snapshot returns a snapshot of the table, which can be written while the table keeps changing.
 func (e *Engine) Snapshot() *table.Snapshot {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.table.Snapshot()
 }
 
+// Level returns the level of the table without taking the mutex.
 func (e *Engine) Level() table.Level { return table.Level(e.level.Load()) }
 
-// LastVersion is the last one at which lock requests are accepted. It leaves enough numbers below [holdfast.VersionEnd] for
-// requests in flight, or that wait in the queue.
+// LastVersion is the version at which the engine stops accepting lock requests. It leaves enough
+// versions below [holdfast.VersionEnd] for requests that are already in flight or queued.
 const LastVersion = holdfast.VersionEnd - 1<<32
 
-// OutOfVersions reports whether the table may grant no more lock requests than it has accepted: JSON numbers end at
-// [holdfast.VersionEnd]. Only a wall clock that was wrong by two centuries, or thousands of restores, lead there.
+// OutOfVersions reports whether the version counter has reached LastVersion, so that new lock
+// requests must be rejected. JSON numbers are exact only below [holdfast.VersionEnd]. Getting there
+// takes a wall clock that is wrong by two centuries, or thousands of restores.
 func (e *Engine) OutOfVersions() bool { return e.outOfVersions.Load() }
 
-// Version is the last version granted.
+// Version returns the last version granted.
 func (e *Engine) Version() uint64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()

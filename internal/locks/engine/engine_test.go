@@ -124,7 +124,7 @@ func TestStopEndsBackgroundWork(t *testing.T) {
 	})
 }
 
-// noLog is a log that refuses everything.
+// noLog is a log whose methods always fail.
 type noLog struct{ err error }
 
 func (l noLog) Propose(context.Context, table.Command) (Result, error) { return Result{}, l.err }

@@ -8,14 +8,16 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// shortenTolerance is the difference up to which a shorter time to live is not written to the table. Programs that compute
-// the time from a clock send a slightly different one with each extension, which should not cause a write to the log.
+// shortenTolerance is the largest reduction of a TTL that is not written to the table. Programs
+// that compute the TTL from a clock send a slightly different value with each extension, which
+// should not cost a log write.
 const shortenTolerance = 100 * time.Millisecond
 
-// OnlyExtends reports whether a command would not change the table: it requests or extends only holds that
-// exist, and for no longer than their present exp. Such a command can stay off the log; see ExtendLocally. For a
-// Lock command the answer is also false while the mutex is locked, since writing to the log then takes less time
-// than waiting for the mutex.
+// OnlyExtends reports whether cmd would leave the table unchanged, because it only renews existing
+// holds for no longer than their current TTL. Such a command can bypass the log; see ExtendLocally.
+//
+// For a Lock command it also returns false if the mutex is busy, because writing to the log is then
+// faster than waiting.
 func (e *Engine) OnlyExtends(cmd *table.Command) bool {
 	switch cmd.Op {
 	case table.Lock:
@@ -31,15 +33,17 @@ func (e *Engine) OnlyExtends(cmd *table.Command) bool {
 	return e.onlyExtended(cmd) != nil
 }
 
-// HoldsAll reports whether the owner of a Lock command holds all its keys already, so that the command grants nothing new.
+// HoldsAll reports whether the owner of a Lock command already holds all of its keys, so that the
+// command grants nothing new.
 func (e *Engine) HoldsAll(cmd *table.Command) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.table.OnlyExtended(&table.Command{Op: table.Lock, UID: cmd.UID, Keys: cmd.Keys}) != nil
 }
 
-// ExtendLocally carries out a command in the lease clock alone, after OnlyExtends was true for it. It returns
-// false if the command would change the table by now. Then the command must go through the log.
+// ExtendLocally executes a command for which OnlyExtends returned true, updating the lease clock
+// but not the table. It returns false if the command would now change the table, in which case it
+// must go through the log.
 func (e *Engine) ExtendLocally(cmd *table.Command) (Result, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -60,7 +64,7 @@ func (e *Engine) ExtendLocally(cmd *table.Command) (Result, bool) {
 		}
 	}
 	now := time.Now()
-	e.clock.Apply(now, events) // deadlines only become later, so RunClock need not wake earlier
+	e.clock.Apply(now, events) // deadlines only move later, so RunClock need not be woken
 	e.feed.Publish(events)
 	e.counts.Extensions.Add(uint64(len(events)))
 	if cmd.Op == table.Transact {
@@ -72,8 +76,9 @@ func (e *Engine) ExtendLocally(cmd *table.Command) (Result, bool) {
 	return r, true
 }
 
-// onlyExtended returns the holds that a command extends, with their new time to live, if it does nothing else. Otherwise, or if a
-// command that ends one of these holds may be in flight, it returns nil: then the order of both commands in the log decides.
+// onlyExtended returns the holds that cmd renews, each with its new TTL. It returns nil if cmd does
+// anything else, or if a command that ends one of the holds may be in flight, because the log must
+// then order the two commands.
 func (e *Engine) onlyExtended(cmd *table.Command) []holdfast.Hold {
 	if e.clock == nil {
 		return nil
@@ -95,7 +100,7 @@ func (e *Engine) onlyExtended(cmd *table.Command) []holdfast.Hold {
 	return holds
 }
 
-// onlyRenewed is onlyExtended for the changes of a Transact command.
+// onlyRenewed is like onlyExtended for the changes of a Transact command.
 func (e *Engine) onlyRenewed(changes []table.Change) (holds []holdfast.Hold) {
 	for i := range changes {
 		c := &changes[i]

@@ -11,7 +11,8 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// newLeaderWithHolds returns the engine of a leader. a holds x for an hour; a and b share y for a minute.
+// newLeaderWithHolds returns a leader's engine in which a holds x for an hour, and a and b share y
+// for a minute.
 func newLeaderWithHolds() *Engine {
 	k := New(0)
 	k.StartClock()

@@ -9,18 +9,19 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// MaxClock is the highest time in µs since 1970 that versions may follow. It is in the year 2112, and leaves half of the numbers
-// below [holdfast.VersionEnd].
+// MaxClock bounds the wall-clock times, in Unix microseconds, that the version counter follows. It
+// falls in the year 2112 and leaves half of the versions below [holdfast.VersionEnd] unused.
 const MaxClock = 1 << 52
 
-// builtAt is the time of the commit, in seconds since 1970. The build sets it with -ldflags "-X …".
+// builtAt is the commit time in Unix seconds. The build sets it with -ldflags "-X …".
 var builtAt string
 
-// earliestBuild is for builds that set neither builtAt nor the time of the commit, such as `go run`. No build of this source is
-// older.
+// earliestBuild is a lower bound for builds that have neither builtAt nor version control
+// information, such as `go run`.
 var earliestBuild = time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)
 
-// Built returns a time that was over when this program was built, and usually not by much.
+// BuildTime returns a lower bound, usually a close one, for the time at which this binary was
+// built.
 var BuildTime = sync.OnceValue(func() time.Time {
 	built := earliestBuild
 	if seconds, err := strconv.ParseInt(builtAt, 10, 64); err == nil {
@@ -37,10 +38,13 @@ var BuildTime = sync.OnceValue(func() time.Time {
 	return built
 })
 
-// FirstVersion returns the floor of the versions of a table that no disk has: the wall clock in µs, so that they grow over a
-// restart (rule 5). A clock that is earlier than the build of this program is wrong, as on a machine without a battery before it has
-// reached a time server. The floor is then the time of the build plus the time for which the machine runs, and certain is
-// false: after a restart of the machine, versions fall.
+// FirstVersion returns the version floor for a table that has no saved state. It is the wall clock
+// in microseconds, so that versions increase across restarts (rule 5).
+//
+// A clock that is earlier than BuildTime, or beyond MaxClock, must be wrong. This happens, for
+// example, on a machine without a battery-backed clock that has not reached a time server yet. The
+// floor is then BuildTime plus the machine's uptime, and certain is false because versions would
+// decrease after a reboot.
 func FirstVersion() (floor uint64, certain bool) {
 	return firstVersion(time.Now(), BuildTime(), uptime())
 }

@@ -10,8 +10,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Force releases the holds that the request selects, in batches if there are many. It uses Expire commands that name the holds, which
-// have the same effect on nodes of every version. Nodes that do not know Command.Forced only report another event.
+// Force releases the holds that req selects, in batches if there are many. It uses Expire commands
+// that list the holds, because those have the same effect on nodes of every release. A node that
+// does not know Command.Forced merely reports a different event type.
 func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	req, err := req.Normal()
 	if err == nil {
@@ -31,7 +32,7 @@ func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdf
 		}
 		switch {
 		case err != nil && len(released) > 0:
-			return nil, holdfast.Unknown(err) // the batches before are released
+			return nil, holdfast.Unknown(err) // earlier batches were already released
 		case err != nil:
 			return nil, err
 		case next == "":
@@ -41,8 +42,10 @@ func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdf
 	}
 }
 
-// forceCommand returns the command that releases the next holds that the request selects, those of owners after `after`. With
-// req.AsOf, it is like the end of an expired hold: the table spares a hold that is renewed before the command is applied.
+// forceCommand returns the command that releases the next batch of holds that req selects, starting
+// after the uid after. next is the value of after for the following batch, or "" at the end. If
+// req.AsOf is set, the table spares a hold that is renewed before the command is applied, just as
+// it does for an expiry.
 func (e *Engine) forceCommand(req *holdfast.ForceRequest, after string) (cmd table.Command, next string, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// Two owners have the same time left until the next sign of life of the dead one is late.
+// Two owners report the same remaining TTL until the dead one's next renewal is overdue.
 func TestDeadOwnerMissesItsSignOfLife(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newFixture(t)

@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// History implements [storeapi.Store]. On a follower, the answer may be slightly out of date.
+// History implements [storeapi.Store]. On a follower, the result may be slightly stale.
 func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope) (holdfast.History, error) {
 	if ctx.Err() != nil {
 		return holdfast.History{}, context.Cause(ctx)
@@ -26,7 +26,7 @@ func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visi
 	if req.ByKey {
 		return s.engine.history.ReadByKey(req, visible.Allows, s.engine.eachCurrentHold)
 	}
-	now := time.Now() // the page may lack what happens from here on
+	now := time.Now() // the page may miss changes after this point
 	page, err := history.NewPage(req, visible.Allows)
 	if err != nil {
 		return holdfast.History{}, err
@@ -49,7 +49,7 @@ func (e *Engine) eachCurrentHold(key string, yield func(*table.Past)) {
 	})
 }
 
-// addPresent adds the present holds and the queued requests to a page of the history.
+// addCurrent adds the current holds and the queued requests to a history page.
 func (e *Engine) addCurrent(page *history.Page, req holdfast.HistoryRequest, visible storeapi.Scope) {
 	current := e.currentState(req, visible)
 	current.eachHeld(func(h *table.Past) {
@@ -68,6 +68,7 @@ func (e *Engine) addCurrent(page *history.Page, req holdfast.HistoryRequest, vis
 	})
 }
 
+// Contention implements [storeapi.Store]. It includes the requests that are still waiting.
 func (s *Service) Contention(ctx context.Context, from time.Time, limit int, visible storeapi.Scope) (holdfast.Contention, error) {
 	if ctx.Err() != nil {
 		return holdfast.Contention{}, context.Cause(ctx)
@@ -89,18 +90,19 @@ func (s *Service) Contention(ctx context.Context, from time.Time, limit int, vis
 	return s.engine.history.ReadContention(waits, now, limit), nil
 }
 
-// SetHistoryLimit sets the size of the history in bytes. Zero means [history.DefaultLimit], and a negative one turns the
-// history off. It must be called before the first command.
+// SetHistoryLimit sets the size of the history in bytes. Zero selects [history.DefaultLimit], and a
+// negative limit disables the history. It must be called before the first command.
 func (e *Engine) SetHistoryLimit(limit int) { e.history = history.New(limit) }
 
-// LoadHistory reads what SaveHistory has written. It must be called before the first command, and before ReplaceTable.
+// LoadHistory restores a file written by SaveHistory. It must be called before the first command
+// and before ReplaceTable.
 func (e *Engine) LoadHistory(file []byte) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.history.Load(file)
 }
 
-// SaveHistory writes the history to w. Commands may be applied at the same time.
+// SaveHistory writes the history to w. Commands may be applied concurrently.
 func (e *Engine) SaveHistory(w io.Writer) error {
 	e.mu.Lock()
 	finish := e.history.Save(e.table.Time())

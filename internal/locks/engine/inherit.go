@@ -11,8 +11,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// StartClock starts the lease clock in this process, with the full time to live for every hold. The caller must
-// then call RunClock. Locks can be granted at once: the clock learns of the existing holds in the background.
+// StartClock starts the lease clock in this process and gives every hold its full TTL. The caller
+// must then call RunClock. Locks can be granted immediately, because existing holds are added to
+// the clock in the background.
 func (e *Engine) StartClock() {
 	e.feed.Reset()
 	e.mu.Lock()
@@ -21,8 +22,8 @@ func (e *Engine) StartClock() {
 	go inherit()
 }
 
-// startClock replaces the lease clock. The caller must hold the mutex, and then call inherit without it: some holds do not
-// expire before inherit returns.
+// startClock replaces the lease clock. The caller must hold mu, and must call inherit without
+// holding it. Existing holds may not expire until inherit has added them.
 func (e *Engine) startClock() (inherit func()) {
 	version := e.table.Version()
 	e.inherited.version, e.inherited.position = version, e.table.LastPosition()
@@ -35,12 +36,13 @@ func (e *Engine) startClock() (inherit func()) {
 	return func() { e.inheritHolds(clock, s) }
 }
 
-// inheritPart is the number of holds that get their leases under one lock of the mutex. That takes a few tenths of a
-// millisecond.
+// inheritBatch is the number of holds that are added to a new clock per acquisition of mu. A batch
+// takes a few tenths of a millisecond.
 const inheritBatch = 512
 
-// inheritHolds adds a lease for each hold of a snapshot to the clock, the shortest time to live first. After each part it
-// pauses for the time that the part took, so that requests get half of the time. It ends early if the clock is stopped.
+// inheritHolds creates a lease in clock for each hold in s, shortest TTL first. After each batch it
+// sleeps for as long as the batch took, which leaves half of the time to requests. It returns early
+// if the clock is stopped or replaced.
 func (e *Engine) inheritHolds(clock *lease.Clock, s *table.Snapshot) {
 	type timed struct {
 		exp  time.Duration
@@ -63,12 +65,14 @@ func (e *Engine) inheritHolds(clock *lease.Clock, s *table.Snapshot) {
 			return
 		}
 		runtime.Gosched()
-		time.Sleep(min(took, time.Until(start.Add(part[0].exp)))) // no pause if the holds of this part already expire
+		// Do not sleep past the point at which the holds of this batch start to expire.
+		time.Sleep(min(took, time.Until(start.Add(part[0].exp))))
 	}
 	e.withClock(clock, clock.AllInherited)
 }
 
-// withClock calls do under the mutex if clock is still the lease clock, and reports whether it is.
+// withClock calls do with mu held if clock is still the running lease clock, and reports whether it
+// did.
 func (e *Engine) withClock(clock *lease.Clock, do func()) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// A new leader answers the same whether a hold has its lease yet or not, and lets it expire at the same time.
+// A new leader gives the same results, and expires a hold at the same time, whether or not the hold
+// has a lease yet.
 func TestLeasesOfNewLeaderCanBeMadeLater(t *testing.T) {
 	for seed := range uint64(200) {
 		bubble.Test(t, func(t *testing.T) {
@@ -76,7 +77,7 @@ func TestLeasesOfNewLeaderCanBeMadeLater(t *testing.T) {
 	}
 }
 
-// inheritNow makes the leases of a share of the holds.
+// inheritNow creates the leases for a fraction of the holds.
 func inheritNow(k *Engine, share float64) {
 	n := 0
 	k.table.Snapshot().EachHold(func(h *holdfast.Hold) {
@@ -111,7 +112,7 @@ func randomCommand(random *rand.Rand, k *Engine) *table.Command {
 	}
 }
 
-// outcome applies a command, and returns the answer to its client.
+// outcome applies a command and returns the response for its client.
 func outcome(k *Engine, cmd *table.Command) Result {
 	if r, done := k.ExtendLocally(cmd); done {
 		return r
@@ -152,8 +153,8 @@ func TestHoldsAreInheritedByPresentClock(t *testing.T) {
 	})
 }
 
-// What is left of a hold after a revoked upgrade, a later leader can keep, too: the table has the time to live of the
-// shared hold only.
+// After an upgrade is revoked, the hold gets a deadline that a later leader can honor, because the
+// table keeps only the TTL of the shared hold.
 func TestRevokedUpgradeLeavesTimeToLiveOfSharedHold(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		k := New(0)

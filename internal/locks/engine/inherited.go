@@ -10,22 +10,24 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// successors is a [Log] with several processes, of which another one may become the leader.
+// replicatedLog is implemented by a [Log] that spans several processes, so that leadership can move
+// to another one.
 type replicatedLog interface {
-	// Term returns a number for the last time at which this process has begun to lead.
+	// Term returns a number that identifies this process's most recent period of leadership.
 	Term() uint64
 
-	// RevokeAtNextLeader revokes the holds of an undelivered grant if this process has stopped leading since term, or does so
-	// now. Then unconfirmed returns those that are to be revoked. term must be read before the grant counts as undelivered.
+	// RevokeAtNextLeader asks the next leader to revoke an undelivered grant if this process has
+	// lost leadership since term, or is losing it now. In that case it calls unconfirmed to get the
+	// holds to revoke. The caller must read term before it records the grant as undelivered.
 	RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token)
 }
 
-// endedClockMargin is how much longer than the grace period the last lease clock is kept after this
-// process has stopped leading. An undelivered grant is revoked when the grace period of its client
-// ends, and only that clock knows whether another response has delivered the grant.
+// formerClockMargin is how long the former lease clock is kept beyond the grace period after this
+// process loses leadership. An undelivered grant is revoked when its client's grace period ends,
+// and only that clock knows whether another response has delivered the grant.
 const formerClockMargin = 15 * time.Second
 
-// forgetEndedClock lets the memory of the last clock be freed later. The caller must hold the mutex.
+// dropFormerClockLater schedules formerClock to be freed. The caller must hold mu.
 func (e *Engine) dropFormerClockLater() {
 	ended := e.formerClock
 	time.AfterFunc(e.gracePeriod+formerClockMargin, func() {
@@ -37,8 +39,9 @@ func (e *Engine) dropFormerClockLater() {
 	})
 }
 
-// formerlyUndelivered returns the holds of an undelivered grant from the time when this process was the leader, except those
-// that another answer of that time has delivered. known reports whether the process has answered the grant in that time.
+// formerlyUndelivered records in formerClock that a grant was not delivered, and returns the holds
+// that no other response from that term delivered. known is false, and nothing is recorded, if this
+// process is the leader or its former clock counts no delivery of the grant.
 func (e *Engine) formerlyUndelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, known bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -49,14 +52,16 @@ func (e *Engine) formerlyUndelivered(uid string, tokens []holdfast.Token) (undel
 	return undelivered, true
 }
 
-// lastClock returns the lease clock of the last time when this process led, which may still be running.
+// lastClock returns the lease clock of this process's most recent term, whether or not it is still
+// running.
 func (e *Engine) lastClock() *lease.Clock {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return cmp.Or(e.clock, e.formerClock)
 }
 
-// undeliveredAt counts a grant as undelivered at an earlier clock, and returns the holds that no other answer of that time has delivered.
+// undeliveredAt records in the clock of an earlier term that a grant was not delivered, and returns
+// the holds that no other response from that term delivered.
 func (e *Engine) undeliveredAt(clock *lease.Clock, uid string, tokens []holdfast.Token) (undelivered []holdfast.Token) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -66,8 +71,8 @@ func (e *Engine) undeliveredAt(clock *lease.Clock, uid string, tokens []holdfast
 	return undelivered
 }
 
-// RevokeFormer revokes a grant that this process has answered as the leader, after it has stopped leading. The next leader
-// does that. RevokeFormer returns false if this process does not know the grant, and has done nothing.
+// RevokeAsFormerLeader asks the next leader to revoke a grant that this process made before it lost
+// leadership. It does nothing and returns false if this process does not know the grant.
 func (s *Service) RevokeAsFormerLeader(uid string, tokens []holdfast.Token) bool {
 	log, ok := s.log.(replicatedLog)
 	if !ok {
@@ -81,8 +86,9 @@ func (s *Service) RevokeAsFormerLeader(uid string, tokens []holdfast.Token) bool
 	return known
 }
 
-// unconfirmed returns the holds in a failed revocation that no answer has delivered since clock counted the grant as undelivered: the
-// owner may ask for them again while this process still leads.
+// unconfirmed returns the holds of a failed revocation that no response has delivered since clock
+// recorded the grant as undelivered. The owner may have retried in the meantime, while this process
+// was still the leader.
 func (e *Engine) unconfirmed(undo *table.Command, clock *lease.Clock) []holdfast.Token {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -91,11 +97,12 @@ func (e *Engine) unconfirmed(undo *table.Command, clock *lease.Clock) []holdfast
 	})
 }
 
-// InheritedRevocation returns the command that revokes an undelivered grant of an earlier leader, except for holds that
-// this leader has confirmed to their owner. It returns nil if there are no others.
+// InheritedRevocation returns the command that revokes an undelivered grant of an earlier leader,
+// sparing the holds that this leader has confirmed to their owner. It returns nil if that leaves
+// nothing to revoke.
 func (e *Engine) InheritedRevocation(uid string, tokens []holdfast.Token) *table.Command {
 	e.mu.Lock()
-	defer e.mu.Unlock() // from here on: a hold that is confirmed later is newer than AsOf
+	defer e.mu.Unlock() // any hold confirmed after this point is newer than AsOf
 	unconfirmed := e.notRenewedSince(uid, tokens, time.Time{})
 	if len(unconfirmed) == 0 {
 		return nil

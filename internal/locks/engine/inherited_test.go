@@ -11,8 +11,9 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// The owner asks for its hold again while the revocation of the first grant is in flight, or after that has failed, and before this
-// process stops leading. It is told that it holds the key, so the next leader must not revoke it.
+// The owner retries while the revocation of its first grant is in flight or has failed, before this
+// process loses leadership. It is told that it holds the key, so the next leader must not revoke
+// the hold.
 func TestHoldConfirmedAfterFailedRevocationStays(t *testing.T) {
 	for name, test := range map[string]struct {
 		confirm, stop bool

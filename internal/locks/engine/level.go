@@ -12,8 +12,8 @@ import (
 // node is unreachable or runs an earlier release.
 const levelRetryInterval = 5 * time.Second
 
-// needLevel raises the level of the table, unless it is high enough, so that commands may have the fields and kinds that need it. It
-// fails while a node does not know the level.
+// needLevel raises the table to at least level, which enables the commands and fields that require
+// it. It fails if any node does not support the level.
 func (s *Service) needLevel(ctx context.Context, level table.Level) error {
 	if s.engine.Level() >= level {
 		return nil
@@ -26,13 +26,13 @@ func (s *Service) needLevel(ctx context.Context, level table.Level) error {
 func (e *Engine) wantLevel(level table.Level) {
 	select {
 	case e.wantedLevel <- level:
-	default: // a request is pending already
+	default: // a request is already pending
 	}
 }
 
-// raiseWantedLevels raises the level of the table whenever a command has been applied by a rule that
-// a higher level corrects, until ctx ends. The level is not raised in advance, because earlier
-// releases cannot open the data afterwards, and most tables never need the correction.
+// raiseWantedLevels raises the table's level whenever a command runs into behavior that a higher
+// level corrects, until ctx is done. The level is not raised in advance, because earlier releases
+// cannot open the data afterwards, and most tables never need the correction.
 func (e *Engine) raiseWantedLevels(ctx context.Context, log Log) {
 	for {
 		var level table.Level

@@ -29,8 +29,8 @@ func (e *Engine) list(req holdfast.ListRequest) holdfast.Page {
 	return e.listInBatches(req, e.withLock)
 }
 
-// listInParts returns a page of a list. It copies each part of the page in a call of inTurn, as getLong does. A page
-// that fits in one part shows the state of one moment.
+// listInBatches builds a page of a listing, copying one batch per call of withLock. A page that
+// fits in a single batch is a consistent view of one moment.
 func (e *Engine) listInBatches(req holdfast.ListRequest, withLock func(read func())) (page holdfast.Page) {
 	req.Waiters = cmp.Or(req.Waiters, math.MaxInt)
 	for more := true; more; {
@@ -47,8 +47,9 @@ func (e *Engine) listInBatches(req holdfast.ListRequest, withLock func(read func
 	return page
 }
 
-// addToPage adds the next keys to a page, up to a total of statePart holders and waiters, and sets req.After to the last of
-// them. more reports that the page is not complete. long is the next key if it does not fit in one part.
+// addToPage appends keys to page, up to a total of stateBatch holders and waiters, and advances
+// req.After to the last key added. more reports whether the page is still incomplete. If the next
+// key alone exceeds a batch, it is returned as large.
 func (e *Engine) addToPage(page *holdfast.Page, req *holdfast.ListRequest) (large string, more bool) {
 	budget := stateBatch
 	e.table.EachKey(req.Prefix, req.UID, req.After, req.Waited, func(key string) bool {

@@ -8,22 +8,24 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// PipelinedLog is a Log that accepts commands without waiting for their results.
+// PipelinedLog is a Log that can accept a command without waiting for its result.
 type PipelinedLog interface {
 	Log
 
-	// Send accepts a command. If it would have to wait before it can accept the command, it does nothing and returns
-	// nil. Otherwise the caller must call Receive.
+	// Send submits cmd without blocking. It returns nil, and does nothing, if the log cannot accept
+	// the command immediately. Otherwise the caller must call Receive on the result.
 	Send(cmd table.Command) SentCommand
 }
 
-// SentCommand is a command whose result has not arrived yet.
+// SentCommand is a command in flight.
 type SentCommand interface {
-	// Receive waits for the result, and returns the same as [Log.Propose].
+	// Receive waits for the command and returns what [Log.Propose] would have returned.
 	Receive() (Result, error)
 }
 
-// SendLock begins a Lock over a log. If the log does not accept it at once, SendLock does nothing and returns nil.
+// SendLock submits a lock request to log without blocking, and returns a function for
+// [storeapi.Call.Receive]. It returns nil, and does nothing, if req is invalid, if the table's
+// level must be raised first, or if the log cannot accept the command immediately.
 func SendLock(s *Service, log PipelinedLog, req holdfast.LockRequest) func(context.Context) (storeapi.Call[holdfast.Grant], error) {
 	req, err := req.Normal()
 	if err != nil || len(req.Within) > 0 && s.engine.Level() < table.Level1 {
@@ -40,7 +42,8 @@ func SendLock(s *Service, log PipelinedLog, req holdfast.LockRequest) func(conte
 	}
 }
 
-// SendUnlock does the same for an Unlock.
+// SendUnlock is like SendLock for an unlock request. The returned function waits for the released
+// keys.
 func SendUnlock(log PipelinedLog, req holdfast.UnlockRequest) func() ([]string, error) {
 	req, err := req.Normal()
 	if err != nil {

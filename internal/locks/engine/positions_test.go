@@ -17,8 +17,9 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// fixture is a service whose process leads. a holds the key x, and b is queued for it from an earlier leader, so no
-// request waits here. The fixture is also the log: it applies commands at once.
+// fixture is a service whose process is the leader. a holds the key x, and b was queued for it by
+// an earlier leader, so no request waits here. The fixture is also the log, and applies commands
+// immediately.
 type fixture struct {
 	*testing.T
 	*Service
@@ -27,7 +28,7 @@ type fixture struct {
 
 const gracePeriod = 5 * time.Second
 
-// revocation returns only the command of undelivered.
+// revocation calls undelivered and returns only the command.
 func (e *Engine) revocation(uid string, tokens []holdfast.Token) *table.Command {
 	undo, _, _ := e.undelivered(uid, tokens)
 	return undo
@@ -42,7 +43,8 @@ func newFixture(t *testing.T) *fixture {
 	return f
 }
 
-// timeLeft is remaining for a test: the lease clock may be learning of holds in the background.
+// timeLeft calls remaining with the mutex held, because holds may still be added to the lease clock
+// in the background.
 func (e *Engine) timeLeft(key, uid string) (left, held time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -58,7 +60,8 @@ func (f *fixture) Propose(_ context.Context, cmd table.Command) (Result, error) 
 	return f.engine.Apply(&cmd), nil
 }
 
-// intercept calls do before each command from now on. If do returns an error, the log refuses the command with it.
+// intercept calls do before each subsequent command. If do returns an error, the log fails the
+// command with it.
 func (f *fixture) intercept(do func(*table.Command) error) { f.interceptor.Store(&do) }
 
 func (f *fixture) stopIntercepting() { f.interceptor.Store(nil) }
@@ -73,7 +76,7 @@ func (f *fixture) wantWaiters(n int) {
 	}
 }
 
-// unlockX is the command with which a unlocks x. Then b is granted.
+// unlockX returns the command with which a unlocks x, which grants b's request.
 func unlockX() *table.Command {
 	return &table.Command{Op: table.Unlock, UID: "a", Tokens: []holdfast.Token{{Key: "x", Version: 1}}}
 }
@@ -83,7 +86,7 @@ type lockAnswer struct {
 	err error
 }
 
-// lockInBackground locks x for b, and returns when that waits in the queue or has an answer.
+// lockInBackground locks x for b, and returns once the request is queued or has completed.
 func (f *fixture) lockInBackground(ctx context.Context, wait time.Duration) chan lockAnswer {
 	answer := make(chan lockAnswer, 1)
 	go func() {
@@ -94,7 +97,8 @@ func (f *fixture) lockInBackground(ctx context.Context, wait time.Duration) chan
 	return answer
 }
 
-// forwarded returns the context of a request that another server forwards, and a function that lets that server fail.
+// forwarded returns the context of a forwarded request, and a function that simulates the failure
+// of the forwarding server.
 func forwarded() (ctx context.Context, loseForwarder func()) {
 	ctx, end := context.WithCancelCause(context.Background())
 	return ctx, func() { end(storeapi.ErrMayReconnect); synctest.Wait() }
@@ -116,8 +120,8 @@ func (f *fixture) wantUnknown(a lockAnswer) {
 	}
 }
 
-// A refused request is not granted later. If an earlier attempt of it is queued from another leader, that position is
-// cancelled before the refusal.
+// A rejected request is not granted later. If an earlier attempt is still queued from another
+// leader, its position is cancelled before the rejection.
 func TestRefusalIsFinal(t *testing.T) {
 	errGone := holdfast.Unavailable(nil, "gone")
 	for name, test := range map[string]func(*fixture){
@@ -289,7 +293,8 @@ func TestGrantToUnclaimedPositionIsRevoked(t *testing.T) {
 	}
 }
 
-// While a hold is reserved for a client that may never reconnect, it is not known whether another answer delivers it.
+// While a hold is reserved for a client that may never reconnect, it is unknown whether another
+// response delivers it.
 func TestRevokedAnswerMayLeaveAReservedGrant(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
@@ -331,8 +336,8 @@ func TestUnclaimedPositionsAreCancelledTogether(t *testing.T) {
 	})
 }
 
-// A grant by another leader ends the wait, but is not the answer: only that leader knows when the hold expires. So the
-// request is sent again.
+// A grant by another leader ends the wait but is not returned, because only that leader knows when
+// the hold expires. The request is resubmitted instead.
 func TestGrantOfAnotherLeaderIsAskedForAgain(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
@@ -349,7 +354,8 @@ func TestGrantOfAnotherLeaderIsAskedForAgain(t *testing.T) {
 	})
 }
 
-// When the server stops, the answer to a waiting request says whether the request may still be queued or granted.
+// When the server stops, the error for a waiting request says whether it may still be queued or
+// granted.
 func TestStoppingServerSaysWhetherRequestMayBeGranted(t *testing.T) {
 	errGone := holdfast.Unavailable(nil, "gone")
 	for name, test := range map[string]struct {
@@ -416,8 +422,8 @@ func TestStoppingServerSaysWhetherRequestMayBeGranted(t *testing.T) {
 	}
 }
 
-// If the forwarder fails before it gets the answer, the grant stays for the grace period, and is revoked if the client has
-// not reconnected by then.
+// If the forwarder fails before it receives the response, the grant is kept for the grace period,
+// and is revoked unless the client reconnects.
 func TestUndeliveredGrantIsReservedForGracePeriod(t *testing.T) {
 	for name, reconnects := range map[string]bool{"the client does not reconnect": false, "the client reconnects": true} {
 		t.Run(name, func(t *testing.T) {
@@ -501,8 +507,8 @@ func TestAttemptThatIsReplacedWhileLeavingIsNoDelivery(t *testing.T) {
 	})
 }
 
-// Each attempt whose forwarder failed counts as a delivery of the grant until its grace period ends. After the last one the
-// grant is revoked, unless another attempt was answered.
+// Each attempt whose forwarder failed counts as a delivery until its grace period ends. After the
+// last one, the grant is revoked unless another attempt received it.
 func TestEarlierAttemptDoesNotCancelLaterOne(t *testing.T) {
 	for name, test := range map[string]struct {
 		lost, answered int // attempts: of a forwarder that fails, and those that wait on
@@ -544,7 +550,8 @@ func TestEarlierAttemptDoesNotCancelLaterOne(t *testing.T) {
 	}
 }
 
-// A client that reconnects while its reserved position is being cancelled still gets its grant, with the full time to live.
+// A client that reconnects while its reserved position is being cancelled still gets its grant,
+// with the full TTL.
 func TestClientThatReconnectsLateGetsItsGrant(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
@@ -569,8 +576,8 @@ func TestClientThatReconnectsLateGetsItsGrant(t *testing.T) {
 	})
 }
 
-// A request for x and for an upgrade of y is granted, but x expires before the answer, and is locked by another owner.
-// Then the request is refused, and its owner has its shared hold on y as before.
+// A request for x and for an upgrade of y is granted, but x expires before the response and another
+// owner locks it. The request is then rejected, and its owner gets back its shared hold on y.
 func TestRefusalAfterExpiredGrantRevokesUpgrade(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)

@@ -10,12 +10,13 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// presentState gives a history request the holds and queued requests of one moment. Its methods
-// yield everything that the request selects and possibly more, so the caller must still filter.
+// currentState gives a history request a consistent view of the current holds and queued requests.
+// Its methods yield everything that the request selects and possibly more, so the caller must still
+// filter.
 //
 // A snapshot is read without the engine's mutex, but it has no index of holds by owner or of queued
 // requests by key. These are copied from the table's indexes instead, if there are at most
-// statePart of them. Only a larger selection scans the snapshot.
+// stateBatch of them. Only a larger selection scans the snapshot.
 type currentState struct {
 	req      holdfast.HistoryRequest
 	visible  storeapi.Scope
@@ -40,7 +41,7 @@ func (e *Engine) currentState(req holdfast.HistoryRequest, visible storeapi.Scop
 }
 
 // copyWaiting returns the requests that wait for the selected keys, in queue order. It returns
-// false if their queues have more than statePart entries.
+// false if their queues have more than stateBatch entries.
 func (p *currentState) copyWaiting(t *table.Table) ([]table.Waiting, bool) {
 	var positions []uint64
 	fits := true
@@ -101,7 +102,7 @@ func scan[T any](p *currentState, ascend func(from string, yield func(T) bool), 
 	for cursor := p.visible.Cursor(cmp.Or(p.req.Key, p.req.Prefix), ""); !cursor.Done() && !stopped; {
 		prefix, after := cursor.Range()
 		excluded := ""
-		ascend(max(prefix, after+"\x00"), func(item T) bool { // after+"\x00" is the next string after it
+		ascend(max(prefix, after+"\x00"), func(item T) bool { // the smallest string that sorts later
 			key := keyOf(item)
 			if !strings.HasPrefix(key, prefix) || p.req.Key != "" && key != p.req.Key {
 				return false

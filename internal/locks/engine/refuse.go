@@ -7,10 +7,11 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Refuse refuses a Lock command without the log, if the table would refuse it and not
-// change. This is the usual case for clients that poll. It returns false if the command has
-// to be applied, and while the mutex is locked, since the log then takes less time than
-// waiting for the mutex.
+// RejectLocally returns the result of a non-waiting Lock command without using the log, if the
+// table would reject the command and stay unchanged. This is the common case for clients that poll.
+//
+// It returns false if the command must go through the log. It also returns false if the mutex is
+// busy, because the log is then faster than waiting.
 func (e *Engine) RejectLocally(cmd *table.Command) (Result, bool) {
 	if cmd.Op != table.Lock || cmd.Wait || !e.mu.TryLock() {
 		return Result{}, false
@@ -26,8 +27,8 @@ func (e *Engine) RejectLocally(cmd *table.Command) (Result, bool) {
 	return Result{Status: table.Rejected, Blockers: e.blockers(blockers)}, true
 }
 
-// endPending reports whether a command that ends one of the blocking holds may be on its
-// way. Then the order of both commands in the log decides.
+// endPending reports whether a command that ends one of the blocking holds may be in flight. The
+// log must then order that command and the lock request.
 func (e *Engine) endPending(blockers []holdfast.Blocker) bool {
 	return slices.ContainsFunc(blockers, func(b holdfast.Blocker) bool { return !b.Waiting && e.clock.EndPending(b.Key, b.UID) })
 }

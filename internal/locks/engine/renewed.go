@@ -7,8 +7,8 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// NotRenewedSince returns the tokens whose holds exist, and which their owner has neither extended nor locked again since
-// moment.
+// NotRenewedSince returns the tokens whose holds still exist but have not been extended or locked
+// again by uid since moment.
 func (e *Engine) NotRenewedSince(uid string, tokens []holdfast.Token, moment time.Time) (stale []holdfast.Token) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

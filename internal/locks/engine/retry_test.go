@@ -13,7 +13,8 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// When the log refuses to cancel a position, that is tried again after the grace period. A grant in between is revoked.
+// A failed Cancel command is retried after the grace period. A grant made in the meantime is
+// revoked.
 func TestFailedCancelIsRetried(t *testing.T) {
 	for name, test := range map[string]struct {
 		leave     func(f *fixture, disconnect func()) // ends the wait
@@ -54,7 +55,7 @@ func TestFailedCancelIsRetried(t *testing.T) {
 	}
 }
 
-// reconnect sends the request of b again, and unlocks x.
+// reconnect retries b's request and unlocks x.
 func (f *fixture) reconnect() {
 	answer := f.lockInBackground(f.Context(), time.Second)
 	f.engine.Apply(unlockX())
@@ -63,8 +64,8 @@ func (f *fixture) reconnect() {
 	}
 }
 
-// When the log refuses to revoke an undelivered grant, that is tried again after the grace period, unless another answer
-// has delivered the grant by then.
+// A failed revocation is retried after the grace period, unless another response has delivered the
+// grant by then.
 func TestFailedRevocationIsRetried(t *testing.T) {
 	for name, reconnects := range map[string]bool{"the client does not reconnect": false, "the client reconnects": true} {
 		t.Run(name, func(t *testing.T) {
@@ -101,7 +102,7 @@ func TestFailedRevocationIsRetried(t *testing.T) {
 	}
 }
 
-// An extension whose answer is abandoned does not count as a delivery of the hold.
+// An abandoned extension does not count as a delivery of the hold.
 func TestAbandonedExtensionIsNoDelivery(t *testing.T) {
 	for name, delivered := range map[string]bool{"the grant is abandoned, too": false, "the grant was delivered": true} {
 		t.Run(name, func(t *testing.T) {
@@ -130,7 +131,8 @@ func TestAbandonedExtensionIsNoDelivery(t *testing.T) {
 	}
 }
 
-// A new leader cancels unclaimed positions, and revokes the grants to them. It tries both again if the log refuses.
+// A new leader cancels unclaimed positions and revokes their grants. It retries both if the log
+// fails.
 func TestFailedCancelOfUnclaimedPositionIsRetried(t *testing.T) {
 	for _, refused := range []table.Op{table.Cancel, table.Revoke} {
 		t.Run(refused.String(), func(t *testing.T) {
@@ -187,8 +189,8 @@ func TestGrantIsDeliveredAfterFailedRevocation(t *testing.T) {
 	})
 }
 
-// If a position is granted while the log refuses to cancel it, the grant is the answer, and is not revoked when the grace
-// period ends.
+// If a position is granted while its Cancel command fails, the grant is returned and is not revoked
+// when the grace period ends.
 func TestDeliveredGrantIsNotRevokedLater(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
@@ -239,8 +241,8 @@ func TestGrantOfEarlierTermMayStand(t *testing.T) {
 	}
 }
 
-// A request may be granted while its position is being cancelled. The answer then has the time to live that is left when the
-// command to cancel returns.
+// A request may be granted while its position is being cancelled. The response then has the TTL
+// that remains when the Cancel command returns.
 func TestLateGrantHasRemainingTimeToLive(t *testing.T) {
 	for _, test := range []struct{ late, left time.Duration }{
 		{0, time.Hour},
@@ -299,8 +301,9 @@ func TestGrantThatIsAskedForAgainIsRevoked(t *testing.T) {
 	})
 }
 
-// A slow log answers a request that is willing to wait with an unknown outcome. Its client sends it again, and is granted
-// before a client that came after the first attempt. If it does not, the other one is granted after the grace period.
+// A slow log reports an unknown outcome for a request that is willing to wait. If its client
+// retries, it is granted before a client that arrived after the first attempt. Otherwise the other
+// client is granted after the grace period.
 func TestClientThatRetriesAfterSlowWriteKeepsItsPosition(t *testing.T) {
 	for name, held := range map[string]bool{"queued": true, "granted": false} {
 		for _, reconnects := range []bool{true, false} {

@@ -7,18 +7,18 @@ import (
 	"holdfast"
 )
 
-// returned remembers the tokens that were unlocked most recently. So the answer to an
-// unlock that arrives twice differs from that to an unlock of a hold that has expired. An
-// unlocked token never names a hold again, so old entries remain valid.
+// recentUnlocks is a cache of recently unlocked tokens. It lets the response to a retried unlock
+// differ from the response to unlocking an expired hold. An unlocked token never becomes valid
+// again, so entries cannot go stale.
 //
-// It has rows of hashes, the newest first. A new hash removes the oldest one from its row.
-// All rows take 512 KiB. More would not fit in the cache of the processor, and slow down
-// each unlock.
+// The cache is set-associative: each row holds eight hashes, newest first, and an insertion evicts
+// the row's oldest. It takes 512 KiB; a larger table would not fit in the CPU cache and would slow
+// down every unlock.
 type recentUnlocks [1 << 13][8]uint64
 
 var recentUnlocksSeed = maphash.MakeSeed()
 
-// find returns the hash of a token, which is never zero, and its row.
+// find returns the hash of a token, which is never zero, and the row that it belongs in.
 func (r *recentUnlocks) find(uid string, token holdfast.Token) (hash uint64, row *[8]uint64) {
 	type owned struct {
 		uid   string
@@ -36,8 +36,8 @@ func (r *recentUnlocks) add(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// among returns the tokens that uid had unlocked before the present command. released has
-// the tokens that this command has unlocked, in the same order.
+// among returns those of tokens that uid had unlocked before the current command. released is the
+// subsequence of tokens that the current command unlocked.
 func (r *recentUnlocks) among(uid string, tokens, released []holdfast.Token) (found []holdfast.Token) {
 	for _, token := range tokens {
 		if len(released) > 0 && token == released[0] {

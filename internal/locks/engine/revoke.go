@@ -7,8 +7,8 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// RevokeLater revokes a grant after the grace period, until which its client may ask again: for example one whose answer could not be
-// sent to the other server that has passed on the request.
+// RevokeLater revokes a grant after the grace period, which gives its client time to retry. It is
+// used, for example, when the response could not be sent to the server that forwarded the request.
 func (s *Service) RevokeLater(uid string, tokens []holdfast.Token) {
 	log, replicated := s.log.(replicatedLog)
 	var term uint64
@@ -21,14 +21,16 @@ func (s *Service) RevokeLater(uid string, tokens []holdfast.Token) {
 			s.revoke(uid, tokens)
 			return
 		}
-		// This process has stopped leading, and leads again. Its new clock takes the holds for delivered, as those of any earlier leader.
+		// This process lost leadership and regained it. The new clock presumes that inherited holds
+		// were delivered, so only the old clock can decide what to revoke.
 		if undelivered := s.engine.undeliveredAt(counted, uid, tokens); len(undelivered) > 0 {
 			log.RevokeAtNextLeader(term, uid, func() []holdfast.Token { return undelivered })
 		}
 	})
 }
 
-// Revoke implements [storeapi.Store]. If the log refuses the command, it is sent again later.
+// Revoke implements [storeapi.Store]. It never returns an error; if the log fails, the command is
+// retried in the background.
 func (s *Service) Revoke(_ context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	return s.revoke(uid, tokens), nil
 }

@@ -20,30 +20,42 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
+// Log orders commands and delivers them to an [Engine]. An implementation must be safe for
+// concurrent use and must apply each command at most once. A replicated log must apply the same
+// commands in the same order on every node.
+//
+// A log that stops waiting for a command, but later applies it with [Engine.Apply], must pass the
+// result to [Service.Abandon]. Otherwise the grant or queue position would stay behind without a
+// client.
 type Log interface {
-	// Propose carries a command to [Engine.Apply] and returns the result. If ctx ends before the command is sent, the
-	// error is the cause of ctx. Any later error is a [*holdfast.Error] with CodeUnavailable.
+	// Propose submits cmd, waits until it has been applied by [Engine.Apply], and returns the
+	// result. If ctx is done before cmd is submitted, the error is the cause of ctx. Any later
+	// error is a [*holdfast.Error] with CodeUnavailable, whose OutcomeUnknown field says whether
+	// cmd may still take effect.
 	Propose(ctx context.Context, cmd table.Command) (Result, error)
 
-	// Verify returns when the engine has applied every command that was answered before the call, on any node.
+	// Verify is a read barrier. It returns nil once the engine has applied every command that any
+	// node acknowledged before the call, so that a subsequent read is linearizable.
 	Verify(ctx context.Context) error
 }
 
-// Service implements [storeapi.Store] over an engine, for all stores that have one.
+// Service implements [storeapi.Store] on top of an Engine and its Log. It validates requests, turns
+// them into commands, and waits for queued requests on behalf of their clients. It is safe for
+// concurrent use.
 type Service struct {
 	engine      *Engine
 	log         Log
 	gracePeriod time.Duration
 	limits      table.Limits
-	closing     context.Context // ends with Stop
+	closing     context.Context // cancelled by Stop
 	close       context.CancelFunc
-	background  sync.WaitGroup // goroutines of afterGrace
+	background  sync.WaitGroup // goroutines started by afterGrace
 }
 
 var _ storeapi.Store = (*Service)(nil)
 
-// NewService returns a service over an engine and its log. gracePeriod is the time for which a queue position is
-// reserved when the client has lost its server; see [storeapi.ErrMayReconnect].
+// NewService returns a service for e and log. gracePeriod is how long a queue position stays
+// reserved after a client has lost its server; see [storeapi.ErrMayReconnect].
 func NewService(e *Engine, log Log, gracePeriod time.Duration) *Service {
 	e.mu.Lock()
 	e.gracePeriod = gracePeriod
@@ -53,29 +65,31 @@ func NewService(e *Engine, log Log, gracePeriod time.Duration) *Service {
 	return s
 }
 
-// SetLimits sets the limits of the table. It must be called before the first request. A request that would exceed
-// a limit is refused with CodeLimit.
+// SetLimits sets the limits of the table. It must be called before the first request. A request
+// that would exceed a limit is rejected with CodeLimit.
 func (s *Service) SetLimits(limits table.Limits) { s.limits = limits }
 
-// Stop ends all waiting requests and watchers with CodeUnavailable, and every later request that would have
-// to wait.
+// Stop fails all waiting requests and watchers with CodeUnavailable, as well as any later request
+// that would have to wait.
 func (s *Service) Stop() {
 	s.close()
 	s.engine.feed.Close()
 }
 
-// Wait waits for the goroutines of the service to end. Call it after Stop and the last request.
+// Wait blocks until the service's background goroutines have exited. Call it after Stop, once the
+// last request has returned.
 func (s *Service) Wait() { s.background.Wait() }
 
+// ErrStopping returns the error for a request that fails because the service is shutting down.
 func ErrStopping() error { return holdfast.Unavailable(nil, "the service is shutting down") }
 
-// Lock grants all keys or none.
+// Lock implements [holdfast.Service].
 func (s *Service) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	return storeapi.Do(ctx, s.StartLock, req)
 }
 
-// StartLock does the part of a Lock that comes before the wait in the queue. A store whose log may take a while replaces it; see
-// [SendLock].
+// StartLock proposes the Lock command and leaves any wait in the queue to the returned Call. It
+// blocks in Log.Propose, so a store with a slow log must use [SendLock] instead.
 func (s *Service) StartLock(ctx context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -91,8 +105,8 @@ func (s *Service) StartLock(ctx context.Context, req holdfast.LockRequest) (stor
 	return s.lockStarted(ctx, req, end, r, err)
 }
 
-// waitDeadline returns the time until which a request that arrives now may wait in the queue, or the zero time if it
-// may not wait.
+// waitDeadline returns the time at which a request that arrives now stops waiting in the queue, or
+// the zero time if it does not wait.
 func waitDeadline(req holdfast.LockRequest) time.Time {
 	if req.Wait == 0 {
 		return time.Time{}
@@ -100,7 +114,8 @@ func waitDeadline(req holdfast.LockRequest) time.Time {
 	return monotonic.Now().Add(req.Wait)
 }
 
-// lockStarted turns the result of a Lock command into a Call that has its answer, or waits in the queue.
+// lockStarted converts the result of a Lock command to a Call that is either complete or waits in
+// the queue until end.
 func (s *Service) lockStarted(ctx context.Context, req holdfast.LockRequest, end time.Time, r Result, err error) (storeapi.Call[holdfast.Grant], error) {
 	grant, q, err := s.interpret(ctx, req, r, err)
 	if q == nil {
@@ -116,8 +131,9 @@ func (s *Service) lockCommand(req holdfast.LockRequest) table.Command {
 	}
 }
 
-// interpret turns the result of a Lock command into a grant or an error. If it returns a queue position instead, the
-// request waits there. If the request was refused without a wait, an earlier attempt of the same request waits there.
+// interpret converts the result of a Lock command to a grant, an error, or a queue position that
+// the caller must wait at. A rejected request also gets a position if an earlier attempt of it is
+// still queued, so that the caller cancels it.
 func (s *Service) interpret(ctx context.Context, req holdfast.LockRequest, r Result, err error) (holdfast.Grant, *queuePosition, error) {
 	switch {
 	case err != nil:
@@ -136,9 +152,10 @@ func (s *Service) interpret(ctx context.Context, req holdfast.LockRequest, r Res
 	return holdfast.Grant{}, r.queued, nil
 }
 
-// waitInQueue waits for a grant until end. When the leader has changed, it sends the Lock command again to the log of this process; if
-// another node leads, raftstore sends the request there. A refusal is final: if an earlier attempt of a refused request is still
-// queued, its position is cancelled first.
+// waitInQueue waits at q for a grant until end. After a leader change it proposes the Lock command
+// again on this process's log; if another node is the leader, raftstore forwards the request there.
+// A rejection is final: if an earlier attempt of the request is still queued, its position is
+// cancelled first.
 func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *queuePosition, end time.Time) (holdfast.Grant, error) {
 	for {
 		grant, err := s.waitForGrant(ctx, q, end)
@@ -149,11 +166,13 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 		cmd.Wait = time.Now().Before(end)
 		r, err := s.propose(ctx, cmd)
 		if len(grant.Tokens) > 0 {
-			// A hold of the expired grant may live longer, if it was upgraded. It stays if r has it, too.
+			// Part of the expired grant may still be alive, because an upgrade can outlast the TTL
+			// of its request. Revoking spares any hold that r delivers too.
 			s.revoke(req.UID, grant.Tokens)
 		}
 		if err != nil {
-			return holdfast.Grant{}, holdfast.Unknown(err) // the request was queued before, and may still be granted
+			// The request was queued earlier and may still be granted.
+			return holdfast.Grant{}, holdfast.Unknown(err)
 		}
 		if grant, q, err = s.interpret(ctx, req, r, nil); q == nil {
 			return grant, err
@@ -161,12 +180,14 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 	}
 }
 
-// errAskAgain means that a wait has ended without an answer, because the leader has changed, or because the hold expired before it could be
-// delivered. The Lock command must be sent again, and after that the expired grant, if there is one, must be revoked.
+// errResubmit means that a wait ended without a result, because the leader changed or the granted
+// hold expired before it could be delivered. The caller must propose the Lock command again and
+// then revoke the expired grant, if any.
 var errResubmit = errors.New("the wait has ended without an answer")
 
-// waitForGrant waits for the grant of a queue position until end. It leaves nothing behind (rule 9): it cancels the
-// position if no other request waits there, and revokes an undelivered grant. With errAskAgain, it may return an expired grant.
+// waitForGrant waits until q is granted, end passes, or ctx is done. It leaves nothing behind (rule
+// 9): it cancels the position unless other requests wait there, and revokes an undelivered grant.
+// Along with errResubmit it may return an expired grant.
 func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, end time.Time) (holdfast.Grant, error) {
 	select {
 	case <-q.done:
@@ -180,9 +201,9 @@ func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, end time.T
 		s.cancelAfterGrace(q)
 		return holdfast.Grant{}, storeapi.ErrMayReconnect
 	}
-	stopped := !ended || holdfast.ErrorCode(context.Cause(ctx)) == holdfast.CodeUnavailable // by the server, not by the client
+	stopped := !ended || holdfast.ErrorCode(context.Cause(ctx)) == holdfast.CodeUnavailable // as opposed to cancelled by the client
 	if stopped && s.closing.Err() != nil && !q.isDone() {
-		// The position stays, so that the client can claim it from the next leader.
+		// Keep the position, so that the client can claim it from the next leader.
 		return holdfast.Grant{}, holdfast.Unknown(ErrStopping())
 	}
 	granted, err := s.leaveQueue(ctx, q)
@@ -203,7 +224,8 @@ func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, end time.T
 	return holdfast.Grant{}, err
 }
 
-// cancelAfterGrace cancels a reserved position after the grace period, unless its client has reconnected.
+// cancelAfterGrace cancels a reserved position after the grace period, unless its client has
+// reconnected.
 func (s *Service) cancelAfterGrace(q *queuePosition) {
 	s.afterGrace(func() {
 		if s.engine.endReservation(q) {
@@ -212,11 +234,12 @@ func (s *Service) cancelAfterGrace(q *queuePosition) {
 	})
 }
 
-// afterGrace runs cleanUp after the grace period, until which the client may reconnect. It also serves as the pause before
-// a failed command is retried. When the service stops, the next leader cleans up.
+// afterGrace runs cleanUp in the background after the grace period. The same delay separates the
+// retries of a failed command. If the service stops first, cleanUp does not run and the next leader
+// cleans up instead.
 func (s *Service) afterGrace(cleanUp func()) {
 	if s.closing.Err() != nil {
-		return // background.Wait may have returned
+		return // background.Wait may already have returned
 	}
 	s.background.Go(func() {
 		if timing.Sleep(s.closing, s.gracePeriod) {
@@ -225,9 +248,11 @@ func (s *Service) afterGrace(cleanUp func()) {
 	})
 }
 
-// leaveQueue removes one request from a queue position, and cancels the position if that was the last request there. It returns the
-// grant if the position was granted before. Otherwise the error is CodeLocked if the request has left; errAskAgain if the position may
-// still be queued at another leader; or that of the command, with an unknown outcome.
+// leaveQueue removes one request from q, and cancels the position if that was its last request. It
+// returns the grant if the position was granted first. Otherwise the error is one of:
+//   - CodeLocked, if the request has left the queue;
+//   - errResubmit, if the position may still be queued at another leader;
+//   - the error of the Cancel command, marked as an unknown outcome.
 func (s *Service) leaveQueue(ctx context.Context, q *queuePosition) (*table.Grant, error) {
 	cancel, err := s.engine.startCancel(q)
 	if cancel == nil {
@@ -252,8 +277,8 @@ func (s *Service) leaveQueue(ctx context.Context, q *queuePosition) (*table.Gran
 	return nil, holdfast.Locked(r.Blockers)
 }
 
-// revokeUndelivered revokes a grant whose client has disconnected, or has withdrawn its request (rule 9), and returns the error for
-// the request.
+// revokeUndelivered revokes a grant whose client has disconnected or withdrawn the request (rule
+// 9), and returns the error to report for the request.
 func (s *Service) revokeUndelivered(ctx context.Context, uid string, tokens []holdfast.Token) error {
 	cause := context.Cause(ctx)
 	if cause == storeapi.ErrMayReconnect {
@@ -264,8 +289,8 @@ func (s *Service) revokeUndelivered(ctx context.Context, uid string, tokens []ho
 	return cause
 }
 
-// revoke revokes the holds of a grant that no other answer delivers, and returns what the grant has left behind. A failed
-// command is retried later.
+// revoke revokes those holds of a grant that no other response delivers. If the command fails, it
+// is retried in the background.
 func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeResult {
 	log, replicated := s.log.(replicatedLog)
 	var term uint64
@@ -285,20 +310,22 @@ func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeRes
 		return storeapi.RevokeUnknown
 	}
 	if len(r.Tokens) < len(undo.Tokens) {
-		result = min(result, storeapi.StillHeld) // the owner has asked for a hold again before the command was applied
+		result = min(result, storeapi.StillHeld) // the owner renewed a hold before the command was applied
 	}
 	return result
 }
 
-// repeatRevocation sends a failed revocation again after a while, or lets the next leader revoke the holds. clock has counted the grant
-// as undelivered in this term. The table spares a hold if the owner has asked for it since the first attempt.
+// retryRevocation proposes a failed revocation again after the grace period, or hands it to the
+// next leader. clock is the clock that recorded the grant as undelivered during term. The table
+// spares any hold that its owner has renewed since the first attempt.
 func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term uint64) {
 	if log, replicated := s.log.(replicatedLog); replicated {
 		log.RevokeAtNextLeader(term, undo.UID, func() []holdfast.Token { return s.engine.unconfirmed(undo, clock) })
 	}
 	s.afterGrace(func() {
 		if s.engine.currentClock() != clock {
-			return // a later clock may extend holds without the table
+			// A newer clock may have renewed the holds without the table's knowledge.
+			return
 		}
 		if _, err := s.log.Propose(context.Background(), *undo); err != nil {
 			s.retryRevocation(undo, clock, term)
@@ -306,11 +333,11 @@ func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term 
 	})
 }
 
-// Abandon cleans up after a Lock or Extend command whose client was told that the outcome is unknown. It
-// ignores other commands.
+// Abandon cleans up after a Lock or Extend command whose client was told that the outcome is
+// unknown. It ignores other commands.
 //
-// A client that was willing to wait asks again, and must not lose its turn: its queue position, or its grant,
-// is reserved as if its server had failed.
+// A client that was willing to wait will retry and must not lose its position, so its queue
+// position or grant is reserved as if its server had failed.
 func (s *Service) Abandon(cmd *table.Command, r Result) {
 	switch {
 	case cmd.Wait && r.Status == table.Granted:
@@ -325,13 +352,14 @@ func (s *Service) Abandon(cmd *table.Command, r Result) {
 	}
 }
 
-// disconnected is the ctx of a client that has disconnected.
+// disconnected returns a cancelled context, like that of a client that has disconnected.
 func disconnected() context.Context {
 	ctx, leave := context.WithCancel(context.Background())
 	leave()
 	return ctx
 }
 
+// Unlock implements [holdfast.Service].
 func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -341,7 +369,8 @@ func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 	return unlockedKeys(req, r, err)
 }
 
-// StartUnlock leaves nothing to the Call, as StartLock.
+// StartUnlock performs the whole unlock and returns a completed Call. A store with a slow log must
+// use [SendUnlock] instead.
 func (s *Service) StartUnlock(ctx context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
 	keys, err := s.Unlock(ctx, req)
 	return storeapi.Call[[]string]{Result: keys}, err
@@ -351,7 +380,7 @@ func unlockCommand(req holdfast.UnlockRequest) table.Command {
 	return table.Command{Op: table.Unlock, UID: req.UID, Tokens: req.Tokens}
 }
 
-// unlockedKeys returns the keys that an Unlock command has released, and sets req.Returned.
+// unlockedKeys returns the keys that an Unlock command released, and fills in req.Returned.
 func unlockedKeys(req holdfast.UnlockRequest, r Result, err error) ([]string, error) {
 	if err != nil {
 		return nil, err
@@ -362,6 +391,7 @@ func unlockedKeys(req holdfast.UnlockRequest, r Result, err error) ([]string, er
 	return lists.Map(r.Tokens, func(t holdfast.Token) string { return t.Key }), nil
 }
 
+// Extend implements [holdfast.Service].
 func (s *Service) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -377,10 +407,11 @@ func (s *Service) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdf
 	return holdfast.Extension{Tokens: r.Tokens, Lost: r.Lost, Exp: r.Exp}, nil
 }
 
-// extendAll extends all holds of the uid. It does so in batches, so that other requests are carried out in between.
+// extendAll extends all holds of req.UID. It works in batches, so that other requests can run in
+// between.
 func (s *Service) extendAll(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	var all holdfast.Extension
-	var end time.Time // when the first of the holds expires
+	var end time.Time // earliest deadline among the holds
 	for tokens := s.engine.tokensOf(req.UID, ""); len(tokens) > 0; tokens = s.engine.tokensOf(req.UID, tokens[len(tokens)-1].Key) {
 		if len(tokens) < holdBatch && len(all.Tokens) == 0 {
 			break
@@ -388,15 +419,15 @@ func (s *Service) extendAll(ctx context.Context, req holdfast.ExtendRequest) (ho
 		r, err := s.propose(ctx, table.Command{Op: table.Extend, UID: req.UID, Tokens: tokens, Exp: req.Exp})
 		switch {
 		case err != nil && len(all.Tokens) > 0:
-			return holdfast.Extension{}, holdfast.Unknown(err) // the batches before are extended
+			return holdfast.Extension{}, holdfast.Unknown(err) // earlier batches were already extended
 		case err != nil:
 			return holdfast.Extension{}, err
 		}
 		if until := time.Now().Add(r.Exp); len(r.Tokens) > 0 && (end.IsZero() || until.Before(end)) {
 			end = until
 		}
-		all.Tokens = append(all.Tokens, r.Tokens...) // not r.Lost: the caller has not named these holds
-		runtime.Gosched()                            // let requests that wait for the engine go first
+		all.Tokens = append(all.Tokens, r.Tokens...) // ignore r.Lost: the caller did not name these holds
+		runtime.Gosched()                            // yield to requests that wait for the mutex
 	}
 	if len(all.Tokens) > 0 {
 		all.Exp = untilExpiry(time.Now(), end)
@@ -416,8 +447,8 @@ func (s *Service) propose(ctx context.Context, cmd table.Command) (Result, error
 	return s.log.Propose(ctx, cmd)
 }
 
-// read returns what from reads once the engine has applied every command that was answered before. invalid is why the request is refused;
-// nil if it is valid.
+// read performs a linearizable read: it waits for Log.Verify and then returns the result of get. If
+// invalid is not nil, it returns that validation error instead.
 func read[T any](ctx context.Context, s *Service, invalid error, get func() T) (result T, err error) {
 	if err = invalid; err == nil {
 		err = s.verify(ctx)
@@ -428,31 +459,38 @@ func read[T any](ctx context.Context, s *Service, invalid error, get func() T) (
 	return result, err
 }
 
+// Check implements [holdfast.Service].
 func (s *Service) Check(ctx context.Context, keys []string) (bool, error) {
 	return read(ctx, s, holdfast.ValidKeys(keys), func() bool { return s.engine.anyHeld(keys) })
 }
 
+// List implements [holdfast.Service].
 func (s *Service) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
 	req, invalid := req.Normal()
 	return read(ctx, s, invalid, func() holdfast.Page { return s.engine.list(req) })
 }
 
+// Get implements [holdfast.Service].
 func (s *Service) Get(ctx context.Context, key string) (holdfast.Lock, error) {
 	return s.GetLimited(ctx, key, 0)
 }
 
+// GetLimited implements [storeapi.Store].
 func (s *Service) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
 	invalid := cmp.Or(holdfast.ValidKey(key), holdfast.ValidLimit(limit))
 	return read(ctx, s, invalid, func() holdfast.Lock { return s.engine.get(key, cmp.Or(limit, math.MaxInt)) })
 }
 
+// GetMulti implements [storeapi.Store].
 func (s *Service) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
 	return read(ctx, s, holdfast.ValidKeys(keys), func() []holdfast.Lock { return s.engine.firstHolders(keys) })
 }
 
-// Count returns the numbers of holds and waiters in this process. On a follower, they may be slightly out of date.
+// Count returns the numbers of holds and waiters in the local table. On a follower, they may be
+// slightly stale.
 func (s *Service) Count(context.Context) (holdfast.Count, error) { return s.engine.size(), nil }
 
+// Watch implements [holdfast.Service].
 func (s *Service) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2[holdfast.Event, error], error) {
 	req, invalid := req.Normal()
 	return read(ctx, s, invalid, func() iter.Seq2[holdfast.Event, error] { return s.engine.feed.Watch(ctx, req) })

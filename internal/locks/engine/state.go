@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// statePart is the number of holders and waiters that are copied under one lock of the mutex.
+// stateBatch is the number of holders and waiters that are copied per acquisition of mu.
 const stateBatch = 1024
 
 // get returns the state of a key, with at most limit waiters.
@@ -21,7 +21,7 @@ func (e *Engine) get(key string, limit int) holdfast.Lock {
 	return e.getLarge(key, limit, e.withLock)
 }
 
-// inTurn calls read while the table cannot change. After that, requests that wait for the mutex go first.
+// withLock calls read with mu held, and then yields to goroutines that are waiting for mu.
 func (e *Engine) withLock(read func()) {
 	e.mu.Lock()
 	read()
@@ -35,8 +35,8 @@ func (e *Engine) shortState(key string, limit int) (lock holdfast.Lock, fits boo
 	return e.state(key, limit, stateBatch)
 }
 
-// state returns the state of a key, with at most limit waiters. fits is false, and the state incomplete, if there are more
-// than room holders and waiters. The caller must hold mu.
+// state returns the state of key with at most limit waiters. If that takes more than budget holders
+// and waiters, fits is false and the state is incomplete. The caller must hold mu.
 func (e *Engine) state(key string, limit, budget int) (lock holdfast.Lock, fits bool) {
 	lock = holdfast.Lock{Key: key, Holders: []holdfast.Holder{}, Waiters: []holdfast.Waiter{}}
 	queued := e.table.QueueLength(key)
@@ -68,7 +68,7 @@ func (e *Engine) state(key string, limit, budget int) (lock holdfast.Lock, fits 
 	return lock, true
 }
 
-// firstHolders returns the states of several keys at one moment, each with its first holder alone.
+// firstHolders atomically reads keys and returns the state of each with only its first holder.
 func (e *Engine) firstHolders(keys []string) []holdfast.Lock {
 	locks := make([]holdfast.Lock, len(keys))
 	e.mu.Lock()
@@ -83,8 +83,9 @@ func (e *Engine) firstHolders(keys []string) []holdfast.Lock {
 	return locks
 }
 
-// getLong does the same as get for a state of any length. It reads a snapshot, and then the times of the holders and waiters in turns
-// of inTurn. Those of a hold or a waiter that has ended since are zero.
+// getLarge is like get for a state of any size. It reads holders and waiters from a snapshot, and
+// then fills in their times in batches, each under withLock. The times are zero for a hold or
+// waiter that has ended since the snapshot.
 func (e *Engine) getLarge(key string, limit int, withLock func(read func())) holdfast.Lock {
 	lock := holdfast.Lock{Key: key}
 	var snapshot *table.Snapshot
@@ -103,7 +104,8 @@ func (e *Engine) getLarge(key string, limit int, withLock func(read func())) hol
 	return lock
 }
 
-// inParts converts the elements of a list, up to statePart in each turn of inTurn.
+// mapInBatches applies convert to each element of list, processing up to stateBatch elements per
+// call of withLock.
 func mapInBatches[A, B any](withLock func(read func()), list []A, convert func(*A) B) []B {
 	converted := make([]B, 0, len(list))
 	for part := range slices.Chunk(list, stateBatch) {
@@ -116,7 +118,7 @@ func mapInBatches[A, B any](withLock func(read func()), list []A, convert func(*
 	return converted
 }
 
-// asOf identifies the present moment for holdfast.ForceRequest. The caller must hold mu.
+// asOf returns the current value for holdfast.ForceRequest.AsOf. The caller must hold mu.
 func (e *Engine) asOf() uint64 {
 	if e.clock == nil {
 		return 0
@@ -124,13 +126,14 @@ func (e *Engine) asOf() uint64 {
 	return e.clock.AsOf()
 }
 
-// holder adds the times of the lease clock to a hold.
+// holder converts h to a Holder, adding the times from the lease clock.
 func (e *Engine) holder(h *holdfast.Hold) holdfast.Holder {
 	left, held := e.remaining(h.Key, h.UID)
 	holder := holdfast.Holder{UID: h.UID, Version: h.Version, Mode: h.Mode, Limit: h.Limit, Exp: left, Held: held, Note: h.Note}
 	if e.clock != nil {
 		holder.Heard = e.clock.SinceRenewal(h.Key, h.UID)
-		holder.Due = cmp.Or((h.Exp/3 - holder.Heard).Truncate(time.Millisecond), -time.Millisecond) // zero means that it is not known
+		// Due must not be zero, which would mean that it is unknown.
+		holder.Due = cmp.Or((h.Exp/3 - holder.Heard).Truncate(time.Millisecond), -time.Millisecond)
 	}
 	if h.Version <= e.inherited.version {
 		holder.Age = e.age(e.table.GrantedAt(h.UID, h.Key), held)
@@ -138,7 +141,7 @@ func (e *Engine) holder(h *holdfast.Hold) holdfast.Holder {
 	return holder
 }
 
-// waiter adds the time that a request has waited.
+// waiter converts w to a Waiter, adding how long it has waited.
 func (e *Engine) waiter(w *table.Waiter, now time.Time) holdfast.Waiter {
 	waiter := holdfast.Waiter{UID: w.UID, Mode: w.Mode, Limit: w.Limit, Note: w.Note}
 	if q, ok := e.queue[w.Position]; ok {
@@ -147,13 +150,15 @@ func (e *Engine) waiter(w *table.Waiter, now time.Time) holdfast.Waiter {
 	if w.Position <= e.inherited.position {
 		since := e.table.QueuedAt(w.Position)
 		if waiter.Age = e.age(since, waiter.Waited); since == 0 {
-			waiter.Waited = 0 // the request is older
+			waiter.Waited = 0 // it was queued earlier, at an unknown time
 		}
 	}
 	return waiter
 }
 
-// age returns the time since a moment by the wall clock, if that is known and longer than the time measured since this process leads.
+// age returns the wall-clock time elapsed since the Unix millisecond since. It returns zero if
+// since is unknown, or if the age is no greater than measured, the duration that this leader has
+// observed itself.
 func (e *Engine) age(since int64, measured time.Duration) time.Duration {
 	age := e.wallClock.now().Sub(time.UnixMilli(since)).Truncate(time.Millisecond)
 	if since == 0 || age <= measured {

@@ -72,9 +72,9 @@ func BenchmarkGetLimited(b *testing.B) {
 	}
 }
 
-// measureParts reports the longest time that a part of a read takes: the median of all reads, since any of them may have
-// lost its processor to another process for a while. Garbage is collected between the reads: when a collection begins, the
-// scheduler may stop any goroutine for some milliseconds.
+// measureParts reports the duration of the longest batch of a read. It takes the median over all
+// reads, because any one may have been preempted. It collects garbage between reads, because
+// starting a collection can pause a goroutine for several milliseconds.
 func measureParts(b *testing.B, read func(withLock func(read func()))) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	var longest []time.Duration

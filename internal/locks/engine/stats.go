@@ -8,9 +8,8 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
-// Stats returns the counters and the numbers of holds and waiters. Events are counted only while this process
-// runs the lease clock. So only one of the nodes with the same log counts each event, and replaying a log counts
-// nothing.
+// Stats returns the counters and the numbers of holds and waiters. Events are counted only on the
+// leader, so a cluster counts each event once, and replaying a log counts nothing.
 func (e *Engine) Stats() stats.Locks {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -20,13 +19,13 @@ func (e *Engine) Stats() stats.Locks {
 		if waitsHere {
 			locks.OldestWaiter = time.Since(q.since)
 		}
-		return !waitsHere // the first position with a request here is the oldest
+		return !waitsHere // the first position with a local request is the oldest
 	})
 	return locks
 }
 
-// count adds the outcome of a command to the counters. versions is the number of new versions, one for each grant
-// of new holds.
+// count adds the outcome of a command to the counters. versions is the number of versions that the
+// command used, which is one per grant of new holds.
 func (e *Engine) count(op table.Op, out *table.Outcome, versions uint64) {
 	c := e.counts
 	if versions > 0 && op != table.RaiseVersion {
@@ -51,7 +50,7 @@ func (e *Engine) count(op table.Op, out *table.Outcome, versions uint64) {
 	}
 }
 
-// countPrefixes adds the waits that a command has ended to those of the named prefixes.
+// countPrefixes adds the waits that a command ended to the per-prefix counters.
 func (e *Engine) countPrefixes(now int64, out *table.Outcome) {
 	if len(e.counts.ByPrefix.All()) == 0 {
 		return
@@ -68,10 +67,11 @@ func (e *Engine) countPrefixes(now int64, out *table.Outcome) {
 	}
 }
 
-// CountPrefixes makes the waits for keys with these prefixes count on their own; see [stats.Counts].
+// CountPrefixes enables separate wait statistics for keys with each of prefixes; see
+// [stats.Counts].
 func (s *Service) CountPrefixes(prefixes []string) { s.engine.counts.ByPrefix.Set(prefixes) }
 
-// countWait adds the time that a position was queued here.
+// countWait records how long q was queued on this server.
 func (e *Engine) countWait(q *queuePosition) {
 	if q.grant != nil {
 		e.counts.Waited.AddSince(q.since)
@@ -80,4 +80,5 @@ func (e *Engine) countWait(q *queuePosition) {
 	}
 }
 
+// Stats returns the statistics of the service's engine; see [Engine.Stats].
 func (s *Service) Stats() stats.Locks { return s.engine.Stats() }

@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// counted writes the counters and gauges on one line.
+// counted formats the counters and gauges as one line.
 func counted(l stats.Locks) string {
 	return fmt.Sprintf("grants %d extensions %d releases %d expiries %d forced %d deadlocks %d; holds %d waiters %d",
 		l.Grants.Load(), l.Extensions.Load(), l.Releases.Load(), l.Expiries.Load(), l.Forced.Load(), l.Deadlocks.Load(), l.Holds, l.Waiters)

@@ -13,18 +13,19 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// batch is the maximum number of holds that one command expires or extends, unless the client has named them one
-// by one. Other requests are carried out between two batches, so an owner with thousands of holds does not delay
-// them.
+// holdBatch is the maximum number of holds that one command expires, force-releases or extends,
+// unless the client listed them individually. Other requests run between batches, so an owner with
+// thousands of holds does not stall them.
 const holdBatch = 256
 
-// cancelBatch is the maximum number of unclaimed positions that are cancelled at the same time.
+// cancelBatch is the maximum number of unclaimed positions that are cancelled concurrently.
 const cancelBatch = 256
 
-// RunClock proposes the end of expired holds until ctx ends, and then stops the lease clock. For
-// that time it also raises the level of the table when a command wants a higher one.
+// RunClock proposes Expire commands for expired holds until ctx is done, and then stops the lease
+// clock. While it runs, it also raises the table's level when a command asks for that. StartClock
+// must have been called first.
 func (e *Engine) RunClock(ctx context.Context, log Log) {
-	go e.raiseWantedLevels(ctx, log) // not awaited: it may wait for a change of the cluster's members
+	go e.raiseWantedLevels(ctx, log) // not waited for: it may block on a membership change
 	defer func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
@@ -41,7 +42,7 @@ func (e *Engine) RunClock(ctx context.Context, log Log) {
 			return
 		}
 		for e.expireSome(ctx, log) {
-			runtime.Gosched() // let requests that wait for the mutex go first
+			runtime.Gosched() // yield to requests that wait for the mutex
 		}
 		e.mu.Lock()
 		if e.wakeAt = e.clock.NextDeadline(); !e.wakeAt.IsZero() {
@@ -51,7 +52,7 @@ func (e *Engine) RunClock(ctx context.Context, log Log) {
 	}
 }
 
-// wakeEarlier wakes RunClock if the next deadline is before wakeAt.
+// wakeEarlier wakes RunClock if the next deadline is before wakeAt. The caller must hold mu.
 func (e *Engine) wakeEarlier() {
 	if next := e.clock.NextDeadline(); !next.IsZero() && (e.wakeAt.IsZero() || next.Before(e.wakeAt)) {
 		e.wakeAt = next
@@ -62,7 +63,8 @@ func (e *Engine) wakeEarlier() {
 	}
 }
 
-// expireSome proposes the end of up to batch expired holds, and reports whether there may be more.
+// expireSome proposes one Expire command for up to holdBatch holds, and reports whether more may
+// have expired.
 func (e *Engine) expireSome(ctx context.Context, log Log) bool {
 	var ended []table.OwnedToken
 	e.mu.Lock()
@@ -78,12 +80,12 @@ func (e *Engine) expireSome(ctx context.Context, log Log) bool {
 	return len(ended) == holdBatch
 }
 
-// ReservePositions reserves all queue positions of the table when this process becomes the leader, since
-// their clients waited at another server: a client that sends its request again finds its position. Call it
-// before the first request.
+// ReservePositions reserves all queue positions in the table. A new leader calls it before its
+// first request, because the clients were waiting on another server and will retry to reclaim their
+// positions.
 //
-// The returned function waits for the grace period, cancels the positions that no client has claimed, and revokes
-// their grants (rule 9).
+// The returned function waits for the grace period, cancels the positions that no client has
+// claimed, and revokes any grants made to them (rule 9).
 func (e *Engine) ReservePositions() (cancelUnclaimed func(ctx context.Context, log Log, gracePeriod time.Duration)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -99,8 +101,8 @@ func (e *Engine) ReservePositions() (cancelUnclaimed func(ctx context.Context, l
 	}
 }
 
-// tryCancelUnclaimed cancels the positions at which no request waits, and revokes their grants. It returns false if
-// a command has failed. Then it must be called again.
+// tryCancelUnclaimed cancels those of positions that have no waiting request, and revokes their
+// grants. It returns false if a command failed, in which case the caller must retry.
 func (e *Engine) tryCancelUnclaimed(ctx context.Context, log Log, positions []uint64) bool {
 	var failed atomic.Bool
 	inParallel(positions, func(position uint64) {
@@ -129,8 +131,8 @@ func (e *Engine) tryCancelUnclaimed(ctx context.Context, log Log, positions []ui
 	return !failed.Load()
 }
 
-// inParallel calls do for all items, up to cancelBatch at a time, so that their commands can share one write
-// to the disk.
+// inParallel calls do for each item in list, up to cancelBatch at a time, so that their commands
+// can share a disk write.
 func inParallel[T any](list []T, do func(T)) {
 	for some := range slices.Chunk(list, cancelBatch) {
 		var all sync.WaitGroup

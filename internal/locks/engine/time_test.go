@@ -63,15 +63,15 @@ func TestPositionsAreLeftToNextLeader(t *testing.T) {
 	})
 }
 
-// otherTable returns a table like that of newFixture, which nothing else uses.
+// otherTable returns a separate table with the same contents as that of newFixture.
 func otherTable(t *testing.T) *table.Table {
 	k := newFixture(t).engine
 	synctest.Wait() // until the lease clock has read it
 	return k.table
 }
 
-// A new leader gives every hold its full time to live, also those of a table that replaces the present one. It never revokes
-// them as undelivered.
+// A new leader gives every hold its full TTL, including the holds of a restored table. It never
+// revokes them as undelivered.
 func TestNewLeaderRenewsAllHolds(t *testing.T) {
 	for name, begin := range map[string]func(*fixture){
 		"it leads":               func(f *fixture) { f.engine.StartClock() },
@@ -168,7 +168,8 @@ func TestHoldsOfReplacedTableExpire(t *testing.T) {
 	})
 }
 
-// Another table makes waiting requests ask again, and the beginning of the leadership ends watches. Its end does both.
+// Replacing the table makes waiting requests resubmit, and gaining leadership terminates watches.
+// Losing leadership does both.
 func TestRedirectEndsWaitsAndWatches(t *testing.T) {
 	for name, test := range map[string]struct {
 		away              func(*fixture)

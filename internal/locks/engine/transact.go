@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/locks/table"
 )
 
+// Transact implements [storeapi.Store].
 func (s *Service) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	cmd, err := s.transactCommand(&t)
 	if err != nil {
@@ -18,7 +19,9 @@ func (s *Service) Transact(ctx context.Context, t storeapi.Transaction) (storeap
 	if err := s.needLevel(ctx, table.Level2); err != nil {
 		return storeapi.TransactionResult{}, err
 	}
-	if t.Floor > 0 { // a command of its own: nodes of ab2d4f92 know no Floor of Transact
+	// The floor needs a separate command, because nodes at commit ab2d4f92 ignore Floor in a
+	// Transact command.
+	if t.Floor > 0 {
 		if _, err := s.propose(ctx, table.Command{Op: table.RaiseVersion, Floor: t.Floor}); err != nil {
 			return storeapi.TransactionResult{}, err
 		}
@@ -58,8 +61,9 @@ func (s *Service) transactCommand(t *storeapi.Transaction) (table.Command, error
 	return cmd, nil
 }
 
-// changed tells the lease clock of the holds that a Transact command has changed. Their owner knows them, and they may end earlier than
-// before.
+// recordChanges updates the lease clock for the existing holds that a Transact command changed.
+// They count as delivered, because their owner evidently knows them, and their TTLs may have become
+// shorter.
 func (e *Engine) recordChanges(cmd *table.Command) {
 	for i := range cmd.Changes {
 		if c := &cmd.Changes[i]; c.UID != "" && !c.Release && (c.Exp > 0 || c.NewNote != "") {

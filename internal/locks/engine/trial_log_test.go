@@ -22,7 +22,7 @@ func (tr *trial) pause(longest time.Duration) {
 	time.Sleep(time.Duration(tr.draw(int(longest/time.Microsecond))) * time.Microsecond)
 }
 
-// leadership returns the present term, and reports whether this process leads in it.
+// leadership returns the current term and whether this process is its leader.
 func (tr *trial) leadership() (term int, leads bool) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -48,8 +48,8 @@ func (tr *trial) Verify(context.Context) error {
 	return nil
 }
 
-// Propose applies a command after a short time. Until tr.calm is closed, it refuses some
-// commands. It applies others later, after it has answered that their outcome is unknown.
+// Propose applies a command after a short delay. Until tr.calm is closed, it rejects some commands,
+// and reports an unknown outcome for others but applies them later.
 func (tr *trial) Propose(ctx context.Context, cmd table.Command) (Result, error) {
 	term, leads := tr.leadership()
 	if !leads {
@@ -82,9 +82,9 @@ func (tr *trial) Propose(ctx context.Context, cmd table.Command) (Result, error)
 
 func unknown(why string) error { return holdfast.Unknown(holdfast.Unavailable(nil, "%s", why)) }
 
-// carryOut applies a command that was proposed in a term. If this process no longer leads,
-// the command is lost, or it is replicated by the next leader. If this process leads again
-// in a later term, the command is lost: a new leader has applied all earlier commands.
+// carryOut applies a command that was proposed in the given term. If this process has lost
+// leadership, the command is either lost or replicated by the next leader. If it is leader in a
+// later term, the command is lost, because a new leader has already applied all earlier commands.
 func (tr *trial) carryOut(cmd *table.Command, term int) (r Result, err error) {
 	now, leads := tr.leadership()
 	switch {
@@ -126,8 +126,8 @@ func inWords(cmd *table.Command) string {
 	return fmt.Sprintf("%v %s %v", cmd.Op, cmd.UID, cmd.Tokens)
 }
 
-// lead does what a store does as the leader, until ctx ends. If the leadership changes, it
-// loses and regains it.
+// lead runs a store's leader duties until ctx is done. In trials with leader changes, it repeatedly
+// loses and regains leadership.
 func (tr *trial) lead(ctx context.Context) {
 	for ctx.Err() == nil {
 		tr.engine.StartClock()
@@ -158,7 +158,7 @@ func (tr *trial) setLeads(leads bool) {
 	tr.say("leads: %v", leads)
 }
 
-// reign returns when the leadership is lost.
+// reign blocks until leadership is lost.
 func (tr *trial) reign(ctx context.Context) {
 	var lost <-chan time.Time
 	if tr.changes {

@@ -14,8 +14,8 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// owner sends one random request after the other. Sometimes it sends a request twice at
-// the same time, or disconnects before the answer.
+// owner sends random requests in sequence. Sometimes it sends a request twice concurrently, or
+// disconnects before the response.
 type owner struct {
 	*trial
 	uid  string
@@ -54,7 +54,7 @@ func (o *owner) live() {
 	o.release()
 }
 
-// ask sends a request for some keys, once or twice, and waits for the answers.
+// ask sends a request for some keys, once or twice, and waits for the responses.
 func (o *owner) ask() {
 	req := holdfast.LockRequest{UID: o.uid, Exp: o.exp * time.Duration(1+o.rng.IntN(2))}
 	if o.upgrades && o.one(3) {
@@ -103,7 +103,7 @@ func (o *owner) lock(ctx context.Context, req holdfast.LockRequest) {
 	}
 }
 
-// hear records that the owner was told of holds.
+// hear records that a response delivered holds to the owner.
 func (o *owner) hear(tokens []holdfast.Token, exp time.Duration, mode func(i int) holdfast.Mode) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -118,7 +118,7 @@ func (o *owner) hear(tokens []holdfast.Token, exp time.Duration, mode func(i int
 	}
 }
 
-// extend extends all holds of the owner, or those that it was told of.
+// extend extends either all of the owner's holds or only the delivered ones.
 func (o *owner) extend() {
 	req := holdfast.ExtendRequest{UID: o.uid, Exp: o.exp}
 	if o.one(2) {
@@ -129,7 +129,7 @@ func (o *owner) extend() {
 	o.hear(extension.Tokens, extension.Exp, func(i int) holdfast.Mode { return o.modeOf(extension.Tokens[i]) })
 }
 
-// shorten makes one of the holds that the owner was told of expire earlier.
+// shorten reduces the TTL of one delivered hold.
 func (o *owner) shorten() {
 	if len(o.told) == 0 {
 		return
@@ -150,7 +150,7 @@ func (o *owner) shorten() {
 	}
 }
 
-// modeOf returns the mode of a hold, as far as the owner was told. The caller must hold mu.
+// modeOf returns the mode of a hold as the owner knows it. The caller must hold mu.
 func (o *owner) modeOf(token holdfast.Token) holdfast.Mode {
 	for _, b := range o.beliefs {
 		if b.UID == o.uid && b.Token == token && b.mode == holdfast.Exclusive {
@@ -160,7 +160,7 @@ func (o *owner) modeOf(token holdfast.Token) holdfast.Mode {
 	return holdfast.Shared
 }
 
-// release unlocks all holds that the owner was told of.
+// release unlocks all delivered holds.
 func (o *owner) release() {
 	o.mu.Lock()
 	for _, b := range o.beliefs {

@@ -38,9 +38,9 @@ func TestRandomLogFailures(t *testing.T) {
 	}
 }
 
-// trial is a service with owners that send random requests. It is also the log of the
-// service, which loses and delays commands; see Propose. With every other seed, the
-// same process always leads, and must revoke every undelivered grant.
+// trial is a service with owners that send random requests. It is also the service's log, which
+// loses and delays commands; see Propose. For every second seed, the leader never changes and must
+// revoke every undelivered grant.
 type trial struct {
 	*Service
 	changes    bool                     // the leadership changes
@@ -60,14 +60,15 @@ type trial struct {
 	events  []event
 }
 
-// belief is a hold that an owner was told of, and the time during which it relies on it.
+// belief is a hold that was delivered to its owner, and the period during which the owner relies on
+// it.
 type belief struct {
 	table.OwnedToken
 	mode        holdfast.Mode
 	from, until time.Time
 }
 
-// unsure is a hold that an owner may have without having been told of it.
+// unsure is a hold that may exist without having been delivered.
 type unsure struct{ uid, key string }
 
 // event is a line of the timeline.

@@ -7,10 +7,12 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// ApplyUnanswered applies a command from the time when this process was the leader, after it has lost the leadership. Another
-// leader may have started the time to live of the holds before, so the result of a Lock or Extend is not returned: its client
-// has to ask again. grants has the holds that the command has created. No answer of this process delivers them, but one of a
-// later leader may.
+// ApplyAfterStepDown applies a command that this process proposed as the leader, after it has lost
+// leadership. Another leader may already have started the TTLs of the holds, so r is empty for a
+// Lock, Extend or Transact command, and the client must retry.
+//
+// grants lists the holds that the command created. This process never delivers them, but a later
+// leader may.
 func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []table.Grant) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -19,7 +21,7 @@ func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []tabl
 	add := func(uid string, tokens []holdfast.Token) {
 		var created []holdfast.Token
 		for _, token := range tokens {
-			if token.Version > before { // the owner has known all others before
+			if token.Version > before { // the owner already knew about older holds
 				created = append(created, token)
 			}
 		}
@@ -39,8 +41,9 @@ func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []tabl
 	return r, grants
 }
 
-// Undelivered returns the holds of grants from ApplyUnanswered that no answer of this process has delivered. It returns false
-// while the lease clock still runs, or runs again: then there may be such an answer later.
+// Undelivered filters grants from ApplyAfterStepDown down to those that this process has not
+// delivered. It returns false while a lease clock is running here, because a later response could
+// still deliver them, and also if the former clock is no longer available.
 func (e *Engine) Undelivered(grants []table.Grant) ([]table.Grant, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// wallClock returns the time for the history, the events and the lease clock, with a monotonic reading. Between two readings
-// of the wall clock it adds the time of the monotonic clock, which costs a fraction of that.
+// wallClock is a cheaper time.Now for the history, the events and the lease clock. It reads the
+// wall clock at most once per wallClockInterval, and adds the elapsed monotonic time in between.
+// The times that it returns have a monotonic reading.
 type wallClock struct{ read time.Time }
 
 const wallClockInterval = 10 * time.Millisecond
@@ -19,24 +20,26 @@ func (c *wallClock) now() time.Time {
 	return c.read.Add(since)
 }
 
-// ClockSet finds out by how much the wall clock of this machine was set. It is safe for concurrent use.
+// ClockSteps measures by how much this machine's wall clock has been stepped, by comparing it with
+// the monotonic clock. After Start, it is safe for concurrent use.
 type ClockSteps struct {
 	start time.Time
-	wall  int64        // begun in ms since 1970
-	total atomic.Int64 // ms
+	wall  int64        // start in Unix milliseconds
+	total atomic.Int64 // last result of Total
 }
 
-// setMargin is the least change that counts, in ms. Time services correct a clock by less than that, and two readings of the two
-// clocks differ by a moment.
+// minClockStep is the smallest change, in milliseconds, that counts as a step. Time daemons make
+// smaller corrections, and the two clocks are never read at exactly the same instant.
 const minClockStep = 50
 
-// Begin begins to compare the clocks. It must be called before By, which otherwise returns 0.
+// Start takes the reference reading of both clocks. Total returns 0 until Start is called.
 func (c *ClockSteps) Start() {
 	c.start = time.Now()
 	c.wall = c.start.UnixMilli()
 }
 
-// By returns by how much the clock was set since the beginning, in ms. now is a time with a monotonic reading.
+// Total returns the sum of all steps since Start, in milliseconds. now must have a monotonic
+// reading.
 func (c *ClockSteps) Total(now time.Time) int64 {
 	if c.start.IsZero() {
 		return 0

@@ -1,13 +1,13 @@
-// Package feed delivers events from a store to any number of watchers. It keeps the last [Capacity] events,
-// so that a watcher can resume after a disconnect. A watcher that falls further behind gets a gap event. It
-// never blocks the store.
+// Package feed delivers events from a store to any number of watchers without ever blocking the
+// store. It retains the last [Capacity] events, so that a watcher can resume after a disconnect. A
+// watcher that falls further behind receives a gap event.
 //
-// Watchers that have read all events wait in groups with the same filter, and an event wakes only the groups
-// whose filter it matches. So the cost of publishing does not grow with the number of watchers. If watchers wake
-// at a high rate, they pause between two reads, and then read many events at a time.
+// Idle watchers are grouped by filter, and an event wakes only the groups that it matches, so the
+// cost of publishing does not grow with the number of watchers. When wake-ups become too frequent,
+// watchers pause between reads and receive events in batches.
 //
-// After the last watcher has left, the feed keeps the next Capacity events, since the watcher may resume. It only counts later
-// events.
+// After the last watcher leaves, the feed retains the next Capacity events in case it resumes.
+// Later events are only counted.
 package feed
 
 import (
@@ -20,45 +20,48 @@ import (
 	"holdfast"
 )
 
-// Capacity is the number of events that a feed keeps for watchers that resume or are slow.
+// Capacity is the number of events that a feed retains for slow or resuming watchers.
 const Capacity = 1 << 14
 
 // segmentSize is the number of events in a segment. Capacity is a multiple of it.
 const segmentSize = 256
 
-// Feed is a sequence of events with growing IDs. It is safe for concurrent use.
+// Feed is a sequence of events with increasing IDs. It is safe for concurrent use.
 type Feed struct {
 	mu sync.Mutex
 
-	// segments contains the newest events: at least Capacity, or all if there have been fewer. All segments but the
-	// last are full. Published events never change, so watchers read them without the mutex.
+	// segments holds the newest events, at least Capacity of them once that many were published.
+	// Every segment but the last is full. Published events are immutable, so watchers read them
+	// without holding mu.
 	segments [][]holdfast.Event
 	first    uint64 // ID of the first event in segments; meaningless while there are none
 	next     uint64 // ID of the next event
 
 	watchers  int
-	retention int // without watchers: the number of further events to keep
+	retention int // number of further events to retain while there are no watchers
 
 	waiting groups // watchers that have read all events
-	pacer   pacer  // watchers that pause before they read on
+	pacer   pacer  // limits the rate of wake-ups
 
 	interrupted bool // see Interrupt
 
-	reset chan struct{} // closed and replaced by Reset, to end the watchers that began before it
+	reset chan struct{} // closed and replaced by Reset, which terminates existing watchers
 
 	closed    chan struct{}
 	closeOnce sync.Once
 }
 
-// New returns an empty feed. Its IDs begin at the wall clock in microseconds, so that they grow across restarts.
+// New returns an empty feed. Its IDs start at the wall clock in microseconds, so that they increase
+// across restarts.
 func New() *Feed {
 	return &Feed{next: uint64(time.Now().UnixMicro()), reset: make(chan struct{}), closed: make(chan struct{})}
 }
 
-// Publish assigns IDs to events that have just happened, and adds copies of them to the feed. It does not wait for watchers.
+// Publish copies events into the feed, giving each an ID and the current time. It does not wait for
+// watchers.
 func (f *Feed) Publish(events []holdfast.Event) { f.PublishAt(time.Now(), events) }
 
-// PublishAt is like Publish, for events that happened at the time now.
+// PublishAt is like Publish, but stamps the events with now.
 func (f *Feed) PublishAt(now time.Time, events []holdfast.Event) {
 	if len(events) == 0 {
 		return
@@ -73,7 +76,7 @@ func (f *Feed) PublishAt(now time.Time, events []holdfast.Event) {
 		}
 		f.retention -= len(events)
 	}
-	now = now.Round(0) // without the monotonic clock, which only this process has
+	now = now.Round(0) // strip the monotonic reading, which is meaningless to other processes
 	for i := range events {
 		f.add(&events[i], now)
 	}
@@ -94,7 +97,7 @@ func (f *Feed) add(e *holdfast.Event, now time.Time) {
 	f.next++
 }
 
-// addSegment begins a segment, and drops the oldest one if there are enough events without it.
+// addSegment starts a new segment, and drops the oldest one if Capacity events remain without it.
 func (f *Feed) addSegment() {
 	if len(f.segments) > Capacity/segmentSize {
 		f.segments[0] = nil
@@ -113,9 +116,9 @@ func (f *Feed) kept() uint64 {
 	return min(f.next-f.first, Capacity)
 }
 
-// Reset drops all events and ends all watchers with CodeUnavailable. It is called when this process takes over from
-// another one. The next IDs are greater than any that the other process assigned, so a watcher that resumes from an
-// earlier ID gets a gap event.
+// Reset drops all events and terminates all watchers with CodeUnavailable. It is called when the
+// leader changes. Subsequent IDs are greater than any that the previous leader assigned, so a
+// watcher that resumes from an earlier ID receives a gap event.
 func (f *Feed) Reset() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -124,18 +127,19 @@ func (f *Feed) Reset() {
 	f.reset = make(chan struct{})
 }
 
-// Close ends all watchers with CodeUnavailable.
+// Close terminates all watchers with CodeUnavailable.
 func (f *Feed) Close() { f.closeOnce.Do(func() { close(f.closed) }) }
 
-// ExpectWatcher makes the feed keep the next events for a watcher that is about to begin, and does not know its first ID yet.
+// ExpectWatcher makes the feed retain upcoming events for a watcher that is about to start but does
+// not know its first ID yet.
 func (f *Feed) ExpectWatcher() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.retention = Capacity
 }
 
-// Watch returns the events that req selects: those that follow the call, or those after the ID req.After. See
-// [holdfast.Service].
+// Watch returns the events that match req, starting after the ID req.After or, if that is zero,
+// with the next event published. See [holdfast.Service].
 func (f *Feed) Watch(ctx context.Context, req holdfast.WatchRequest) iter.Seq2[holdfast.Event, error] {
 	f.mu.Lock()
 	f.watchers++
@@ -152,7 +156,8 @@ func (f *Feed) Watch(ctx context.Context, req holdfast.WatchRequest) iter.Seq2[h
 	}
 }
 
-// removeWatcher removes a watcher. If it was the last one, the feed keeps the next events, since the watcher may resume.
+// removeWatcher unregisters a watcher. The feed retains the next Capacity events in case the
+// watcher resumes.
 func (f *Feed) removeWatcher() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -2,8 +2,9 @@ package feed
 
 import "holdfast"
 
-// PublishFrom is like Publish, for events to which another process has assigned consecutive IDs, starting with first. It skips
-// events that the feed already has. If events are missing, watchers get a gap. A feed uses either Publish or PublishFrom.
+// PublishFrom is like Publish for events that another process has numbered consecutively, starting
+// at first. It skips events that the feed already has. If events are missing before first, watchers
+// receive a gap event. A feed must not mix Publish and PublishFrom.
 func (f *Feed) PublishFrom(first uint64, events []holdfast.Event) {
 	f.mu.Lock()
 	if first > f.next || f.interrupted {
@@ -14,14 +15,15 @@ func (f *Feed) PublishFrom(first uint64, events []holdfast.Event) {
 	f.Publish(events[known:])
 }
 
-// Interrupt records that events may be missing, until Resume or PublishFrom is called with the next ID.
+// Interrupt records that events may be lost until Resume or PublishFrom supplies the next ID.
 func (f *Feed) Interrupt() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.interrupted = true
 }
 
-// Resume ends an interruption. next is the ID of the next event; if events were missed, watchers get a gap.
+// Resume ends an interruption. next is the ID of the next event; if any were missed, watchers
+// receive a gap event.
 func (f *Feed) Resume(next uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -37,7 +39,7 @@ func (f *Feed) NextID() uint64 {
 	return f.next
 }
 
-// continueFrom sets the next ID. If events are missing before it, it drops all earlier ones.
+// continueFrom sets the next ID. If that breaks the sequence, it drops all retained events.
 func (f *Feed) continueFrom(next uint64) {
 	f.interrupted = false
 	if next == f.next {

@@ -2,7 +2,7 @@ package feed
 
 import "holdfast"
 
-// groups contains the watchers that wait for an event, by their filters.
+// groups indexes idle watchers by filter.
 type groups struct {
 	byFilter map[filter]*group
 	shapes   map[shape]int // the number of filters in byFilter with each shape
@@ -12,11 +12,11 @@ type group struct {
 	filter filter
 	size   int
 	woken  chan struct{} // closed at the first matching event; no watcher joins after that
-	after  uint64        // set before woken is closed: no event up to this ID matches
+	after  uint64        // set before woken is closed; no event up to this ID matches
 }
 
-// shape is the length of a filter's prefix in bytes, and whether the filter has a uid. For each event, there is one lookup per shape,
-// not per filter.
+// shape is the length of a filter's prefix in bytes, and whether the filter has a uid. Publishing
+// an event takes one map lookup per distinct shape instead of one comparison per filter.
 type shape struct {
 	prefix int
 	uid    bool
@@ -24,7 +24,7 @@ type shape struct {
 
 func shapeOf(f filter) shape { return shape{len(f.prefix), f.uid != ""} }
 
-// join adds a watcher to the group of its filter.
+// join adds a watcher to the group for f, creating the group if necessary.
 func (s *groups) join(f filter) *group {
 	if s.byFilter == nil {
 		s.byFilter, s.shapes = make(map[filter]*group), make(map[shape]int)
@@ -39,7 +39,7 @@ func (s *groups) join(f filter) *group {
 	return g
 }
 
-// leave removes a watcher that has not been woken.
+// leave removes a watcher that stopped waiting before g was woken.
 func (s *groups) leave(g *group) {
 	if g.size--; g.size == 0 && s.byFilter[g.filter] == g {
 		s.remove(g)
@@ -70,7 +70,7 @@ func (s *groups) wake(e *holdfast.Event, id uint64) {
 	}
 }
 
-// wakeAll wakes all groups, because events are missing.
+// wakeAll wakes every group, so that its watchers notice a gap.
 func (s *groups) wakeAll() {
 	for _, g := range s.byFilter {
 		g.wake(0)
@@ -78,8 +78,8 @@ func (s *groups) wakeAll() {
 	s.byFilter, s.shapes = nil, nil
 }
 
-// fewWatchers is the size up to which a group is woken synchronously. Waking a larger group takes longer than a lock request, so
-// the store does not wait for it.
+// maxSyncWake is the size of the largest group that is woken synchronously. Waking a larger group
+// takes longer than a lock request, so a separate goroutine does it.
 const maxSyncWake = 16
 
 func (g *group) wake(after uint64) {

@@ -2,23 +2,25 @@ package feed
 
 import "time"
 
-// Waking a watcher takes about 10 µs of processor time, most of it to write to the client. So all wake-ups together use at most a
-// fifth of a core, in addition to the time for the events themselves.
+// Waking a watcher costs about 10 µs of CPU time, mostly for writing to the client. One wake-up per
+// wakeInterval therefore uses at most 20% of a core, not counting the cost of the events
+// themselves.
 const (
 	wakeInterval = 50 * time.Microsecond
-	wakeBurst    = 1000 * wakeInterval // 1000 watchers may wake at once after a quiet time
+	wakeBurst    = 1000 * wakeInterval // allows a burst of 1000 wake-ups after an idle period
 	maxPause     = 100 * time.Millisecond
 )
 
 // pacer limits the rate at which watchers wake.
 type pacer struct {
-	allowed time.Time // the time at which the wake-ups so far no longer exceed the rate
+	allowed time.Time // when the wake-ups so far will be back within the rate limit
 
 	segments int           // the number of segments added to the feed
-	backlog  chan struct{} // closed after the next quarter of Capacity; nil while no watcher pauses
+	backlog  chan struct{} // closed every Capacity/4 events; nil while no watcher is paused
 }
 
-// pause counts a wake-up, and returns how long the watcher has to pause before it reads again.
+// pause records a wake-up and returns how long the watcher must pause before it reads again. The
+// result is not positive if the rate is within the limit.
 func (p *pacer) pause(now time.Time) time.Duration {
 	if p.allowed.Before(now) {
 		p.allowed = now
@@ -28,8 +30,8 @@ func (p *pacer) pause(now time.Time) time.Duration {
 	return ahead - wakeBurst
 }
 
-// awaitBacklog returns a channel that is closed after at most a quarter of Capacity events, so that none are dropped
-// before a watcher that pauses has read them.
+// awaitBacklog returns a channel that is closed after at most Capacity/4 further events, so that a
+// paused watcher resumes before its unread events are dropped.
 func (p *pacer) awaitBacklog() <-chan struct{} {
 	if p.backlog == nil {
 		p.backlog = make(chan struct{})

@@ -8,7 +8,7 @@ import (
 	"holdfast"
 )
 
-// filter selects events, as the fields of a [holdfast.WatchRequest] do.
+// filter selects events by the Prefix and UID of a [holdfast.WatchRequest].
 type filter struct{ prefix, uid string }
 
 func (f *filter) matches(e *holdfast.Event) bool {
@@ -20,14 +20,14 @@ type watcher struct {
 	feed   *Feed
 	filter filter
 	after  uint64          // the ID of the last event read
-	reset  <-chan struct{} // Feed.reset when the watcher began
+	reset  <-chan struct{} // value of Feed.reset when the watcher started
 
-	from    uint64 // after, when the watcher last waited
-	matches uint64 // the number of events since then that matched
+	from    uint64 // value of after when the watcher last waited
+	matches uint64 // number of matching events since then
 }
 
-// run yields the events that match, until yield returns false or ctx ends. If the feed ends the watcher, it returns the
-// reason.
+// run yields matching events until yield returns false or ctx is done. If the feed terminates the
+// watcher, run returns the reason.
 func (w *watcher) run(ctx context.Context, yield func(holdfast.Event, error) bool) error {
 	w.from = w.after
 	for {
@@ -57,8 +57,9 @@ func (w *watcher) run(ctx context.Context, yield func(holdfast.Event, error) boo
 	}
 }
 
-// read returns some of the next events, or none if the watcher has read them all. It also returns a gap event if events
-// before them have been dropped, or if the watcher resumes from an ID that the feed has not assigned.
+// read returns the next batch of events, which is empty if the watcher has caught up. It also
+// returns a gap event if unread events were dropped, or if the watcher resumed from an ID that the
+// feed has not assigned.
 func (w *watcher) read() (events []holdfast.Event, gap holdfast.Event) {
 	f := w.feed
 	f.mu.Lock()
@@ -75,11 +76,12 @@ func (w *watcher) read() (events []holdfast.Event, gap holdfast.Event) {
 	return events, gap
 }
 
-// If fewer than one in rare events match, waking the watcher for each match costs less than letting it filter all events.
+// If fewer than one in rareMatchRatio events matches, waking a watcher for each match is cheaper
+// than having it filter every event.
 const rareMatchRatio = 1024
 
-// wait returns when there may be a matching event, or when the watcher has to end. If events match often, and watchers wake at a
-// higher rate than the pacer allows, it pauses until there are several events.
+// wait blocks until a matching event may be available or the watcher must stop. If matches are
+// frequent and the pacer's rate is exceeded, it pauses instead, so that events accumulate.
 func (w *watcher) wait(ctx context.Context) error {
 	f := w.feed
 	often := w.matches*rareMatchRatio > w.after-w.from
@@ -101,7 +103,7 @@ func (w *watcher) wait(ctx context.Context) error {
 		case <-backlog:
 		case <-w.reset:
 		case <-ctx.Done():
-		case <-f.closed: // read the rest first
+		case <-f.closed: // deliver the remaining events before reporting the shutdown
 		}
 		return nil
 	}

@@ -9,12 +9,13 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// usualRecord is the size of a record with short names, in bytes.
+// typicalRecordSize is the size of a record with short names, in bytes.
 const typicalRecordSize = 50
 
-// ReadByKey returns a page for a request with ByKey: whole keys, each with its latest record first, until the page has as many
-// entries as the request asks for. present yields the current holds on a key. ReadByKey calls it after it has read the records of
-// the key, so these holds end later than all records.
+// ReadByKey returns a page for a request that has ByKey set. It adds whole keys, each with its
+// newest entry first, until the page has at least req.Limit entries. current must yield the current
+// holds on a key. It is called after the key's records have been copied, so those holds end later
+// than all of the records.
 func (m *Memory) ReadByKey(
 	req holdfast.HistoryRequest, visible func(key string) bool, current func(key string, yield func(*table.Past)),
 ) (holdfast.History, error) {
@@ -59,13 +60,13 @@ func (m *Memory) ReadByKey(
 	return h, nil
 }
 
-// appendLog appends the current holds on a key, and then its records, the latest first.
+// appendLog appends the current holds on l's key to h, followed by its records, newest first.
 func appendLog(h *holdfast.History, l *logCopy, current func(key string, yield func(*table.Past))) {
 	holds, waits := len(h.Holds), len(h.Abandoned)
 	for records := l.records; len(records) > 0; {
 		r, rest, err := readRecord(records)
 		if err != nil {
-			break // records are checked when a file is read
+			break // unreachable: records are validated when a file is loaded
 		}
 		records = rest
 		if r.past.Key = l.key; r.past.End == "" {

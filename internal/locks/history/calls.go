@@ -11,60 +11,65 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Calls remembers the locks that clients have taken and released through this process. It is for a store without a lock table:
-// other processes may change the same locks without the knowledge of this one.
+// Recorder builds a history from the operations that pass through this process. It is for a store
+// without a local lock table, in which other processes can change the same locks unobserved. It is
+// safe for concurrent use.
 type Recorder struct {
 	*Memory
 	clock func() Timestamp
-	began int64 // Moment.Steady
+	began int64 // Timestamp.Monotonic at creation
 
 	mu        sync.Mutex
 	applied   uint64
-	offset    int64 // Moment.Offset when the clock was last set
-	steppedAt int64 // when that was, in ms since 1970, by the clock that is ahead: that before or that after
+	offset    int64 // Timestamp.Offset after the last clock step
+	steppedAt int64 // Unix ms of that step, by the later of the old and the new clock
 	held      map[holdfast.Released]*heldLock
-	scans     uint64 // how often the store was asked for its holds
-	sweepAt   int    // the number of held locks at which sweep removes the expired ones
+	scans     uint64 // number of calls of BeginScan
+	sweepAt   int    // size of held that triggers the next sweep
 	early     map[holdfast.Released]earlyEnd
-	pruneAt   int // the number of early ends at which the old ones are removed
+	pruneAt   int // size of early that triggers the next pruning
 	runs      runCounts
 }
 
-// Moment is a time of the clock of a store, in ms. Steady is monotonic. Offset changes when the clock is set.
+// Timestamp is a reading of the store's clock, in milliseconds. Monotonic never decreases, and
+// Offset changes when the wall clock is stepped.
 type Timestamp struct{ Monotonic, Offset int64 }
 
-// Time returns the time in ms since 1970.
+// Time returns the wall-clock time in Unix milliseconds.
 func (m Timestamp) Time() int64 { return m.Monotonic + m.Offset }
 
-// heldLock is a hold that was granted through this process, and whose end is not known.
+// heldLock is a hold that was granted through this process and has not been seen to end.
 type heldLock struct {
-	table.Past        // Since is a Moment.Steady
-	expires    int64  // a Moment.Steady; later, if another process has extended it
-	lastScan   uint64 // Calls.asked when the store last had it
-	missingAt  int64  // a Moment.Steady at which the store did not have it, although no end was reported; otherwise zero
+	table.Past        // Since is a Timestamp.Monotonic
+	expires    int64  // monotonic deadline; another process may have extended it
+	lastScan   uint64 // value of Recorder.scans when the store last reported the hold
+	missingAt  int64  // monotonic time when a scan missed it with no end reported, or zero
 }
 
+// Ended describes a hold that has ended, for [Recorder.Ended].
 type Ended struct {
 	holdfast.Released
 	Counter uint64      // see [table.Past]
-	Hold    *table.Past // what the store knows of a hold that [Calls] does not know; nil if the store was not asked
+	Hold    *table.Past // the store's data for a hold unknown to the Recorder; nil if not fetched
 }
 
-// earlyEnd is the end of a hold that another process has released. This one may have granted it and not know yet: the answer with the
-// grant and the message about the end come over two connections.
+// earlyEnd is the end of a hold that another process released and that is not in Recorder.held.
+// This process may yet learn that it granted the hold, because the grant and the notification of
+// the release arrive on different connections.
 type earlyEnd struct {
 	Ended
 	end    holdfast.End
 	reason string
-	at     int64 // a Moment.Steady
+	at     int64 // a Timestamp.Monotonic
 }
 
 const minSweep = 1024
 
-// sweepMargin is how long after the deadline of a hold its end may still be reported, in ms.
+// sweepMargin is how long after a hold's deadline its end may still be reported, in milliseconds.
 const sweepMargin = 5000
 
-// NewCalls returns an empty memory with a limit in bytes, as for [New]. It reads the time from clock.
+// NewRecorder returns an empty recorder that reads the time from clock. limit is a size in bytes,
+// as for [New].
 func NewRecorder(limit int, clock func() Timestamp) *Recorder {
 	return &Recorder{
 		Memory: New(limit), clock: clock, began: clock().Monotonic,
@@ -73,13 +78,14 @@ func NewRecorder(limit int, clock func() Timestamp) *Recorder {
 	}
 }
 
-// setMargin is the least change of Moment.Offset that counts, in ms, since the offset is an estimate.
+// minClockStep is the smallest change of Timestamp.Offset, in milliseconds, that counts as a clock
+// step. The offset is only an estimate.
 const minClockStep = 100
 
-// now returns the time. The caller must hold mu.
+// now reads the clock and handles any clock step. The caller must hold mu.
 func (c *Recorder) now() Timestamp {
 	now := c.clock()
-	if c.applied == 0 { // only now is the clock of the store known
+	if c.applied == 0 { // the store's clock was unknown until the first operation
 		c.applied = 1
 		c.offset = now.Offset
 		c.ContinueAfter(1, c.began+now.Offset)
@@ -94,15 +100,15 @@ func (c *Recorder) now() Timestamp {
 	return now
 }
 
-// add records the holds and requests that a call has ended. The caller must hold mu.
+// add records out as the outcome of the next command. The caller must hold mu.
 func (c *Recorder) add(now int64, out table.Outcome) {
 	c.applied++
 	c.forgetMarks(out.Past)
 	c.Add(c.applied, now, &out)
 }
 
-// Locked records the grant of a request that was sent at the time asked. It was queued at the time queued, or granted at once if that
-// is zero.
+// Locked records that req was granted tokens. sent is when the request was sent, and queued is when
+// it was queued, or zero if it was granted immediately.
 func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, sent, queued time.Time) {
 	if !c.Enabled() {
 		return
@@ -124,10 +130,11 @@ func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, se
 			}
 			continue
 		}
-		// A version is the time of the grant in µs, or more if versions are ahead of the clock.
+		// A version is the grant time in Unix microseconds, or higher if the counter is ahead of
+		// the clock.
 		began := min(now.Monotonic, int64(token.Version/1000)-now.Offset)
 		if now.Monotonic-began > time.Since(sent).Milliseconds()+grantMargin {
-			continue // granted through another process; this request has only extended it
+			continue // another process granted it; this request only renewed it
 		}
 		c.held[id] = &heldLock{expires: now.Monotonic + req.Exp.Milliseconds(), lastScan: c.scans, Past: table.Past{Since: began, Waited: waited, Hold: holdfast.Hold{
 			Key: token.Key, UID: req.UID, Mode: req.Keys[i].Mode, Limit: req.Keys[i].Limit, Version: token.Version, Exp: req.Exp, Note: req.Note,
@@ -143,7 +150,8 @@ func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, se
 	}
 }
 
-// grantMargin is how much earlier than its request a grant may seem, in ms, since the two times are from different clocks.
+// grantMargin is how far a grant may appear to precede its request, in milliseconds, because the
+// two times come from different clocks.
 const grantMargin = 100
 
 func idOfToken(uid string, token holdfast.Token) holdfast.Released {
@@ -154,14 +162,15 @@ func (h *heldLock) extend(now Timestamp, exp time.Duration) {
 	h.Exp, h.expires = max(h.Exp, exp), max(h.expires, now.Monotonic+exp.Milliseconds())
 }
 
-// past returns the hold with the time of its beginning.
+// past returns the record of h, with Since converted to wall-clock time.
 func (h *heldLock) past(now Timestamp) table.Past {
 	p := h.Past
 	p.Since += now.Offset
 	return p
 }
 
-// sweep records the end of the holds that have expired, unless another process has extended or released them.
+// sweep records the holds whose deadline has passed. Their end is EndUnknown, because another
+// process may have extended or released them.
 func (c *Recorder) sweep(now Timestamp) {
 	for _, h := range c.held {
 		if h.expires+sweepMargin < now.Monotonic {
@@ -178,14 +187,15 @@ func (c *Recorder) sweep(now Timestamp) {
 	c.sweepAt = max(minSweep, 2*len(c.held))
 }
 
-// Sweep must be called before ReadByKey.
+// Sweep records the holds whose deadline has passed. It must be called before ReadByKey.
 func (c *Recorder) Sweep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.sweep(c.now())
 }
 
-// Ask must be called before the store is asked for its holds. It returns a number for [Calls.Read].
+// BeginScan must be called before the store is queried for its current holds. It returns a scan
+// number for [Recorder.Read].
 func (c *Recorder) BeginScan() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -193,8 +203,10 @@ func (c *Recorder) BeginScan() uint64 {
 	return c.scans
 }
 
-// Read adds the matching records to a page, and returns it. asked is zero, or the result of Ask if [Calls.Present] was called since for all
-// holds that the page asks for. The store may have lost others with its data, so their end is unknown.
+// Read adds the matching records to p and returns the page. scan is either zero, or the result of
+// BeginScan if [Recorder.Observe] has since been called for every current hold that p selects. A
+// tracked hold that the scan missed is reported with an unknown end, because the store may have
+// lost its data.
 func (c *Recorder) Read(p *Page, scan uint64) holdfast.History {
 	c.mu.Lock()
 	now := c.now()
@@ -213,7 +225,8 @@ func (c *Recorder) Read(p *Page, scan uint64) holdfast.History {
 	return c.Memory.Read(p)
 }
 
-// Knows reports whether all of these holds were granted through this process.
+// Knows reports whether all of uid's holds with these tokens were granted through this process. It
+// also returns true if the history is disabled.
 func (c *Recorder) Knows(uid string, tokens []holdfast.Token) bool {
 	if !c.Enabled() {
 		return true
@@ -223,6 +236,7 @@ func (c *Recorder) Knows(uid string, tokens []holdfast.Token) bool {
 	return !slices.ContainsFunc(tokens, func(t holdfast.Token) bool { return c.held[idOfToken(uid, t)] == nil })
 }
 
+// Extended records that uid's holds with these tokens were renewed for exp.
 func (c *Recorder) Extended(uid string, tokens []holdfast.Token, exp time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -234,7 +248,8 @@ func (c *Recorder) Extended(uid string, tokens []holdfast.Token, exp time.Durati
 	}
 }
 
-// Changed records a new time to live, which may be shorter, and a new note. Zero values change nothing.
+// Changed records a hold's new TTL, which may be shorter, and its new note. Zero values leave them
+// unchanged.
 func (c *Recorder) Changed(uid string, token holdfast.Token, exp time.Duration, note string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -248,6 +263,7 @@ func (c *Recorder) Changed(uid string, token holdfast.Token, exp time.Duration, 
 	h.Note = cmp.Or(note, h.Note)
 }
 
+// Ended records that holds have ended. reason and by describe a forced release.
 func (c *Recorder) Ended(ended []Ended, end holdfast.End, reason, by string) {
 	if len(ended) == 0 || !c.Enabled() {
 		return
@@ -258,7 +274,8 @@ func (c *Recorder) Ended(ended []Ended, end holdfast.End, reason, by string) {
 	c.ended(c.now(), ended, end, reason, by)
 }
 
-// EndedElsewhere records the end of a hold that another process has released, if this process has granted it.
+// EndedElsewhere records that another process has released a hold. It takes effect only if the hold
+// was, or turns out to have been, granted through this process.
 func (c *Recorder) EndedElsewhere(ended Ended, end holdfast.End, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -274,12 +291,13 @@ func (c *Recorder) EndedElsewhere(ended Ended, end holdfast.End, reason string) 
 	c.early[ended.Released] = earlyEnd{ended, end, reason, now.Monotonic}
 }
 
-// ended is Ended. The caller must hold mu.
+// ended implements Ended. The caller must hold mu.
 func (c *Recorder) ended(now Timestamp, ended []Ended, end holdfast.End, reason, by string) {
 	out := table.Outcome{Past: make([]table.Past, 0, len(ended))}
 	for i := range ended {
 		e := &ended[i]
-		p := table.Past{Since: now.Time(), Hold: holdfast.Hold{Key: e.Key, UID: e.UID, Version: e.Version}} // only the end is known
+		// Unless the store or this process knows more, only the end is known.
+		p := table.Past{Since: now.Time(), Hold: holdfast.Hold{Key: e.Key, UID: e.UID, Version: e.Version}}
 		if e.Hold != nil {
 			p = *e.Hold
 			p.TwoClocks = p.TwoClocks || p.Since < c.steppedAt
@@ -295,7 +313,7 @@ func (c *Recorder) ended(now Timestamp, ended []Ended, end holdfast.End, reason,
 	c.add(now.Time(), out)
 }
 
-// GaveUp records a request that has left the queue without a grant.
+// Abandoned records that req, which was queued at the given time, left the queue without a grant.
 func (c *Recorder) Abandoned(req *holdfast.LockRequest, queued time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -311,14 +329,16 @@ func (c *Recorder) Abandoned(req *holdfast.LockRequest, queued time.Time) {
 	c.add(now, out)
 }
 
+// Deadlock records that a request was rejected because it would have completed cycle.
 func (c *Recorder) Deadlock(cycle []holdfast.Link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.add(c.now().Time(), table.Outcome{Status: table.Deadlock, Cycle: cycle})
 }
 
-// Present sets when a current hold was granted, and how long its owner waited for it. If the hold was granted through another process,
-// Present uses held, the time since the grant by the store. The hold has exp left, perhaps since another process has extended it.
+// Observe records that the store currently has the hold p, with a remaining TTL of exp, and fills
+// in when p was granted and how long its owner waited. If the hold was granted through another
+// process, the grant time is derived from held, its age according to the store.
 func (c *Recorder) Observe(p *table.Past, held, exp time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -332,7 +352,7 @@ func (c *Recorder) Observe(p *table.Past, held, exp time.Duration) {
 	p.Since = now.Time() - held.Milliseconds()
 	granted := int64(p.Version / 1000)
 	if granted <= now.Time() {
-		p.Since = max(p.Since, granted) // held includes the shared hold from before an upgrade
+		p.Since = max(p.Since, granted) // held includes the time before an upgrade
 	}
 	p.TwoClocks = granted > now.Time() || p.Since < c.steppedAt
 }

@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Another process extends the hold, so that this one takes it for expired. It is shown once, as it is.
+// Another process extends the hold, so this one assumes that it has expired. The history shows it
+// once, as current.
 func TestHoldThatAnotherProcessExtendsHasNotEnded(t *testing.T) {
 	now := Timestamp{Monotonic: 1_900_000_000_000}
 	c := NewRecorder(1<<20, func() Timestamp { return now })
@@ -71,7 +72,8 @@ func TestHistoryIsCompleteAfterTheClockOfTheStoreIsSetBack(t *testing.T) {
 	}
 }
 
-// Another process has granted the holds. Its times are by the clock at the grant, and the end is by that of now.
+// Another process granted the holds. Their start times come from the clock at the grant, and their
+// ends from the current clock.
 func TestTimesAreInexactIfTheClockOfTheStoreIsSetDuringAHold(t *testing.T) {
 	for _, by := range []time.Duration{time.Hour, -time.Hour} {
 		now := Timestamp{Monotonic: 1_900_000_000_000}

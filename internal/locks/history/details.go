@@ -8,9 +8,11 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// details are fields of a hold:
+// details are the optional fields of a hold's record, stored as three varints:
 //
-//	varints  1 + the difference between the version counter and the version of the hold, or 0; its exp in ms; 1 if it has two clocks
+//	counter     1 + the version counter minus the hold's version, or 0 if unknown
+//	exp         the TTL in ms
+//	twoClocks   1 if table.Past.TwoClocks is set
 type details struct {
 	counter   uint64
 	exp       uint64
@@ -39,8 +41,9 @@ func (d *details) addTo(p *table.Past) {
 	p.Exp, p.TwoClocks = time.Duration(d.exp)*time.Millisecond, d.twoClocks == 1
 }
 
-// join returns records with their details. Files up to 6b439c89 have them in separate parts, with three zeros for a record without any.
-// It returns false if the details do not fit the records.
+// mergeDetails inserts details into the records in plain. Files written up to commit 6b439c89 store
+// the details in a separate part, with three zeros for a record that has none. It returns false if
+// the details do not match the records.
 func mergeDetails(plain, details []byte) (records []byte, ok bool) {
 	records = make([]byte, 0, len(plain)+len(details))
 	for len(plain) > 0 {
@@ -64,7 +67,8 @@ func mergeDetails(plain, details []byte) (records []byte, ok bool) {
 	return records, len(details) == 0
 }
 
-// detailsSize returns the size of the details at the beginning of b; zero if there are none.
+// detailsSize returns the encoded size of the details at the start of b, or zero if they are
+// incomplete.
 func detailsSize(b []byte) (size int) {
 	for range 3 {
 		_, n := binary.Uvarint(b[size:])

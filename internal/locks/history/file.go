@@ -12,22 +12,24 @@ import (
 	"holdfast"
 )
 
-// A file is
+// A history file has this layout:
 //
 //	magic      8 bytes
-//	parts      each a varint with its size, a byte with its kind, and its fields: varints, and texts as in a record
-//	checksum   4 bytes, CRC-32C of everything before, little endian
+//	parts      each a varint size, a kind byte, and fields: varints, and strings as in a record
+//	checksum   4 bytes: little-endian CRC-32C of everything before it
 //
-// with the kinds
+// The kinds of parts have these fields:
 //
 //	deadlocks  records
-//	hour       number; prefix, n, waited, longest of each total
+//	hour       number, then prefix, n, waited and longest for each total
 //	key        key, dropped, records
 //	group      prefix, dropped
-//	details    key, the details of its records; before the part of that key. Only in files up to 6b439c89, and not in all of them
-//	head       applied, covered.partialUpTo, covered.time, since, waits.since; deadlocks.dropped, which files up to ab2d4f92 do not have
+//	details    key, and the details of its records. It precedes that key's part, and occurs
+//	           only in some files written up to commit 6b439c89.
+//	head       applied, fileCoverage.partialUpTo, fileCoverage.time, since, waits.since, and
+//	           deadlocks.dropped, which files written up to commit ab2d4f92 lack
 //
-// A reader skips kinds that it does not know, and fields after those that it knows.
+// A reader skips unknown kinds and unknown trailing fields.
 const magic = "HFHIST\x00\x01"
 
 const (
@@ -41,14 +43,15 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrDamaged means that a file is not a complete and unchanged history.
+// ErrDamaged means that a history file is truncated, corrupted, or not a history file at all.
 var ErrDamaged = errors.New("the history is damaged")
 
-// pieceSize is the size from which Save writes what it has.
+// flushSize is the number of buffered bytes at which Save writes to its output.
 const flushSize = 64 << 10
 
-// Save begins to write the memory at the time now. The returned function writes a file to w while the memory changes; applied must
-// return the number of the last command.
+// Save starts saving the memory; now is the time of the last command. The returned function writes
+// the file to w, and may run while records are being added. Its argument applied must return the
+// index of the last command applied.
 func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64) error) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -81,7 +84,8 @@ func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64
 			}
 		})
 		m.lock()
-		since := m.since // after the keys: if one of them was dropped in between, that has changed m.since or the group
+		// Read this after the keys: evicting one in the meantime has updated m.since or its group.
+		since := m.since
 		for _, g := range m.groups {
 			b = appendPart(b, partGroup, func(b []byte) []byte { return binary.AppendUvarint(appendText(b, g.prefix), uint64(g.dropped)) })
 		}
@@ -112,7 +116,8 @@ func appendNumbers(b []byte, numbers ...uint64) []byte {
 	return b
 }
 
-// appendPart appends a part. Its size comes first, but is known only after its fields have been written.
+// appendPart appends a part. It inserts the size prefix last, once the length of the fields is
+// known.
 func appendPart(b []byte, kind byte, fields func([]byte) []byte) []byte {
 	start := len(b)
 	b = fields(append(b, kind))
@@ -120,7 +125,8 @@ func appendPart(b []byte, kind byte, fields func([]byte) []byte) []byte {
 	return slices.Insert(b, start, size...)
 }
 
-// Load adds the content of a file to an empty memory. If the file is damaged, the memory stays empty.
+// Load restores a file written by Save into an empty memory. If the file is damaged, Load returns
+// [ErrDamaged] and the memory stays empty.
 func (m *Memory) Load(file []byte) error {
 	loaded := New(m.limit)
 	if err := loaded.read(file); err != nil {
@@ -156,7 +162,8 @@ func (m *Memory) read(file []byte) error {
 			m.deadlocks.records, m.deadlocks.n = in.records(true)
 		case partHour:
 			m.waits.read(&in)
-			continue // skip an hour that cannot be read: servers up to 7561f031 have written negative sums
+			// Skip an invalid hour: servers up to commit 7561f031 could write negative sums.
+			continue
 		case partGroup:
 			g := m.groups[in.text()]
 			if dropped := in.time(); g != nil {
@@ -185,7 +192,7 @@ func (m *Memory) readHead(in *reader) {
 	if len(in.rest) > 0 {
 		m.deadlocks.dropped = in.time()
 	} else if len(m.deadlocks.records) > 0 {
-		m.deadlocks.dropped = endOf(m.deadlocks.records) // there may have been earlier ones
+		m.deadlocks.dropped = endOf(m.deadlocks.records) // earlier deadlocks may have been dropped
 	}
 }
 
@@ -194,7 +201,8 @@ type keyDetails struct {
 	details []byte
 }
 
-// readKey reads the log of a key. If the file has two, the second one is newer.
+// readKey reads the log of one key. If a key occurs twice in the file, the second log is newer and
+// replaces the first.
 func (m *Memory) readKey(in *reader, more keyDetails) {
 	key, dropped := in.text(), in.time()
 	records, n := in.records(false)
@@ -215,7 +223,8 @@ func (m *Memory) readKey(in *reader, more keyDetails) {
 	m.evict()
 }
 
-// records returns a copy of the remaining records, and their number. Either all or none must be deadlocks.
+// records validates the remaining input and returns a copy of it and the number of records. If
+// deadlocks is set, every record must be a deadlock; otherwise none may be.
 func (in *reader) records(deadlocks bool) (records []byte, n int) {
 	for rest := in.rest; len(rest) > 0; n++ {
 		r, others, err := readRecord(rest)
@@ -240,5 +249,5 @@ func (w *waits) read(in *reader) {
 	}
 }
 
-// time reads a time or a number of milliseconds.
+// time reads a time or a duration in milliseconds.
 func (in *reader) time() int64 { return int64(in.number(maxMillis)) }

@@ -186,7 +186,8 @@ func BenchmarkSave(b *testing.B) {
 	}
 }
 
-// During a wait, the wall clock may be set back, or a node with another clock may become the leader.
+// During a wait, the wall clock may be stepped back, or a node with a different clock may become
+// the leader.
 func TestHistoryOutlastsClockThatIsSetBack(t *testing.T) {
 	r := newRecorder(t, 0)
 	r.unlocked("deploy/a", "a")
@@ -227,8 +228,9 @@ func TestUnreadableHourIsLeftOut(t *testing.T) {
 	}
 }
 
-// Deadlocks are dropped apart from the keys. The answer says since when it has all of them, also after a restart; after one with a file of
-// ab2d4f92, which does not say it, since the first that is there.
+// Deadlocks are evicted independently of keys. The response says since when they are complete, even
+// after a restart. A file written by commit ab2d4f92 lacks that time, so the oldest remaining
+// deadlock is used.
 func TestDeadlocksAreCompleteSince(t *testing.T) {
 	r := newRecorder(t, 1<<16)
 	began := r.now + 1000

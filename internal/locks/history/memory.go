@@ -12,100 +12,109 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// DefaultLimit is the default size of a memory, in bytes.
+// DefaultLimit is the default size limit of a Memory, in bytes.
 const DefaultLimit = 16 << 20
 
-// Memory remembers past locks. It is safe for concurrent use, except that Add, ContinueAfter, Load and Save must not run at the
-// same time. The function that Save returns may run at any time.
+// Memory is a size-limited, in-memory history of locks. It is safe for concurrent use, except that
+// calls of Add, ContinueAfter, Load and Save must be serialized. The function that Save returns may
+// run at any time.
+//
+// All times are Unix milliseconds.
 type Memory struct {
 	mu     sync.Mutex
 	limit  int // in bytes
-	size   int // of all logs and groups, in bytes
+	size   int // total size of all logs and groups, in bytes
 	keys   map[string]*keyLog
-	all    []*keyLog // the same logs, in any order, with gaps
-	free   []int     // the gaps
+	all    []*keyLog // the same logs at stable indexes, with nil in unused slots
+	free   []int     // indexes of the unused slots in all
 	groups map[string]*group
 	bySize ranking[group]
-	unused []*keyLog // to save allocations
+	unused []*keyLog // evicted logs, kept for reuse
 
-	// since is the time after which the memory has all records, in ms since 1970; zero if it has had no records yet.
+	// since is the time after which the memory is complete, or zero if nothing has been recorded
+	// yet.
 	since   int64
-	created int64 // when the memory was created, in ms since 1970
-	begun   bool  // since is set. Only Add uses it, without the mutex: a reader may change since
+	created int64 // when the memory was created
+	begun   bool  // since has been set; lets Add check that without taking mu
 
-	// New records are first collected here, and lock adds them to the logs. The logs are often not in the cache of the processor,
-	// and changing many of them in a row takes less time.
+	// New records are buffered here until lock moves them to the logs. The logs are usually not in
+	// the CPU cache, so updating many in a row is faster.
 	recent        []recentRecord
 	recentRecords []byte
 
-	applied   uint64 // the number of the last command that the memory has
+	applied   uint64 // index of the last command recorded
 	file      fileCoverage
 	deadlocks keyLog
 	waits     waits
 }
 
-// covered says which commands are already in the file from which the memory was read. They are applied again after a restart.
+// fileCoverage describes which commands the loaded file already contains. The log replays those
+// commands after a restart, and they must not be recorded twice.
 type fileCoverage struct {
-	time        int64  // no command in the file is later
-	partialUpTo uint64 // the file may have the commands up to this number for some keys only, since the memory changes while it is written
+	time        int64  // no command in the file is later than this
+	partialUpTo uint64 // commands up to this index may be saved for some keys only; see Save
 }
 
 type recentRecord struct {
 	key  string
-	size int   // in recentRecords
-	end  int64 // of the hold or the wait, in ms since 1970
-	old  bool  // the file may have it
+	size int   // length of the record in recentRecords
+	end  int64 // when the hold or wait ended
+	old  bool  // the loaded file may already contain it
 }
 
-// maxRecent limits how long an Add blocks other calls.
+// maxRecent is the number of buffered records that triggers a flush. It bounds how long Add holds
+// the mutex.
 const maxRecent = 256
 
-// keyLog has the records of one key.
+// keyLog holds the records of one key.
 type keyLog struct {
 	key     string
-	records []byte // the oldest first; see record.go
+	records []byte // oldest first; see record.go
 	n       int    // number of records
-	last    int64  // the end of the last record, in ms since 1970
-	dropped int64  // the end of the last record that was dropped; zero for none
-	index   int    // in Memory.all
+	last    int64  // end time of the newest record
+	dropped int64  // end time of the newest dropped record, or zero
+	index   int    // position in Memory.all
 	group   *group
-	rank    rank // in group.byRecords, by the number of records
+	rank    rank // in group.byRecords, classed by number of records
 }
 
-// group has the keys with the same [Prefix].
+// group tracks the keys that have the same [Prefix].
 type group struct {
 	prefix    string
 	size      int   // in bytes
-	dropped   int64 // the end of the last record of the keys that are no longer in the memory
+	dropped   int64 // end time of the newest record among its evicted keys
 	byRecords ranking[keyLog]
 	rank      rank // in Memory.bySize
 }
 
-// The memory in use may be up to twice the size, since a log has spare capacity for the next records.
+// Actual memory use can reach twice the accounted size, because logs have spare capacity.
 const (
-	logOverhead   = 240 // bytes of a log in addition to its key and records, with its share of map and slice
+	logOverhead   = 240 // bytes per log beyond its key and records, including index entries
 	groupOverhead = 400
 
-	// A key may use 1/maxShare of the memory, since readers copy the records of a key while the memory is locked.
+	// One key may use at most 1/maxShare of the limit, because readers copy a key's records while
+	// holding the mutex.
 	maxShare = 16
 
-	maxUnused = 64  // the number of logs that are kept for reuse
-	maxReused = 256 // the maximum capacity of their records
+	maxUnused = 64  // maximum number of logs kept for reuse
+	maxReused = 256 // maximum capacity of a reused log's records
 )
 
-// New returns an empty memory. A limit of zero means DefaultLimit. With a negative limit, the memory stays empty.
+// New returns an empty memory that uses about limit bytes at most. Zero selects DefaultLimit, and a
+// negative limit disables recording.
 func New(limit int) *Memory {
 	return &Memory{limit: cmp.Or(limit, DefaultLimit), created: time.Now().UnixMilli(), keys: make(map[string]*keyLog), groups: make(map[string]*group)}
 }
 
-// Prefix returns the beginning of a key, up to and including the first slash or colon. Without one, it returns "".
+// Prefix returns key up to and including its first slash or colon, or "" if it has neither.
 func Prefix(key string) string { return key[:strings.IndexAny(key, "/:")+1] }
 
-// Enabled reports whether the memory remembers anything.
+// Enabled reports whether the memory records anything.
 func (m *Memory) Enabled() bool { return m.limit > 0 }
 
-// ContinueAfter sets the number of the last command before the next Add, and its time in ms since 1970, or zero if the time is
-// not known. If the memory does not have all commands up to this one, records from before may be missing.
+// ContinueAfter declares that the next Add follows the command with the index applied and the time
+// now, which is zero if unknown. If the memory has not seen all commands up to that one, it is
+// considered complete only from now on.
 func (m *Memory) ContinueAfter(applied uint64, now int64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -116,7 +125,8 @@ func (m *Memory) ContinueAfter(applied uint64, now int64) {
 	m.since, m.waits.since = now, now
 }
 
-// Known returns since, or the beginning of the memory if since is zero.
+// TimeOrStart returns since or, if since is zero and thus unknown, the time at which the history
+// starts.
 func (m *Memory) TimeOrStart(since int64) int64 {
 	if since != 0 {
 		return since
@@ -126,25 +136,25 @@ func (m *Memory) TimeOrStart(since int64) int64 {
 	return m.beginning()
 }
 
-// beginning returns the time after which the memory is complete, in ms since 1970: the time of its first record, or that of its
-// creation if it has had none. The caller must hold the mutex.
+// beginning returns the time after which the memory is complete, or its creation time if nothing
+// has been recorded yet. The caller must hold mu.
 func (m *Memory) beginning() int64 { return cmp.Or(m.since, m.created) }
 
-// Add records the holds and requests that a command has ended. applied is the number of the command, and now its time in ms since
-// 1970.
+// Add records the holds, waits and deadlock in out. applied is the index of the command, and now is
+// its time.
 func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 	if m.limit < 0 {
 		return
 	}
 	if applied <= m.applied && now <= m.file.time {
-		return // it is in the file
+		return // the loaded file already contains this command
 	}
 	m.applied = max(m.applied, applied)
 	if out.ClockStep < 0 {
 		m.clockSteppedBack(now)
 	}
 	if m.begun && len(out.Past) == 0 && len(out.Grants) == 0 && out.Status != table.Deadlock {
-		return // the usual case for a lock, which needs no mutex
+		return // the common case for a Lock command, which avoids the mutex
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -177,8 +187,8 @@ func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 	}
 }
 
-// setBack follows a wall clock that was set back to now. The memory has all records from here on, so it is not complete only since a time
-// to come.
+// clockSteppedBack handles a wall clock that was stepped back to now. It caps all completeness
+// times at now, so that the memory does not claim to be complete only from some time in the future.
 func (m *Memory) clockSteppedBack(now int64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -191,7 +201,7 @@ func (m *Memory) clockSteppedBack(now int64) {
 	}
 }
 
-// lock locks the memory for a reader of the logs.
+// lock acquires mu and flushes the buffered records, so that the logs are up to date.
 func (m *Memory) lock() {
 	m.mu.Lock()
 	m.addRecent()
@@ -208,7 +218,7 @@ func (m *Memory) addRecent() {
 	m.recent, m.recentRecords = m.recent[:0], m.recentRecords[:0]
 }
 
-// log returns the log of a key, which may be new.
+// log returns the log of key, creating it if necessary.
 func (m *Memory) log(key string) *keyLog {
 	if l, ok := m.keys[key]; ok {
 		return l
@@ -252,11 +262,11 @@ func (m *Memory) resize(g *group, delta int) {
 	}
 }
 
-// add appends a record to the log of a key. It makes room if the memory is full.
+// add appends record to its key's log, and evicts old records if the memory is full.
 func (m *Memory) add(r *recentRecord, record []byte) {
 	l := m.log(r.key)
 	if r.old && bytes.Contains(l.records, record) {
-		return // the record was in the file
+		return // already loaded from the file
 	}
 	l.records = append(l.records, record...)
 	l.last = r.end
@@ -277,7 +287,7 @@ func (m *Memory) evict() {
 	}
 }
 
-// halve drops the older half of the records of a key, or the key if it has only one.
+// halve drops the older half of l's records, or the whole log if it has only one.
 func (m *Memory) halve(l *keyLog) {
 	if l.n < 2 {
 		m.dropLog(l)
@@ -286,7 +296,7 @@ func (m *Memory) halve(l *keyLog) {
 	before := len(l.records)
 	kept, last := dropOldest(l.records, (l.n+1)/2)
 	if cap(l.records) > 4*len(kept) {
-		l.records = nil // the key is less busy than before
+		l.records = nil // free the spare capacity of a key that has become less busy
 	}
 	l.records, l.n = append(l.records[:0], kept...), l.n/2
 	l.dropped = max(l.dropped, last)
@@ -314,7 +324,7 @@ func (m *Memory) dropLog(l *keyLog) {
 	}
 }
 
-// addDeadlock records the cycle of a refused request. Deadlocks have one log for all keys.
+// addDeadlock records the cycle of a rejected request. All deadlocks share one log.
 func (m *Memory) addDeadlock(now int64, cycle []holdfast.Link) {
 	l := &m.deadlocks
 	l.records = appendDeadlock(l.records, now, cycle)
@@ -325,13 +335,13 @@ func (m *Memory) addDeadlock(now int64, cycle []holdfast.Link) {
 	}
 }
 
-// deadlocksSince returns the time from which on the memory has all deadlocks. Unlike since, waits.since does not depend on the keys that were
-// dropped.
+// deadlocksSince returns the time after which the memory has all deadlocks. It uses waits.since
+// because, unlike m.since, that does not advance when keys are evicted.
 func (m *Memory) deadlocksSince() int64 {
 	return max(cmp.Or(m.waits.since, m.created), m.deadlocks.dropped)
 }
 
-// sinceFor returns the time from which on the memory has all records of a key.
+// sinceFor returns the time after which the memory has all records of key.
 func (m *Memory) sinceFor(key string) int64 {
 	if l, ok := m.keys[key]; ok {
 		return max(m.beginning(), l.dropped)

@@ -11,21 +11,22 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Page collects the entries of a page: the current holds, which the caller adds, and then the records of a [Memory].
+// Page builds one page of a history response. The caller first adds the current holds and waiters,
+// and then passes the page to [Memory.Read].
 type Page struct {
 	req     holdfast.HistoryRequest
 	visible func(key string) bool
-	search  string // of req, in lower case
-	from    int64  // of req, in ms since 1970
+	search  string // req.Search in lower case
+	from    int64  // req.From in Unix ms
 	until   int64
 	after   sortKey
-	found   []entry // unordered; after prune, the first entries of the page
-	oldest  int64   // entries that ended earlier are not on the page
+	found   []entry // candidates for the page; sorted only by prune
+	oldest  int64   // entries that ended earlier cannot be on the page
 	waiting []holdfast.PastWait
 
 	deadlocksSince int64
 	wantsBefore    bool
-	before         *holdfast.PastHold // the last hold that had ended before from
+	before         *holdfast.PastHold // the last hold that ended before from
 }
 
 // entry is a record or a current hold.
@@ -34,21 +35,23 @@ type entry struct {
 	record
 }
 
-// place is the place of an entry in the order of the pages, which is descending. It is the same on each node.
+// sortKey orders entries across pages, in descending order. An entry has the same key on every
+// node.
 type sortKey struct {
-	time    int64 // the end of the entry. For a current hold, the time of the grant plus lasting
+	time    int64 // end time, or the grant time plus currentOffset for a current hold
 	version uint64
 	hash    uint64
 }
 
-// lasting is greater than any time in ms, so that current holds come before all records.
+// currentOffset exceeds any real time in milliseconds, so that current holds sort before all
+// records.
 const currentOffset = 1 << 60
 
 func compare(a, b sortKey) int {
 	return cmp.Or(cmp.Compare(b.time, a.time), cmp.Compare(b.version, a.version), cmp.Compare(b.hash, a.hash))
 }
 
-// OrderOf returns the time by which the pages order a hold, in ms.
+// SortTime returns the time by which pages order h, in milliseconds.
 func SortTime(h *holdfast.PastHold) int64 {
 	if h.End == "" {
 		return currentOffset + h.From.UnixMilli()
@@ -56,11 +59,12 @@ func SortTime(h *holdfast.PastHold) int64 {
 	return h.Until.UnixMilli()
 }
 
-// After returns the After of a request for the entries that come after all those of a time, as OrderOf returns it. Unlike Next, it is
-// the same for all servers over one Redis.
+// CursorAfter returns a value for HistoryRequest.After that skips all entries whose [SortTime] is
+// time or later. Unlike History.Next, it means the same on all servers that share a Redis.
 func CursorAfter(time int64) string { return sortKey{time: time}.String() }
 
-// NewPage returns an empty page of the keys for which visible returns true; nil means all.
+// NewPage validates req and returns an empty page for it. The page includes only keys for which
+// visible returns true; a nil visible includes all keys.
 func NewPage(req holdfast.HistoryRequest, visible func(key string) bool) (*Page, error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -91,9 +95,10 @@ func parseSortKey(text string) (p sortKey, err error) {
 	return p, nil
 }
 
-// WantsPresent reports whether the page may have current holds.
+// WantsCurrent reports whether current holds can appear on the page.
 func (p *Page) WantsCurrent() bool { return p.after.time >= currentOffset }
 
+// AddCurrent adds a current hold if it matches the request.
 func (p *Page) AddCurrent(h *table.Past) {
 	if currentOffset+h.Since < p.oldest || h.Since-h.Waited > p.until || !p.matches(h.Key, h.UID) || !p.matchesSearch(h.Key, h.UID, h.Note) {
 		return
@@ -101,14 +106,15 @@ func (p *Page) AddCurrent(h *table.Past) {
 	p.add(sortKey{currentOffset + h.Since, h.Version, hash(h.Key, h.UID, 0)}, record{past: *h})
 }
 
-// addEnded adds a hold that the memory does not have.
+// addEnded adds an ended hold that has no record in the memory.
 func (p *Page) addEnded(h *table.Past, end int64) {
 	if end >= p.from && h.Since-h.Waited <= p.until && p.matches(h.Key, h.UID) && p.matchesSearch(h.Key, h.UID, h.Note) {
 		p.add(sortKey{end, h.Version, hash(h.Key, h.UID, uint64(h.Since))}, record{end: end, past: *h})
 	}
 }
 
-// AddWaiting adds a request that still waits, and was queued at since. It returns false if the page is full.
+// AddWaiting adds a request that has been queued since the given time, if it matches. It returns
+// false once the page has no room for more waiters.
 func (p *Page) AddWaiting(w *holdfast.PastWait, since int64) bool {
 	if since <= p.until && p.matches(w.Key, w.UID) && p.matchesSearch(w.Key, w.UID, w.Note) {
 		wait := *w
@@ -140,12 +146,12 @@ func (p *Page) addRecords(key string, records []byte) {
 			before = records
 		}
 		if end < p.from || end < p.oldest || end > p.after.time {
-			records, _ = dropOldest(records, 1) // the usual case after the page is full
+			records, _ = dropOldest(records, 1) // skip without decoding; the common case once the page is full
 			continue
 		}
 		r, rest, err := readRecord(records)
 		if err != nil {
-			return // records are checked when a file is read
+			return // unreachable: records are validated when a file is loaded
 		}
 		records = rest
 		r.past.Key = key
@@ -155,7 +161,7 @@ func (p *Page) addRecords(key string, records []byte) {
 	}
 }
 
-// addBefore adds the first of some records; none if they are empty.
+// addBefore sets p.before from the first record in records, if there is one.
 func (p *Page) addBefore(key string, records []byte) {
 	if len(records) == 0 {
 		return
@@ -167,7 +173,8 @@ func (p *Page) addBefore(key string, records []byte) {
 	}
 }
 
-// addDeadlocks adds the deadlocks with a key and an owner that the request asks for, if every key is visible.
+// addDeadlocks adds the deadlocks that match the request. It omits a deadlock unless all of its
+// keys are visible.
 func (p *Page) addDeadlocks(records []byte) {
 	for len(records) > 0 {
 		r, rest, err := readRecord(records)
@@ -200,8 +207,9 @@ func (p *Page) add(at sortKey, r record) {
 	}
 }
 
-// prune keeps the first entries: one more than the limit, to show whether there is another page. It removes duplicates, which
-// appear if the log of a key was dropped and created again while the memory was read.
+// prune sorts the entries and keeps one more than the limit, which shows whether another page
+// follows. It also removes duplicates, which appear if a key's log is evicted and recreated during
+// the read.
 func (p *Page) prune() {
 	slices.SortFunc(p.found, func(a, b entry) int { return compare(a.sortKey, b.sortKey) })
 	p.found = slices.CompactFunc(p.found, func(a, b entry) bool { return a.sortKey == b.sortKey })
@@ -223,8 +231,10 @@ func (p *Page) result(since int64) holdfast.History {
 		p.found = p.found[:p.req.Limit]
 		h.Next = p.found[p.req.Limit-1].String()
 	}
-	ended := map[holdfast.Released]bool{}  // false for current holds; without those whose end nobody has seen
-	began := map[holdfast.Released]int64{} // the same holds
+	// ended and began describe the holds that are current (ended is false) or whose end was
+	// observed.
+	ended := map[holdfast.Released]bool{}
+	began := map[holdfast.Released]int64{}
 	for i := range p.found {
 		e := &p.found[i]
 		if id := idOf(&e.past); e.time >= currentOffset || e.past.End != "" && e.past.End != holdfast.EndUnknown && e.past.End != holdfast.EndUpgraded {
@@ -244,9 +254,11 @@ func (p *Page) result(since int64) holdfast.History {
 		case past.End == "" && hasEnded:
 			// The hold ended after the current holds were read.
 		case past.End == holdfast.EndUnknown && known:
-			// Another server over the same Redis had extended the hold, and this one took it for expired.
+			// Another server that shares the Redis extended the hold, and this one assumed it had
+			// expired.
 		case past.End == holdfast.EndUpgraded && known && began[idOf(past)] < e.end:
-			// The upgrade was revoked, and Redis has restored the hold with its beginning.
+			// The upgrade was revoked, and Redis restored the shared hold with its original start
+			// time.
 		default:
 			h.Holds = append(h.Holds, pastHold(past, e.end))
 		}
@@ -276,7 +288,7 @@ func pastWait(p *table.Past, end int64) holdfast.PastWait {
 
 func timeOf(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 
-// hash returns the FNV-1a hash of the texts, with the number mixed in at the end.
+// hash returns the FNV-1a hash of key and uid, with number mixed in at the end.
 func hash(key, uid string, number uint64) uint64 {
 	h := uint64(14695981039346656037)
 	for _, text := range []string{key, "\x00", uid} {

@@ -5,16 +5,17 @@ import (
 	"slices"
 )
 
-// ranking has elements in classes, and finds an element of the highest class: the one that was moved there first.
-type ranking[T any] struct{ classes []*list.List } // of *T
+// ranking is a bucketed priority queue. Elements are sorted into numbered classes, and each class
+// is first in, first out.
+type ranking[T any] struct{ classes []*list.List } // lists of *T
 
-// rank is the place of an element in a ranking; zero while it is in none.
+// rank is an element's position in a ranking. It is zero while the element is not ranked.
 type rank struct {
 	class   *list.List
 	element *list.Element
 }
 
-// top returns an element of the highest class, or nil if there is none.
+// top returns the oldest element of the highest non-empty class, or nil.
 func (r *ranking[T]) top() *T {
 	for _, class := range slices.Backward(r.classes) {
 		if first := class.Front(); first != nil {
@@ -24,7 +25,8 @@ func (r *ranking[T]) top() *T {
 	return nil
 }
 
-// move puts an element, which may be in the ranking already, at the end of a class.
+// move puts the element of at the back of class, removing it from its previous class, if any. at is
+// the element's rank.
 func (r *ranking[T]) move(of *T, at *rank, class int) {
 	at.leave()
 	for len(r.classes) <= class {

@@ -6,10 +6,11 @@ import (
 	"holdfast"
 )
 
-// readAtOnce limits how much a reader copies while the memory is locked, in bytes. A single log may be larger.
+// maxCopyBytes limits how much a reader copies per acquisition of the mutex. The last log copied
+// may exceed it.
 const maxCopyBytes = 64 << 10
 
-// Read adds the matching records to a page, and returns it.
+// Read adds the matching records to p and returns the finished page.
 func (m *Memory) Read(p *Page) holdfast.History {
 	m.lock()
 	since := m.beginning()
@@ -37,7 +38,8 @@ func (m *Memory) Read(p *Page) holdfast.History {
 	return p.result(max(since, m.droppedWith(p.req.Prefix)))
 }
 
-// droppedWith returns the latest end of the records of dropped keys, among the keys that may have a prefix.
+// droppedWith returns the time after which no key that may begin with prefix has lost records by
+// being evicted.
 func (m *Memory) droppedWith(prefix string) (last int64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -56,14 +58,14 @@ type logCopy struct {
 	dropped int64
 }
 
-// copies has copies of logs, until the next call of copyPart.
+// logBatch holds copies of logs, which are valid until the next call of copyPart.
 type logBatch struct {
 	logs  []logCopy
 	space []byte
 }
 
-// eachPart yields copies of all logs with matching keys, some at a time, so that the memory is never locked for long. They are valid
-// until yield returns.
+// eachPart yields copies of all logs whose keys match. It works in batches, so that the mutex is
+// never held for long. Each batch is valid until yield returns.
 func (m *Memory) eachPart(matches func(key string) bool, yield func([]logCopy)) {
 	var part logBatch
 	for i, more := 0, true; more; {
@@ -72,7 +74,8 @@ func (m *Memory) eachPart(matches func(key string) bool, yield func([]logCopy)) 
 	}
 }
 
-// copyPart copies some logs, starting at index from of m.all. It returns the index of the next log, and whether there are more.
+// copyPart copies a batch of matching logs, starting at index from in m.all. It returns the index
+// at which to continue, and whether any logs remain.
 func (m *Memory) copyPart(part *logBatch, from int, matches func(key string) bool) (next int, more bool) {
 	part.logs, part.space = part.logs[:0], part.space[:0]
 	m.lock()

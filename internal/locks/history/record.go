@@ -10,21 +10,24 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// A record is
+// A record starts with this header, in little-endian byte order:
 //
-//	length   4 bytes: the size of the rest
-//	end      8 bytes: when the hold ended, the request left the queue, or the deadlock was refused, in ms since 1970
-//	kind     1 byte: an index of ends, or kindWait or kindDeadlock; shared and detailed are added to it
+//	length    4 bytes: the size of the rest of the record
+//	end       8 bytes: when the hold or wait ended, or the deadlock was detected, in Unix ms
+//	kind      1 byte: an index into ends, kindWait or kindDeadlock, plus the flags shared and
+//	          detailed
 //
-// and for a hold or a request
+// A hold or a wait continues with:
 //
-//	details  only if the kind says so; see details.go
-//	varints  its duration and the wait before it, in ms; its limit; its version
-//	texts    uid, note, reason, by, each after its length as a varint; empty texts at the end are omitted
+//	details   only if the flag detailed is set; see details.go
+//	varints   duration in ms, preceding wait in ms, limit, version
+//	strings   uid, note, reason and by, each with a varint length; trailing empty ones are omitted
 //
-// or for a deadlock the texts uid and key of each link. Numbers are little endian. The key is that of the log.
+// A deadlock continues with the uid and key of each link, as strings. Other records do not store
+// their key, because it is the key of their log.
 
-// ends are the ends of holds by their kind. Files contain the kinds, so new ones are added at the end.
+// ends maps a record's kind to the way its hold ended. Kinds are stored in files, so new values
+// must be appended.
 var ends = []holdfast.End{
 	holdfast.EndUnlocked, holdfast.EndExpired, holdfast.EndForced, holdfast.EndUndelivered, holdfast.EndUpgraded, holdfast.EndUnknown,
 }
@@ -41,7 +44,7 @@ const (
 	headSize   = lengthSize + 8 + 1
 )
 
-// appendPast appends the record of a hold or a request that ended at the time now.
+// appendPast appends the record of a hold or wait that ended at now.
 func appendPast(b []byte, now int64, p *table.Past) []byte {
 	kind := kindWait
 	if p.End != "" {
@@ -84,7 +87,7 @@ func appendHead(b []byte, now int64, kind byte) []byte {
 	return append(binary.LittleEndian.AppendUint64(b, uint64(now)), kind)
 }
 
-// finish sets the length of the record that begins at start.
+// setLength fills in the length of the record that starts at offset start.
 func setLength(b []byte, start int) []byte {
 	binary.LittleEndian.PutUint32(b[start:], uint32(len(b)-start-lengthSize))
 	return b
@@ -94,7 +97,7 @@ func appendText(b []byte, text string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
 }
 
-// dropOldest returns the records after the first n, and the end of the last dropped one.
+// dropOldest returns the records after the first n, and the end time of the last one dropped.
 func dropOldest(records []byte, n int) (rest []byte, last int64) {
 	for ; n > 0; n-- {
 		last = endOf(records)
@@ -109,14 +112,14 @@ func endOf(record []byte) int64 { return int64(binary.LittleEndian.Uint64(record
 
 var errRecord = errors.New("not a record")
 
-// record is a record that was read. Its texts share no memory with the log.
+// record is a decoded record. Its strings do not alias the log.
 type record struct {
 	end   int64
 	past  table.Past // without the key; not set for a deadlock
 	cycle []holdfast.Link
 }
 
-// next reads the first record, and returns the others.
+// readRecord decodes the first record and returns the remaining ones.
 func readRecord(records []byte) (r record, rest []byte, err error) {
 	if len(records) < headSize {
 		return r, nil, errRecord
@@ -150,7 +153,7 @@ func readRecord(records []byte) (r record, rest []byte, err error) {
 type reader struct {
 	rest   []byte
 	failed bool
-	last   int64 // the end of the last record that was read
+	last   int64 // end time of the last record read
 }
 
 func (in *reader) past(kind int, end int64) (p table.Past) {
@@ -176,10 +179,10 @@ func (in *reader) past(kind int, end int64) (p table.Past) {
 	return p
 }
 
-// maxMillis limits times and durations, in ms. As a time since 1970, it is in the year 2109.
+// maxMillis bounds times and durations in milliseconds. As a Unix time, it falls in the year 2109.
 const maxMillis = 1 << 42
 
-// number reads a number, which must not exceed high.
+// number reads a varint, and fails if it exceeds high.
 func (in *reader) number(high uint64) uint64 {
 	v, n := binary.Uvarint(in.rest)
 	if n <= 0 || v > high {
@@ -192,7 +195,7 @@ func (in *reader) number(high uint64) uint64 {
 
 func (in *reader) text() string { return string(in.bytes()) }
 
-// bytes reads a text without copying it.
+// bytes reads a length-prefixed string without copying it.
 func (in *reader) bytes() []byte {
 	length := in.number(math.MaxInt)
 	if length > uint64(len(in.rest)) {

@@ -8,24 +8,25 @@ import (
 	"holdfast"
 )
 
-// waits has the times that requests have spent in queues, by prefix and by the hour in which they ended.
+// waits aggregates the time that requests spent in queues, by key prefix and by the hour in which
+// the wait ended.
 type waits struct {
-	since int64 // the beginning of the first known hour, in ms since 1970
+	since int64 // when recording started, in Unix ms
 	hours [hours]hour
 }
 
 const (
 	hours        = 25 // the current hour, and the 24 before it
 	hourMillis   = int64(time.Hour / time.Millisecond)
-	hourPrefixes = 256 // the maximum number of prefixes in an hour: those with the longest total wait
+	hourPrefixes = 256 // prefixes kept per hour; those with the longest total wait win
 )
 
 type hour struct {
-	number   int64 // hours since 1970
+	number   int64 // hours since the Unix epoch
 	prefixes map[string]*total
 }
 
-// total is the sum of some waits, in ms.
+// total aggregates a set of waits. Durations are in milliseconds.
 type total struct {
 	n       int
 	waited  int64
@@ -38,10 +39,12 @@ func (t *total) add(more total) {
 	t.longest = max(t.longest, more.longest)
 }
 
-// waitPrefix returns the prefix under which the waits for a key are counted.
+// waitPrefix returns the prefix under which waits for key are counted. A key without a prefix is
+// counted by itself.
 func waitPrefix(key string) string { return cmp.Or(Prefix(key), key) }
 
-// add counts a wait that ended at the time now. waited may be negative, if the wall clock was set back during the wait.
+// add counts a wait that ended at now. waited may be negative if the wall clock was stepped back,
+// and then counts as zero.
 func (w *waits) add(key string, now, waited int64) {
 	waited = max(0, waited)
 	number := max(0, now) / hourMillis
@@ -61,7 +64,8 @@ func (w *waits) add(key string, now, waited int64) {
 	h.prefixes[prefix] = &one
 }
 
-// dropShorter drops the prefix with the shortest total wait, if that is shorter than waited.
+// dropShorter drops the prefix with the shortest total wait if that total is less than waited, and
+// reports whether it did.
 func (h *hour) dropShorter(waited int64) bool {
 	shortest := ""
 	for prefix, t := range h.prefixes {
@@ -73,20 +77,21 @@ func (h *hour) dropShorter(waited int64) bool {
 	return shortest != ""
 }
 
-// Contention collects waits by prefix: first those of requests that still wait, which the caller adds, and then those in a
-// [Memory].
+// Contention builds a report of waits by prefix. The caller first adds the requests that are still
+// waiting, and then passes it to [Memory.ReadContention].
 type Contention struct {
 	from    int64
 	visible func(prefix string) bool
 	totals  map[string]*total
 }
 
-// NewContention returns an empty collection. It will have the waits that ended at from or later, for the prefixes for which
-// visible returns true; nil means all.
+// NewContention returns an empty report for waits that ended at or after from, rounded down to the
+// hour. It includes only prefixes for which visible returns true; a nil visible includes all.
 func NewContention(from time.Time, visible func(prefix string) bool) *Contention {
 	return &Contention{from: from.UnixMilli(), visible: visible, totals: make(map[string]*total)}
 }
 
+// AddCurrent adds a request that is still waiting for key.
 func (c *Contention) AddCurrent(key string, waited time.Duration) {
 	c.add(waitPrefix(key), total{1, waited.Milliseconds(), waited.Milliseconds()})
 }
@@ -100,7 +105,8 @@ func (c *Contention) add(prefix string, some total) {
 	t.add(some)
 }
 
-// ReadContention adds the waits in the memory, and returns up to limit prefixes, the longest total wait first.
+// ReadContention adds the recorded waits to c and returns up to limit prefixes, longest total wait
+// first.
 func (m *Memory) ReadContention(c *Contention, now time.Time, limit int) holdfast.Contention {
 	m.mu.Lock()
 	first := max(now.UnixMilli()/hourMillis-hours+1, c.from/hourMillis)

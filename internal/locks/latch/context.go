@@ -4,12 +4,12 @@ import "context"
 
 type contextKey struct{}
 
-// In adds a turn to the ctx of the call for which it was taken.
+// Attach returns a copy of ctx that carries g to the store operation for which it was enqueued.
 func (g *Guard) Attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, contextKey{}, g)
 }
 
-// From returns the turn in a ctx; nil if there is none.
+// FromContext returns the guard attached to ctx, or nil.
 func FromContext(ctx context.Context) *Guard {
 	g, _ := ctx.Value(contextKey{}).(*Guard)
 	return g

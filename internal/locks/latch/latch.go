@@ -1,5 +1,10 @@
-// Package turns serializes requests about the same thing, such as a hold, in the order of their arrival. Requests that have
-// nothing in common do not wait for each other.
+// Package latch serializes in-flight requests that touch the same resource, such as a hold, in
+// arrival order. Requests with no resource in common run concurrently. Latches are local to one
+// process and short-lived; they are unrelated to the locks that clients take.
+//
+// A request calls [Manager.Enqueue] when it arrives, [Guard.Acquire] before it executes, and
+// [Guard.Release] when it has finished. Enqueue never blocks, so the goroutine that reads requests
+// can fix their order and leave the waiting to other goroutines.
 package latch
 
 import (
@@ -13,13 +18,14 @@ import (
 	"holdfast"
 )
 
-// Name is a hash that identifies what a request is about, such as a hold. If two things have the same Name by chance, their
-// requests wait for each other needlessly.
+// Name is a hash that identifies a resource. A collision only makes unrelated requests wait for
+// each other.
 type Name uint64
 
 var seed = maphash.MakeSeed()
 
-// Of returns the Name of the thing that these words identify, such as an owner and a key.
+// NameOf returns the Name of the resource that words identify, such as an owner and a key. Names
+// are comparable only within one process.
 func NameOf(words ...string) Name {
 	var h uint64
 	for _, word := range words {
@@ -28,32 +34,33 @@ func NameOf(words ...string) Name {
 	return Name(h)
 }
 
-// Turns contains the turns that have not ended. The zero value is ready for use.
+// Manager tracks all guards that have not been released. It is safe for concurrent use, and the
+// zero value is ready to use.
 //
-// The turns of each name form a queue, in the order of their arrival. A turn begins when it is the first in all of its
-// queues. All queues have the same order, so turns cannot deadlock.
+// Each name has a queue of guards in arrival order. A guard is acquired when it is first in all of
+// its queues. All queues use the same order, so guards cannot deadlock.
 type Manager struct {
-	count atomic.Int64 // of the queued turns
+	count atomic.Int64 // number of queued guards, readable without mu
 
 	mu     sync.Mutex
 	queues map[Name][]*Guard
 }
 
-// Turn is the position of one request in the queues of its names.
+// Guard is one request's position in the queues of its names.
 type Guard struct {
 	manager *Manager
 	arrived time.Time
 	names   []Name
-	inline  [1]Name // for names: most requests have one
+	inline  [1]Name // backing array for names; most requests have one
 
-	// Guarded by of.mu.
-	ready    chan struct{} // closed when the turn begins; nil unless Begin waits
+	// The following fields are guarded by manager.mu.
+	ready    chan struct{} // closed on acquisition; nil unless Acquire is waiting
 	queued   bool
-	acquired bool // no other turn is inserted before this one
+	acquired bool // if set, no other guard may be inserted ahead of this one
 }
 
-// Take returns the turn of a request that arrived at the given time. It comes after the turns of earlier requests, and after
-// turns that have begun. The caller must call End.
+// Enqueue queues a guard for names without blocking. The guard is placed behind those with an
+// earlier arrival time and behind those already acquired. The caller must call Release.
 func (m *Manager) Enqueue(arrived time.Time, names ...Name) *Guard {
 	g := &Guard{manager: m, arrived: arrived}
 	g.names = append(g.inline[:0], names...)
@@ -67,6 +74,7 @@ func (m *Manager) Enqueue(arrived time.Time, names ...Name) *Guard {
 	return g
 }
 
+// InUse reports whether any of names has a guard that is queued or acquired.
 func (m *Manager) InUse(names ...Name) bool {
 	if m.count.Load() == 0 {
 		return false
@@ -76,14 +84,18 @@ func (m *Manager) InUse(names ...Name) bool {
 	return slices.ContainsFunc(names, func(name Name) bool { return len(m.queues[name]) > 0 })
 }
 
+// AnyInUse reports whether any guard is queued or acquired. It does not take the mutex, so it is a
+// cheap test before computing names.
 func (m *Manager) AnyInUse() bool { return m.count.Load() > 0 }
 
-// ErrTimeout is returned by Begin when earlier requests have taken too long.
+// ErrTimeout is returned by Acquire when earlier requests do not finish in time.
 var ErrTimeout error = &holdfast.Error{
 	Code: holdfast.CodeUnavailable, Message: "an earlier request for the same lock has no answer yet", RetryAfter: time.Second,
 }
 
-// Begin waits until the turn begins, ctx ends, or the timeout has passed.
+// Acquire blocks until g is first in all of its queues. It returns the cause of ctx if ctx is done
+// first, or [ErrTimeout] after timeout; in both cases g stays queued until Release. A guard that
+// was released is queued again with its original arrival time.
 func (g *Guard) Acquire(ctx context.Context, timeout time.Duration) error {
 	m := g.manager
 	m.mu.Lock()
@@ -107,21 +119,21 @@ func (g *Guard) Acquire(ctx context.Context, timeout time.Duration) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if g.acquired { // at the same moment
+	if g.acquired { // acquired just as the wait ended
 		return nil
 	}
 	g.ready = nil
 	return err
 }
 
-// IsFirst reports whether a turn that has not ended could begin without waiting.
+// IsFirst reports whether Acquire would return without waiting. g must not have been released.
 func (g *Guard) IsFirst() bool {
 	g.manager.mu.Lock()
 	defer g.manager.mu.Unlock()
 	return g.manager.isFirst(g)
 }
 
-// IsFollowed reports whether another turn is queued behind this one. turn may be nil.
+// HasSuccessor reports whether another guard is queued behind g. g may be nil.
 func (g *Guard) HasSuccessor() bool {
 	if g == nil {
 		return false
@@ -135,7 +147,8 @@ func (g *Guard) HasSuccessor() bool {
 	})
 }
 
-// Retreat undoes Begin, for a request that has to be repeated: turns of earlier requests may now come before it.
+// Requeue undoes Acquire for a request that must be retried. g stays queued, but guards that
+// arrived earlier may now go ahead of it.
 func (g *Guard) Requeue() {
 	m := g.manager
 	m.mu.Lock()
@@ -151,7 +164,8 @@ func (g *Guard) Requeue() {
 	}
 }
 
-// End lets the next turns begin. It may be called more than once, and turn may be nil.
+// Release removes g from its queues and wakes the guards that were waiting for it. It may be called
+// more than once, and g may be nil.
 func (g *Guard) Release() {
 	if g == nil {
 		return
@@ -183,7 +197,7 @@ func (m *Manager) insert(g *Guard) {
 	m.count.Add(1)
 }
 
-// remove removes a turn from its queues, and returns the turns that have become the first of a queue.
+// remove removes g from its queues and returns the guards that moved to the front of a queue.
 func (m *Manager) remove(g *Guard) (next []*Guard) {
 	for _, name := range g.names {
 		queue := m.queues[name]
@@ -201,7 +215,7 @@ func (m *Manager) remove(g *Guard) (next []*Guard) {
 	return next
 }
 
-// beginIfFirst lets a turn begin if it waits in Begin, and is the first in all of its queues.
+// wakeIfFirst wakes g if it is waiting in Acquire and is first in all of its queues.
 func (m *Manager) wakeIfFirst(g *Guard) {
 	if g.ready != nil && m.isFirst(g) {
 		close(g.ready)

@@ -55,7 +55,7 @@ func TestTurnsBeginInOrderOfArrival(t *testing.T) {
 	})
 }
 
-// A request that has to be repeated lets an earlier one pass.
+// A request that must be retried lets an earlier one go first.
 func TestEarlierRequestPassesRepeatedOne(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var all Manager
@@ -84,7 +84,7 @@ func TestEarlierRequestPassesRepeatedOne(t *testing.T) {
 	})
 }
 
-// Each request gets its turn, and no two turns with a common name overlap.
+// Every guard is acquired, and no two guards with a common name are held at once.
 func TestTurnsExcludeEachOther(t *testing.T) {
 	seed := needs.Seed(t)
 	bubble.Test(t, func(t *testing.T) {

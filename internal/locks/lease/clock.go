@@ -1,6 +1,7 @@
-// Package lease contains the lease clock (rule 7), which measures the time to live of every hold. A hold expires when its exp has
-// passed since it was granted or last extended, measured by the monotonic clock of this process. Changes of the wall clock do not
-// affect it. Unlike in etcd, a lease belongs to one hold.
+// Package lease implements the lease clock, which tracks the TTL of every hold (rule 7). A hold
+// expires when its TTL has elapsed since it was granted or last renewed. Time is measured with this
+// process's monotonic clock, so changing the wall clock has no effect. Unlike an etcd lease, each
+// lease covers exactly one hold.
 package lease
 
 import (
@@ -12,68 +13,74 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Clock keeps the deadlines of holds. It is not safe for concurrent use and starts no goroutine: the caller sleeps until
-// [Clock.NextDeadline], and then gets the expired holds from [Clock.Expired].
+// Clock tracks the deadlines of holds. It is not safe for concurrent use and starts no goroutine:
+// the caller sleeps until [Clock.NextDeadline] and then collects the expired holds with
+// [Clock.Expired].
 //
-// Deadlines are whole milliseconds. The start is rounded up, and a hold expires after its last millisecond
-// has passed. So rounding never makes the time to live shorter.
+// Deadlines are whole milliseconds. Start times are rounded up, and a hold expires only after its
+// last millisecond has passed, so rounding never shortens a TTL.
 //
-// The clock also counts the answers that deliver each hold to its owner, so that an undelivered grant can be revoked (rule 9)
-// unless another answer delivers the same hold.
+// The clock also counts the responses that deliver each hold to its owner, so that an undelivered
+// grant is revoked (rule 9) only if no other response delivers the same hold.
 type Clock struct {
-	// OnEnd, if not nil, is called for every hold that the clock removes. held is how long it lasted, in whole
-	// milliseconds.
+	// OnEnd, if not nil, is called for every hold that the clock removes. held is how long the hold
+	// lasted, in whole milliseconds.
 	OnEnd func(held time.Duration)
 
 	start  time.Time
 	leases index
 	queue  queue
 
-	inherited func(key, uid string) *holdfast.Hold // see NewLeader; nil once every hold has its lease
+	inherited func(key, uid string) *holdfast.Hold // see NewLeader; nil once every hold has a lease
 
-	// firstRenewal and renewals are the numbers of the first and of the last renewal of any hold; see AsOf.
+	// Renewals of all holds are numbered consecutively, starting after firstRenewal. renewals is
+	// the latest number; see AsOf.
 	firstRenewal, renewals uint64
 }
 
-// holdID identifies a hold: an owner has at most one on each key (rule 4).
+// holdID identifies a hold. An owner has at most one hold on each key (rule 4).
 type holdID struct{ key, uid string }
 
+// lease is the clock's state for one hold. All times are milliseconds since Clock.start.
 type lease struct {
 	holdID
-	next      *lease // in Clock.leases: another lease with the same hash
+	next      *lease // next lease with the same hash in Clock.leases
 	version   uint64
-	since     int64  // the time of the grant, in ms since Clock.start
-	renewed   int64  // the time of the grant or of the last extension, in ms since Clock.start
-	deadline  int64  // in ms since Clock.start
-	nextCheck int64  // when Expired next yields the hold: at the deadline, and again later until the end of the hold is confirmed
-	renewal   uint64 // the number of its last renewal; zero if an earlier clock has counted it
-	index     int    // in Clock.queue
+	since     int64  // time of the grant
+	renewed   int64  // time of the grant or the last renewal
+	deadline  int64  // time at which the hold expires
+	nextCheck int64  // when Expired next yields the hold: the deadline, then each retry
+	renewal   uint64 // number of the last renewal; zero if it predates this clock
+	index     int    // position in Clock.queue
 	status
 
-	// shared is the shared hold from before an upgrade. The owner gets it back if the upgrade is revoked. It is nil without an
-	// upgrade, or if an earlier leader made it.
+	// shared is the shared hold that an upgrade replaced, which is restored if the upgrade is
+	// revoked. It is nil if the hold is not an upgrade, or if an earlier leader granted the
+	// upgrade.
 	shared *sharedHold
 }
 
-// status is the state of one version of a hold. In the diagram of a request's life in internal/README.md, the request is held if
-// delivered returns true, and undelivered otherwise.
+// status is the delivery state of one version of a hold. The method delivered distinguishes the
+// states "held" and "undelivered" in the request diagram in internal/README.md.
 type status struct {
-	// deliveries counts the answers with this version that were sent to the owner, or are about to be.
+	// deliveries counts the responses with this version that have been sent to the owner or are
+	// about to be.
 	deliveries int32
 
-	// reserved is set if some of these answers are kept for clients that may never ask for them.
+	// reserved is set if some of those responses are being kept for a client that may never
+	// reconnect.
 	reserved bool
 
-	// presumed is set if an earlier leader may have delivered the hold. Such a hold is never revoked as
-	// undelivered.
+	// presumedDelivered is set if an earlier leader may have delivered the hold. The clock never
+	// reports such a hold as undelivered.
 	presumedDelivered bool
 
-	// endPending is set while a command that ends the hold may be in flight. The log decides whether the hold ends, so the clock
-	// alone must not extend it.
+	// endPending is set while a command that ends the hold may be in flight. A renewal must then go
+	// through the log, which decides the order of the two commands.
 	endPending bool
 }
 
-// delivered reports whether the owner may know of the hold. Otherwise the hold may be revoked.
+// delivered reports whether the owner may know about the hold. If not, the hold may be revoked.
 func (s *status) delivered() bool { return s.deliveries > 0 || s.presumedDelivered }
 
 type sharedHold struct {
@@ -81,8 +88,8 @@ type sharedHold struct {
 	status
 }
 
-// statusOf returns the status of the hold with this version: the current hold, or the shared hold from before an upgrade. For any
-// other version it returns nil.
+// statusOf returns the status of the given version, which may be the current hold or the shared
+// hold that an upgrade replaced. It returns nil for any other version.
 func (l *lease) statusOf(version uint64) *status {
 	switch {
 	case l.version == version:
@@ -93,13 +100,15 @@ func (l *lease) statusOf(version uint64) *status {
 	return nil
 }
 
+// New returns a clock without holds. See [NewLeader] for a table that already has some.
 func New() *Clock {
 	first := firstRenewal()
 	return &Clock{start: time.Now(), leases: newIndex(), firstRenewal: first, renewals: first}
 }
 
-// Apply follows the events of a command that was applied at the time now, which must have a monotonic reading. It renews each
-// hold that was granted or extended, and removes each hold that was released, expired or forced.
+// Apply updates the clock with the events of a command that was applied at now, which must have a
+// monotonic reading. It renews each hold that was granted or extended, and removes each hold that
+// was released, expired or force-released.
 func (c *Clock) Apply(now time.Time, events []holdfast.Event) {
 	at := c.roundedUp(now)
 	for i := range events {
@@ -111,16 +120,18 @@ func (c *Clock) Apply(now time.Time, events []holdfast.Event) {
 			c.remove(at, holdID{e.Key, e.UID})
 		case holdfast.EventWaiting, holdfast.EventCancelled:
 		default:
-			// If it were ignored, a hold might never expire.
+			// Ignoring an unknown event could leave a hold that never expires.
 			panic("lease: Clock.Apply does not handle events of the type " + string(e.Type))
 		}
 	}
 }
 
-// renew starts or restarts the time to live of a hold at the time now. The deadline moves to an earlier time only if an upgrade
-// was revoked, and version is that of the shared hold from before it: the table no longer has the exp of the upgrade, so a later
-// leader could not keep the deadline. If the owner does not know of the shared hold, or has unlocked it since, the hold expires
-// at once.
+// renew starts or restarts the TTL of a hold at now.
+//
+// The deadline moves earlier only when an upgrade was revoked, in which case version is that of the
+// restored shared hold. The table no longer has the upgrade's TTL, so a later leader could not
+// honor the old deadline. If the owner never received the shared hold, or has since unlocked it,
+// the hold expires immediately.
 func (c *Clock) renew(now int64, key, uid string, version uint64, exp time.Duration) {
 	id := holdID{key, uid}
 	hash, l := c.find(id)
@@ -156,7 +167,7 @@ func (c *Clock) renew(now int64, key, uid string, version uint64, exp time.Durat
 }
 
 func (c *Clock) remove(now int64, id holdID) {
-	hash, l := c.leases.find(id) // not c.find, since the hold is no longer in the table
+	hash, l := c.leases.find(id) // not c.find: the hold is no longer in the table
 	switch {
 	case l != nil:
 		heap.Remove(&c.queue, l.index)
@@ -171,8 +182,8 @@ func (c *Clock) remove(now int64, id holdID) {
 	}
 }
 
-// Remaining returns the time left until the hold of uid on key expires, rounded down to whole milliseconds, and the time since
-// its grant. Both are zero if there is no such hold.
+// Remaining returns the remaining TTL of uid's hold on key, rounded down to milliseconds, and the
+// time since its grant. Both are zero if there is no such hold.
 func (c *Clock) Remaining(key, uid string) (left, held time.Duration) {
 	_, l := c.find(holdID{key, uid})
 	if l == nil {
@@ -182,9 +193,9 @@ func (c *Clock) Remaining(key, uid string) (left, held time.Duration) {
 	return millis(max(0, l.deadline-now)), millis(now - l.since)
 }
 
-// Deliver records that an answer with these tokens is about to be sent to their owner. It returns the earliest
-// deadline among the holds, with a monotonic reading, or the zero time if none of them exists. If the answer
-// cannot be sent, the caller must call [Clock.Undelivered].
+// Deliver records that a response with tokens is about to be sent to uid. It returns the earliest
+// deadline among the holds, with a monotonic reading, or the zero time if none of them exists. If
+// the response cannot be sent, the caller must call [Clock.Undelivered].
 func (c *Clock) Deliver(uid string, tokens []holdfast.Token) (until time.Time) {
 	first := int64(math.MaxInt64)
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
@@ -199,15 +210,18 @@ func (c *Clock) Deliver(uid string, tokens []holdfast.Token) (until time.Time) {
 	return c.start.Add(millis(first))
 }
 
-// Reserve is Deliver for an answer that is kept for a client that may never ask for it.
+// Reserve is like Deliver for a response that is kept for a client that may never reconnect.
 func (c *Clock) Reserve(uid string, tokens []holdfast.Token) (until time.Time) {
 	c.eachLease(uid, tokens, func(_ *lease, s *status) { s.reserved = true })
 	return c.Deliver(uid, tokens)
 }
 
-// Undelivered undoes a call of Deliver whose answer could not be sent. The caller must revoke the tokens that it returns: no
-// other answer delivers their holds. The other holds stay. left is LeftUnknown if the owner of one of them may know nothing of it:
-// perhaps only an earlier leader has delivered it, or no answer yet.
+// Undelivered undoes a call of Deliver whose response could not be sent. It returns the tokens that
+// no other response delivers, which the caller must revoke, and the result that the revocation will
+// have.
+//
+// The result is RevokeUnknown if a hold remains although its owner may not know about it, because
+// its delivery is only presumed or reserved.
 func (c *Clock) Undelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, result storeapi.RevokeResult) {
 	result = storeapi.Revoked
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
@@ -225,15 +239,17 @@ func (c *Clock) Undelivered(uid string, tokens []holdfast.Token) (undelivered []
 	return undelivered, result
 }
 
-// HasDelivered reports whether one of these holds counts as delivered to its owner.
+// HasDelivered reports whether this clock counts a delivery for any of tokens. Presumed deliveries
+// by an earlier leader do not count.
 func (c *Clock) HasDelivered(uid string, tokens []holdfast.Token) bool {
 	delivered := false
 	c.eachLease(uid, tokens, func(_ *lease, s *status) { delivered = delivered || s.deliveries > 0 })
 	return delivered
 }
 
-// Unlocked records that uid has unlocked these tokens. Tokens without a hold in the table may name a shared hold that was
-// upgraded. If the upgrade is revoked as undelivered, the shared hold must not return, since its owner will not unlock it again.
+// Unlocked records that uid sent an unlock for tokens. A token that matches no hold in the table
+// may name a shared hold that has been upgraded. If the upgrade is later revoked, that shared hold
+// must not live on, because its owner will not unlock it again.
 func (c *Clock) Unlocked(uid string, tokens []holdfast.Token) {
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
 		if s != &l.status {
@@ -242,7 +258,8 @@ func (c *Clock) Unlocked(uid string, tokens []holdfast.Token) {
 	})
 }
 
-// eachLease calls do for each token of a hold, or of the shared hold from before an upgrade, with the status of that version.
+// eachLease calls do with the lease and status of each token that names a current hold or the
+// shared hold that an upgrade replaced.
 func (c *Clock) eachLease(uid string, tokens []holdfast.Token, do func(*lease, *status)) {
 	for _, token := range tokens {
 		if _, l := c.find(holdID{token.Key, uid}); l != nil {
@@ -253,15 +270,15 @@ func (c *Clock) eachLease(uid string, tokens []holdfast.Token, do func(*lease, *
 	}
 }
 
-// EndPending reports whether a command that ends the hold of uid on key may be in flight: Expired or Undelivered has returned the
-// hold since it was last renewed.
+// EndPending reports whether a command that ends uid's hold on key may be in flight. This is the
+// case if Expired, Undelivered or EndUnlessRenewed has selected the hold since its last renewal.
 func (c *Clock) EndPending(key, uid string) bool {
 	_, l := c.find(holdID{key, uid})
 	return l != nil && l.endPending
 }
 
-// NextDeadline returns the time at which to call Expired next, with a monotonic reading, or the zero time if the clock has
-// no holds.
+// NextDeadline returns when Expired should next be called, with a monotonic reading, or the zero
+// time if the clock has no holds.
 func (c *Clock) NextDeadline() time.Time {
 	if c.queue.n == 0 {
 		return time.Time{}
@@ -269,8 +286,8 @@ func (c *Clock) NextDeadline() time.Time {
 	return c.start.Add(millis(c.queue.first().nextCheck))
 }
 
-// Expired yields up to limit holds that have expired, the earliest deadline first. They stay in the clock until Apply gets the
-// event of their end or renewal. Until then, Expired yields each of them again after retryExpiry.
+// Expired yields up to limit expired holds, earliest deadline first. A hold stays in the clock
+// until Apply sees it end or renewed, and is yielded again every expiryRetryInterval until then.
 func (c *Clock) Expired(limit int, yield func(key, uid string, version uint64)) {
 	now := time.Since(c.start).Milliseconds()
 	for range limit {
@@ -287,7 +304,7 @@ func (c *Clock) Expired(limit int, yield func(key, uid string, version uint64)) 
 
 const expiryRetryInterval = time.Second
 
-// roundedUp returns the time from start to t in whole milliseconds, rounded up.
+// roundedUp returns the time from c.start to t in milliseconds, rounded up.
 func (c *Clock) roundedUp(t time.Time) int64 {
 	return int64((t.Sub(c.start) + time.Millisecond - 1) / time.Millisecond)
 }

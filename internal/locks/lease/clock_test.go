@@ -32,8 +32,8 @@ func expire(c *Clock) []string {
 	return keys
 }
 
-// Rule 7. On an idle machine a hold expires less than 2 ms late, since its time to live begins and ends at a whole
-// millisecond.
+// On an idle machine a hold expires less than 2 ms late (rule 7), because its TTL starts and ends
+// on a whole millisecond.
 func TestHoldExpiresNeverEarlyAndHardlyLate(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		rng := rand.New(rand.NewPCG(7, 7))
@@ -115,7 +115,7 @@ func TestUpgradedHoldExpiresWithItsNewVersion(t *testing.T) {
 	})
 }
 
-// Undelivered returns only holds that no other answer has delivered or still delivers (rule 9).
+// Undelivered returns only holds that no other response delivers (rule 9).
 func TestOnlyUndeliveredHoldsAreRevoked(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := New()
@@ -403,7 +403,7 @@ func testNewLeader(t *testing.T, atOnce bool) {
 	}
 }
 
-// acknowledge marks a hold as one of an earlier leader.
+// acknowledge marks a hold as inherited from an earlier leader.
 func acknowledge(c *Clock, key, uid string) {
 	_, l := c.leases.find(holdID{key, uid})
 	l.presumedDelivered = true

@@ -2,18 +2,22 @@ package lease
 
 import "math/rand/v2"
 
-// firstRenewal returns a number that the renewals of no other clock are likely to reach. It has as many digits as a version, and leaves
-// room for 2^51 renewals below 2^53.
+// firstRenewal returns a random starting point for renewal numbers, so that the ranges of two
+// clocks are unlikely to overlap. The number has as many digits as a version, and allows 2^51
+// renewals before it reaches 2^53.
 func firstRenewal() uint64 { return 1<<52 + rand.Uint64N(1<<51) }
 
-// AsOf identifies the present moment for [Clock.IsCurrent] and [Clock.EndUnlessRenewed].
+// AsOf returns the number of the latest renewal, which identifies the current moment for
+// [Clock.IsCurrent] and [Clock.EndUnlessRenewed].
 func (c *Clock) AsOf() uint64 { return c.renewals }
 
-// IsCurrent reports whether AsOf of this clock has returned asOf. That of another leader says nothing about what was renewed since.
+// IsCurrent reports whether asOf came from this clock's AsOf. A value from another leader's clock
+// says nothing about which holds have been renewed since.
 func (c *Clock) IsCurrent(asOf uint64) bool { return c.firstRenewal <= asOf && asOf <= c.renewals }
 
-// EndUnlessRenewed reports whether the hold has not been renewed since asOf. Then the caller must propose a command that ends it:
-// until the hold is renewed through the log, the clock alone does not extend it.
+// EndUnlessRenewed reports whether uid's hold on key exists and has not been renewed since asOf. If
+// so, it marks the end of the hold as pending (see [Clock.EndPending]), and the caller must propose
+// the command that ends it.
 func (c *Clock) EndUnlessRenewed(key, uid string, asOf uint64) bool {
 	_, l := c.find(holdID{key, uid})
 	if l == nil || l.renewal > asOf {

@@ -5,20 +5,20 @@ import (
 	"maps"
 )
 
-// index finds the lease of a hold. It is a hash table of many small maps, because Go's maps never shrink: a map from which
-// most leases have been removed is replaced by a smaller one, which takes no longer than a few requests.
+// index maps holds to their leases. Go's maps never shrink, so it is sharded into many small ones:
+// a shard that has lost most of its leases is rebuilt, which takes no longer than a few requests.
 type index struct {
 	seed   maphash.Seed
 	shards [256]shard
 }
 
-// part contains leases by their hash. Those with the same hash are linked through lease.next.
+// shard maps hashes to leases. Leases with the same hash are chained through lease.next.
 type shard struct {
 	leases map[uint64]*lease
-	peak   int // the largest size since leases was made
+	peak   int // largest size since the map was allocated
 }
 
-// smallestShrink is the peak size below which a part is not replaced.
+// minShrinkSize is the peak size below which a shard is never rebuilt.
 const minShrinkSize = 64
 
 func newIndex() index { return index{seed: maphash.MakeSeed()} }
@@ -38,7 +38,7 @@ func (x *index) findAt(hash uint64, id holdID) *lease {
 
 func (x *index) shard(hash uint64) *shard { return &x.shards[hash>>56] }
 
-// add adds the lease of a hold that has none yet.
+// add inserts l. Its hold must not have a lease yet.
 func (x *index) add(hash uint64, l *lease) {
 	p := x.shard(hash)
 	if p.leases == nil {

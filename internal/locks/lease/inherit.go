@@ -6,29 +6,31 @@ import (
 	"holdfast"
 )
 
-// NewLeader returns the clock of a new leader. The holds in the table get their full time to live again, which begins now.
-// An earlier leader may have delivered them, so they count as delivered.
+// NewLeader returns the clock for a new leader. Every hold in the table restarts its full TTL now,
+// and is presumed to have been delivered by an earlier leader.
 //
-// The time of this call does not depend on the number of holds: the clock creates the lease of a hold when it first needs it.
-// inherited must return the current state of a hold that is older than this call, and nil for any other hold. If the hold was
-// upgraded since, inherited must return the shared hold from before the upgrade.
+// NewLeader takes constant time, because the clock creates leases lazily by calling inherited. That
+// function must return the current state of a hold that predates the clock, and nil for any other
+// hold. If the hold has since been upgraded, it must return the original shared hold.
 //
-// A hold without a lease does not expire. So the caller must pass each hold to [Clock.Inherit], the shortest time to live first, and
-// then call [Clock.AllInherited].
+// A hold without a lease never expires. The caller must therefore pass every hold to
+// [Clock.Inherit], shortest TTL first, and then call [Clock.AllInherited].
 func NewLeader(inherited func(key, uid string) *holdfast.Hold) *Clock {
 	c := New()
 	c.inherited = inherited
 	return c
 }
 
-// Inherit creates the lease of a hold that is older than the clock, unless it has one already or has ended.
+// Inherit creates the lease for a hold that predates the clock, unless the hold already has one or
+// has ended.
 func (c *Clock) Inherit(h *holdfast.Hold) { c.find(holdID{h.Key, h.UID}) }
 
-// AllInherited records that every hold has its lease.
+// AllInherited records that every hold has a lease, which turns off lazy creation.
 func (c *Clock) AllInherited() { c.inherited = nil }
 
-// find returns the lease of a hold, or nil. It creates the lease of a hold whose time to live began with the clock. The exp of the hold
-// may already be that of an extension that renew is about to record. This is harmless, since the extension has a later deadline.
+// find returns the lease for id, or nil. For an inherited hold it creates the lease on first use,
+// with a TTL that started at c.start. The hold's Exp may already reflect an extension that renew is
+// about to record; that is harmless, because the extension's deadline is later still.
 func (c *Clock) find(id holdID) (hash uint64, l *lease) {
 	hash, l = c.leases.find(id)
 	if l != nil || c.inherited == nil {

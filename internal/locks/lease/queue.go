@@ -1,7 +1,7 @@
 package lease
 
-// queue is a heap of leases, the earliest check first. It consists of parts of a fixed size: growing never copies the whole
-// queue, which would hold up requests.
+// queue is a min-heap of leases ordered by nextCheck. It is stored in fixed-size chunks, because
+// copying one large slice to grow it would stall requests.
 type queue struct {
 	chunks []*[chunkSize]*lease
 	n      int
@@ -37,7 +37,7 @@ func (q *queue) Pop() any {
 	last := q.at(q.n)
 	l := *last
 	*last = nil
-	if spare := len(q.chunks) - 1; q.n <= (spare-1)*chunkSize { // one empty part stays for the next Push
+	if spare := len(q.chunks) - 1; q.n <= (spare-1)*chunkSize { // keep one empty chunk for the next Push
 		q.chunks[spare] = nil
 		q.chunks = q.chunks[:spare]
 	}

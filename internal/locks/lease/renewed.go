@@ -2,8 +2,8 @@ package lease
 
 import "time"
 
-// SinceRenewal returns the time since the owner of a hold has last locked or extended it, or since the clock was started if it has not
-// done so since. It is zero if there is no such hold.
+// SinceRenewal returns the time since uid last locked or extended key, or since the clock started
+// if that is later. It returns zero if there is no such hold.
 func (c *Clock) SinceRenewal(key, uid string) time.Duration {
 	_, l := c.find(holdID{key, uid})
 	if l == nil {
@@ -12,14 +12,14 @@ func (c *Clock) SinceRenewal(key, uid string) time.Duration {
 	return millis(c.roundedUp(time.Now()) - l.renewed)
 }
 
-// RenewedSince reports whether an answer after moment has told the owner of a hold that it still has it. exp is the time to live
-// of the hold. If the owner extended the hold for less than exp, RenewedSince may return false.
+// RenewedSince reports whether a response has confirmed uid's hold on key since moment. exp is the
+// hold's TTL. The result may be a false negative if the owner renewed the hold for less than exp.
 func (c *Clock) RenewedSince(key, uid string, exp time.Duration, moment time.Time) bool {
 	_, l := c.find(holdID{key, uid})
 	switch {
 	case l == nil:
 		return false
-	case moment.Before(c.start): // the time to live of all holds restarted with the clock
+	case moment.Before(c.start): // every TTL restarted with the clock, so deadlines prove nothing
 		return l.deliveries > 0
 	}
 	const rounding = 2 // ms

@@ -7,11 +7,11 @@ import (
 	"holdfast"
 )
 
-// Shorten makes holds expire after exp if they would expire later.
+// Shorten caps the remaining TTL of uid's holds with these tokens at exp.
 func (c *Clock) Shorten(uid string, tokens []holdfast.Token, exp time.Duration) {
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
 		if s != &l.status {
-			return // a shared hold from before an upgrade
+			return // the token names a shared hold that was upgraded
 		}
 		if end := c.roundedUp(time.Now()) + exp.Milliseconds(); end < l.deadline {
 			l.deadline, l.nextCheck = end, end

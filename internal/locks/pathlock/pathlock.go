@@ -1,8 +1,8 @@
-// Package pathlock turns the paths of files into keys, so that a lock on a directory excludes
-// locks on everything in it.
+// Package pathlock converts file paths to lock keys, so that a lock on a directory excludes locks
+// on everything inside it.
 //
-// An owner locks its path as exclusive, and each directory above it as shared. So two owners
-// conflict if their paths are the same, or if one is a directory above the other.
+// An owner locks its path exclusively and each ancestor directory in shared mode. Two owners
+// therefore conflict if their paths are equal or one is an ancestor of the other.
 package pathlock
 
 import (
@@ -14,14 +14,15 @@ import (
 	"holdfast"
 )
 
-// Lock is what to lock for some paths in a tree.
+// Lock is the set of keys that locks some paths in a tree.
 type Lock struct {
-	Keys  []holdfast.Ask // the paths, then the directories above them
+	Keys  []holdfast.Ask // the paths, followed by their ancestors
 	paths []string       // relative to the root
 }
 
-// New returns the lock for paths relative to root, which is the key of the whole tree. A path
-// with a * stands for the directory before it. Paths below another one are left out.
+// New returns the lock for paths, which are relative to root, the key of the whole tree. A path
+// containing * locks the directory that precedes the first wildcard. Paths inside another requested
+// path are dropped.
 func New(root string, paths []string) (Lock, error) {
 	if root == "" {
 		return Lock{}, holdfast.Invalid("path: the key of the root must not be empty")
@@ -62,8 +63,8 @@ func New(root string, paths []string) (Lock, error) {
 	return l, nil
 }
 
-// clean returns a path without empty parts, "." and "..", up to the first part with a *. The
-// root is the empty path.
+// clean resolves empty, "." and ".." elements in path, and cuts it before the first element that
+// contains a *. It returns "" for the root.
 func clean(path string) (string, error) {
 	if path == "" {
 		return "", holdfast.Invalid(`path: must not be empty; "." is the whole tree`)
@@ -91,7 +92,7 @@ func clean(path string) (string, error) {
 	return strings.Join(parts, "/"), nil
 }
 
-// directoriesAbove returns the directories that contain a path, the innermost first and the root last.
+// directoriesAbove returns the ancestors of path, from its parent up to the root.
 func directoriesAbove(path string) (above []string) {
 	for path != "" {
 		path = path[:max(0, strings.LastIndexByte(path, '/'))]
@@ -100,10 +101,11 @@ func directoriesAbove(path string) (above []string) {
 	return above
 }
 
-// maxNamed limits the bytes of the paths in a note, after the first one.
+// maxNamed limits the length in bytes of the path list in a note. The first path is always
+// included.
 const maxNamed = 256
 
-// Note returns the note of the lock: its paths, then its purpose if there is one.
+// Note returns a note for the lock that lists its paths, followed by purpose if that is not empty.
 func (l Lock) Note(purpose string) string {
 	note := ""
 	for i, path := range l.paths {

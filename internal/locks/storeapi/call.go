@@ -2,19 +2,26 @@ package storeapi
 
 import "context"
 
-// Call is a call that has begun. If it has one of the functions, that function returns the answer, and must be called. Its
-// ctx may differ from the one with which the call has begun.
+// Call is a store operation that has been started and may not have finished. It is in one of three
+// states: if Receive is set, the store has accepted the operation and its outcome is pending; if
+// Wait is set, the operation may block for a long time; otherwise Result is final.
+//
+// If Receive or Wait is set, the caller must call it, directly or through [Call.Finish]. The
+// context passed to it may differ from the one that started the operation.
 type Call[T any] struct {
-	Result T // if there is no function
+	Result T // valid only if Receive and Wait are both nil
 
-	// Receive waits for a call that the service has accepted. It returns soon, after those of the calls accepted before, and
-	// leaves a Lock that is queued to Wait.
+	// Receive waits for the outcome of an operation that the store has accepted. It returns
+	// promptly, and operations complete in the order in which they were accepted. For a lock
+	// request that was queued, the returned Call has Wait set.
 	Receive func(ctx context.Context) (Call[T], error)
 
-	// Wait waits in the queue, or carries out a call that the service could not accept at once.
+	// Wait blocks until a queued lock request ends, or runs an operation that the store could not
+	// accept without blocking.
 	Wait func(ctx context.Context) (T, error)
 }
 
+// Finish runs the remaining steps of c and returns the result. It must be called at most once.
 func (c Call[T]) Finish(ctx context.Context) (T, error) {
 	if c.Receive != nil {
 		var err error
@@ -28,7 +35,8 @@ func (c Call[T]) Finish(ctx context.Context) (T, error) {
 	return c.Result, nil
 }
 
-// Do begins a call with StartLock or StartUnlock of a store, and waits for its answer.
+// Do starts an operation with start, which is a store's StartLock or StartUnlock, and waits for the
+// result.
 func Do[R, T any](ctx context.Context, start func(context.Context, R) (Call[T], error), req R) (T, error) {
 	call, err := start(ctx, req)
 	if err != nil {
@@ -37,7 +45,7 @@ func Do[R, T any](ctx context.Context, start func(context.Context, R) (Call[T], 
 	return call.Finish(ctx)
 }
 
-// Later returns a Call that has not begun: all of it is left to Wait.
+// Lazy returns a Call that does nothing until its Wait function runs call(ctx, req).
 func Lazy[R, T any](call func(context.Context, R) (T, error), req R) Call[T] {
 	return Call[T]{Wait: func(ctx context.Context) (T, error) { return call(ctx, req) }}
 }

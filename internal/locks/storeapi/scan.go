@@ -9,7 +9,7 @@ import (
 	"holdfast"
 )
 
-// Locks yields the locks in the scope that req selects, ordered by key, and ends after the first
+// Locks yields the locks in the scope that req selects, ordered by key, and stops after the first
 // error. It reads pages of req.Limit locks from service, and at most one page in each excluded
 // area, however many keys that area has.
 func (s Scope) Locks(ctx context.Context, service holdfast.Service, req holdfast.ListRequest) iter.Seq2[holdfast.Lock, error] {

@@ -12,7 +12,7 @@ import (
 // is excluded, except that the zero value allows all keys.
 type Scope []Area
 
-// Area allows or excludes the keys with a prefix.
+// Area allows or excludes all keys that begin with Prefix.
 type Area struct {
 	Prefix  string `json:"prefix"`
 	Allowed bool   `json:"allowed"`

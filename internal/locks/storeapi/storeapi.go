@@ -1,4 +1,5 @@
-// Package storeapi contains the interface between a server and the store that keeps its locks.
+// Package storeapi defines the interface between a server's front ends and the store that keeps its
+// locks. The rules cited by number are listed in internal/README.md.
 package storeapi
 
 import (
@@ -9,94 +10,110 @@ import (
 	"holdfast"
 )
 
-// Store is a [holdfast.Service] with the calls that only servers make. Every store implements all of them, and a type that wraps a
-// store passes all of them on. A store whose leader may be another process sends the calls to the leader.
+// Store extends [holdfast.Service] with the operations that only a server needs. Every store
+// implements all of them, and a wrapper must delegate all of them. A replicated store forwards
+// operations to its leader. All methods are safe for concurrent use.
 type Store interface {
 	holdfast.Service
 
-	// StartLock and StartUnlock begin a Lock or an Unlock without waiting for anything, so that one goroutine can begin many of
-	// them. Lock and Unlock do the same and wait for the answer.
+	// StartLock and StartUnlock are the non-blocking forms of Lock and Unlock, so that one
+	// goroutine can start many operations. If the error is nil, the caller must finish the returned
+	// [Call].
 	StartLock(ctx context.Context, req holdfast.LockRequest) (Call[holdfast.Grant], error)
 	StartUnlock(ctx context.Context, req holdfast.UnlockRequest) (Call[[]string], error)
 
-	// GetLimited is like Get, but returns only the first limit waiters, and does not take longer if there are more. Zero
-	// means no limit.
+	// GetLimited is like Get, but returns only the first limit waiters, and its cost does not
+	// depend on the length of the queue. A limit of zero returns all waiters.
 	GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error)
 
-	// GetMulti returns the states of up to [holdfast.MaxKeys] keys at one moment, in the order of keys. They have no waiters, and may
-	// lack all holders but the first.
+	// GetMulti atomically reads up to [holdfast.MaxKeys] keys and returns their states in the order
+	// of keys. The states omit waiters, and may omit all holders but the first.
 	GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error)
 
-	// Transact makes all changes of t, or none if a key or a hold is not as t says.
+	// Transact applies all changes in t atomically. If any key or hold differs from what t expects,
+	// it changes nothing and returns a result whose Done field is false.
 	Transact(ctx context.Context, t Transaction) (TransactionResult, error)
 
-	// History returns a page of the past locks on the keys in visible. A nil visible means all keys.
-	// It fails with [ErrNoHistory] if the store remembers nothing.
+	// History returns a page of the past locks on the keys in visible; a nil scope includes all
+	// keys. It returns [ErrNoHistory] if the history is disabled.
 	History(ctx context.Context, req holdfast.HistoryRequest, visible Scope) (holdfast.History, error)
 
 	// Jobs summarizes the job runs on the keys in visible. It fails as History does.
 	Jobs(ctx context.Context, req holdfast.JobsRequest, visible Scope) (holdfast.Jobs, error)
 
-	// Contention returns the waits by prefix, for up to limit of the prefixes that visible covers. A
-	// zero from means everything that is known. It fails as History does.
+	// Contention returns wait times since from, grouped by key prefix, for up to limit of the
+	// prefixes that visible covers. A zero from includes all recorded waits. It returns
+	// [ErrNoHistory] if the history is disabled.
 	Contention(ctx context.Context, from time.Time, limit int, visible Scope) (holdfast.Contention, error)
 
-	// Arrange records the arrival of a call by uid about keys or tokens, so that calls about the same hold keep their order, even if
-	// different goroutines make them. The call must be made later with a ctx that in returns, and end must be called when it has been
-	// answered. Both are nil if the order does not matter.
+	// Sequence records the arrival of an operation by uid on keys or tokens, so that operations on
+	// the same hold run in arrival order even if different goroutines execute them. The caller must
+	// run the operation with a context returned by in, and call end when the operation has
+	// finished. Both functions are nil if the operation needs no ordering.
 	Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func())
 
-	// Revoke revokes a grant after Lock has returned it, because the answer to the client was lost, or because the client has
-	// withdrawn its request (rule 9). It ends the holds that the grant has created, except for those that their owner has locked again
-	// or extended since. After an upgrade, the owner has its shared hold again. tokens are all tokens of the grant. Revoke may be
-	// repeated only after an error that says that nothing was done: otherwise it could end holds that another answer delivers.
+	// Revoke undoes a grant that Lock has already returned, because the response did not reach the
+	// client or the client withdrew the request (rule 9). tokens must contain all tokens of the
+	// grant.
+	//
+	// Revoke releases the holds that the grant created, except those that uid has since locked
+	// again or extended. Revoking an upgrade restores the owner's shared hold.
+	//
+	// Revoke is not idempotent: a second call could release a hold that another response delivered.
+	// Retry it only after an error for which [HadNoEffect] is true.
 	Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (RevokeResult, error)
 
-	// Announce sends a message to all other servers of the service. It returns when all have answered or ctx ends, and reports whether
-	// one of them has answered true. A server that is unreachable gets the message if it is reachable again within a minute.
+	// Announce broadcasts message to all other servers of the service. It returns when all have
+	// responded or ctx is done, and reports whether a handler on any of them returned true. An
+	// unreachable server still receives the message if it becomes reachable within a minute.
 	Announce(ctx context.Context, message []byte) bool
 
-	// OnAnnouncement adds a function that answers the messages of other servers. Each message is passed to all functions. It must be
-	// called before the first request. It returns false if there are never other servers.
+	// OnAnnouncement registers a handler for messages from other servers. Every handler receives
+	// every message. OnAnnouncement must be called before the first request. It returns false if
+	// this kind of store never has other servers.
 	OnAnnouncement(answer func(ctx context.Context, message []byte) bool) (others bool)
 }
 
-// Left says what a grant has left behind after it was revoked.
+// RevokeResult describes the state of a grant's holds after [Store.Revoke]. The values are ordered
+// from least to most certain that nothing is held, so min combines the results of several holds.
 type RevokeResult uint8
 
 const (
-	// LeftUnknown: the store cannot say, for example because the leader has changed since the grant. After an error it is
-	// always the result.
+	// RevokeUnknown means that the store cannot tell, for example because the leader has changed
+	// since the grant. Revoke returns it with every error.
 	RevokeUnknown RevokeResult = iota
 
-	// LeftToOthers: the holds that still exist were delivered by other answers, too.
+	// StillHeld means that some holds remain because another response delivered them.
 	StillHeld
 
-	// LeftNothing: none of the holds exists any more.
+	// Revoked means that none of the holds exists any more.
 	Revoked
 )
 
-// DefaultGracePeriod is how long a queue position is reserved for a client that may reconnect, unless --keep-places says otherwise.
-// That flag is not for Redis: docs/guarantees.md, proxies.md, redis.md and security.md have this time for it.
+// DefaultGracePeriod is the default of --keep-places: how long a queue position stays reserved for
+// a client that may reconnect. The Redis store ignores the flag and always uses this value, which
+// docs/guarantees.md, proxies.md, redis.md and security.md quote.
 const DefaultGracePeriod = 5 * time.Second
 
-// ErrMayReconnect is the cause with which the ctx of a Lock ends if the client may send the same request again, for
-// example because the server that forwarded the request has failed. The store then reserves the queue position, or the
-// undelivered grant, for the grace period (rule 9).
+// ErrMayReconnect is the cause for cancelling the context of a Lock whose client may retry the
+// request, for example because the server that forwarded it has failed. The store then keeps the
+// queue position, or the undelivered grant, for the grace period (rule 9).
 var ErrMayReconnect = errors.New("the request has ended, and its client may reconnect")
 
-// HasFailed reports whether a request with this error has left nothing. Otherwise it was carried out, or may have been.
+// HadNoEffect reports whether err proves that a request changed nothing. If it returns false, the
+// request was executed or may have been.
 func HadNoEffect(err error) bool {
 	e, ok := errors.AsType[*holdfast.Error](err)
 	return ok && !e.OutcomeUnknown
 }
 
+// ErrNoHistory returns the error for a history request to a store whose history is disabled.
 func ErrNoHistory() error {
 	return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this server keeps no history"}
 }
 
-// AnswerBoth returns a function that passes each message to first, unless that is nil, and to second. It answers true if
-// either does.
+// CombineHandlers returns an announcement handler that passes each message to both first and
+// second, and returns true if either does. first may be nil.
 func CombineHandlers(first, second func(ctx context.Context, message []byte) bool) func(ctx context.Context, message []byte) bool {
 	if first == nil {
 		return second

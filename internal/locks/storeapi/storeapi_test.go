@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// StartLock leaves to the Call what has to wait, and Do waits for it.
+// StartLock defers any waiting to the Call, and Do finishes it.
 func TestStartLock(t *testing.T) {
 	for name, test := range map[string]struct {
 		key   string

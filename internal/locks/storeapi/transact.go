@@ -6,39 +6,45 @@ import (
 	"holdfast"
 )
 
+// Update is the part of a [Transaction] that concerns one key: a precondition and an optional
+// change.
+//
+// If UID is set, UID must hold Token with the note Note, and the hold is released, changed, or only
+// compared. If UID is empty, Token.Key must be free. A positive Exp then creates a hold for the
+// transaction's Owner with the note NewNote.
 type Update struct {
 	UID   string         `json:"uid"`
 	Token holdfast.Token `json:"token"`
-	Note  string         `json:"note"` // the note that the caller has read
+	Note  string         `json:"note"` // the note that the hold must have
 
 	Release bool   `json:"release,omitempty"`
-	NewNote string `json:"new_note,omitempty"` // empty if Note stays
+	NewNote string `json:"new_note,omitempty"` // empty keeps the current note
 
-	// Exp is the new time left until the hold expires, which may be shorter than before. Zero does not change it.
+	// Exp is the hold's new remaining TTL, which may be shorter than the current one. Zero leaves
+	// the TTL unchanged.
 	Exp time.Duration `json:"exp,omitempty"`
 }
 
-// Takes reports whether u creates a hold on a free key.
+// CreatesHold reports whether u creates a hold on a free key.
 func (u Update) CreatesHold() bool { return u.UID == "" && u.Exp > 0 }
 
 // MaxChanges is the maximum number of keys that one transaction compares or changes. With the
 // longest keys and notes, a transaction of this size still fits into one entry of the Raft log.
 const MaxChanges = 10_000
 
-// Transaction has the changes that are to be made together, one for each key. An [Update] without
-// an owner is about a free key: it becomes a hold of Owner with the note NewNote if Exp is set, and
-// is only compared otherwise. An Update with an owner but without a change is only compared, too.
+// Transaction is an atomic compare-and-swap on several keys. Changes has one [Update] per key.
 type Transaction struct {
-	Owner   string   `json:"owner"` // of the new holds; it must have no others
+	Owner   string   `json:"owner"` // owner of the new holds; must have no other holds
 	Changes []Update `json:"changes"`
 
-	// Floor raises the version counter, so that all later versions are greater. Versions end, so the caller must make sure that it is
-	// credible.
+	// Floor raises the version counter, so that all later fencing tokens are greater. The range of
+	// tokens is finite, so the caller must check that Floor is plausible.
 	Floor uint64 `json:"floor,omitempty"`
 
-	// Keep lets the new holds stay if the response is lost: they only tell others of the releases.
-	// The releases are then applied even if there is no leader for a while, unless the transaction
-	// also compares a key or changes a hold that it does not release.
+	// Keep prevents the new holds from being revoked if the response is lost. It is for holds that
+	// only signal the transaction's releases to others. The releases are then applied even after a
+	// period without a leader, unless the transaction also compares a key or changes a hold that it
+	// does not release.
 	Keep bool `json:"keep,omitempty"`
 }
 
@@ -60,10 +66,13 @@ func (t *Transaction) CheckSize() error {
 	return nil
 }
 
+// TransactionResult is the result of [Store.Transact]. Done reports whether the changes were
+// applied.
 type TransactionResult struct {
 	Done   bool             `json:"done"`
-	Tokens []holdfast.Token `json:"tokens,omitempty"` // of the new holds, in the order of the changes
+	Tokens []holdfast.Token `json:"tokens,omitempty"` // the new holds, in the order of Changes
 
-	// Queued has keys that were free, but are promised to requests in the queue. The transaction was not done then.
+	// Queued lists keys that were free but that a queued request is due to get first. If it is not
+	// empty, Done is false.
 	Queued []string `json:"queued,omitempty"`
 }

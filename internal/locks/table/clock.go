@@ -1,19 +1,21 @@
 package table
 
-// clock follows the wall clocks of the leaders. Only Past, and the times shown for current holds, depend on it.
+// clock tracks the wall clocks of successive leaders. No rule depends on it; it only supplies the
+// times in Past and the times reported for current holds and waiters.
 //
-// Times in the table are in ms since 1970, as if no leader had set its clock since the table was made. So their differences are
-// durations, as long as the leader stays the same. The times of a leader are later than those of the leaders before it, even if its
-// clock is behind theirs.
+// Table times are Unix milliseconds with all clock steps removed, so the difference between two of
+// them is a true duration as long as the leader is the same. A new leader's times are always later
+// than its predecessors', even if its clock is behind theirs.
 type clock struct {
-	now     int64  // the time of the current command; zero if it is not known
-	offset  int64  // how far the wall clock is ahead of the times in the table, because it was set
+	now     int64  // table time of the current command; zero if unknown
+	offset  int64  // wall-clock time minus table time
 	process uint64 // Command.Process of the last command
-	steps   int64  // Command.ClockSet of the last command
-	began   int64  // the time of the first command of this process
+	steps   int64  // Command.ClockSteps of the last command
+	began   int64  // table time of the first command from process
 }
 
-// follow reads the time of a command. It returns by how much the clock was set since the last command of the same leader.
+// follow advances the clock to the time of cmd. It returns by how much the leader's wall clock was
+// stepped since its previous command.
 func (c *clock) follow(cmd *Command) (step int64) {
 	if cmd.Process == c.process {
 		step = cmd.ClockSteps - c.steps
@@ -34,7 +36,8 @@ func (c *clock) follow(cmd *Command) (step int64) {
 	return step
 }
 
-// wall converts a time of the table to the present wall clock of the leader.
+// wall converts a table time to the leader's current wall clock. Zero, which means unknown, stays
+// zero.
 func (c *clock) wall(at int64) int64 {
 	if at == 0 {
 		return 0
@@ -42,10 +45,10 @@ func (c *clock) wall(at int64) int64 {
 	return at + c.offset
 }
 
-// leaderSince is [Snapshot.LeaderSince].
+// leaderSince implements [Snapshot.LeaderSince].
 func (c *clock) leaderSince() int64 { return c.wall(c.began) }
 
-// GrantedAt returns the time of the grant of a hold, as in [Past].
+// GrantedAt returns when uid's hold on key was granted, in Unix milliseconds, or zero if unknown.
 func (t *Table) GrantedAt(uid, key string) int64 {
 	if h := t.holdOf(uid, key); h != nil {
 		return t.clock.wall(h.since)
@@ -53,7 +56,8 @@ func (t *Table) GrantedAt(uid, key string) int64 {
 	return 0
 }
 
-// QueuedAt returns the time at which the request at a queue position was queued, as in [Waiting].
+// QueuedAt returns when the request at position was queued, in Unix milliseconds, or zero if
+// unknown.
 func (t *Table) QueuedAt(position uint64) int64 {
 	if w := t.waiterAt(position); w != nil {
 		return t.clock.wall(w.since)
@@ -61,7 +65,7 @@ func (t *Table) QueuedAt(position uint64) int64 {
 	return 0
 }
 
-// past returns the record of a current hold. version is the version counter.
+// past returns the history record for h. version is the current value of the version counter.
 func (c *clock) past(h *hold, version uint64) Past {
 	return Past{
 		Hold: h.Hold, Since: c.wall(h.since), Waited: h.waited, Counter: version,

@@ -11,34 +11,47 @@ import (
 	"holdfast"
 )
 
-// Commands, holds and requests are written as protobuf messages, by hand:
+// Commands, holds and requests are encoded as protobuf messages by hand-written code. This is a
+// stored format, so field numbers and meanings must not change.
 //
-//	message Ask     { string key = 1; uint32 mode = 2; uint64 limit = 3; }
-//	message Token   { string key = 1; uint64 version = 2; }
-//	message Owned   { string uid = 1; Token token = 2; }
-//	message Hold    { string key = 1; string uid = 2; uint32 mode = 3; uint64 limit = 4; uint64 version = 5; uint64 exp_ms = 6;
-//	                  string note = 7; uint64 touched = 8; Hold prior = 9; uint64 since_ms = 10; uint64 waited_ms = 11; }
-//	message Request { uint64 position = 1; string uid = 2; repeated Ask asks = 3; uint64 exp_ms = 4; string note = 5; uint64 asked = 6;
-//	                  repeated string within = 7; uint64 since_ms = 8; }
-//	message Command { uint32 op = 1; string uid = 2; repeated Ask keys = 3; uint64 exp_ms = 4; string note = 5; bool wait = 6;
-//	                  repeated Token tokens = 7; bool no_tokens = 8; repeated Owned ended = 9; uint64 as_of = 10;
-//	                  uint64 position = 11; string key = 12; string reason = 13; uint64 floor = 14;
-//	                  uint64 max_holds = 15; uint64 max_holds_of_uid = 16; uint64 max_waiters_of_uid = 17; uint64 max_waiters_of_key = 18;
-//	                  bool forced = 19; uint32 level = 20; repeated string within = 21; string by = 22; sint64 clock_set_ms = 23;
-//	                  repeated Change changes = 24; uint64 time_ms = 25; }
-//	message Change  { string uid = 1; Token token = 2; string note = 3; bool release = 4; string new_note = 5; uint64 exp_ms = 6; }
+//	message Ask   { string key = 1; uint32 mode = 2; uint64 limit = 3; }
+//	message Token { string key = 1; uint64 version = 2; }
+//	message Owned { string uid = 1; Token token = 2; }
+//	message Hold {
+//	  string key = 1; string uid = 2; uint32 mode = 3; uint64 limit = 4; uint64 version = 5;
+//	  uint64 exp_ms = 6; string note = 7; uint64 renewed_index = 8; Hold prior = 9;
+//	  uint64 since_ms = 10; uint64 waited_ms = 11;
+//	}
+//	message Request {
+//	  uint64 position = 1; string uid = 2; repeated Ask asks = 3; uint64 exp_ms = 4;
+//	  string note = 5; uint64 sent_index = 6; repeated string within = 7; uint64 since_ms = 8;
+//	}
+//	message Command {
+//	  uint32 op = 1; string uid = 2; repeated Ask keys = 3; uint64 exp_ms = 4; string note = 5;
+//	  bool wait = 6; repeated Token tokens = 7; bool no_tokens = 8; repeated Owned ended = 9;
+//	  uint64 as_of = 10; uint64 position = 11; string key = 12; string reason = 13;
+//	  uint64 floor = 14; uint64 max_holds = 15; uint64 max_holds_of_uid = 16;
+//	  uint64 max_waiters_of_uid = 17; uint64 max_waiters_of_key = 18; bool forced = 19;
+//	  uint32 level = 20; repeated string within = 21; string by = 22; sint64 clock_set_ms = 23;
+//	  repeated Change changes = 24; uint64 time_ms = 25;
+//	}
+//	message Change {
+//	  string uid = 1; Token token = 2; string note = 3; bool release = 4; string new_note = 5;
+//	  uint64 exp_ms = 6;
+//	}
 //
-// A reader skips fields that it does not know, so a new field or kind of command that changes the table needs a new Level. An
-// unknown kind of command is an error: a node that cannot apply the same commands as the others must stop.
+// A reader skips unknown fields, so a new field or op that affects the table's state requires a new
+// Level. An unknown op is an error, because a node that cannot apply the same commands as its peers
+// must stop.
 
-// AppendCommand appends the command's message to b.
+// AppendCommand appends the encoding of cmd to b.
 func AppendCommand(b []byte, cmd *Command) []byte {
 	m := message{b: b}
 	cmd.fields(&m)
 	return m.b
 }
 
-// ReadCommand reads a command that AppendCommand wrote. It does not keep a reference to b.
+// ReadCommand decodes a command written by AppendCommand. The result does not alias b.
 func ReadCommand(b []byte) (*Command, error) {
 	cmd, m := &Command{}, message{reading: true}
 	m.read(b, func() { cmd.fields(&m) })
@@ -118,7 +131,7 @@ func (h *hold) fields(m *message) {
 		}
 		m.embedded(9, func() {
 			if m.hold(&prior); m.next.number == 9 {
-				m.fail(errField) // a prior hold has no prior hold
+				m.fail(errField) // prior holds do not nest
 			}
 		})
 		if m.reading {
@@ -152,19 +165,20 @@ func (r *request) fields(m *message) {
 	m.time(8, &r.since)
 }
 
-// message writes or reads a protobuf message. The method fields of a type lists its fields once for both: it calls a method of
-// message for each, in the order of their numbers, which appends the field to b, or sets it if it is the next one in b. Writing
-// changes nothing but b, so values can be shared.
+// message is a protobuf encoder and decoder in one, so that each type lists its fields only once. A
+// type's fields method calls one method of message per field, in field-number order. When writing,
+// each call appends the field to b. When reading, it sets the field if that is the next one in the
+// input. Writing never modifies the value, so values can be shared.
 type message struct {
-	b     []byte // reading: what follows the next field
-	clock clock  // writing: see time
+	b     []byte // writing: the output; reading: the input after next
+	clock clock  // writing: converts table times; see the method time
 	err   error
 
 	reading bool
-	next    field // reading: its number is zero at the end
+	next    field // reading: the next field, with number zero at the end
 }
 
-// field is one field of a message: bytes or a number.
+// field is one decoded field, holding either bytes or a varint.
 type field struct {
 	number protowire.Number
 	bytes  []byte
@@ -173,8 +187,8 @@ type field struct {
 
 var errField = errors.New("not a message")
 
-// read calls fields, which reads the fields of a type, until b is empty. It skips fields that the type does not have. Usually, one
-// call reads all, since they have the order of their numbers.
+// read decodes b by calling fields until the input is exhausted, skipping unknown fields. One call
+// is usually enough, because fields are written in number order.
 func (m *message) read(b []byte, fields func()) {
 	m.b = b
 	m.advance()
@@ -186,7 +200,8 @@ func (m *message) read(b []byte, fields func()) {
 	}
 }
 
-// advance reads the next field. It skips those of types other than string, message and varint.
+// advance loads the next field into m.next. It skips fields that are neither varints nor
+// length-delimited.
 func (m *message) advance() {
 	m.next = field{}
 	for m.next.number == 0 && len(m.b) > 0 {
@@ -212,7 +227,7 @@ func (m *message) advance() {
 	}
 }
 
-// fail ends the reading with an error.
+// fail records err, unless there is an earlier error, and stops decoding.
 func (m *message) fail(err error) {
 	if m.err == nil {
 		m.err = err
@@ -227,7 +242,8 @@ func number[T ~uint8 | ~int | ~int64 | ~uint64](m *message, n protowire.Number, 
 	}
 }
 
-// uint writes v, or returns the field. It returns v if the field is not the next one. As in proto3, zero values are not written.
+// uint writes v or reads field n. It returns the value read, or v if it read nothing. As in proto3,
+// zero values are not written.
 func (m *message) uint(n protowire.Number, v uint64) uint64 {
 	switch {
 	case m.reading && m.next.number == n:
@@ -257,7 +273,7 @@ func (m *message) millis(n protowire.Number, v *time.Duration) {
 	}
 }
 
-// time writes or reads a time of the table, which is written as a time of the present wall clock.
+// time writes or reads a table time, which is stored as the leader's current wall-clock time.
 func (m *message) time(n protowire.Number, v *int64) {
 	if wall := m.uint(n, uint64(m.clock.wall(*v))); m.reading {
 		*v = int64(wall)
@@ -286,7 +302,7 @@ func (m *message) texts(n protowire.Number, list *[]string) {
 	}
 }
 
-// embedded writes or reads a message within this one; fields does so with its fields.
+// embedded writes or reads a nested message as field n, calling fields for its contents.
 func (m *message) embedded(n protowire.Number, fields func()) {
 	switch {
 	case m.reading && m.next.number == n:
@@ -299,7 +315,7 @@ func (m *message) embedded(n protowire.Number, fields func()) {
 		m.b = protowire.AppendTag(m.b, n, protowire.BytesType)
 		start := len(m.b)
 		fields()
-		// The length comes first, but is known only now: move the message to make room for it.
+		// The length prefix is known only now, so shift the message to make room for it.
 		length := len(m.b) - start
 		m.b = append(m.b, make([]byte, protowire.SizeVarint(uint64(length)))...)
 		copy(m.b[len(m.b)-length:], m.b[start:start+length])
@@ -307,7 +323,8 @@ func (m *message) embedded(n protowire.Number, fields func()) {
 	}
 }
 
-// embeddedList yields the messages of a repeated field. The caller writes or reads the fields of each, and must not break the loop.
+// embeddedList yields each element of a repeated message field, for the caller to write or read its
+// fields. The caller must not break out of the loop.
 func embeddedList[T any](m *message, n protowire.Number, list *[]T) iter.Seq[*T] {
 	return func(yield func(*T) bool) {
 		for i := 0; !m.reading && i < len(*list); i++ {

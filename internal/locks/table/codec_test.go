@@ -68,8 +68,8 @@ func TestUnknownLevelIsRefused(t *testing.T) {
 	}
 }
 
-// Programs without levels must read the snapshots of level 0, and refuse those of all other levels: they accept only these first
-// bytes.
+// Releases that predate levels accept only these magic bytes. They must read snapshots at level 0
+// and reject all others.
 func TestSnapshotNamesItsLevel(t *testing.T) {
 	table := New(0)
 	for level, first := range []string{"HOLDFST\x01", "HOLDFST\x02"} {

@@ -6,22 +6,22 @@ import (
 	"holdfast"
 )
 
-// Op says what a Command does.
+// Op is the kind of a Command.
 type Op uint8
 
-// The commands.
+// The kinds of commands. Their values are stored in the log and must not change.
 const (
 	Lock         Op = iota + 1 // lock keys
 	Unlock                     // release holds
-	Extend                     // renew the time to live of holds
+	Extend                     // renew the TTL of holds
 	Cancel                     // remove a request from the queue
 	Revoke                     // undo an undelivered grant
 	Expire                     // end expired holds
 	Force                      // release the holds of all owners on a key
 	RaiseVersion               // raise the version counter
-	RaiseLevel                 // allow later commands that need a higher Level
-	Shorten                    // limit the time to live of holds
-	Transact                   // make several changes if some keys and holds are as they were read
+	RaiseLevel                 // enable commands that need a higher Level
+	Shorten                    // reduce the TTL of holds
+	Transact                   // compare and change several keys atomically
 )
 
 // String returns the name of the op.
@@ -33,40 +33,58 @@ func (op Op) String() string {
 	return "unknown"
 }
 
-// Command is a change of the table. Op decides which fields matter; the others are ignored. Requests must be in their normal form
-// (see [holdfast.LockRequest.Normal]): the table does not check them.
+// Command is an input to the table's state machine. Op determines which fields are used; each
+// field's comment names those ops. The table does not validate commands, so requests must be
+// normalized first (see [holdfast.LockRequest.Normal]).
+//
+// Commands are stored in the log and sent between nodes; codec.go defines the format.
 type Command struct {
 	Op    Op
-	Level Level // RaiseLevel: the new minimum of the level
+	Level Level // RaiseLevel: the level to raise the table to
 
-	UID      string           // Lock, Unlock, Extend, Shorten, Revoke: the owner. Transact: the owner of the new holds, which has no others
-	Keys     []holdfast.Ask   // Lock: the asks, each key once. The table keeps the slice, so it must not change afterwards
-	Exp      time.Duration    // Lock, Extend, Shorten: time to live of the holds
-	Note     string           // Lock
-	Wait     bool             // Lock: queue the request if it cannot be granted now
-	Within   []string         // Lock: the owners of outer holds, from Level1 on; see holdfast.LockRequest. The table keeps the slice
-	Limits   Limits           // Lock, Transact
-	Tokens   []holdfast.Token // Unlock, Revoke: what to release. Shorten: what to shorten. Extend: what to extend; nil for all that UID holds
-	Ended    []OwnedToken     // Expire: the expired holds
-	Changes  []Change         // Transact: one for each key
-	AsOf     uint64           // Expire, Cancel, Revoke: Table.Applied when the caller decided on the command. Holds and requests renewed after that stay
-	Position uint64           // Cancel: the queue position
-	Key      string           // Force
-	Reason   string           // Force, Expire with Forced
-	By       string           // Force, Expire with Forced: the operator, if known; only for Past
-	Forced   bool             // Expire: an operator releases the holds. This changes the events and Outcome.Freed, never the state
-	Floor    uint64           // RaiseVersion: the new minimum of the counter
+	// UID is the owner for Lock, Unlock, Extend, Shorten and Revoke. For Transact it is the owner
+	// of the new holds, and must have no other holds.
+	UID string
+	// Keys lists what a Lock command asks for, each key at most once. The table retains the slice,
+	// so the caller must not modify it afterwards.
+	Keys []holdfast.Ask
+	Exp  time.Duration // Lock, Extend, Shorten: the TTL of the holds
+	Note string        // Lock
+	Wait bool          // Lock: queue the request if it cannot be granted immediately
+	// Within lists the outer owners of a Lock command; see holdfast.LockRequest. It requires
+	// Level1. The table retains the slice.
+	Within []string
+	Limits Limits // Lock, Transact
+	// Tokens selects the holds for Unlock, Revoke, Shorten and Extend. For Extend, nil selects all
+	// holds of UID.
+	Tokens  []holdfast.Token
+	Ended   []OwnedToken // Expire: the expired holds
+	Changes []Change     // Transact: one per key
+	// AsOf is the value of Table.Applied when the caller decided on an Expire, Cancel or Revoke
+	// command. The command spares holds that were renewed, and requests that were retried, after
+	// that point.
+	AsOf     uint64
+	Position uint64 // Cancel: the queue position
+	Key      string // Force
+	Reason   string // Force, Expire with Forced
+	By       string // Force, Expire with Forced: the operator, if known; used only for Past
+	// Forced marks an Expire command as an operator's forced release. It affects only the outcome,
+	// never the table's state.
+	Forced bool
+	Floor  uint64 // RaiseVersion: the value to raise the version counter to
 
-	// Time is when the command was proposed, in ms since 1970. The table only copies it to Past, and no rule depends on it.
+	// Time is when the command was proposed, in Unix milliseconds. It is only reported, for example
+	// in Past; no rule depends on it.
 	Time int64
 
-	// Process identifies the process whose clock Time is from, and ClockSet is the sum of the steps of that clock since the
-	// process began, in ms. Like Time, both only matter for Past. Process is not part of the command's message.
+	// Process identifies the process whose clock supplied Time, and ClockSteps is the sum of that
+	// clock's steps since the process started, in milliseconds. Like Time, they affect only
+	// reported times. Process is not part of the encoded command.
 	Process    uint64
 	ClockSteps int64
 }
 
-// OwnedToken is a token with its owner, which identifies a hold.
+// OwnedToken is a token together with its owner. It identifies one hold.
 type OwnedToken struct {
 	UID string
 	holdfast.Token
@@ -75,58 +93,64 @@ type OwnedToken struct {
 // Status is the result of a Lock or Transact command.
 type Status uint8
 
-// The results of a Lock command. A Transact command is Granted, Refused or Limited, or Done if it takes no key. The status of all
-// other commands is Done.
+// The results of a Lock command. A Transact command is Granted, Rejected or Limited, or Done if it
+// succeeds without creating a hold. All other commands are Done.
 const (
 	Done     Status = iota
-	Granted         // Tokens are held
-	Queued          // Position is the queue position
-	Rejected        // the command does not wait, and Blockers conflict with it
-	Deadlock        // waiting would close Cycle
-	Limited         // the request would exceed a limit, which OverLimit names
+	Granted         // the owner now holds Tokens
+	Queued          // the request waits at Position
+	Rejected        // Blockers conflict with a request that does not wait
+	Deadlock        // waiting would complete Cycle
+	Limited         // the request would exceed the limit that OverLimit names
 )
 
-// Outcome is the result of a command. Its slices belong to the table and are valid until the next Apply; the
-// strings in them may be kept.
+// Outcome is the result of a command. Its slices belong to the table and are valid only until the
+// next Apply, but the strings in them may be retained.
 type Outcome struct {
 	Status Status
 
-	// Tokens are the holds that the command granted or kept (Lock and Transact, in the
-	// order asked), extended (Extend), shortened (Shorten) or released
-	// (Unlock, Revoke, in the order given; Expire).
+	// Tokens lists the holds that the command granted or kept (Lock, Transact), extended,
+	// shortened, or ended (Unlock, Revoke, Expire). They are in the order in which the command
+	// named them.
 	Tokens []holdfast.Token
 	Lost   []holdfast.Token    // Extend, Shorten: the tokens whose holds have ended
-	Freed  []holdfast.Released // Force, Expire with Forced: the holds that it ended
+	Freed  []holdfast.Released // Force, Expire with Forced: the released holds
 
-	Position uint64             // Queued: the position, even if the same request was queued before. Refused: the position of the same request if it is queued, else 0
-	Blockers []holdfast.Blocker // Refused, and Cancel if a request was queued there. Exp is not set, since the table has no clock
-	Cycle    []holdfast.Link    // Deadlock
+	// Position is the request's queue position if Status is Queued, including for a retry of a
+	// request that was already queued. If Status is Rejected, it is the position of an identical
+	// queued request, or 0.
+	Position uint64
+	// Blockers is set if Status is Rejected, and by a Cancel command that found its request. Exp is
+	// always zero, because the table does not track deadlines.
+	Blockers []holdfast.Blocker
+	Cycle    []holdfast.Link // Deadlock
 
-	OverLimit string // Limited: the message, which names the limit
+	OverLimit string // Limited: the error message, which names the limit
 
-	// Grants are the waiters that were granted after the command, in the order of their positions. The tokens
-	// in them belong to the receiver.
+	// Grants lists the waiters that the command unblocked, in queue order. The caller may retain
+	// their Tokens.
 	Grants []Grant
 
-	// Events has all changes, in their order: each hold that was created or upgraded (granted), was renewed (extended) or ended
-	// (released, expired, forced), and each request that was queued or cancelled. The lease clock follows them. IDs are not set.
+	// Events lists all changes in order: holds that were created or upgraded (granted), renewed
+	// (extended) or ended (released, expired, forced), and requests that were queued or cancelled.
+	// The lease clock is driven by them. Their IDs are not set.
 	Events []holdfast.Event
 
-	// Past has the holds that the command ended or upgraded, and the requests that it removed from the queue.
+	// Past lists the holds that the command ended or upgraded, and the requests that it cancelled.
 	Past []Past
 
-	// WantedLevel is not zero if the command was applied by a rule that this higher level corrects.
-	// The leader should then raise the level.
+	// WantedLevel is non-zero if the command ran into behavior that this higher level corrects. The
+	// leader should then raise the level.
 	WantedLevel Level
 
 	LeaderSince int64 // see [Snapshot.LeaderSince]
-	ClockStep   int64 // by how much the leader's wall clock was set since its last command, in ms
+	ClockStep   int64 // step of the leader's wall clock since its previous command, in ms
 }
 
-// Grant is a waiter that was granted all its keys.
+// Grant describes a waiter that has been granted all of its keys.
 type Grant struct {
 	Position uint64
 	UID      string
-	Tokens   []holdfast.Token // in the order asked
-	Waited   int64            // the time in the queue, in ms
+	Tokens   []holdfast.Token // in the order of the request's keys
+	Waited   int64            // time spent in the queue, in ms
 }

@@ -7,8 +7,8 @@ import (
 	"holdfast"
 )
 
-// outerOwners returns the owners in cmd.Within that cannot go on while the request of cmd waits. The package comment
-// explains why the others do not count.
+// outerOwners returns the owners in cmd.Within that are stalled while cmd's request waits. It omits
+// those whose own holds block the request; the package comment explains why.
 func (t *Table) outerOwners(cmd *Command) []string {
 	var ignored []string
 	for i := range cmd.Keys {
@@ -34,13 +34,14 @@ func (t *Table) outerOwners(cmd *Command) []string {
 	return slices.DeleteFunc(slices.Clone(cmd.Within), func(uid string) bool { return slices.Contains(ignored, uid) })
 }
 
-// waitSearch finds the waiters that wait, directly or through others, for a hold of an owner that r stalls. Such a hold
-// is a target. The search walks from owner to owner, and visits each at most once for all waiters together.
+// waitSearch finds the waiters that r may pass over: those that wait, directly or transitively, for
+// a hold of an owner that r stalls. Such a hold is called a target. The search follows wait-for
+// edges between owners, and caches its results across all the waiters that it is asked about.
 type waitSearch struct {
 	t *Table
 	r *request
 
-	known map[string]bool // by visited owner: whether it waits for a target
+	known map[string]bool // for each visited owner, whether it waits for a target
 }
 
 // waitsForTarget reports whether v waits for a target. If so, v does not block r (rule 3).
@@ -51,7 +52,7 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 	if s.known == nil {
 		s.known = make(map[string]bool)
 	}
-	var walk []string // the owners visited, in this order
+	var walk []string // owners visited, in order
 	found := s.step(v, &walk)
 	for i := 0; i < len(walk) && !found; i++ {
 		for _, w := range s.t.stalling(walk[i]) {
@@ -61,7 +62,7 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 		}
 	}
 	if found {
-		// It is not known which owners on the walk led to the target, except that v did.
+		// Only v is known to lead to the target, so forget the other owners on the walk.
 		for _, uid := range walk {
 			delete(s.known, uid)
 		}
@@ -70,12 +71,12 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 	return found
 }
 
-// step visits the owners that w waits for, and adds those not visited before to walk. It reports whether w waits for a
-// target, or for an owner that is known to do so.
+// step visits the owners that w waits for, and appends the unvisited ones to walk. It reports
+// whether w waits for a target, or for an owner that is known to wait for one.
 func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 	end := s.r.uid
 	if len(s.r.within) > 0 {
-		end = "" // the owner of r may wait for an owner that waits for an outer hold
+		end = "" // search past r's owner too, which may wait indirectly for an outer hold
 	}
 	return !s.t.waitsFor(w, s.r, end, func(uid string, holds bool) bool {
 		if holds && s.r.stalls(uid) {
@@ -93,9 +94,10 @@ func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 	})
 }
 
-// waitsFor yields the owners that w waits for if it does not pass over any waiter: those with a conflicting hold, and
-// those with a conflicting earlier request. It may leave out owners that are reached through another owner that it yields, except
-// through the owner end or the request r: the search for r visits neither.
+// waitsFor yields the owners that w would wait for if it passed over no waiter: those with a
+// conflicting hold (holds is true) or a conflicting earlier request. It may omit an owner that is
+// reachable through one that it yields, unless that path runs through the owner end or the request
+// r, which the search for r does not visit.
 func (t *Table) waitsFor(w *waiter, r *request, end string, yield func(uid string, holds bool) bool) bool {
 	for i := range w.entries {
 		e := &w.entries[i]
@@ -120,12 +122,13 @@ func (t *Table) waitsFor(w *waiter, r *request, end string, yield func(uid strin
 	return true
 }
 
-// nearestConflicts yields the conflicting owners ahead of e in a queue without limits, from the nearest on, up
-// to the first that asks for an exclusive hold: every owner further ahead conflicts with that one, or is the same
-// owner. So a walk through a queue takes time in proportion to its length.
+// nearestConflicts yields the owners of conflicting entries ahead of e in a queue without limits,
+// nearest first. It stops at the first exclusive entry, because every entry further ahead either
+// conflicts with that one or has the same owner. This keeps a walk through a queue linear in its
+// length.
 //
-// The walk cannot stop at a request of the owner end, nor at r, because the search does not continue
-// from them. Below Level3 it stops at r all the same, as the other nodes of the cluster may do. It
+// It cannot stop at a request of the owner end, or at r, because the search does not continue from
+// those. Below Level3 it stops at r anyway, to agree with nodes that run an earlier release. It
 // then misses the waiters ahead of r, and r may wait needlessly until the level is raised.
 func (t *Table) nearestConflicts(e *queueEntry, r *request, end string, yield func(uid string, holds bool) bool) bool {
 	for v := e.prev; v != nil; v = v.prev {
@@ -150,20 +153,20 @@ func (t *Table) nearestConflicts(e *queueEntry, r *request, end string, yield fu
 	return true
 }
 
-// blocksOthers reports whether a request waits for a hold of an owner that r stalls.
+// blocksOthers reports whether an owner that r stalls has a contended hold.
 func (t *Table) blocksOthers(r *request) bool {
 	return t.hasContended(r.uid) || len(r.within) > 0 && slices.ContainsFunc(r.within, t.hasContended)
 }
 
-// hasContended reports whether a request waits for a key that uid holds.
+// hasContended reports whether uid holds a key that has a queue.
 func (t *Table) hasContended(uid string) bool {
 	o, ok := t.owners[uid]
 	return ok && o.contended > 0
 }
 
-// findCycle returns the shortest cycle of owners that r would close by waiting, each of which waits for a hold of the
-// next one; nil if there is none. It begins with an owner that r stalls. The package comment explains cycles through
-// limits.
+// findCycle returns the shortest deadlock cycle that queuing r would create, or nil. Each owner in
+// the cycle waits for a hold of the next, and the first is an owner that r stalls. The package
+// comment explains cycles that involve limits.
 func (t *Table) findCycle(r *request) []holdfast.Link {
 	if !t.blocksOthers(r) || !t.leadsBack(r) {
 		return nil
@@ -187,11 +190,12 @@ func (t *Table) findCycle(r *request) []holdfast.Link {
 	return s.shortestCycle()
 }
 
-// leadsBack reports whether r waits, directly or through the holds of others, for a hold of an owner that it stalls. If
-// not, there is no cycle. It does not visit the other requests of the owner, of which there may be thousands.
+// leadsBack is a cheap precheck for findCycle. It reports whether r waits, directly or through
+// other owners' holds, for a hold of an owner that r stalls; if not, there is no cycle. It does not
+// visit the other requests of r's owner, which may number in the thousands.
 func (t *Table) leadsBack(r *request) bool {
-	met := map[string]bool{}    // owners
-	passed := map[string]bool{} // keys with shared holds, all of whose holders have been met
+	met := map[string]bool{}    // owners already seen
+	passed := map[string]bool{} // shared keys whose holders have all been seen
 	var next []string
 	visit := func(req *request) (found bool) {
 		for i := range req.asks {
@@ -210,7 +214,9 @@ func (t *Table) leadsBack(r *request) bool {
 			}) {
 				return true
 			}
-			if shared && (met[req.uid] || t.holdOf(req.uid, key) == nil) { // req does not wait for the hold of its owner, but others may
+			// req does not wait for its own owner's hold, but other requests may. So the key is
+			// finished only if that owner has been seen or does not hold it.
+			if shared && (met[req.uid] || t.holdOf(req.uid, key) == nil) {
 				passed[key] = true
 			}
 		}
@@ -223,60 +229,64 @@ func (t *Table) leadsBack(r *request) bool {
 	return found
 }
 
-// eachHolderConflict yields the holders that conflict with an ask of r, and no waiters.
+// eachHolderConflict yields the holders that conflict with one ask of r. It ignores waiters.
 func (t *Table) eachHolderConflict(r *request, ask *holdfast.Ask, yield func(conflict) bool) bool {
 	first := t.firstHold(ask.Key)
 	return first == nil || t.covered(r.uid, ask) || t.conflictingHolders(r.uid, ask, first, yield)
 }
 
-// cycleSearch is the search of findCycle. It visits each owner, each of its requests and each key at most once, and
-// so takes time in proportion to their number.
+// cycleSearch holds the state of findCycle. It visits each owner, request and key at most once, so
+// it runs in linear time.
 //
-// Which cycle it names must stay the same, since nodes of several versions apply the same log.
+// Its choice of cycle must never change, because nodes that run different releases apply the same
+// log.
 type cycleSearch struct {
 	t       *Table
-	start   searchedOwner   // stands for the new request alone
-	targets []searchedOwner // the owners that the new request stalls, with their queued requests; its own owner first
+	start   searchedOwner   // represents only the new request
+	targets []searchedOwner // owners that the new request stalls, its own owner first
 	owners  map[string]*searchedOwner
-	keys    map[[2]string]*searchedKey // by key, and the owner whose hold is left out
-	reached []*searchedOwner           // the others, in the order in which they were reached
+	keys    map[[2]string]*searchedKey // indexed by key and by the owner whose hold is omitted
+	reached []*searchedOwner           // all other owners, in the order of discovery
 }
 
-// searchedOwner is an owner that the new request waits for, directly or through the holds of others. It is not stuck if
-// all its requests can be granted after other owners that are not stuck have released their holds.
+// searchedOwner is an owner that the new request waits for, directly or through other owners'
+// holds. An owner is free if all of its requests could be granted once other free owners have
+// released their holds. Otherwise it is stuck.
 type searchedOwner struct {
 	uid     string
-	waits   []*searchedKey // the keys whose holds conflict with its requests, in the order of the requests
+	waits   []*searchedKey // keys whose holds block its requests, in request order
 	holds   []*searchedKey
-	blocked int  // asks that conflict with the holds of stuck owners
+	blocked int  // number of its asks that stuck holders block
 	free    bool // not stuck
 
 	isTarget bool
 
-	from    *searchedOwner // the owner before it on the shortest path from start
+	from    *searchedOwner // predecessor on the shortest path from start
 	fromKey string         // the key that from waits for
 }
 
 // searchedKey is a key whose holds conflict with a request.
 type searchedKey struct {
 	key     string
-	holders []*searchedOwner // in the order of uid
+	holders []*searchedOwner // ordered by uid
 	stuck   int              // number of holders that are stuck
 
-	// blocked contains the asks that the holders keep from being granted, the highest room first.
+	// blocked lists the asks that the holders block. releaseAll sorts it by descending maxStuck.
 	blocked []blockedAsk
 
-	ofTarget bool // a target is one of the holders
+	ofTarget bool // one of the holders is a target
 	visited  bool // shortestCycle has visited the holders
 }
 
-// blockedAsk is an ask of owner for a key. It can be granted when at most room of the holders are stuck.
+// blockedAsk is an ask of owner that can be granted once at most maxStuck of the key's holders are
+// stuck.
 type blockedAsk struct {
 	owner    *searchedOwner
 	maxStuck int
 }
 
-// visitAll visits r, the queued requests that stall the targets, and everything that is reached from there.
+// visitAll builds the wait-for graph, starting from r and from the queued requests that stall the
+// targets.
 func (s *cycleSearch) visitAll(r *request) {
 	s.visit(&s.start, r)
 	for i := range s.targets {
@@ -291,7 +301,7 @@ func (s *cycleSearch) visitAll(r *request) {
 	}
 }
 
-// visit adds the keys that r, a request that stalls o, waits for.
+// visit adds an edge from o to each key that r waits for. r is a request that stalls o.
 func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 	for i := range r.asks {
 		ask := &r.asks[i]
@@ -329,7 +339,8 @@ func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 	}
 }
 
-// key returns the searchedKey of a key, and adds the holders to reached. It leaves out the hold of the owner except, if there is one.
+// key returns the node for key, creating it and adding its holders to reached if necessary. The
+// node omits the hold of the owner except, if that is not empty.
 func (s *cycleSearch) key(key, except string) *searchedKey {
 	id := [2]string{key, except}
 	k, ok := s.keys[id]
@@ -359,8 +370,9 @@ func (s *cycleSearch) addHolder(k *searchedKey, h *hold) {
 	o.holds = append(o.holds, k)
 }
 
-// releaseAll finds the owners that are stuck: it begins with all owners, and repeatedly releases the holds of those whose
-// requests can all be granted. The rest is stuck.
+// releaseAll determines which owners are stuck. It starts by assuming that all are, and repeatedly
+// frees an owner whose requests can all be granted, as if it had released its holds. The owners
+// that remain are stuck.
 func (s *cycleSearch) releaseAll() {
 	var free []*searchedOwner
 	check := func(o *searchedOwner) {
@@ -400,7 +412,7 @@ func (s *cycleSearch) releaseAll() {
 	}
 }
 
-// shortestCycle searches breadth first, through stuck owners, for a path from start to a target.
+// shortestCycle runs a breadth-first search through stuck owners for a path from start to a target.
 func (s *cycleSearch) shortestCycle() []holdfast.Link {
 	next := []*searchedOwner{&s.start}
 	for ; len(next) > 0; next = next[1:] {

@@ -8,31 +8,37 @@ import (
 	"holdfast"
 )
 
-// holdSet contains all holds. A hold is immutable: a change replaces it, so that snapshots can share it.
+// holdSet stores all holds. A hold in the set is immutable; a change replaces it, so that snapshots
+// can share it.
 //
-// The trees have the orders that lists, snapshots and lookups by owner need. Once they no longer fit into the caches of the
-// processor, changing them takes far longer than the rest of a command. So index finds the holds of a key without them, and a new
-// hold first goes to recent. If it ends soon, it never reaches the trees.
+// The B-trees provide the orderings that listings, snapshots and lookups by owner need. Once they
+// outgrow the CPU cache, updating them costs far more than the rest of a command. So index finds a
+// key's holds without them, and a new hold is first buffered in recent. A short-lived hold never
+// reaches the trees.
+//
+// Invariant: except during a replay, every hold is either in recent or in both trees.
 type holdSet struct {
-	index keyIndex // the first hold of each key, in the order of uid
+	index keyIndex // for each held key, the hold with the lowest uid
 	n     int
 
-	// recent contains holds that are not in the trees. Each is the only one on its key, and the hash of the key determines
-	// its slot. It moves to the trees when another hold needs the slot, or when a reader needs the order.
+	// recent buffers holds that are not in the trees. Each is the only hold on its key, and the
+	// key's hash determines its slot. It is flushed to the trees when another hold needs the slot
+	// or a reader needs the ordering.
 	recent [recentHolds]*hold
 
 	replaying bool // see BeginReplay
 
-	// ended contains the recent holds that the current command has removed. Those of earlier commands are in unused: nothing
-	// refers to them, so new holds reuse their memory.
+	// ended lists the recent holds that the current command removed. The next command moves them to
+	// unused, where nothing refers to them, and alloc reuses them.
 	ended, unused []*hold
 
-	byKey, byUID *btree.BTreeG[*hold] // ordered by key and uid, and by uid and key
-	hint         btree.PathHint       // speeds up byKey: a command looks up the same key several times
-	probe        hold                 // the key of a lookup in the trees; a field to save allocations
+	byKey, byUID *btree.BTreeG[*hold] // ordered by (key, uid) and by (uid, key)
+	hint         btree.PathHint       // speeds up repeated lookups of one key in byKey
+	probe        hold                 // reusable search key, to avoid allocations
 }
 
-// recentHolds limits the time to move all recent holds to the trees, to some tenths of a millisecond.
+// recentHolds is the size of holdSet.recent. It bounds the time of flushAll to a few tenths of a
+// millisecond.
 const recentHolds = 256
 
 func newHoldSet() holdSet {
@@ -63,7 +69,7 @@ func uidThenKey(a, b *hold) bool {
 
 func (s *holdSet) recentSlot(hash uint64) **hold { return &s.recent[hash>>8%recentHolds] }
 
-// beginCommand lets new holds reuse the memory of the holds that the previous command has removed.
+// beginCommand makes the holds that the previous command removed available for reuse.
 func (s *holdSet) beginCommand() {
 	for _, h := range s.ended {
 		*h = hold{}
@@ -74,8 +80,8 @@ func (s *holdSet) beginCommand() {
 	s.ended = s.ended[:0]
 }
 
-// empty returns an unused hold, to avoid an allocation: with millions of holds, the garbage collector would otherwise take most
-// of the time of a command.
+// alloc returns a zeroed hold, reusing an ended one if possible. With millions of holds, garbage
+// collection would otherwise dominate the cost of a command.
 func (s *holdSet) alloc() *hold {
 	last := len(s.unused) - 1
 	if last < 0 {
@@ -86,7 +92,8 @@ func (s *holdSet) alloc() *hold {
 	return h
 }
 
-// first returns the hold on key with the lowest uid, or nil. An exclusive hold is the only one on its key.
+// first returns the hold on key with the lowest uid, or nil. An exclusive hold is the only one on
+// its key.
 func (s *holdSet) first(key string) *hold {
 	if slot := s.index.find(hashKey(key), key); slot != nil {
 		return *slot
@@ -113,7 +120,7 @@ func (s *holdSet) get(uid, key string) *hold {
 	return h
 }
 
-// put adds a hold, or replaces the one that its owner has on the key. It returns the replaced hold, or nil.
+// put adds h, or replaces its owner's hold on the same key. It returns the replaced hold, or nil.
 func (s *holdSet) put(h *hold) (before *hold) {
 	if s.replaying {
 		return s.replay(h)
@@ -175,7 +182,7 @@ func (s *holdSet) remove(h *hold) {
 	s.index.remove(hash, h.Key)
 }
 
-// sort moves the hold in a slot of recent, if there is one, to the trees.
+// flush moves the hold in a slot of recent, if there is one, to the trees.
 func (s *holdSet) flush(recent **hold) {
 	if h := *recent; h != nil {
 		*recent = nil
@@ -184,7 +191,7 @@ func (s *holdSet) flush(recent **hold) {
 	}
 }
 
-// sortAll moves all recent holds to the trees, which are then complete.
+// flushAll ends any replay and flushes all recent holds, after which the trees contain every hold.
 func (s *holdSet) flushAll() {
 	if s.replaying {
 		s.endReplay()
@@ -197,7 +204,7 @@ func (s *holdSet) flushAll() {
 	}
 }
 
-// each yields the holds on key whose uid is greater than after, in the order of uid.
+// each yields the holds on key whose uid is greater than after, ordered by uid.
 func (s *holdSet) each(key, after string, yield func(*hold) bool) {
 	hash := hashKey(key)
 	first := s.index.find(hash, key)
@@ -219,21 +226,21 @@ func (s *holdSet) eachInTree(key, after string, yield func(*hold) bool) {
 	}, &s.hint)
 }
 
-// fromKey yields all holds from key on, in the order of key and uid.
+// fromKey yields all holds whose key is at least key, ordered by key and uid.
 func (s *holdSet) fromKey(key string, yield func(*hold) bool) {
 	s.flushAll()
 	s.probe.Key, s.probe.UID = key, ""
 	s.byKey.Ascend(&s.probe, yield)
 }
 
-// eachOf yields the holds of uid from key on, in the order of key.
+// eachOf yields the holds of uid whose key is at least key, ordered by key.
 func (s *holdSet) eachOf(uid, key string, yield func(*hold) bool) {
 	s.flushAll()
 	s.probe.Key, s.probe.UID = key, uid
 	s.byUID.Ascend(&s.probe, func(h *hold) bool { return h.UID == uid && yield(h) })
 }
 
-// snapshot returns all holds in the order of key and uid. Later changes to the set do not affect it.
+// snapshot returns a copy-on-write view of all holds, ordered by key and uid.
 func (s *holdSet) snapshot() *btree.BTreeG[*hold] {
 	s.flushAll()
 	return s.byKey.Copy()

@@ -5,14 +5,15 @@ import (
 	"hash/maphash"
 )
 
-// keyIndex finds the first hold of a key by the key's hash. It is a hash table of small segments (extendible hashing): a full
-// segment is split into two, and two that are nearly empty are merged again. So no command has to grow the whole table, and the
-// memory of ended holds is released.
+// keyIndex maps each held key to its first hold. It uses extendible hashing: a full segment is
+// split in two, and two nearly empty segments are merged. No command ever has to rehash the whole
+// table, and memory is released as holds end.
 //
-// Only endReplay iterates over it, and sorts the holds. So the random seed of the hash does not influence what the table does.
+// Its iteration order depends on the random hash seed. The table stays deterministic because
+// callers of each either sort the holds or only count them.
 type keyIndex struct {
-	// segments is indexed by the first depth bits of the hash. A segment whose own depth is smaller occupies several
-	// consecutive elements.
+	// segments is indexed by the top depth bits of the hash. A segment with a smaller depth
+	// occupies several consecutive elements.
 	segments []*segment
 	depth    uint8
 }
@@ -22,9 +23,9 @@ const segmentSize = 56
 
 type segment struct {
 	holds [segmentSize]*hold
-	tags  [segmentSize]uint8 // the last bits of the hashes, to avoid most comparisons of keys
+	tags  [segmentSize]uint8 // low byte of each hash, to avoid most key comparisons
 	n     uint8
-	depth uint8 // the number of bits that the hashes of all its keys share
+	depth uint8 // number of leading hash bits that all of its keys share
 }
 
 var hashSeed = maphash.MakeSeed()
@@ -35,7 +36,8 @@ func newKeyIndex() keyIndex { return keyIndex{segments: []*segment{{}}} }
 
 func (x *keyIndex) segment(hash uint64) *segment { return x.segments[hash>>(64-x.depth)] }
 
-// find returns the slot that contains the hold on key, or nil. It is valid until the next add or remove.
+// find returns the slot that holds key's first hold, or nil. The pointer is valid until the next
+// add or remove.
 func (x *keyIndex) find(hash uint64, key string) **hold {
 	s := x.segment(hash)
 	if i := s.find(hash, key); i >= 0 {
@@ -44,7 +46,7 @@ func (x *keyIndex) find(hash uint64, key string) **hold {
 	return nil
 }
 
-// each yields all holds, in any order.
+// each yields the first hold of every key, in no particular order.
 func (x *keyIndex) each(yield func(*hold)) {
 	var last *segment
 	for _, s := range x.segments {
@@ -70,7 +72,7 @@ func (s *segment) find(hash uint64, key string) int {
 	}
 }
 
-// add adds a hold on a key that has none.
+// add inserts h. Its key must not be in the index.
 func (x *keyIndex) add(hash uint64, h *hold) {
 	s := x.segment(hash)
 	for ; s.n == segmentSize; s = x.segment(hash) {
@@ -90,7 +92,8 @@ func (s *segment) remove(i int) {
 	s.holds[s.n] = nil
 }
 
-// split moves the holds with a 1 in the next bit of their hash out of s, to which hash belongs.
+// split splits s, the segment for hash, by moving the holds whose next hash bit is 1 to a new
+// segment.
 func (x *keyIndex) split(s *segment, hash uint64) {
 	if s.depth == x.depth {
 		twice := make([]*segment, 0, 2*len(x.segments))
@@ -119,7 +122,7 @@ func (x *keyIndex) assign(s *segment, prefix uint64) {
 	}
 }
 
-// remove removes the hold of a key that is in the index.
+// remove deletes key, which must be in the index.
 func (x *keyIndex) remove(hash uint64, key string) {
 	s := x.segment(hash)
 	s.remove(s.find(hash, key))
@@ -127,8 +130,8 @@ func (x *keyIndex) remove(hash uint64, key string) {
 	}
 }
 
-// merge merges s with the segment that differs from it only in the last bit of the prefix, if both fit into one with room to
-// spare. It reports whether it has done so.
+// merge merges s with its sibling, whose prefix differs only in the last bit, if together they fill
+// at most half a segment. It reports whether it did.
 func (x *keyIndex) merge(s *segment, hash uint64) bool {
 	prefix := hash >> (64 - s.depth)
 	other := x.segments[(prefix^1)<<(x.depth-s.depth)]

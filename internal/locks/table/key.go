@@ -2,15 +2,15 @@ package table
 
 import "holdfast"
 
-// KeyState is the state of one key: its holds in the order of uid, and its waiters in the order of their
-// positions. The slices belong to the receiver.
+// KeyState is the state of one key: its holds ordered by uid, and its waiters in queue order. The
+// caller owns the slices.
 type KeyState struct {
 	Key     string
 	Holds   []holdfast.Hold
 	Waiters []Waiter
 }
 
-// Waiter is a request that waits for one key.
+// Waiter describes a queued request's entry for one key.
 type Waiter struct {
 	Position uint64
 	UID      string
@@ -22,7 +22,7 @@ type Waiter struct {
 // LastPosition returns the last queue position assigned.
 func (t *Table) LastPosition() uint64 { return t.position }
 
-// Key returns the state of one key, held or not.
+// Key returns the state of key, which is empty if the key is not in use.
 func (t *Table) Key(key string) KeyState {
 	state := KeyState{Key: key}
 	t.EachHoldOn(key, func(h *holdfast.Hold) bool {
@@ -44,12 +44,12 @@ func (t *Table) QueueLength(key string) int {
 	return 0
 }
 
-// EachHoldOn yields the holds on key, in the order of uid, until yield returns false.
+// EachHoldOn yields the holds on key, ordered by uid, until yield returns false.
 func (t *Table) EachHoldOn(key string, yield func(*holdfast.Hold) bool) {
 	t.holds.each(key, "", func(h *hold) bool { return yield(&h.Hold) })
 }
 
-// EachWaiterFor yields the waiters for key, in their order, until yield returns false.
+// EachWaiterFor yields the waiters for key in queue order, until yield returns false.
 func (t *Table) EachWaiterFor(key string, yield func(Waiter) bool) {
 	q, ok := t.queues.Get(key)
 	if !ok {

@@ -2,18 +2,20 @@ package table
 
 import "fmt"
 
-// Limits are the maximum numbers of holds and waiters; zero means no limit. They are part of each Lock command, so that nodes
-// with different settings reach the same state. A request for keys that its owner already holds or waits for is never refused.
+// Limits caps the numbers of holds and waiters; zero means unlimited. Each Lock command carries the
+// limits, so that nodes with different settings reach the same state. A request that only renews
+// its owner's holds, or retries a queued request, is never rejected because of a limit.
 //
-// A queued request counts as if it held all its keys: the limits are not checked again when it is granted.
+// A queued request counts as if it already held all of its keys, so limits are not checked again
+// when it is granted.
 type Limits struct {
-	Holds        int // the holds of all owners, and the keys of their queued requests
-	HoldsOfUID   int // the same for a uid
-	WaitersOfUID int // the queued requests of a uid
-	WaitersOfKey int // the queued requests for a key
+	Holds        int // holds plus keys in queued requests, over all owners
+	HoldsOfUID   int // holds plus keys in queued requests, per owner
+	WaitersOfUID int // queued requests per owner
+	WaitersOfKey int // queued requests per key
 }
 
-// The names of the limits. Their messages begin with them.
+// The names of the limits. Each limit's error message starts with its name.
 const (
 	LimitHolds        = "holds"
 	LimitHoldsOfUID   = "holds of a uid"
@@ -21,7 +23,8 @@ const (
 	LimitWaitersOfKey = "waiters of a key"
 )
 
-// ExceededMessage returns the error message for the limit with this name. owner is the uid or the key that has reached it.
+// ExceededMessage returns the error message for the limit called name. owner is the uid or key that
+// reached the limit.
 func (l *Limits) ExceededMessage(name, owner string) string {
 	switch name {
 	case LimitHolds:
@@ -35,8 +38,8 @@ func (l *Limits) ExceededMessage(name, owner string) string {
 	}
 }
 
-// exceededLimit returns the message of the limit that r would exceed if it were granted or, with wait, queued. If there
-// is none, it returns "".
+// exceededLimit returns the error message for the first limit that r would exceed by being granted
+// or, if wait is set, by being queued. It returns "" if r is within all limits.
 func (t *Table) exceededLimit(r *request, limits *Limits, wait bool) string {
 	if *limits == (Limits{}) {
 		return ""
@@ -70,8 +73,8 @@ func (t *Table) exceededLimit(r *request, limits *Limits, wait bool) string {
 	return ""
 }
 
-// countOfUID returns the number of keys that a uid holds and waits for. The first call counts all holds; after that the
-// numbers are kept up to date.
+// countOfUID returns the number of keys that uid holds or waits for. The first call builds
+// holdsOfUID by scanning all holds; addToUID then keeps it current.
 func (t *Table) countOfUID(uid string) int {
 	if t.holdsOfUID == nil {
 		t.holdsOfUID = make(map[string]int)
@@ -84,7 +87,7 @@ func (t *Table) countOfUID(uid string) int {
 	return n
 }
 
-// addToUID updates the numbers of countOfUID, if they are kept.
+// addToUID adjusts uid's count in holdsOfUID by delta, if that map has been built.
 func (t *Table) addToUID(uid string, delta int) {
 	if t.holdsOfUID == nil {
 		return

@@ -13,8 +13,9 @@ func (t *Table) Version() uint64 { return t.version }
 // Applied returns the number of commands applied.
 func (t *Table) Applied() uint64 { return t.applied }
 
-// HoldSince returns the hold of uid on key if its version is at most version. If the hold is a later upgrade, HoldSince returns
-// the shared hold from before it under the same condition. Otherwise it returns nil.
+// HoldAtVersion returns uid's hold on key if its version is at most version. If the hold is a later
+// upgrade, it returns the shared hold that the upgrade replaced, under the same condition.
+// Otherwise it returns nil.
 func (t *Table) HoldAtVersion(uid, key string, version uint64) *holdfast.Hold {
 	switch h := t.holdOf(uid, key); {
 	case h == nil:
@@ -34,13 +35,14 @@ func (t *Table) Holds() int { return t.holds.n }
 // Waiters returns the number of queued requests.
 func (t *Table) Waiters() int { return t.requests.Len() }
 
-// AnyHeld reports whether one of the keys is held.
+// AnyHeld reports whether any of keys is held.
 func (t *Table) AnyHeld(keys []string) bool {
 	return slices.ContainsFunc(keys, func(key string) bool { return t.firstHold(key) != nil })
 }
 
-// HoldsUpTo returns the holds on key whose version is at most version, in the order of uid. It examines up to limit
-// holds, those whose uid is greater than after. To continue, pass next as after; it is empty at the end.
+// HoldsUpTo returns the holds on key whose version is at most version, ordered by uid. It examines
+// up to limit holds, starting after the uid after. To continue, pass next as after; next is empty
+// at the end.
 func (t *Table) HoldsUpTo(key string, version uint64, after string, limit int) (holds []OwnedToken, next string) {
 	last := after
 	t.holds.each(key, after, func(h *hold) bool {
@@ -58,10 +60,10 @@ func (t *Table) HoldsUpTo(key string, version uint64, after string, limit int) (
 	return holds, next
 }
 
-// TokensOf returns up to limit tokens of uid, in the order of key, for keys greater than after.
+// TokensOf returns up to limit tokens of uid whose keys are greater than after, ordered by key.
 func (t *Table) TokensOf(uid, after string, limit int) []holdfast.Token {
 	var tokens []holdfast.Token
-	t.holds.eachOf(uid, after+"\x00", func(h *hold) bool { // no key has a control character
+	t.holds.eachOf(uid, after+"\x00", func(h *hold) bool { // the smallest string that sorts later
 		if len(tokens) == limit {
 			return false
 		}
@@ -71,10 +73,11 @@ func (t *Table) TokensOf(uid, after string, limit int) []holdfast.Token {
 	return tokens
 }
 
-// IsQueued reports whether a request waits at this position.
+// IsQueued reports whether a request is queued at position.
 func (t *Table) IsQueued(position uint64) bool { return t.waiterAt(position) != nil }
 
-// Blockers returns the blockers of the request at a queue position. The slice is valid until the next Apply.
+// Blockers returns the blockers of the request at position. It overwrites the last Outcome, and the
+// slice is valid only until the next Apply.
 func (t *Table) Blockers(position uint64) []holdfast.Blocker {
 	t.out.reset()
 	if w := t.waiterAt(position); w != nil {
@@ -83,8 +86,8 @@ func (t *Table) Blockers(position uint64) []holdfast.Blocker {
 	return t.out.Blockers
 }
 
-// OnlyExtended returns the holds that a Lock or Extend command would renew, if it would change nothing else. Otherwise it returns
-// nil.
+// OnlyExtended returns the holds that a Lock or Extend command would renew, provided that it would
+// change nothing else. Otherwise it returns nil.
 func (t *Table) OnlyExtended(cmd *Command) []holdfast.Hold {
 	var holds []holdfast.Hold
 	same := func(h *hold) bool {
@@ -122,12 +125,14 @@ func (t *Table) Positions() []uint64 {
 	return slices.AppendSeq(make([]uint64, 0, t.requests.Len()), t.EachPosition)
 }
 
-// EachPosition yields the positions of the queued requests, in ascending order, until yield returns false.
+// EachPosition yields the positions of the queued requests, in ascending order, until yield returns
+// false.
 func (t *Table) EachPosition(yield func(position uint64) bool) {
 	t.requests.Scan(func(r *request) bool { return yield(r.position) })
 }
 
-// List returns the states of up to limit of the keys that EachKey yields. more reports whether others follow.
+// List returns the states of up to limit of the keys that EachKey yields. more reports whether
+// others follow.
 func (t *Table) List(prefix, uid, after string, waited bool, limit int) (page []KeyState, more bool) {
 	t.EachKey(prefix, uid, after, waited, func(key string) bool {
 		if more = len(page) == limit; !more {
@@ -138,9 +143,9 @@ func (t *Table) List(prefix, uid, after string, waited bool, limit int) (page []
 	return page, more
 }
 
-// EachKey yields the keys that are held or waited for, in bytewise order, that begin with prefix and are greater
-// than after, until yield returns false. With a uid, only those that it holds or waits for; with waited, only those
-// that have waiters.
+// EachKey yields, in bytewise order, the held or awaited keys that begin with prefix and are
+// greater than after, until yield returns false. If uid is not empty, it yields only keys that uid
+// holds or waits for. If waited is set, it yields only keys that have waiters.
 func (t *Table) EachKey(prefix, uid, after string, waited bool, yield func(key string) bool) {
 	keys := t.keysFrom
 	switch {
@@ -162,7 +167,7 @@ func (t *Table) EachKey(prefix, uid, after string, waited bool, yield func(key s
 	})
 }
 
-// keysFrom yields, in order, the keys from from on that are held or waited for.
+// keysFrom yields the held or awaited keys in order, starting at from.
 func (t *Table) keysFrom(from string, yield func(string) bool) {
 	queues := t.queues.Iter()
 	waited := queues.Seek(from)
@@ -184,12 +189,12 @@ func (t *Table) keysFrom(from string, yield func(string) bool) {
 	}
 }
 
-// QueuedKeysFrom yields, in order, the keys from from on that have waiters.
+// QueuedKeysFrom yields the keys that have waiters in order, starting at from.
 func (t *Table) QueuedKeysFrom(from string, yield func(string) bool) {
 	t.queues.Ascend(from, func(key string, _ *queue) bool { return yield(key) })
 }
 
-// keysOfUID yields, in order, the keys from from on that uid holds or waits for.
+// keysOfUID yields the keys that uid holds or waits for in order, starting at from.
 func (t *Table) keysOfUID(uid, from string, yield func(string) bool) {
 	var waits []string
 	for _, w := range t.waitersOf(uid) {

@@ -46,7 +46,7 @@ type modelRequest struct {
 	within []string // outer owners that cannot go on while the request waits
 }
 
-// stalls reports whether uid cannot go on while r waits.
+// stalls reports whether uid is blocked while r waits.
 func (r *modelRequest) stalls(uid string) bool { return r.uid == uid || slices.Contains(r.within, uid) }
 
 func newModel(floor uint64) *model {
@@ -370,8 +370,8 @@ func (m *model) grant(r modelRequest, out *Outcome) Grant {
 	return g
 }
 
-// begin creates the hold that r asks for with ask, or upgrades the shared one. An
-// upgrade does not shorten the time to live, and keeps the note if r has none.
+// begin creates the hold for r's ask, or upgrades the shared one. An upgrade does not shorten the
+// TTL, and keeps the note if r has none.
 func (m *model) begin(r modelRequest, ask holdfast.Ask, version uint64) *holdfast.Hold {
 	h := holdfast.Hold{Key: ask.Key, UID: r.uid, Mode: ask.Mode, Limit: ask.Limit, Version: version, Exp: r.exp, Note: r.note}
 	if old := m.hold(r.uid, ask.Key); old != nil {
@@ -469,8 +469,7 @@ func (m *model) waitersInTheWay(r modelRequest, ask holdfast.Ask, exempting bool
 	return blockers
 }
 
-// exempt reports whether v waits, directly or through other owners, for a hold of
-// an owner that cannot go on while r waits.
+// exempt reports whether v waits, directly or transitively, for a hold of an owner that r stalls.
 func (m *model) exempt(v, r modelRequest) bool {
 	reached := map[string]bool{r.uid: len(r.within) == 0} // without outer owners, the search can end at the owner of r
 	look := []modelRequest{v}
@@ -544,7 +543,7 @@ func (m *model) requestsOf(uid string) []modelRequest {
 	return requests
 }
 
-// requestsStalling returns the queued requests that keep uid from going on.
+// requestsStalling returns the queued requests that stall uid.
 func (m *model) requestsStalling(uid string) []modelRequest {
 	return slices.DeleteFunc(slices.Clone(m.queue), func(r modelRequest) bool { return !r.stalls(uid) })
 }

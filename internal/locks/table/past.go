@@ -2,30 +2,31 @@ package table
 
 import "holdfast"
 
-// Past is a hold that has ended, or a request that has left the queue of a key without a grant. Such a request has neither
-// a version nor an End.
+// Past is the history record of a hold, or of a request that left a key's queue without a grant. A
+// request has no Version and no End; a current hold has a Version but no End.
 type Past struct {
 	holdfast.Hold
-	Since  int64 // when the hold was granted, or the request queued, as in Command.Time; zero if it is not known
-	Waited int64 // the time in the queue before the grant, in ms
+	Since  int64 // when it was granted or queued, in Unix ms; zero if unknown
+	Waited int64 // time spent in the queue before the grant, in ms
 	End    holdfast.End
-	// Counter was the version counter when the hold ended; zero if it is not known. Later grants have higher versions.
+	// Counter is the value of the version counter when the hold ended, or zero if unknown. All
+	// later grants have higher versions.
 	Counter uint64
-	// TwoClocks means that Since and the end were read from the clocks of two processes: the leader has changed, or was
-	// restarted. It is also set if Since is not known.
+	// TwoClocks means that the start and the end were timed by different processes, because the
+	// leader changed or restarted in between. It is also set if Since is unknown.
 	TwoClocks bool
-	Reason    string // EndForced
-	By        string // EndForced
+	Reason    string // set for EndForced
+	By        string // set for EndForced
 }
 
-// remember adds a hold that ends to Outcome.Past.
+// recordHold adds a hold that is ending to Outcome.Past.
 func (t *Table) recordHold(h *hold, end holdfast.End, reason string) {
 	p := t.clock.past(h, t.version)
 	p.End, p.Reason = end, reason
 	t.out.Past = append(t.out.Past, p)
 }
 
-// rememberRequest adds a request that leaves the queue to Outcome.Past.
+// recordRequest adds one key of a request that is leaving the queue to Outcome.Past.
 func (t *Table) recordRequest(r *request, ask *holdfast.Ask) {
 	t.out.Past = append(t.out.Past, Past{
 		Hold:  holdfast.Hold{Key: ask.Key, UID: r.uid, Mode: ask.Mode, Limit: ask.Limit, Note: r.note},
@@ -43,8 +44,8 @@ func endOf(event holdfast.EventType) holdfast.End {
 	return holdfast.EndUnlocked
 }
 
-// waited returns how long r has been in the queue, in ms. The clocks of two leaders may differ, so the difference of the times
-// may be negative.
+// waited returns how long r has been queued, in milliseconds. It clamps the result at zero, because
+// the clocks of two leaders may disagree.
 func (r *request) waited(now int64) int64 {
 	if r.since == 0 {
 		return 0
@@ -74,23 +75,23 @@ func (t *Table) HeldBy(uid string, limit int) ([]Past, bool) {
 	return held, true
 }
 
-// Waiting is a queued request.
+// Waiting describes a queued request.
 type Waiting struct {
-	Since int64 // when it was queued, as in Command.Time; zero if it is not known
+	Since int64 // when it was queued, in Unix ms; zero if unknown
 	Asks  []holdfast.Ask
 	UID   string
 	Note  string
 }
 
-// WaitingAt returns the request at a queue position, which must be queued.
+// WaitingAt returns the request at position, which must be queued.
 func (t *Table) WaitingAt(position uint64) Waiting {
 	return t.clock.waiting(t.waiterAt(position).request)
 }
 
-// waiting returns the record of a queued request.
+// waiting converts a queued request to a Waiting.
 func (c *clock) waiting(r *request) Waiting {
 	return Waiting{Since: c.wall(r.since), Asks: r.asks, UID: r.uid, Note: r.note}
 }
 
-// Time returns the time of the last command, as in Command.Time; zero if it is not known.
+// Time returns the time of the last command in Unix milliseconds, or zero if unknown.
 func (t *Table) Time() int64 { return t.clock.wall(t.clock.now) }

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// drawings are the kinds of steps. A step is drawn with a probability in proportion
-// to its weight.
+// drawings lists the kinds of random steps. Each is drawn with a probability proportional to its
+// weight.
 var drawings = []struct {
 	weight int
 	draw   func(*history) Command
@@ -174,7 +174,7 @@ func (h *history) drawExp() time.Duration {
 
 func (h *history) drawNote() string { return pick(h, "note", "", "x", "y") }
 
-// drawAgain repeats a queued request, or one of the last requests.
+// drawAgain draws a retry of a queued or recent request.
 func (h *history) drawAgain() Command {
 	if len(h.model.queue) > 0 && !h.chance("of old", 3) {
 		w := pick(h, "waiter", h.model.queue...)
@@ -357,7 +357,7 @@ func (h *history) drawRaise() Command {
 	return Command{Op: RaiseVersion, Floor: pick(h, "floor", c+1, c+1000, c, c/2)}
 }
 
-// said prints a command as one line of a log.
+// said formats a command as one log line.
 type said Command
 
 func (cmd *said) String() string {

@@ -11,7 +11,8 @@ import (
 	"holdfast"
 )
 
-// tally counts events in all histories, to detect drawings that no longer cause the interesting ones.
+// tally counts events across all histories, to detect generators that no longer reach the
+// interesting cases.
 type tally struct {
 	mu     sync.Mutex
 	counts map[string]int
@@ -80,8 +81,8 @@ func (*tally) told(out Outcome, what holdfast.EventType) bool {
 	return slices.ContainsFunc(out.Events, func(event holdfast.Event) bool { return event.Type == what })
 }
 
-// rare has, for each event, the number of commands in which it must occur at least
-// once on average. The drawings cause it ten times as often, or more.
+// rare gives, for each event, the number of commands in which it must occur once on average. The
+// generators produce it at least ten times as often.
 var rare = map[string]int{
 	"granted": 10, "queued": 20, "refused": 100, "deadlock": 200,
 	"event granted": 10, "event extended": 20, "event released": 20, "event expired": 200,

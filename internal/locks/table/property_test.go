@@ -352,7 +352,7 @@ func (h *history) checkQueue() {
 	h.t.Fatalf("requests can never be granted: %+v", rest.queue)
 }
 
-// waitsForOuter reports whether w waits for a hold of an owner that cannot go on while w waits.
+// waitsForOuter reports whether w waits for a hold of an owner that w stalls.
 func (m *model) waitsForOuter(w modelRequest) bool {
 	return slices.ContainsFunc(m.waitsForHolds([]modelRequest{w}), func(h holdfast.Hold) bool { return w.stalls(h.UID) })
 }

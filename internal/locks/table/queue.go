@@ -8,66 +8,69 @@ import (
 	"holdfast"
 )
 
-// request is a lock request with its queue position. It is immutable: a change replaces it, so that snapshots can share it.
+// request is a lock request and its queue position. A queued request is immutable; a change
+// replaces it, so that snapshots can share it.
 type request struct {
 	position  uint64
 	uid       string
 	asks      []holdfast.Ask
 	exp       time.Duration
 	note      string
-	sentIndex uint64 // Table.applied when the request was last sent
-	since     int64  // when it was queued, see clock; zero if it is not queued, or if the time is not known
+	sentIndex uint64 // Table.applied when it was queued or last retried; see Command.AsOf
+	since     int64  // table time when it was queued; zero if unknown or not queued
 
-	// within has the outer owners that cannot go on while the request waits; see outerOwners.
+	// within lists the outer owners that are stalled while the request waits; see outerOwners.
 	within []string
 }
 
-// stalls reports whether uid cannot go on while r waits.
+// stalls reports whether uid is blocked while r waits, because it is r's owner or an outer owner.
 func (r *request) stalls(uid string) bool {
 	return uid == r.uid || len(r.within) > 0 && slices.Contains(r.within, uid)
 }
 
 func byPosition(a, b *request) bool { return a.position < b.position }
 
-// waiter is a queued request. It has an entry in the queue of each key that it asks for, even if its owner
-// holds the key already.
+// waiter is a queued request. It has an entry in the queue of every key that it asks for, even if
+// its owner already holds that key.
 type waiter struct {
 	*request
 	entries   []queueEntry
-	candidate bool // in Table.candidates
+	candidate bool // true exactly while it is in Table.candidates
 }
 
 func (w *waiter) asksFor(key string) bool {
 	return slices.ContainsFunc(w.asks, func(ask holdfast.Ask) bool { return ask.Key == key })
 }
 
-// queueEntry is the entry of a waiter in the queue of one key.
+// queueEntry links a waiter into the queue of one key.
 type queueEntry struct {
 	waiter     *waiter
 	ask        *holdfast.Ask
 	prev, next *queueEntry
 }
 
-// queue is the linked list of the waiters of one key, in the order of their positions.
+// queue is the doubly linked list of one key's waiters, ordered by position. An empty queue is
+// removed from the table.
 type queue struct {
 	first, last *queueEntry
 
-	// exclusive is the first entry that asks for an exclusive hold, and limited is the number of entries with a
-	// limit. While limited is 0, all entries before exclusive can share the key, so a search may skip them.
+	// exclusive is the first entry that asks for an exclusive hold, or nil, and limited is the
+	// number of entries with a limit. While limited is 0, the entries before exclusive can all
+	// share the key, so a search may skip them.
 	exclusive *queueEntry
 	limited   int
 
 	length int
 }
 
-// owner is a uid with queued requests, or with holds that others wait for.
+// owner is the state of a uid that has queued requests or contended holds.
 type owner struct {
 	uid       string
-	waiters   []*waiter // in the order of their positions
+	waiters   []*waiter // ordered by position
 	contended int       // number of its holds whose key has a queue
 }
 
-// find returns the index of the waiter with this position.
+// find returns the index in o.waiters of the waiter at position, and whether it exists.
 func (o *owner) find(position uint64) (int, bool) {
 	return slices.BinarySearchFunc(o.waiters, position, func(w *waiter, position uint64) int { return cmp.Compare(w.position, position) })
 }
@@ -81,7 +84,7 @@ func (t *Table) owner(uid string) *owner {
 	return o
 }
 
-// updateOwner updates Table.owners and Table.waitingHolders after a change of o.
+// updateOwner restores the invariants of Table.owners and Table.waitingHolders after o has changed.
 func (t *Table) updateOwner(o *owner) {
 	if len(o.waiters) == 0 && o.contended == 0 {
 		delete(t.owners, o.uid)
@@ -93,28 +96,28 @@ func (t *Table) updateOwner(o *owner) {
 	}
 }
 
-// updateOuter calls updateOwner after a change of Table.inner.
+// updateOuter calls updateOwner after uid's entry in Table.nested has changed.
 func (t *Table) updateOuter(uid string) {
 	if o, ok := t.owners[uid]; ok {
 		t.updateOwner(o)
 	}
 }
 
-// addContended adds more, which may be negative, to the number of contended holds of uid.
+// addContended adjusts uid's contended-hold count by delta.
 func (t *Table) addContended(uid string, delta int) {
 	o := t.owner(uid)
 	o.contended += delta
 	t.updateOwner(o)
 }
 
-// addContendedToHolders calls addContended for all holders of a key.
+// addContendedToHolders calls addContended for every holder of key.
 func (t *Table) addContendedToHolders(key string, delta int) {
 	for h := range t.holdsOn(key) {
 		t.addContended(h.UID, delta)
 	}
 }
 
-// waitersOf returns the queued requests of uid, in the order of their positions.
+// waitersOf returns the queued requests of uid, ordered by position.
 func (t *Table) waitersOf(uid string) []*waiter {
 	if o, ok := t.owners[uid]; ok {
 		return o.waiters
@@ -122,10 +125,11 @@ func (t *Table) waitersOf(uid string) []*waiter {
 	return nil
 }
 
-// hasInner reports whether a queued request was made inside a hold of uid.
+// hasNested reports whether a queued request names uid as an outer owner.
 func (t *Table) hasNested(uid string) bool { return len(t.nested) > 0 && len(t.nested[uid]) > 0 }
 
-// stalling returns the queued requests that keep uid from going on: its own, and those made inside its holds.
+// stalling returns the queued requests that stall uid: its own, and those that name it as an outer
+// owner.
 func (t *Table) stalling(uid string) []*waiter {
 	if !t.hasNested(uid) {
 		return t.waitersOf(uid)
@@ -142,7 +146,7 @@ func (t *Table) hasQueue(key string) bool {
 	return ok
 }
 
-// enqueue adds a request to the end of the queues of its keys, and returns its position.
+// enqueue appends a copy of r to the queues of its keys and returns its position.
 func (t *Table) enqueue(r *request) uint64 {
 	t.position++
 	w := t.insertWaiter(&request{position: t.position, uid: r.uid, asks: r.asks, exp: r.exp, note: r.note, sentIndex: t.applied, since: t.clock.now, within: r.within})
@@ -153,7 +157,7 @@ func (t *Table) enqueue(r *request) uint64 {
 	return w.position
 }
 
-// insertWaiter adds a request whose position is the highest so far.
+// insertWaiter adds r to all indexes of queued requests. Its position must be the highest so far.
 func (t *Table) insertWaiter(r *request) *waiter {
 	w := &waiter{request: r, entries: make([]queueEntry, len(r.asks))}
 	for i := range w.entries {
@@ -179,7 +183,7 @@ func (t *Table) insertWaiter(r *request) *waiter {
 	return w
 }
 
-// dequeue removes a waiter from all its queues.
+// dequeue removes w from all indexes of queued requests.
 func (t *Table) dequeue(w *waiter) {
 	for i := range w.entries {
 		e := &w.entries[i]
@@ -192,7 +196,7 @@ func (t *Table) dequeue(w *waiter) {
 	}
 	o := t.owner(w.uid)
 	switch i, found := o.find(w.position); {
-	case found && i == 0: // the usual case, since waiters are granted in their order. It takes the same time for any number of them
+	case found && i == 0: // the common case, handled in constant time
 		o.waiters[0] = nil
 		o.waiters = o.waiters[1:]
 	case found:
@@ -213,12 +217,12 @@ func (t *Table) dequeue(w *waiter) {
 	t.queuedKeys -= len(w.asks)
 }
 
-// findSameRequest returns the waiter with the same uid and the same asks as r, or nil. A client that reconnects
-// is recognised by them (rule 9).
+// findSameRequest returns the waiter with the same uid and asks as r, or nil. This is how the table
+// recognizes the retry of a client that has reconnected (rule 9).
 func (t *Table) findSameRequest(r *request) *waiter {
 	same := func(w *waiter) bool { return w.uid == r.uid && slices.Equal(w.asks, r.asks) }
 	waiters := t.waitersOf(r.uid)
-	if len(waiters) > 2 { // the same request is also in the queue of each of its keys, and one of them may be shorter
+	if len(waiters) > 2 { // a match is also in each key's queue, which may be shorter
 		q := t.shortestQueue(r.asks)
 		if q == nil {
 			return nil
@@ -253,7 +257,7 @@ func (t *Table) shortestQueue(asks []holdfast.Ask) *queue {
 	return shortest
 }
 
-// refresh replaces the exp and the note of a waiter by those of again, a repetition of its request.
+// refresh updates the TTL and note of w from retry, a retry of the same request.
 func (t *Table) refresh(w *waiter, retry *request) {
 	changed := *w.request
 	changed.exp, changed.note, changed.sentIndex = retry.exp, retry.note, t.applied
@@ -261,7 +265,7 @@ func (t *Table) refresh(w *waiter, retry *request) {
 	t.requests.Set(w.request)
 }
 
-// waiterAt returns the waiter with this position, or nil.
+// waiterAt returns the waiter at position, or nil.
 func (t *Table) waiterAt(position uint64) *waiter {
 	r, ok := t.requests.Get(&request{position: position})
 	if !ok {
@@ -304,7 +308,7 @@ func (q *queue) remove(e *queueEntry) {
 	if e.ask.Limit > 0 {
 		q.limited--
 	}
-	// exclusive only moves towards the end of the queue, so this takes one step per entry over the life of the queue.
+	// q.exclusive only moves toward the tail, so this loop takes amortized constant time.
 	for q.exclusive == e || q.exclusive != nil && q.exclusive.ask.Mode != holdfast.Exclusive {
 		q.exclusive = q.exclusive.next
 	}

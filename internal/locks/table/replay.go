@@ -11,19 +11,20 @@ import (
 	"holdfast"
 )
 
-// BeginReplay prepares an empty table for the commands of a log. Until EndReplay, exclusive holds stay out of the trees of
-// [holdSet]: adding a million holds one by one takes several times as long as sorting them at the end.
+// BeginReplay prepares an empty table for replaying a log. Until EndReplay, exclusive holds are
+// kept out of the trees of [holdSet], because inserting a million holds one by one takes several
+// times as long as sorting them at the end.
 func (t *Table) BeginReplay() { t.holds.replaying = true }
 
-// EndReplay completes the trees. With a million holds, that takes some tenths of a second. A command or a reader that needs the
-// order of the holds completes them earlier.
+// EndReplay builds the trees, which takes a few tenths of a second for a million holds. A command
+// or reader that needs the holds in order ends the replay early.
 func (t *Table) EndReplay() {
 	if t.holds.replaying {
 		t.holds.endReplay()
 	}
 }
 
-// replay is put during a replay, while the trees have only the shared holds.
+// replay implements put during a replay, when the trees contain only shared holds.
 func (s *holdSet) replay(h *hold) (before *hold) {
 	hash := hashKey(h.Key)
 	first := s.index.find(hash, h.Key)
@@ -32,7 +33,7 @@ func (s *holdSet) replay(h *hold) (before *hold) {
 		s.n++
 		s.index.add(hash, h)
 	case (*first).Mode == holdfast.Exclusive:
-		before, *first = *first, h // of the same owner, since an exclusive hold is the only one on its key
+		before, *first = *first, h // same owner, because an exclusive hold is alone on its key
 	case h.Mode == holdfast.Exclusive:
 		before, *first = *first, h
 		s.byUID.Delete(before)
@@ -52,7 +53,7 @@ func (s *holdSet) replay(h *hold) (before *hold) {
 	return before
 }
 
-// all yields all holds, in any order.
+// all yields all holds, in no particular order.
 func (s *holdSet) all(yield func(*hold)) {
 	if s.replaying {
 		s.index.each(func(h *hold) {
@@ -69,7 +70,7 @@ func (s *holdSet) all(yield func(*hold)) {
 	})
 }
 
-// endReplay replaces the trees with complete ones.
+// endReplay rebuilds both trees with all holds.
 func (s *holdSet) endReplay() {
 	holds := make([]*hold, 0, s.n)
 	s.all(func(h *hold) { holds = append(holds, h) })
@@ -81,13 +82,15 @@ func (s *holdSet) endReplay() {
 	other.Wait()
 }
 
-// treeOf sorts the holds, and returns a tree of them. first is the string that less compares first.
+// treeOf sorts holds by less and bulk-loads them into a tree. first returns the string that less
+// compares first.
 func treeOf(holds []*hold, less func(a, b *hold) bool, first func(*hold) string) *btree.BTreeG[*hold] {
 	tree := newTree(less)
 	if len(holds) == 0 {
 		return tree
 	}
-	// Most strings differ in the eight bytes after their common beginning, which are faster to compare.
+	// Most strings differ within the eight bytes after their common prefix, and those bytes compare
+	// faster as an integer.
 	common := first(holds[0])
 	for _, h := range holds {
 		common = common[:commonPrefix(common, first(h))]
@@ -117,7 +120,7 @@ func treeOf(holds []*hold, less func(a, b *hold) bool, first func(*hold) string)
 	return tree
 }
 
-// commonPrefix returns the length of the common beginning of two strings.
+// commonPrefix returns the length of the longest common prefix of a and b.
 func commonPrefix(a, b string) int {
 	n := min(len(a), len(b))
 	for i := range n {

@@ -2,11 +2,11 @@ package table
 
 import "holdfast"
 
-// conflict is a hold or an earlier waiter that blocks a request for a key.
+// conflict is a hold or an earlier waiter that blocks one key of a request.
 type conflict struct {
-	ask   *holdfast.Ask // of the request that is blocked
-	hold  *hold         // nil if a waiter blocks it
-	entry *queueEntry   // of that waiter
+	ask   *holdfast.Ask // the blocked ask
+	hold  *hold         // the blocking hold; nil if a waiter blocks the ask
+	entry *queueEntry   // the blocking waiter's entry; nil if a hold blocks the ask
 }
 
 func (c *conflict) uid() string {
@@ -16,13 +16,13 @@ func (c *conflict) uid() string {
 	return c.entry.waiter.uid
 }
 
-// grantable reports whether r can be granted by rules 1 to 4.
+// grantable reports whether rules 1 to 4 allow r to be granted now.
 func (t *Table) grantable(r *request) bool {
 	s := waitSearch{t: t, r: r}
 	return t.eachConflict(r, s.waitsForTarget, func(conflict) bool { return false })
 }
 
-// nameBlockers adds the conflicts of r to the outcome.
+// addBlockers adds the conflicts of r to Outcome.Blockers, up to holdfast.MaxBlockers.
 func (t *Table) addBlockers(r *request) {
 	s := waitSearch{t: t, r: r}
 	t.eachConflict(r, s.waitsForTarget, func(c conflict) bool {
@@ -37,9 +37,9 @@ func (t *Table) addBlockers(r *request) {
 	})
 }
 
-// eachConflict yields the conflicts of r until yield returns false: for each key the holders in the order of uid, then the
-// waiters with an earlier position, except those for which passOver is true. It returns false if yield did. So if yield always
-// returns false, eachConflict reports whether r can be granted.
+// eachConflict yields the conflicts of r: for each key, first the holders ordered by uid, then the
+// earlier waiters for which passOver is false. It stops and returns false as soon as yield returns
+// false. With a yield that always returns false, it therefore reports whether r can be granted.
 func (t *Table) eachConflict(r *request, passOver func(*waiter) bool, yield func(conflict) bool) bool {
 	for i := range r.asks {
 		ask := &r.asks[i]
@@ -62,14 +62,14 @@ func (t *Table) eachConflict(r *request, passOver func(*waiter) bool, yield func
 	return true
 }
 
-// covered reports whether uid already has a hold that covers ask.
+// covered reports whether uid already has a hold that satisfies ask.
 func (t *Table) covered(uid string, ask *holdfast.Ask) bool {
 	own := t.holdOf(uid, ask.Key)
 	return own != nil && own.Covers(ask.Mode)
 }
 
-// conflictingHolders yields the holders that conflict with an ask of uid (rule 2), which must not be covered.
-// first is the first hold on the key.
+// conflictingHolders yields the holders that conflict with uid's ask (rule 2). ask must not be
+// covered, and first must be the first hold on its key.
 func (t *Table) conflictingHolders(uid string, ask *holdfast.Ask, first *hold, yield func(conflict) bool) bool {
 	if ask.Mode == holdfast.Shared && first.Mode == holdfast.Shared &&
 		(ask.Limit == 0 || t.countShared(ask.Key) < ask.Limit) {
@@ -83,8 +83,9 @@ func (t *Table) conflictingHolders(uid string, ask *holdfast.Ask, first *hold, y
 	return true
 }
 
-// countShared returns the number of shared holds on key. Each request with a limit needs this number, and a key may have many
-// thousands of shared holds. So the number is kept until the last of them has ended.
+// countShared returns the number of shared holds on key. Every request with a limit needs this
+// number, and a key may have thousands of holds, so it is cached in sharedHolds until the last one
+// ends.
 func (t *Table) countShared(key string) int {
 	n, kept := t.sharedHolds[key]
 	if kept {
@@ -101,7 +102,8 @@ func (t *Table) countShared(key string) int {
 	return n
 }
 
-// updateShared adds more to the number that countShared keeps for the key of h, if there is one.
+// updateShared adjusts the cached count of shared holds on h's key by delta, if h is shared and the
+// count is cached.
 func (t *Table) updateShared(h *hold, delta int) {
 	if len(t.sharedHolds) == 0 || h.Mode != holdfast.Shared {
 		return
@@ -116,12 +118,12 @@ func (t *Table) updateShared(h *hold, delta int) {
 	}
 }
 
-// conflictingWaiters yields the waiters ahead of r in the queue that conflict with it when they count as
-// holders (rule 3).
+// conflictingWaiters yields the waiters ahead of r in q that would conflict with ask if they
+// already held the key (rule 3).
 func (t *Table) conflictingWaiters(r *request, ask *holdfast.Ask, q *queue, passOver func(*waiter) bool, yield func(conflict) bool) bool {
 	e := q.first
 	if ask.Mode == holdfast.Shared && q.limited == 0 && ask.Limit == 0 {
-		e = q.exclusive // the entries before it share the key
+		e = q.exclusive // the entries before it are all compatible with ask
 	}
 	ahead := sharers{t: t, key: ask.Key, holders: -1}
 	for ; e != nil && e.waiter.position < r.position; e = e.next {
@@ -140,18 +142,19 @@ func (t *Table) conflictingWaiters(r *request, ask *holdfast.Ask, q *queue, pass
 	return true
 }
 
-// sharers counts the owners that share a key ahead of a request: its holders, and the waiters that count as
-// holders.
+// sharers counts the owners that would share a key before a request does: the holders, and the
+// earlier waiters that are treated as holders.
 type sharers struct {
 	t       *Table
 	key     string
-	holders int // -1 until they are counted, which only a limit needs
+	holders int // -1 until a limit requires the count
 	waiters int
-	counted map[string]bool // owners with several queued requests, once they are in waiters
+	counted map[string]bool // owners with several requests that waiters already includes
 }
 
-// add counts the owner of e, and reports whether e conflicts with a request with the given limit: because the
-// request would fill the limit of e, or because e fills the limit of the request.
+// add counts the owner of e and reports whether e conflicts with a shared request that has the
+// given limit. They conflict if the request would take the last slot under e's limit, or if e takes
+// the last slot under the request's limit.
 func (c *sharers) add(e *queueEntry, limit int) bool {
 	if c.holders < 0 && (e.ask.Limit > 0 || limit > 0) {
 		c.holders = c.t.countShared(c.key)

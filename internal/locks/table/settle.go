@@ -7,21 +7,22 @@ import (
 	"holdfast"
 )
 
-// After each command the table grants all requests that can be granted, in the order of their positions. Evaluating all waiters
-// would take too long, so each change adds only those to Table.candidates that it may have unblocked:
+// After each command, the table grants every grantable request in queue order. Evaluating all
+// waiters would be too slow, so each change adds to Table.candidates only the waiters that it may
+// have unblocked:
 //
-//   - A hold has ended, a waiter has left the queue, or the limit of a waiter no longer counts: the waiters for that
-//     key, up to the first one that blocks all waiters behind it. A shared hold blocks only exclusive requests, unless
-//     a waiter has a limit.
-//   - An owner has gained a hold: its other requests for the key, which the hold may cover.
-//   - An owner has begun to wait for another one: the requests that may pass over more waiters than before (rule 3).
-//     These are the requests of waitingHolders, the owners that wait themselves and hold a key that has a queue.
-//     There are few such owners, or none, unless clients nest their locks.
+//  - When a hold ends, a waiter leaves the queue, or a waiter's limit stops applying: the
+//    waiters for that key, up to the first one that blocks everything behind it. A shared hold
+//    blocks only exclusive requests, unless a waiter has a limit.
+//  - When an owner gains a hold: its other requests for that key, which the hold may cover.
+//  - When an owner starts waiting for another: the requests that may now pass over more waiters
+//    (rule 3). These belong to Table.waitingHolders, which is small or empty unless clients nest
+//    their locks.
 //
-// A needless candidate costs time. A missing one would leave a request waiting that could be granted. So the property
-// test compares the table with a model that evaluates all waiters.
+// An extra candidate only costs time, but a missing one would leave a grantable request waiting.
+// The property test therefore compares the table with a model that evaluates all waiters.
 
-// settle grants all requests that can be granted.
+// settle evaluates the candidates in queue order and grants those that are grantable.
 func (t *Table) settle() {
 	for len(t.candidates) > 0 {
 		w := heap.Pop(&t.candidates).(*waiter)
@@ -36,7 +37,7 @@ func (t *Table) settle() {
 	}
 }
 
-// addCandidate has settle evaluate w again.
+// addCandidate schedules w to be evaluated by settle.
 func (t *Table) addCandidate(w *waiter) {
 	if !w.candidate {
 		w.candidate = true
@@ -44,8 +45,8 @@ func (t *Table) addCandidate(w *waiter) {
 	}
 }
 
-// conflictRemoved adds the candidates after a hold on key has ended, or a waiter for key has left the queue. mode is
-// Shared for a shared hold or a waiter without a limit, and Exclusive for everything else.
+// conflictRemoved adds candidates after a hold on key has ended or a waiter has left its queue.
+// mode is Shared for a shared hold or a shared waiter without a limit, and Exclusive otherwise.
 func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	if t.queues.Len() == 0 {
 		return
@@ -56,13 +57,15 @@ func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	}
 	first := t.firstHold(key)
 	if first != nil && first.Mode == holdfast.Exclusive {
-		return // all waiters wait for this hold, or belong to its owner
+		return // every waiter is blocked by this hold or belongs to its owner
 	}
 	e := q.first
 	if mode == holdfast.Shared && q.limited == 0 {
 		e = q.exclusive
 	}
-	sharing := 0 // owners that hold the key, and waiters before e; without those that have several requests
+	// sharing is a lower bound on the owners that share the key before e: the holders, plus the
+	// earlier waiters whose owners have only one request.
+	sharing := 0
 	if q.limited > 0 {
 		sharing = t.countShared(key)
 	}
@@ -81,8 +84,8 @@ func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	}
 }
 
-// addCandidatesAfter adds the waiters after e in the queue q that e does not block: other requests of its owner, and
-// those that may pass over it.
+// addCandidatesAfter adds the waiters behind e in q that e does not block: other requests of the
+// same owner, and requests that may pass over e.
 func (t *Table) addCandidatesAfter(e *queueEntry, q *queue) {
 	if e.next == nil {
 		return
@@ -103,7 +106,7 @@ func (t *Table) addCandidatesAfter(e *queueEntry, q *queue) {
 	}
 }
 
-// holdGained adds the candidates after r has been granted the hold h.
+// holdGained adds candidates after r has been granted h.
 func (t *Table) holdGained(r *request, h *hold) {
 	q, contended := t.queues.Get(h.Key)
 	if !contended {
@@ -111,16 +114,18 @@ func (t *Table) holdGained(r *request, h *hold) {
 	}
 	asksMore := len(t.waitersOf(h.UID)) > 0 || t.hasNested(h.UID)
 	if asksMore || q.limited > 0 {
-		t.addWaitingHolders() // otherwise each request that waits for h waited before for r, or for another hold of its owner
+		// In all other cases, every request that waits for h was already waiting for r or for
+		// another hold of its owner.
+		t.addWaitingHolders()
 	}
-	// The limit of a waiter no longer counts once its owner holds the key.
+	// A waiter's limit stops applying once its owner holds the key.
 	if asksMore && q.limited > 0 || t.mayHaveFilledLimit(r, h, q) {
 		t.conflictRemoved(h.Key, holdfast.Exclusive)
 	}
 }
 
-// mayHaveFilledLimit reports whether r, while it was queued, may have blocked waiters of the queue q because
-// they would have filled its limit.
+// mayHaveFilledLimit reports whether r, while it was queued, may have blocked waiters in q because
+// they would have used up its limit.
 func (t *Table) mayHaveFilledLimit(r *request, h *hold, q *queue) bool {
 	if r.position == notQueued || h.Limit == 0 {
 		return false
@@ -132,29 +137,30 @@ func (t *Table) mayHaveFilledLimit(r *request, h *hold, q *queue) bool {
 	return sharing >= h.Limit
 }
 
-// holdLost adds the candidates after uid has lost a hold, or the upgrade of one. The hold may have covered a part of
-// its queued requests, which then wait for other owners.
+// holdLost adds candidates after uid has lost a hold or an upgrade. The hold may have covered part
+// of uid's queued requests, which now wait for other owners.
 func (t *Table) holdLost(uid string) {
 	if len(t.waitersOf(uid)) > 0 {
 		t.addWaitingHolders()
 	}
 }
 
-// requestQueued adds the candidates after w has been queued. If other requests wait for an owner that cannot go on while
-// w waits, they wait through w for further owners.
+// requestQueued adds candidates after w has been queued. Requests that wait for an owner that w
+// stalls now also wait, transitively, for whatever w waits for.
 func (t *Table) requestQueued(w *waiter) {
 	if o := t.owner(w.uid); len(o.waiters) > 1 || o.contended > 0 || slices.ContainsFunc(w.within, t.isWaitedFor) {
 		t.addWaitingHolders()
 	}
 }
 
-// isWaitedFor reports whether a request may wait for uid, which has a contended hold or a queued request itself.
+// isWaitedFor reports whether a request may be waiting for uid, which is possible if uid has a
+// contended hold or a queued request.
 func (t *Table) isWaitedFor(uid string) bool {
 	_, ok := t.owners[uid]
 	return ok
 }
 
-// addWaitingHolders adds the requests that may pass over more waiters than before.
+// addWaitingHolders adds the requests that may now pass over more waiters than before.
 func (t *Table) addWaitingHolders() {
 	add := func(waiters []*waiter) {
 		for _, w := range waiters {
@@ -176,8 +182,8 @@ func (w *waiter) hasPredecessor() bool {
 	return slices.ContainsFunc(w.entries, func(e queueEntry) bool { return e.prev != nil })
 }
 
-// blockedExclusively reports whether another owner holds a key of w exclusively. The end of that hold makes w
-// a candidate anyway.
+// blockedExclusively reports whether another owner holds one of w's keys exclusively. If so, w
+// becomes a candidate anyway when that hold ends.
 func (t *Table) blockedExclusively(w *waiter) bool {
 	return slices.ContainsFunc(w.asks, func(ask holdfast.Ask) bool {
 		first := t.firstHold(ask.Key)
@@ -185,7 +191,7 @@ func (t *Table) blockedExclusively(w *waiter) bool {
 	})
 }
 
-// waiterHeap is a heap of waiters, the earliest position first.
+// waiterHeap is a min-heap of waiters ordered by position.
 type waiterHeap []*waiter
 
 func (c waiterHeap) Len() int           { return len(c) }

@@ -15,38 +15,45 @@ import (
 	"holdfast"
 )
 
-// A snapshot is written as
+// A snapshot has this layout:
 //
-//	magic  8 bytes, the last of which is 1 + the level of the table
-//	record, record, …  each a varint with its length and a protobuf message:
-//	    first  Header { uint64 version = 1; uint64 position = 2; uint64 holds = 3; uint64 requests = 4; uint64 applied = 5; uint64 time_ms = 6;
-//	                uint64 process = 7; sint64 clock_set_ms = 8; uint64 process_began_ms = 9; string service = 10; }
-//	    then   each Hold, ordered by key and uid
-//	    then   each Request, ordered by position; see codec.go for both
-//	check  4 bytes, CRC-32C of everything before, little endian
+//	magic      8 bytes, the last of which is 1 + the table's level
+//	records    each a varint length followed by a protobuf message:
+//	             one Header
+//	             every Hold, ordered by key and uid
+//	             every Request, ordered by position
+//	checksum   4 bytes: little-endian CRC-32C of everything before it
 //
-// A reader skips fields that it does not know, and refuses a level that it does not know.
+// codec.go defines Hold and Request. The header is:
+//
+//	message Header {
+//	  uint64 version = 1; uint64 position = 2; uint64 holds = 3; uint64 requests = 4;
+//	  uint64 applied = 5; uint64 time_ms = 6; uint64 process = 7; sint64 clock_set_ms = 8;
+//	  uint64 process_began_ms = 9; string service = 10;
+//	}
+//
+// A reader skips unknown fields, but rejects an unknown level.
 const magic = "HOLDFST\x01"
 
-// magicOf returns the first bytes of a snapshot of a table with this level.
+// magicOf returns the magic bytes for a snapshot at level.
 func magicOf(level Level) []byte {
 	b := []byte(magic)
 	b[len(b)-1] += byte(level)
 	return b
 }
 
-// maxRecord is larger than any record of a valid request, in bytes.
+// maxRecord is an upper bound on the size of a valid record, in bytes.
 const maxRecord = 1 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrDamaged means that a file or stream is not a complete and unchanged snapshot.
+// ErrDamaged means that a snapshot is truncated, corrupted, or not a snapshot at all.
 var ErrDamaged = errors.New("the snapshot is damaged")
 
-// Snapshot is the state of a table at one moment. Another goroutine can write it while the table changes: both share their
-// memory, and the table copies the parts that it changes.
+// Snapshot is an immutable view of a table at one moment. It shares memory with the table through
+// copy-on-write, so another goroutine can read or write it out while the table changes.
 type Snapshot struct {
-	Service string // the name of the service, in a backup; see disk.Service
+	Service string // the service name, set only in backups; see disk.Service
 
 	version, position, applied uint64
 	clock                      clock
@@ -55,7 +62,7 @@ type Snapshot struct {
 	requests                   *btree.BTreeG[*request]
 }
 
-// Snapshot takes a snapshot.
+// Snapshot returns a snapshot of the table's current state.
 func (t *Table) Snapshot() *Snapshot {
 	return &Snapshot{version: t.version, position: t.position, applied: t.applied, clock: t.clock, level: t.level, holds: t.holds.snapshot(), requests: t.requests.Copy()}
 }
@@ -63,7 +70,7 @@ func (t *Table) Snapshot() *Snapshot {
 // Holds returns the number of holds.
 func (s *Snapshot) Holds() int { return s.holds.Len() }
 
-// EachHold yields every hold, in the order of key and uid.
+// EachHold yields every hold, ordered by key and uid.
 func (s *Snapshot) EachHold(yield func(*holdfast.Hold)) {
 	s.holds.Scan(func(h *hold) bool {
 		yield(&h.Hold)
@@ -71,7 +78,8 @@ func (s *Snapshot) EachHold(yield func(*holdfast.Hold)) {
 	})
 }
 
-// Key returns the state of a key, with at most limit waiters. It takes longer the more requests are queued for all keys.
+// Key returns the state of key with at most limit waiters. It may scan the queued requests of all
+// keys.
 func (s *Snapshot) Key(key string, limit int) KeyState {
 	state := KeyState{Key: key}
 	s.holds.Ascend(&hold{Hold: holdfast.Hold{Key: key}}, func(h *hold) bool {
@@ -91,7 +99,7 @@ func (s *Snapshot) Key(key string, limit int) KeyState {
 	return state
 }
 
-// EachHeld yields the holds from key on, in the order of key and uid, until yield returns false.
+// EachHeld yields the holds ordered by key and uid, starting at key, until yield returns false.
 func (s *Snapshot) EachHeld(key string, yield func(*Past) bool) {
 	var p Past
 	s.holds.Ascend(&hold{Hold: holdfast.Hold{Key: key}}, func(h *hold) bool {
@@ -100,7 +108,7 @@ func (s *Snapshot) EachHeld(key string, yield func(*Past) bool) {
 	})
 }
 
-// EachWaiting yields the queued requests, in their order, until yield returns false.
+// EachWaiting yields the queued requests in queue order, until yield returns false.
 func (s *Snapshot) EachWaiting(yield func(*Waiting) bool) {
 	s.requests.Scan(func(r *request) bool {
 		w := s.clock.waiting(r)
@@ -108,7 +116,8 @@ func (s *Snapshot) EachWaiting(yield func(*Waiting) bool) {
 	})
 }
 
-// LeaderSince returns the time of the first command of the present leader, as in Command.Time: times before it are by other clocks.
+// LeaderSince returns the time of the current leader's first command, in Unix milliseconds. Earlier
+// times came from other clocks.
 func (s *Snapshot) LeaderSince() int64 { return s.clock.leaderSince() }
 
 // header is the first record of a snapshot.
@@ -179,9 +188,9 @@ func (w *checkedWriter) record(b []byte) bool {
 	return w.err == nil
 }
 
-// ReadSnapshot reads a snapshot, and returns a table with that state. The error wraps
-// [ErrDamaged] if the snapshot is incomplete or damaged; it is [ErrNewer] if the level
-// is above KnownLevel, and the error of r if reading fails.
+// ReadSnapshot reads a snapshot and returns a table with its state. The error wraps [ErrDamaged] if
+// the snapshot is truncated or corrupted, and is [ErrNewer] if its level is above KnownLevel.
+// Errors from r are returned unchanged.
 func ReadSnapshot(r io.Reader) (*Table, error) {
 	t, err := ReadSnapshotForReplay(r)
 	if err == nil {
@@ -190,7 +199,8 @@ func ReadSnapshot(r io.Reader) (*Table, error) {
 	return t, err
 }
 
-// ReadSnapshotForReplay is like ReadSnapshot, but the table expects a replay: call [Table.EndReplay] after it.
+// ReadSnapshotForReplay is like ReadSnapshot, but leaves the table in replay mode. The caller must
+// call [Table.EndReplay] after replaying the log.
 func ReadSnapshotForReplay(r io.Reader) (*Table, error) {
 	in := &checkedReader{from: bufio.NewReaderSize(r, 1<<16), sum: crc32.New(castagnoli)}
 	head := in.read(len(magic))
@@ -220,7 +230,8 @@ func ReadSnapshotForReplay(r io.Reader) (*Table, error) {
 	if in.err != nil {
 		return nil, in.damaged("")
 	}
-	// If a file contains two backups, the first one is the older: restoring it would lose changes.
+	// Reject trailing data. If a file contains two backups, the first is the older one, and
+	// restoring it would lose changes.
 	switch _, err := in.from.ReadByte(); err {
 	case io.EOF:
 		return t, nil
@@ -235,11 +246,12 @@ type checkedReader struct {
 	from *bufio.Reader
 	sum  hash.Hash32
 	buf  []byte
-	last *hold // the last one read
+	last *hold // the hold read last, for checking the order
 	err  error
 }
 
-// read returns the next n bytes, valid until the next read; nil after an error.
+// read returns the next n bytes, which are valid until the next call. It returns nil after an
+// error.
 func (in *checkedReader) read(n int) []byte {
 	if in.err != nil {
 		return nil
@@ -255,9 +267,8 @@ func (in *checkedReader) read(n int) []byte {
 	return in.buf
 }
 
-// damaged returns the error for a snapshot that could not be read. how describes the
-// damage. An error of the underlying reader is returned unchanged, unless it is the
-// end of the data.
+// damaged returns the error for an unreadable snapshot. how describes the damage if no read has
+// failed. A read error other than EOF is returned unchanged.
 func (in *checkedReader) damaged(how string) error {
 	switch {
 	case in.err == nil:
@@ -268,7 +279,7 @@ func (in *checkedReader) damaged(how string) error {
 	return in.err
 }
 
-// record reads one record; fields reads its fields.
+// record reads one record and decodes it by calling fields.
 func (in *checkedReader) record(fields func(*message)) {
 	length, err := binary.ReadUvarint(byteReader{in})
 	if err != nil {
@@ -318,7 +329,8 @@ func (in *checkedReader) request(t *Table) {
 	}
 }
 
-// valid checks a record like a request: the table does not check its contents again.
+// valid validates a record as if it were a lock request, because the table trusts its contents from
+// then on.
 func (in *checkedReader) valid(req holdfast.LockRequest) bool {
 	if in.err != nil {
 		return false

@@ -180,8 +180,8 @@ func encoded(fields func(*message)) []byte {
 	return m.b
 }
 
-// A table does not check its contents again, so a snapshot that no table can have
-// written is refused, even if its checksum is correct.
+// A table trusts its contents, so a snapshot that no table could have written is rejected even if
+// its checksum is correct.
 func TestInvalidSnapshotIsRefused(t *testing.T) {
 	header := func(version, position, holds, requests uint64) []byte {
 		var b []byte
@@ -254,8 +254,8 @@ func TestInvalidSnapshotIsRefused(t *testing.T) {
 	}
 }
 
-// FuzzRead reads arbitrary records with a correct checksum. The reader refuses them, or
-// returns a table whose snapshot is read and written unchanged.
+// FuzzRead reads arbitrary records with a correct checksum. The reader either rejects them or
+// returns a table whose snapshot round-trips unchanged.
 func FuzzRead(f *testing.F) {
 	good := written(f, busy())
 	f.Add(good[len(magic) : len(good)-4])

@@ -12,51 +12,70 @@ import (
 	"holdfast"
 )
 
-// Table is the lock table: it decides which requests are granted, queued and refused. It is not safe for concurrent use.
+// Table is the lock table, which decides whether each request is granted, queued or rejected. It is
+// not safe for concurrent use.
+//
+// Invariant: when Apply returns, no queued request is grantable.
 type Table struct {
-	Service string // the name of the service, if the table was read from a backup
+	Service string // the service name, if the table was read from a backup
 
-	version  uint64 // the last version granted
-	clock    clock
-	position uint64 // the last queue position assigned
-	applied  uint64 // the number of commands applied
-	level    Level
+	// version is the last version granted, or the floor if that is higher. It never decreases, and
+	// no hold has a higher version (rule 5).
+	version uint64
+	clock   clock
+	// position is the last queue position assigned. Positions start at 1 and are never reused.
+	position uint64
+	// applied is the number of commands applied, including the current one. It is the logical clock
+	// for Command.AsOf.
+	applied uint64
+	// level never decreases.
+	level Level
 
+	// holds has at most one hold per owner and key. An exclusive hold is the only hold on its key
+	// (rule 2).
 	holds holdSet
 
-	// requests contains the queued requests by position, as a snapshot has them. queues and owners contain the same
-	// requests by key and by uid.
-	requests       *btree.BTreeG[*request]
-	queues         btree.Map[string, *queue]
-	owners         map[string]*owner
-	nested         map[string][]*waiter // by uid: the waiters that name it in within
-	waitingHolders map[*owner]struct{}  // the owners that wait while others wait for what they hold
+	// requests indexes the queued requests by position. Together with holds, it is the state that a
+	// snapshot saves; all indexes and counts below are derived from these two.
+	requests *btree.BTreeG[*request]
+	// queues has an entry for a key exactly while a queued request asks for that key.
+	queues btree.Map[string, *queue]
+	// owners has an entry for a uid while it has a queued request or a contended hold.
+	owners map[string]*owner
+	// nested maps a uid to the waiters that name it as an outer owner. No entry is empty.
+	nested map[string][]*waiter
+	// waitingHolders contains exactly the owners that have a contended hold and are stalled by a
+	// queued request.
+	waitingHolders map[*owner]struct{}
 
-	queuedKeys  int            // number of keys in all queued requests together
-	holdsOfUID  map[string]int // number of holds of each uid; nil until a limit needs it, see countOfUID
-	sharedHolds map[string]int // number of shared holds of some keys, see countShared
+	queuedKeys  int            // total number of keys in all queued requests
+	holdsOfUID  map[string]int // holds per uid; nil until a limit needs it; see countOfUID
+	sharedHolds map[string]int // cached number of shared holds for some keys; see countShared
 
 	candidates waiterHeap // waiters that may have become grantable; empty between commands
 	out        Outcome
 
-	incoming request // the request of the current Lock command; a field to save allocations
+	incoming request // reused for the current command's request, to avoid allocations
 }
 
-// hold is a hold, with what only the table needs.
+// hold is a holdfast.Hold with the table's own bookkeeping. Its Exp is the TTL that it restarts
+// with under a new leader.
 type hold struct {
 	holdfast.Hold
 
-	// touched is Table.applied when its time to live was last renewed.
+	// renewedIndex is the value of Table.applied when the hold was granted or last renewed. Expire
+	// and Revoke commands with a lower AsOf spare the hold.
 	renewedIndex uint64
 
-	since  int64 // the time of the grant, see clock; zero if it is not known
-	waited int64 // the time in the queue before the grant, in ms
+	since  int64 // table time of the grant; zero if unknown
+	waited int64 // time spent in the queue before the grant, in ms
 
-	// prior is the shared hold from before an upgrade. The owner gets it back if the upgrade is revoked.
+	// prior is the shared hold that an upgrade replaced, or nil. It is restored if the upgrade is
+	// revoked.
 	prior *holdfast.Hold
 }
 
-// notQueued is the position of a request that is not queued. It is greater than that of every waiter.
+// notQueued is the position of a request that is not queued. It sorts after every waiter.
 const notQueued = math.MaxUint64
 
 // New returns an empty table whose first version is greater than floor.
@@ -72,7 +91,8 @@ func New(floor uint64) *Table {
 	}
 }
 
-// Apply applies a command. The outcome is valid until the next call.
+// Apply applies cmd and then grants every waiter that it unblocked. The outcome is valid until the
+// next call.
 func (t *Table) Apply(cmd *Command) *Outcome {
 	t.out.reset()
 	t.holds.beginCommand()
@@ -107,8 +127,8 @@ func (t *Table) Apply(cmd *Command) *Outcome {
 	return &t.out
 }
 
-// reset prepares the outcome for the next command. It sets the fields one by one: assigning a whole outcome takes a tenth of the
-// time of a command.
+// reset clears the outcome for the next command. It sets fields individually, because assigning a
+// whole Outcome would take 10% of a command's time.
 func (o *Outcome) reset() {
 	o.Status, o.Position, o.Cycle, o.OverLimit, o.LeaderSince, o.ClockStep = 0, 0, nil, "", 0, 0
 	o.WantedLevel = 0
@@ -121,7 +141,8 @@ func (o *Outcome) reset() {
 	truncate(&o.Past)
 }
 
-// empty empties a slice. It drops a large one, since an owner may extend a million holds at once.
+// truncate empties a slice for reuse. It frees a large one, because an owner may extend a million
+// holds at once.
 func truncate[T any](list *[]T) {
 	if *list = (*list)[:0]; cap(*list) > 4096 {
 		*list = nil
@@ -163,7 +184,7 @@ func (t *Table) lock(cmd *Command) {
 	t.out.Status, t.out.Position = Queued, t.enqueue(r)
 }
 
-// read returns the request of a Lock command, valid until the next call.
+// requestOf returns the request of a Lock command. The result is valid until the next call.
 func (t *Table) requestOf(cmd *Command) *request {
 	r := &t.incoming
 	*r = request{position: notQueued, uid: cmd.UID, asks: cmd.Keys, exp: cmd.Exp, note: cmd.Note}
@@ -200,8 +221,9 @@ func (t *Table) extend(cmd *Command) {
 	}
 }
 
-// shorten limits the time to live that holds have after a restart or a change of leader. It does not count as a renewal, so an
-// Expire or Revoke command in flight still ends them. It emits no event: the engine tells the lease clock.
+// shorten reduces the TTL that holds restart with after a restart or leader change. It is not a
+// renewal, so an Expire or Revoke command in flight still ends them. It emits no event; the engine
+// updates the lease clock directly.
 func (t *Table) shorten(cmd *Command) {
 	for _, token := range cmd.Tokens {
 		h := t.exactHold(cmd.UID, token)
@@ -255,7 +277,8 @@ func (t *Table) revoke(cmd *Command) {
 		restored := &hold{Hold: *h.prior, renewedIndex: t.applied, since: t.clock.now}
 		t.putHold(restored)
 		t.emitHold(holdfast.EventGranted, restored, restored.Exp, "")
-		t.addWaitingHolders() // its owner may wait for others again, and fill their limits
+		// The owner may be waiting for others again, and may count against their limits.
+		t.addWaitingHolders()
 		t.conflictRemoved(restored.Key, holdfast.Exclusive)
 	}
 }
@@ -289,8 +312,8 @@ func (t *Table) force(cmd *Command) {
 	t.conflictRemoved(cmd.Key, holds[0].Mode)
 }
 
-// grant creates or renews a hold for each key that r asks for, and appends their tokens to tokens. Existing holds keep their
-// versions; new holds share one new version.
+// grant creates or renews a hold for each key in r, and appends the holds' tokens to tokens.
+// Existing holds keep their versions, and all new or upgraded holds share one new version.
 func (t *Table) grant(r *request, tokens []holdfast.Token) []holdfast.Token {
 	var version uint64
 	for i := range r.asks {
@@ -311,7 +334,7 @@ func (t *Table) grant(r *request, tokens []holdfast.Token) []holdfast.Token {
 	return tokens
 }
 
-// beginHold creates a hold for the owner of r. own is the shared hold that it upgrades, or nil.
+// beginHold creates a hold for r's owner. own is the shared hold that it upgrades, or nil.
 func (t *Table) beginHold(r *request, ask *holdfast.Ask, version uint64, own *hold) {
 	h := t.holds.alloc()
 	*h = hold{renewedIndex: t.applied, since: t.clock.now, waited: r.waited(t.clock.now), Hold: holdfast.Hold{
@@ -329,7 +352,7 @@ func (t *Table) beginHold(r *request, ask *holdfast.Ask, version uint64, own *ho
 	t.holdGained(r, h)
 }
 
-// extendHold renews the time to live of a hold.
+// extendHold renews h. It never reduces the stored TTL, and an empty note keeps the current one.
 func (t *Table) extendHold(h *hold, exp time.Duration, note string) {
 	renewed := &hold{Hold: h.Hold, renewedIndex: t.applied, since: h.since, waited: h.waited, prior: h.prior}
 	renewed.Exp = max(h.Exp, exp)
@@ -340,14 +363,15 @@ func (t *Table) extendHold(h *hold, exp time.Duration, note string) {
 	t.emitHold(holdfast.EventExtended, renewed, exp, "")
 }
 
-// endHold removes a hold, and adds the waiters that this may unblock to the candidates.
+// endHold removes h and adds the waiters that it may have blocked to the candidates.
 func (t *Table) endHold(h *hold, how holdfast.EventType, reason string) {
 	t.removeHold(h, how, reason)
 	t.conflictRemoved(h.Key, h.Mode)
 }
 
-// removeHold removes a hold. The caller must call conflictRemoved for its key. reason is that of an operator, and is in the event, too:
-// what only the history tells of an end is set in Past by the caller, as By is.
+// removeHold removes h. The caller must call conflictRemoved for its key. reason is an operator's
+// explanation, which goes into both the event and Outcome.Past. Details that only the history
+// records, such as By, are for the caller to add to Past.
 func (t *Table) removeHold(h *hold, how holdfast.EventType, reason string) {
 	t.holds.remove(h)
 	t.updateShared(h, -1)
@@ -360,7 +384,7 @@ func (t *Table) removeHold(h *hold, how holdfast.EventType, reason string) {
 	t.holdLost(h.UID)
 }
 
-// putHold adds a hold, or replaces the one that its owner has on the key.
+// putHold adds h, or replaces its owner's hold on the same key, and updates the derived counts.
 func (t *Table) putHold(h *hold) {
 	before := t.holds.put(h)
 	t.updateShared(h, +1)
@@ -392,7 +416,7 @@ func (t *Table) emitRequest(what holdfast.EventType, r *request, ask *holdfast.A
 // holdOf returns the hold of uid on key, or nil.
 func (t *Table) holdOf(uid, key string) *hold { return t.holds.get(uid, key) }
 
-// exactHold returns the hold with this uid, key and version, or nil (rule 6).
+// exactHold returns uid's hold with exactly this key and version, or nil (rule 6).
 func (t *Table) exactHold(uid string, token holdfast.Token) *hold {
 	if h := t.holdOf(uid, token.Key); h != nil && h.Version == token.Version {
 		return h
@@ -400,16 +424,17 @@ func (t *Table) exactHold(uid string, token holdfast.Token) *hold {
 	return nil
 }
 
-// firstHold returns the hold on key with the lowest uid, or nil. An exclusive hold is the only one on its key.
+// firstHold returns the hold on key with the lowest uid, or nil. An exclusive hold is the only one
+// on its key.
 func (t *Table) firstHold(key string) *hold { return t.holds.first(key) }
 
-// holdsOn yields the holds on key in the order of uid.
+// holdsOn yields the holds on key, ordered by uid.
 func (t *Table) holdsOn(key string) iter.Seq[*hold] {
 	return func(yield func(*hold) bool) { t.holds.each(key, "", yield) }
 }
 
-// holdsOf returns the holds of uid in the order of key. They are copied to a slice, so that the caller can change them
-// while it iterates.
+// holdsOf returns the holds of uid, ordered by key. It returns a new slice, so that the caller can
+// modify the table while iterating.
 func (t *Table) holdsOf(uid string) []*hold {
 	return slices.Collect(func(yield func(*hold) bool) { t.holds.eachOf(uid, "", yield) })
 }

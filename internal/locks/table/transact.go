@@ -7,27 +7,28 @@ import (
 	"holdfast"
 )
 
-// Change is a part of a Transact command. If UID is empty, the key must be free, and the command's owner gets a hold on it if Exp
-// is set. Otherwise the owner must have the hold, which is released, changed, or only compared if no other field is set.
+// Change is the part of a Transact command that concerns one key. If UID is empty, the key must be
+// free, and a positive Exp creates a hold for the command's owner. Otherwise UID must hold Token,
+// and the hold is released, changed, or only compared if no other field is set.
 type Change struct {
 	UID   string
 	Token holdfast.Token // has no version if UID is empty
 	Note  string         // the note that the hold must have
 
 	Release bool
-	NewNote string        // replaces the note; empty to keep it
-	Exp     time.Duration // the time to live of a new hold, or the new remaining time of an existing one; zero to keep that
+	NewNote string        // replaces the note; empty keeps it
+	Exp     time.Duration // TTL of a new hold, or new remaining TTL; zero keeps it
 }
 
-// takes reports whether the change creates a hold on a free key.
+// createsHold reports whether c creates a hold on a free key.
 func (c *Change) createsHold() bool { return c.UID == "" && c.Exp > 0 }
 
-// Takes reports whether a Transact command creates holds.
+// CreatesHolds reports whether a Transact command would create any holds.
 func (cmd *Command) CreatesHolds() bool { return len(newHoldAsks(cmd)) > 0 }
 
-// transact makes all changes, or none if one of the keys or holds is not as the command says. The caller must make sure that an
-// owner agrees to a change of its note; the table does not check that. Like a Lock command that does not wait, transact grants no
-// key that a queued request is to get first.
+// transact applies all changes, or none if any key or hold differs from what cmd expects. Like a
+// non-waiting Lock command, it does not grant a key that a queued request is due to get first. The
+// table does not check that an owner agrees to a change of its note; the caller must ensure that.
 func (t *Table) transact(cmd *Command) {
 	t.out.Status = Rejected
 	for i := range cmd.Changes {
@@ -45,7 +46,7 @@ func (t *Table) transact(cmd *Command) {
 		t.out.Status = Limited
 		return
 	}
-	asks := r.asks // later changes also use t.incoming
+	asks := r.asks // r points to t.incoming, which is reused
 	for i := range cmd.Changes {
 		switch c := &cmd.Changes[i]; {
 		case c.UID == "": // only compared
@@ -61,7 +62,7 @@ func (t *Table) transact(cmd *Command) {
 	}
 }
 
-// takeFree creates the new holds of the command's owner, which share one version.
+// createHolds creates the new holds of cmd's owner, all with the same version.
 func (t *Table) createHolds(cmd *Command) {
 	t.version++
 	for i := range cmd.Changes {
@@ -73,7 +74,7 @@ func (t *Table) createHolds(cmd *Command) {
 	}
 }
 
-// isAsRead reports whether the hold or the free key is still as the change says.
+// matches reports whether the precondition of c is met.
 func (t *Table) matches(c *Change) bool {
 	if c.UID == "" {
 		return t.firstHold(c.Token.Key) == nil
@@ -91,7 +92,7 @@ func newHoldAsks(cmd *Command) (asks []holdfast.Ask) {
 	return asks
 }
 
-// renewHold replaces the note and the time to live of a hold, which may get shorter.
+// renewHold applies the note and TTL of c to h. Unlike extendHold, it may reduce the TTL.
 func (t *Table) renewHold(h *hold, c *Change) {
 	renewed := *h
 	renewed.renewedIndex, renewed.Note, renewed.Exp = t.applied, cmp.Or(c.NewNote, h.Note), cmp.Or(c.Exp, h.Exp)

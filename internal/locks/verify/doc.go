@@ -1,9 +1,10 @@
-// Package verify checks a record of what a lock service did against the rules: whether a key ever had a second owner,
-// whether a version fell, and whether a waiting request was overtaken.
+// Package verify checks a recording of a lock service's activity against the rules. It detects
+// conflicting owners of a key, fencing tokens (versions) that decreased, and waiters that were
+// overtaken.
 //
-// [Stream] checks events in the order in which they happened, and keeps only the state of the keys in use. An event
-// that is missing may have ended a hold. So a Stream forgets what it knows at each gap, and a [Report] says what was
-// not seen. It reports only what no missing event could explain.
+// [StreamChecker] checks events in order and keeps state only for keys in use. A missing event may
+// have ended a hold, so the checker discards its state at each gap, and the [Report] lists what
+// could not be checked. It reports only violations that no missing event could explain.
 //
-// [Past] checks the past holds that a server remembers, by their versions.
+// [HistoryChecker] checks a server's history of past holds, ordering them by version.
 package verify

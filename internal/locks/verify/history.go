@@ -9,27 +9,28 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// clockSkew is how far the clocks of two servers may differ.
+// clockSkew is the tolerated difference between the clocks of two servers.
 const clockSkew = time.Second
 
-// Past checks what a server remembers of past locks.
+// HistoryChecker checks a server's history of past locks. The zero value is ready to use.
 //
-// Only versions say for certain what came first. Each hold has the version counter at its end, PastHold.Newest: an owner that the
-// hold excludes may only have a higher version, or one below that of the hold. Clocks are only asked who was first in a queue, and
-// not at all if they contradict the versions somewhere.
+// Only versions establish order reliably. PastHold.Newest is the version counter when the hold
+// ended, so a conflicting hold must have a version either above Newest or below the hold's own.
+// Timestamps are used only to check queue order, and not at all if they contradict the versions
+// anywhere.
 type HistoryChecker struct {
 	report  Report
 	queues  queues
 	partial bool
 
-	unordered        int // holds without Newest
-	apparentOverlaps int // those that had a second owner if clocks are right
-	clocks           int // times that contradict the versions
+	unordered        int // number of holds without Newest
+	apparentOverlaps int // those of them that overlap a conflicting hold by timestamp
+	clocks           int // number of timestamps that contradict the versions
 	clockAt          time.Time
 }
 
-// Add adds a page of the history that has everything of its keys. The holds on a key come one after the other, in the order in which
-// they ended, the last one first, as HistoryRequest.ByKey returns them.
+// Add checks a page of history in the form that HistoryRequest.ByKey returns: each key is complete,
+// and its holds are consecutive, most recently ended first.
 func (p *HistoryChecker) Add(h holdfast.History) {
 	p.partial = p.partial || h.Partial
 	p.report.Events += len(h.Holds)
@@ -48,19 +49,19 @@ func (p *HistoryChecker) Add(h holdfast.History) {
 	}
 }
 
-// addKey checks the holds on a key, and the requests for it that gave up.
+// addKey checks the holds and the abandoned waits of one key.
 func (p *HistoryChecker) addKey(holds []holdfast.PastHold, waits []holdfast.PastWait) {
-	if !p.partial { // over Redis, a server may record two ends in another order
+	if !p.partial { // with Redis, a server may record two ends out of order
 		p.checkCounter(holds)
 	}
-	slices.Reverse(holds) // the last one is first, so they are almost sorted then
+	slices.Reverse(holds) // reversed, they are almost sorted by version
 	slices.SortStableFunc(holds, func(a, b holdfast.PastHold) int { return cmp.Compare(a.Version, b.Version) })
 	p.checkOwners(holds)
 	p.checkClocks(holds)
 	p.queues.add(holds, waits)
 }
 
-// checkCounter checks that the version counter grows (rule 5).
+// checkCounter checks that the version counter never decreases (rule 5).
 func (p *HistoryChecker) checkCounter(holds []holdfast.PastHold) {
 	var last *holdfast.PastHold
 	for i := len(holds) - 1; i >= 0; i-- {
@@ -75,7 +76,7 @@ func (p *HistoryChecker) checkCounter(holds []holdfast.PastHold) {
 	}
 }
 
-// checkOwners looks for second owners (rule 2). The holds are in the order of their versions.
+// checkOwners looks for conflicting owners (rule 2). holds must be sorted by version.
 func (p *HistoryChecker) checkOwners(holds []holdfast.PastHold) {
 	current := newOverlap(holds)
 	for i := range holds {
@@ -100,9 +101,10 @@ func (p *HistoryChecker) checkOwners(holds []holdfast.PastHold) {
 	}
 }
 
-// checkClocks looks for times that contradict the order of the versions, and sets the span of the report.
+// checkClocks counts timestamps that contradict the order of the versions, and updates the time
+// span of the report.
 func (p *HistoryChecker) checkClocks(holds []holdfast.PastHold) {
-	var last time.Time // what came before the present hold
+	var last time.Time // latest time known to precede the current hold
 	for i := range holds {
 		h := &holds[i]
 		if before := i - 1; before >= 0 {
@@ -129,7 +131,7 @@ func (p *HistoryChecker) addFinding(rule Rule, h *holdfast.PastHold, format stri
 	p.report.addFinding(rule, &holdfast.Event{Key: h.Key, Time: h.From}, format, args...)
 }
 
-// Report returns the result. Nothing can be added afterwards.
+// Report returns the result. Add must not be called afterwards.
 func (p *HistoryChecker) Report() Report {
 	r := &p.report
 	if p.clocks == 0 {
@@ -137,7 +139,7 @@ func (p *HistoryChecker) Report() Report {
 	}
 	r.OK = len(r.Findings) == 0
 	if r.OK {
-		r.Findings = []Finding{} // an empty list in JSON, and not null
+		r.Findings = []Finding{} // encode as [] instead of null
 	}
 	r.Unseen = []Unseen{}
 	if p.partial {

@@ -2,9 +2,9 @@ package verify
 
 import "holdfast"
 
-// holdSet has the known holds on one key, at most one for each owner. Its methods take constant
-// time, except when excluding finds a conflict. A pointer to a hold is valid until the next call of
-// put or remove. The zero value is an empty set.
+// holdSet stores the known holds on one key, at most one per owner. Its methods take constant time,
+// except when excluding finds a conflict. A pointer to a hold is valid until the next call of put
+// or remove. The zero value is an empty set.
 type holdSet struct {
 	holds      []hold         // in no particular order
 	byUID      map[string]int // indexes into holds; nil until the set exceeds maxUnindexed
@@ -84,7 +84,8 @@ func (s *holdSet) remove(uid string) {
 	s.holds = s.holds[:last]
 }
 
-// dispute marks a hold in the set as one that should not exist. It no longer excludes others.
+// dispute marks h as a hold that has been reported as a violation, so that it no longer conflicts
+// with others.
 func (s *holdSet) dispute(h *hold) {
 	s.count(h, -1)
 	h.disputed = true

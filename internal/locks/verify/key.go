@@ -7,27 +7,27 @@ import (
 	"holdfast"
 )
 
-// hold is a hold on a key, as events show it.
+// hold is a hold as reconstructed from events.
 type hold struct {
 	uid      string
 	version  uint64
 	mode     holdfast.Mode
-	at       time.Time // its grant, or the first event about it
-	disputed bool      // it was reported as one that should not exist, and does not count any more
-	order    int       // its rank in a holdSet, by when its owner was added
+	at       time.Time // time of its grant, or of the first event about it
+	disputed bool      // already reported as a violation, and ignored from then on
+	order    int       // insertion order of its owner in the holdSet
 }
 
 type key struct {
 	name     string
 	holds    holdSet
-	complete bool // holds has all of them: an exclusive hold was seen
+	complete bool // all holds are known, because an exclusive hold was seen
 	queue    queue
 
-	// grants are the last grants of the key, the newest last. They are remembered when events are missing: a hold of an
-	// older version that still exists afterwards shows that there were two owners.
+	// grants lists the key's most recent grants, oldest first. They are kept across gaps, because a
+	// conflicting hold with an older version that still exists afterwards proves a violation.
 	grants []hold
 
-	last  time.Time // the last event
+	last  time.Time // time of the last event
 	epoch int       // keys.epoch at the last event
 	size  int       // see keys.resized
 }
@@ -41,7 +41,7 @@ func (k *key) granted(h hold) {
 	k.grants = append(k.grants, h)
 }
 
-// grantedSince returns a later grant that the existence of h should have prevented, or nil.
+// grantedSince returns a later grant that h should have blocked, or nil.
 func (k *key) grantedSince(h *hold) *hold {
 	for i := range k.grants {
 		if g := &k.grants[i]; g.uid != h.uid && g.version > h.version && Excludes(g.mode, h.mode) {
@@ -51,15 +51,15 @@ func (k *key) grantedSince(h *hold) *hold {
 	return nil
 }
 
-// forget drops what missing events may have changed.
+// forget discards the state that missing events may have changed.
 func (k *key) forget() {
 	k.holds, k.complete, k.queue, k.last = holdSet{}, false, queue{}, time.Time{}
 }
 
-// covers reports whether the owner of a hold needs no other one for a request.
+// covers reports whether a hold in the mode held satisfies its owner's request for the mode asked.
 func covers(held, asked holdfast.Mode) bool {
 	return held == holdfast.Exclusive || asked == holdfast.Shared
 }
 
-// Excludes reports whether two owners cannot hold a key in these modes at the same time (rule 2).
+// Excludes reports whether holds of two different owners in the modes a and b conflict (rule 2).
 func Excludes(a, b holdfast.Mode) bool { return a == holdfast.Exclusive || b == holdfast.Exclusive }

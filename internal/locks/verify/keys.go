@@ -5,26 +5,26 @@ import (
 	"container/list"
 )
 
-// keys has the state of the keys that were in use last. Its memory is limited.
+// keys is a size-limited LRU cache of per-key state.
 type keys struct {
-	epoch     int // grows when events are missing
-	forgotten int // keys that were dropped while they were in use
+	epoch     int // incremented at each gap in the events
+	forgotten int // number of keys evicted while in use
 
 	byName map[string]*list.Element
-	recent list.List // of *key, the one in use last in front
-	size   int       // the sum of their sizes
-	limit  int       // of size; 0 is defaultLimit
+	recent list.List // list of *key, most recently used first
+	size   int       // total size of the keys, in bytes
+	limit  int       // maximum size; 0 means defaultLimit
 }
 
 const (
 	defaultLimit = 256 << 20 // bytes
 
-	// The memory for a key, a hold and a waiting request, in addition to names. They are upper bounds.
+	// Upper bounds on the bytes used by a key, and by a hold or waiter, excluding names.
 	keySize  = 400
 	itemSize = 200
 )
 
-// get returns the state of a key, without what missing events may have changed.
+// get returns the state of a key, first discarding anything that a gap has invalidated.
 func (s *keys) get(name string) *key {
 	if s.byName == nil {
 		s.byName = map[string]*list.Element{}
@@ -43,7 +43,8 @@ func (s *keys) get(name string) *key {
 	return k
 }
 
-// resized updates the size of a key after a change, and drops others if there are too many.
+// resized recomputes the size of k after a change, and evicts other keys if the cache is over its
+// limit.
 func (s *keys) resized(k *key) {
 	s.size -= k.size
 	k.size = keySize + len(k.name) + (k.holds.len()+len(k.grants))*itemSize + k.queue.size

@@ -7,11 +7,11 @@ import (
 	"holdfast"
 )
 
-// overlap tracks which past holds on a key existed at each grant. The caller goes through the holds
-// in the order of their versions, and calls advance and then add for each. A hold exists from its
-// Version up to and including its Newest.
+// overlap tracks which past holds on a key existed at each grant. The caller iterates over the
+// holds in version order, calling advance and then add for each. A hold exists from its Version up
+// to and including its Newest.
 type overlap struct {
-	version uint64               // of the grant that is being checked
+	version uint64               // version of the grant being checked
 	byEnd   []*holdfast.PastHold // the holds that have not ended before version, sorted by Newest
 	added   []*holdfast.PastHold // in the order of their versions; ended holds are removed lazily
 	total   tally                // of the existing holds

@@ -9,22 +9,23 @@ import (
 	"holdfast"
 )
 
-// queues checks for each key whether a request was overtaken, as far as a history shows that. A request may rightly be overtaken if its
-// owner waits for other keys, too, or if the next one has other holds. So only owners count that have made a single request. Who they
-// are is known at the end, and the keys that look suspicious are checked again then.
+// queues looks for overtaken requests in a history. Overtaking is legitimate if the waiter also
+// needs other keys, or if the overtaking owner has other holds, so only owners with a single
+// request are considered. Those owners are known only once the whole history has been read, so
+// suspicious keys are saved and checked again at the end.
 type queues struct {
-	uncertain  bool     // times are by several clocks
-	owners     []uint64 // the hashes of the owners of all requests
+	uncertain  bool     // the timestamps come from more than one clock
+	owners     []uint64 // hash of the owner of every request
 	suspicious []pastOfKey
-	size       int // entries in them
-	more       int // keys that were left out, since there are too many
+	size       int // number of holds and waits in suspicious
+	more       int // suspicious keys omitted because of maxSuspicious
 }
 
-// maxSuspicious limits the entries of the keys that are checked again.
+// maxSuspicious limits the number of holds and waits that are saved for the second check.
 const maxSuspicious = 1 << 20
 
 type pastOfKey struct {
-	holds []holdfast.PastHold // in the order of their versions
+	holds []holdfast.PastHold // sorted by version
 	waits []holdfast.PastWait
 }
 
@@ -59,14 +60,15 @@ func (q *queues) check(r *Report) {
 				r.More++
 				continue
 			}
-			f.Event = 0 // it was made up
+			f.Event = 0 // the event was synthesized, so its ID is meaningless
 			r.Findings = append(r.Findings, f)
 		}
 	}
 	q.suspicious, q.more = nil, 0
 }
 
-// isKnown reports whether the owner has made one request in all, for one key.
+// hasOneRequest reports whether uid made exactly one request, for a single key, in the whole
+// history.
 func (q *queues) hasOneRequest(uid string) bool {
 	owner := hashOf(uid)
 	at, _ := slices.BinarySearch(q.owners, owner)
@@ -75,7 +77,8 @@ func (q *queues) hasOneRequest(uid string) bool {
 
 func hashOf(uid string) uint64 { return maphash.String(seed, uid) }
 
-// overtaken returns the requests that were overtaken. isKnown reports whether an owner counts.
+// overtaken converts the key's history to events and returns the findings about overtaken requests.
+// It considers only owners for which eligible returns true.
 func (past *pastOfKey) overtaken(eligible func(uid string) bool) (found []Finding) {
 	var events []holdfast.Event
 	add := func(e holdfast.Event, what holdfast.EventType, version uint64, at time.Time) {
@@ -85,9 +88,9 @@ func (past *pastOfKey) overtaken(eligible func(uid string) bool) (found []Findin
 	var last time.Time
 	for i, p := range past.holds {
 		if i > 0 && p.Version == past.holds[i-1].Version {
-			return nil // a shared hold that came back when its upgrade was revoked: its place in the order is not known
+			return nil // a shared hold restored by a revoked upgrade; its order is unknown
 		}
-		if p.From.Before(last) { // by another clock, or in the same moment
+		if p.From.Before(last) { // skew between clocks; shift the hold to restore version order
 			p.Until = p.Until.Add(last.Sub(p.From))
 			p.From = last
 		}
@@ -100,7 +103,7 @@ func (past *pastOfKey) overtaken(eligible func(uid string) bool) (found []Findin
 		switch p.End {
 		case "", holdfast.EndUpgraded: // the next grant replaces it
 		case holdfast.EndUnknown:
-			add(e, holdfast.EventExpired, p.Version, p.From) // it may have ended at once
+			add(e, holdfast.EventExpired, p.Version, p.From) // it may have ended immediately
 		default:
 			add(e, holdfast.EventReleased, p.Version, p.Until)
 		}
@@ -111,7 +114,7 @@ func (past *pastOfKey) overtaken(eligible func(uid string) bool) (found []Findin
 		add(e, holdfast.EventWaiting, 0, p.From)
 		add(e, holdfast.EventCancelled, 0, p.Until)
 	}
-	// At the same time, a hold ends before the one with the next version begins.
+	// For equal times, a hold ends before the hold with the next version begins.
 	slices.SortStableFunc(events, func(a, b holdfast.Event) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Version, b.Version), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.UID, b.UID))
 	})

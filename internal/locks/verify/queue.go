@@ -8,7 +8,7 @@ import (
 	"holdfast"
 )
 
-// request is a waiting request, as events show it.
+// request is a waiter as reconstructed from events.
 type request struct {
 	uid   string
 	mode  holdfast.Mode
@@ -17,29 +17,31 @@ type request struct {
 
 	singleKey  bool // it asks for no other key
 	aheadKnown bool // all requests ahead of it are known
-	count      int  // the number of requests of this owner for the key
-	several    bool // there were several, so it is not known to which of them the other fields belong
-	overtaken  bool // this was reported
+	count      int  // number of this owner's requests for the key
+	several    bool // there were several, so the other fields may describe any of them
+	overtaken  bool // already reported as overtaken
 }
 
-// queue has the waiting requests of a key in their order, one for each owner.
+// queue lists the waiters for a key in order, with one entry per owner.
 type queue struct {
-	requests list.List // of *request
+	requests list.List // list of *request
 	byUID    map[string]*list.Element
 	size     int // bytes
 
-	// several has the owners that had several requests at once. Which of them a later grant belongs to is not known.
+	// several marks the owners that had more than one request at once. A later grant cannot be
+	// attributed to a particular one.
 	several map[string]bool
 
-	// passed has the owners of the last grants that show that no unknown request waits: see whole.
+	// witnesses lists owners whose grants suggest that no unknown request is waiting; see complete.
 	witnesses []string
 }
 
-// whole reports whether all waiting requests are known. Each of several owners was granted the key when it would have had
-// to wait for an unknown request. One of them may have been an exception to that rule.
+// complete reports whether all waiters are known. That is assumed once three different owners have
+// been granted the key when an unknown waiter would have blocked them. One grant is not enough,
+// because it may have passed over the waiter legitimately.
 func (q *queue) complete() bool { return len(q.witnesses) == 3 }
 
-// pass remembers a grant to an owner that an unknown request would have prevented.
+// addWitness records a grant to uid that an unknown waiter would have blocked.
 func (q *queue) addWitness(uid string) {
 	if !q.complete() && !slices.Contains(q.witnesses, uid) {
 		q.witnesses = append(q.witnesses, uid)
@@ -67,7 +69,7 @@ func (q *queue) enter(r request) {
 	q.size += itemSize + len(r.uid)
 }
 
-// leave removes a request of an owner, if there is one.
+// leave removes one request of uid, if there is one.
 func (q *queue) leave(uid string) {
 	r := q.of(uid)
 	if r == nil {
@@ -80,7 +82,7 @@ func (q *queue) leave(uid string) {
 	}
 }
 
-// of returns the first waiting request of an owner, or nil.
+// of returns the first waiting request of uid, or nil.
 func (q *queue) of(uid string) *request {
 	if element := q.byUID[uid]; element != nil {
 		return element.Value.(*request)
@@ -88,8 +90,8 @@ func (q *queue) of(uid string) *request {
 	return nil
 }
 
-// grantedBy returns the waiting request to which a grant belongs, or nil. An owner that waits may ask for the key once more, in another
-// mode, and get it at once.
+// grantedBy returns the waiter that the grant e satisfies, or nil. The mode and limit must match,
+// because a waiting owner may request the key again in another mode and get it immediately.
 func (q *queue) grantedBy(e *holdfast.Event) *request {
 	if r := q.of(e.UID); r != nil && (r.several || r.mode == e.Mode && r.limit == e.Limit) {
 		return r
@@ -97,9 +99,10 @@ func (q *queue) grantedBy(e *holdfast.Event) *request {
 	return nil
 }
 
-// checkOrder checks that a grant overtakes no waiting request (rule 3). There is an exception, for a request that waits
-// for another hold of the new owner, or for one inside which that owner works. Events do not show the latter. So a
-// finding needs a request that had nothing else to wait for; all others are only counted.
+// checkOrder checks that the current grant overtakes no waiter (rule 3). Overtaking is allowed if
+// the waiter waits for another hold of the new owner, or of one of its outer owners, and events do
+// not show outer owners. So a violation is reported only if the waiter had nothing else to wait
+// for; other cases are merely counted.
 func (s *StreamChecker) checkOrder(k *key) {
 	e := &s.current
 	own := k.queue.grantedBy(e)
@@ -108,18 +111,19 @@ func (s *StreamChecker) checkOrder(k *key) {
 	case k.queue.several[e.UID]:
 		return
 	case own == nil && !s.singleKey():
-		return // it may have waited since before the first event
+		return // it may have been queued before the first event
 	case own != nil || k.queue.complete():
 		s.checkPassed(k, own, free)
 	}
-	// The granted request had to wait, or did not wait although the key had been free for some time. In
-	// both cases no earlier one is left.
+	// The granted request either had to wait, or found the key free some time after the last event.
+	// In both cases, no earlier waiter remains.
 	if free && (own != nil && own.singleKey || own == nil && !k.last.IsZero() && e.Time.After(k.last)) {
 		k.queue.addWitness(e.UID)
 	}
 }
 
-// checkPassed checks the requests that were ahead of the granted one: own, or a request that did not wait.
+// checkPassed checks the waiters that were ahead of the granted request. own is that request's
+// queue entry, or nil if it did not wait.
 func (s *StreamChecker) checkPassed(k *key, own *request, free bool) {
 	e := &s.current
 	asked := e.Time
@@ -136,11 +140,11 @@ func (s *StreamChecker) checkPassed(k *key, own *request, free bool) {
 		}
 		sameOrLess := r.mode == holdfast.Shared && e.Mode == holdfast.Shared && (r.limit == 0 || e.Limit > 0 && r.limit >= e.Limit)
 		if !r.aheadKnown {
-			return // it may wait for an unknown one
+			return // it may be blocked by an unknown waiter
 		}
 		if !free && !sameOrLess || !r.singleKey || r.several {
 			s.unchecked.doubtful++
-			return // the requests behind it may wait for it
+			return // it may in turn block the requests behind it
 		}
 		if !r.overtaken && asked.Sub(r.since) >= s.tolerance {
 			r.overtaken = true

@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/test/racetest"
 )
 
-// service is a lock table and its history. Its leaders have clocks that differ, and that are set.
+// service is a lock table and its history. Its leaders' clocks disagree and are stepped.
 type service struct {
 	random  *rand.Rand
 	table   *table.Table
@@ -123,8 +123,8 @@ func reportOf(pages []holdfast.History) Report {
 
 func TestWithoutRaceDetector(t *testing.T) { racetest.RunWithout(t, "^TestRandomHistories$") }
 
-// A right history is accused of nothing, whatever the clocks do. If a hold ends after the next owner was granted the key, that is
-// found.
+// A correct history produces no findings, whatever the clocks do. A hold that ends after the next
+// owner's grant is detected.
 func TestRandomHistories(t *testing.T) {
 	racetest.Skip(t) // it has one goroutine
 	planted := 0
@@ -151,7 +151,7 @@ func TestRandomHistories(t *testing.T) {
 	}
 }
 
-// plant lets a hold end only after the next owner that it excludes was granted the key.
+// plant injects a violation: it makes a hold end after the next conflicting grant.
 func plant(random *rand.Rand, pages []holdfast.History) bool {
 	type pair struct{ earlier, later *holdfast.PastHold }
 	var pairs []pair

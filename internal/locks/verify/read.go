@@ -17,13 +17,15 @@ import (
 	"holdfast/internal/wire"
 )
 
-// maxLine limits the bytes in a line. An event has a few KiB.
+// maxLine limits the length of a line in bytes. An event takes a few KiB at most.
 const maxLine = 1 << 20
 
+// ErrEmpty is returned by [StreamChecker.Read] for an empty file.
 var ErrEmpty = errors.New("is empty: if curl wrote it, the server did not answer")
 
-// Read adds the events of a file: what GET /events sends, or the lines that holdfast watch --json prints. It returns an error if
-// the file does not begin with an event. Later lines that are not events are counted, and may stand for any events.
+// Read checks the events in file, which is the output of GET /events or of holdfast watch --json.
+// It returns an error if the file does not start with events. Later lines that are not events are
+// counted and treated as gaps.
 func (s *StreamChecker) Read(file io.Reader) error {
 	text, err := plainText(file)
 	if err != nil {
@@ -46,7 +48,7 @@ func (s *StreamChecker) Read(file io.Reader) error {
 	switch err := lines.Err(); {
 	case errors.Is(err, bufio.ErrTooLong):
 		return fmt.Errorf("line %d is longer than %d bytes: this is not a record of events", r.line+1, maxLine)
-	case err != nil && !errors.Is(err, io.ErrUnexpectedEOF): // a compressed file that is still written to
+	case err != nil && !errors.Is(err, io.ErrUnexpectedEOF): // tolerate a compressed file that is still being written
 		return err
 	case r.line == 0:
 		return ErrEmpty
@@ -54,7 +56,7 @@ func (s *StreamChecker) Read(file io.Reader) error {
 	return r.err
 }
 
-// FirstID returns the ID of the first event of a file; zero if there is none.
+// FirstID returns the ID of the first event in file, or zero if there is none.
 func FirstID(file io.Reader) uint64 {
 	s := StreamChecker{onlyFirst: true}
 	_ = s.Read(file)
@@ -64,20 +66,22 @@ func FirstID(file io.Reader) uint64 {
 type reader struct {
 	to    *StreamChecker
 	line  int
-	begun bool  // the file has a line of a record
-	err   error // the file is something else
+	begun bool  // an event or heartbeat has been seen
+	err   error // set once the file is known not to contain events
 
-	formatErr error // the file may be something else: its first lines are not events
-	cut       int   // the number of these lines
+	formatErr error // the error to report if no event follows the first lines
+	cut       int   // number of unreadable lines before the first event
 
-	headers bool // of HTTP, which curl -i prints
+	headers bool // inside the HTTP headers that curl -i prints
 
-	unread int // the last line, if it is a part of something. It may be the end of a record that was cut off
+	// unread is the number of the previous line if it was a fragment. A fragment counts as
+	// unreadable only if more lines follow, because a recording may end in the middle of an event.
+	unread int
 
-	id, event string // of a server-sent event, whose data come last
+	id, event string // fields of the current server-sent event
 	data      []byte
 
-	object []byte // the first lines of an object that is on several lines, as jq prints it
+	object []byte // the lines so far of a multi-line object, as jq prints it
 }
 
 func (r *reader) read(line []byte) {
@@ -102,7 +106,7 @@ func (r *reader) read(line []byte) {
 		r.begun = true
 	case line[0] == '{':
 		r.json(line)
-	case len(line) == 1 && (line[0] == '[' || line[0] == ']'): // around a list of objects
+	case len(line) == 1 && (line[0] == '[' || line[0] == ']'): // brackets around an array of events
 	case !r.begun && bytes.HasPrefix(line, []byte("HTTP/")):
 		r.headers = true
 	case isField && string(name) == "id":
@@ -117,7 +121,7 @@ func (r *reader) read(line []byte) {
 	}
 }
 
-// finish reads the server-sent event whose lines are complete.
+// finish parses the server-sent event whose lines have been collected.
 func (r *reader) finish() {
 	if r.id == "" && r.event == "" && r.data == nil {
 		return
@@ -131,9 +135,9 @@ func (r *reader) finish() {
 	r.id, r.event, r.data = "", "", nil
 }
 
-// json reads an event that is one object.
+// json parses an event that is a single JSON object.
 func (r *reader) json(object []byte) {
-	object = bytes.TrimSuffix(object, []byte(",")) // between the elements of a list
+	object = bytes.TrimSuffix(object, []byte(",")) // separator between array elements
 	var head struct {
 		ID   uint64 `json:"id"`
 		Type string `json:"type"`
@@ -169,10 +173,12 @@ func (r *reader) end() {
 	}
 }
 
-// maxCut is the number of lines that are left of an event in whose middle a file begins, as after tail -c.
+// maxCut is the maximum number of leftover lines in a file that starts in the middle of an event,
+// as after tail -c.
 const maxCut = 3
 
-// unreadable handles a line that is not an event. If several come before the first event, the file is something else.
+// unreadable handles a line that is not an event. If more than maxCut such lines precede the first
+// event, the file is rejected.
 func (r *reader) unreadable(line []byte) {
 	if !r.begun {
 		if r.formatErr == nil {
@@ -190,7 +196,7 @@ func (r *reader) unreadable(line []byte) {
 	r.unread = r.line
 }
 
-// printed matches what holdfast watch prints for people.
+// humanOutput matches a line of holdfast watch without --json.
 var humanOutput = regexp.MustCompile(`^\d\d:\d\d:\d\d\.\d{3} [a-z]+ `)
 
 func formatError(number int, line []byte) error {

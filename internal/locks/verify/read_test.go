@@ -69,7 +69,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// As tail -c or a rotation by size leaves it.
+// The file starts in the middle of an event, as after tail -c or size-based rotation.
 func TestFileThatBeginsInAnEvent(t *testing.T) {
 	const before = "id: 99\nevent: waiting\ndata: {\"key\":\"other\",\"uid\":\"x\",\"mode\":\"exclusive\",\"time\":\"2026-03-01T02:10:04.112Z\"}\n\n"
 	sent, lines := record(t, wire.AppendEvent, ""), record(t, wire.AppendEventLine, "\n")

@@ -8,58 +8,59 @@ import (
 	"holdfast"
 )
 
-// Rule is a rule that a record can show to be broken.
+// Rule identifies a kind of violation.
 type Rule string
 
 const (
-	SecondOwner Rule = "second_owner" // owners that exclude each other held a key at the same time, or too many shared it
-	VersionFell Rule = "version_fell" // a grant had an older version than one before it, or the same as that of another owner
-	Overtaken   Rule = "overtaken"    // a request was granted before one that was ahead of it in the queue
+	SecondOwner Rule = "second_owner" // conflicting owners held a key, or too many shared it
+	VersionFell Rule = "version_fell" // a version decreased, or was given to two owners
+	Overtaken   Rule = "overtaken"    // a request was granted before an earlier waiter
 )
 
-// Finding is a moment at which a rule was broken.
+// Finding describes one violation of a rule.
 type Finding struct {
 	Rule    Rule      `json:"rule"`
 	Key     string    `json:"key"`
-	Event   uint64    `json:"event,omitempty"` // the ID of the event that shows it
-	Time    time.Time `json:"time,omitzero"`   // of that event
+	Event   uint64    `json:"event,omitempty"` // ID of the event that reveals it
+	Time    time.Time `json:"time,omitzero"`   // time of that event
 	Message string    `json:"message"`
 }
 
-// Reason is a reason why a part of the record could not be checked.
+// Reason explains why part of a recording could not be checked.
 type Reason string
 
 const (
-	Gap             Reason = "gap"        // the service or the client says that events are missing
-	Missing         Reason = "missing"    // IDs are missing
-	OneOwner        Reason = "one_owner"  // the record may have the events of one owner only
-	Repeated        Reason = "repeated"   // events are there twice, or not in order
-	Truncated       Reason = "cut"        // a file begins in the middle of an event
-	Unreadable      Reason = "unreadable" // lines are not events
-	Forgotten       Reason = "forgotten"  // there were too many keys in use
-	Passed          Reason = "passed"     // a request was granted before an earlier one, perhaps rightly
-	Clocks          Reason = "clocks"     // times contradict the versions
-	NoOrder         Reason = "no_order"   // the end of a hold is known by a clock only
-	ApparentOverlap Reason = "seeming"    // by a clock only, there was a second owner
+	Gap             Reason = "gap"        // the service or the client reported missing events
+	Missing         Reason = "missing"    // event IDs are not consecutive
+	OneOwner        Reason = "one_owner"  // the recording may cover only one owner
+	Repeated        Reason = "repeated"   // events are duplicated or out of order
+	Truncated       Reason = "cut"        // a file starts in the middle of an event
+	Unreadable      Reason = "unreadable" // some lines are not events
+	Forgotten       Reason = "forgotten"  // too many keys were in use to track them all
+	Passed          Reason = "passed"     // a request passed an earlier one, possibly legitimately
+	Clocks          Reason = "clocks"     // timestamps contradict the versions
+	NoOrder         Reason = "no_order"   // only a timestamp shows when a hold ended
+	ApparentOverlap Reason = "seeming"    // only timestamps suggest conflicting owners
 )
 
-// Unseen says how often something could not be checked for a reason.
+// Unseen counts the occurrences of one Reason.
 type Unseen struct {
 	Reason  Reason `json:"reason"`
 	Count   int    `json:"count,omitempty"`
 	Message string `json:"message"`
 }
 
+// Report is the result of a check, as printed by holdfast verify.
 type Report struct {
-	OK       bool      `json:"ok"`            // no rule was broken, as far as the record shows
-	Events   int       `json:"events"`        // the number of events, or of holds in a history
-	From     time.Time `json:"from,omitzero"` // the first event
-	To       time.Time `json:"to,omitzero"`   // the last event
+	OK       bool      `json:"ok"`            // the recording shows no violation
+	Events   int       `json:"events"`        // number of events, or of holds in a history
+	From     time.Time `json:"from,omitzero"` // time of the first event
+	To       time.Time `json:"to,omitzero"`   // time of the last event
 	Findings []Finding `json:"findings"`
-	More     int       `json:"more,omitempty"` // findings in addition to the first maxFindings
+	More     int       `json:"more,omitempty"` // findings omitted after the first maxFindings
 	Unseen   []Unseen  `json:"unseen"`
 
-	// Incomplete means that there were no events, or that most of them were left out.
+	// Incomplete means that there were no events, or that most of them had to be skipped.
 	Incomplete bool `json:"incomplete,omitempty"`
 }
 
@@ -73,14 +74,14 @@ func (r *Report) addFinding(rule Rule, e *holdfast.Event, format string, args ..
 	r.Findings = append(r.Findings, Finding{Rule: rule, Key: e.Key, Event: e.ID, Time: e.Time, Message: fmt.Sprintf(format, args...)})
 }
 
-// unseen adds a reason, unless it did not occur.
+// unseen adds reason to the report if count is positive.
 func (r *Report) unseen(reason Reason, count int, format string, args ...any) {
 	if count > 0 {
 		r.Unseen = append(r.Unseen, Unseen{reason, count, fmt.Sprintf(format, args...)})
 	}
 }
 
-// clock formats a moment in a message, in local time.
+// formatTime formats at in local time, for messages.
 func formatTime(at time.Time) string {
 	if at.IsZero() {
 		return "an unknown time"
@@ -88,4 +89,5 @@ func formatTime(at time.Time) string {
 	return at.Local().Format("2006-01-02 15:04:05.000")
 }
 
+// Text returns the name of r with spaces instead of underscores.
 func (r Rule) Text() string { return strings.ReplaceAll(string(r), "_", " ") }

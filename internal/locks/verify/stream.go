@@ -9,18 +9,20 @@ import (
 	"holdfast"
 )
 
-// Stream checks the events of one service, in the order of their IDs.
+// StreamChecker checks the events of one service, in ID order. The zero value is ready to use.
 type StreamChecker struct {
 	Prefix string // only keys with this prefix are checked
 
-	// Filtered says that the record has all events of some keys, and none of the others. Then IDs that are missing belong
-	// to the others. Without it, these events may have been lost.
+	// Filtered declares that the recording has all events for some keys and none for the rest.
+	// Missing IDs are then attributed to the other keys instead of being treated as lost events.
 	Filtered bool
 
-	// similar is the time within which the order of two requests is not certain.
+	// tolerance is the time difference below which the order of two requests is considered
+	// uncertain.
 	tolerance time.Duration
 
-	// isAlone reports whether a request asks for one key only. It is nil if the order of the events has to show that.
+	// isSingleKey reports whether an event belongs to a request for a single key. If it is nil,
+	// that is inferred from the adjacent events.
 	isSingleKey func(*holdfast.Event) bool
 
 	onlyFirst bool // see FirstID
@@ -29,18 +31,18 @@ type StreamChecker struct {
 	keys   keys
 	newest hold // the grant with the highest version
 
-	// now is the event that is checked. The events before and after it show whether it belongs to a request for several
-	// keys. They are empty where events are missing.
+	// current is the event being checked. Its neighbors show whether it belongs to a request for
+	// several keys; they are empty next to a gap.
 	before, current, after holdfast.Event
 
-	lastID    uint64 // the highest ID
-	resumed   bool   // any higher ID may follow, since a gap was reported
-	owner     string // the uid of all events, if there is only one
+	lastID    uint64 // highest ID seen
+	resumed   bool   // a gap was just reported, so any higher ID may follow
+	owner     string // the uid of all events, as long as there is only one
 	unchecked uncheckedCounts
-	sums      []uint64 // of the latest events, at their ID modulo the length
+	sums      []uint64 // hashes of recent events, indexed by ID modulo maxSums
 }
 
-// maxSums is the number of events that copies are compared with: a sum takes 8 bytes.
+// maxSums is the number of recent events whose duplicates can be recognized. Each takes 8 bytes.
 const maxSums = 1 << 20
 
 var seed = maphash.MakeSeed()
@@ -50,20 +52,20 @@ func sumOf(e holdfast.Event) uint64 {
 	return maphash.Comparable(seed, e)
 }
 
-// seen counts the reasons why something was not checked.
+// uncheckedCounts counts the occasions on which something could not be checked.
 type uncheckedCounts struct {
-	gaps     int // events that say that others are missing
-	holes    int // places where IDs are missing
-	repeated int // events with an ID that is not higher than the one before
-	copies   int // those of them that are identical to one that was checked
-	doubtful int // grants that passed a waiting request, perhaps rightly
-	owners   int // different uids, counted up to 2
-	cut      int // files that begin in the middle of an event
+	gaps     int // gap events
+	holes    int // jumps in the sequence of IDs
+	repeated int // events whose ID is not higher than the previous one
+	copies   int // repeated events that are identical to a checked one
+	doubtful int // grants that passed a waiter, possibly legitimately
+	owners   int // distinct uids, counted up to 2
+	cut      int // files that start in the middle of an event
 
-	unreadable, firstUnreadable int // lines of a file that are not events; the number of the first one
+	unreadable, firstUnreadable int // count of unreadable lines, and the first one's number
 }
 
-// Add adds the next event. It is checked when the event after it is known.
+// Add adds the next event. The event is checked later, once its successor is known.
 func (s *StreamChecker) Add(e holdfast.Event) {
 	if e.Type == holdfast.EventGap {
 		s.unchecked.gaps++
@@ -87,7 +89,7 @@ func (s *StreamChecker) Add(e holdfast.Event) {
 	}
 	s.lastID, s.resumed = e.ID, false
 	s.count(e)
-	if s.isSingleKey == nil { // a history has no copies
+	if s.isSingleKey == nil { // events synthesized from a history have no duplicates
 		if s.sums == nil {
 			s.sums = make([]uint64, maxSums)
 		}
@@ -97,14 +99,14 @@ func (s *StreamChecker) Add(e holdfast.Event) {
 	s.step()
 }
 
-// lose says that events may be missing before the next one.
+// markGap records that events may be missing before the next one.
 func (s *StreamChecker) markGap() {
 	s.step()
 	s.keys.epoch++
 	s.resumed = true
 }
 
-// unreadable handles a line that is not an event. It may stand for any events.
+// unreadable counts a line that is not an event, and treats it as a gap.
 func (s *StreamChecker) unreadable(line int) {
 	if s.unchecked.unreadable == 0 {
 		s.unchecked.firstUnreadable = line
@@ -113,7 +115,8 @@ func (s *StreamChecker) unreadable(line int) {
 	s.markGap()
 }
 
-// step checks the last event. If the next one is adjacent to it, that is after.
+// step checks the current event and shifts the window of three events forward. s.after must be the
+// next event, or empty at a gap.
 func (s *StreamChecker) step() {
 	if s.current.Type != "" && strings.HasPrefix(s.current.Key, s.Prefix) {
 		s.check()
@@ -123,7 +126,7 @@ func (s *StreamChecker) step() {
 
 func (s *StreamChecker) count(e holdfast.Event) {
 	s.report.Events++
-	if !e.Time.IsZero() { // servers up to 3fbb833 send no time
+	if !e.Time.IsZero() { // servers up to commit 3fbb833 send no time
 		if s.report.From.IsZero() {
 			s.report.From = e.Time
 		}
@@ -135,8 +138,8 @@ func (s *StreamChecker) count(e holdfast.Event) {
 	}
 }
 
-// alone reports whether the event that is checked is certain to belong to a request for one key: the events of one
-// request are adjacent.
+// singleKey reports whether the current event certainly belongs to a request for a single key. It
+// relies on the events of one request being adjacent.
 func (s *StreamChecker) singleKey() bool {
 	if s.isSingleKey != nil {
 		return s.isSingleKey(&s.current)
@@ -145,7 +148,7 @@ func (s *StreamChecker) singleKey() bool {
 	other := func(e *holdfast.Event) bool {
 		switch e.Type {
 		case "":
-			return false // it is not known
+			return false // the neighbor is unknown
 		case holdfast.EventWaiting:
 			return !waits || e.UID != s.current.UID || e.Key == s.current.Key
 		case holdfast.EventGranted, holdfast.EventExtended:
@@ -172,7 +175,7 @@ func (s *StreamChecker) check() {
 			k.complete = k.complete || e.Mode == holdfast.Exclusive
 		}
 		if r := k.queue.of(e.UID); r != nil && covers(e.Mode, r.mode) {
-			k.queue.leave(e.UID) // the grant of a request may extend a hold
+			k.queue.leave(e.UID) // granting a request may just renew an existing hold
 		}
 	case holdfast.EventReleased, holdfast.EventExpired, holdfast.EventForced:
 		s.checkExisting(k)
@@ -187,7 +190,7 @@ func (s *StreamChecker) addFinding(rule Rule, format string, args ...any) {
 	s.report.addFinding(rule, &s.current, format, args...)
 }
 
-// granted checks the beginning of a hold.
+// granted checks a granted event and records the new hold.
 func (s *StreamChecker) granted(k *key) {
 	e := &s.current
 	h := hold{uid: e.UID, version: e.Version, mode: e.Mode, at: e.Time}
@@ -214,7 +217,8 @@ func (s *StreamChecker) granted(k *key) {
 	k.complete = k.complete || e.Mode == holdfast.Exclusive
 }
 
-// returned reports whether the grant returns a shared hold whose upgrade was revoked. Such a hold has its old version.
+// isRestoredShared reports whether the current grant restores a shared hold after its upgrade was
+// revoked. Such a hold keeps its old version.
 func (s *StreamChecker) isRestoredShared(k *key, own *hold) bool {
 	e := &s.current
 	if e.Mode != holdfast.Shared || e.Version >= s.newest.version {
@@ -223,7 +227,7 @@ func (s *StreamChecker) isRestoredShared(k *key, own *hold) bool {
 	return own == nil && !k.complete || own != nil && own.mode == holdfast.Exclusive
 }
 
-// checkVersion checks that versions grow (rule 5). The keys of one grant have the same.
+// checkVersion checks that versions increase (rule 5). All keys of one grant share a version.
 func (s *StreamChecker) checkVersion(h hold) {
 	switch newest := s.newest; {
 	case h.version < newest.version:
@@ -234,8 +238,8 @@ func (s *StreamChecker) checkVersion(h hold) {
 	s.newest = h
 }
 
-// exists checks an event about a hold that began earlier, and returns the hold. If its beginning was not seen, it existed
-// before the holds that were.
+// checkExisting checks an event about a hold that was granted earlier, and returns the hold. If its
+// grant was not seen, the hold must predate all grants that were.
 func (s *StreamChecker) checkExisting(k *key) *hold {
 	e := &s.current
 	if own := k.holds.of(e.UID); own != nil && own.version == e.Version {
@@ -253,14 +257,14 @@ func (s *StreamChecker) checkExisting(k *key) *hold {
 	return k.holds.put(h)
 }
 
-// Report returns the result. No event can be added afterwards.
+// Report returns the result. Add and Read must not be called afterwards.
 func (s *StreamChecker) Report() Report {
 	s.step()
 	r := &s.report
 	r.OK = len(r.Findings) == 0
 	r.Incomplete = r.Events <= s.unchecked.repeated-s.unchecked.copies+s.unchecked.unreadable
 	if r.OK {
-		r.Findings = []Finding{} // an empty list in JSON, and not null
+		r.Findings = []Finding{} // encode as [] instead of null
 	}
 	r.Unseen = []Unseen{}
 	n := &s.unchecked

@@ -12,7 +12,8 @@ import (
 	"holdfast/internal/platform/textfile"
 )
 
-// plainText returns the text of a file in UTF-8. Windows PowerShell saves in UTF-16, and log files are often compressed.
+// plainText returns the contents of file as UTF-8. It decompresses gzip, which is common for logs,
+// and converts UTF-16, which Windows PowerShell writes.
 func plainText(file io.Reader) (io.Reader, error) {
 	start := bufio.NewReader(file)
 	first, err := start.Peek(4)

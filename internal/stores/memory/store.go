@@ -1,4 +1,5 @@
-// Package memory contains the store that keeps locks in the memory of one process. They are lost when it ends.
+// Package memory implements a store that keeps locks in the memory of one process. All locks are
+// lost when the process exits.
 package memory
 
 import (
@@ -11,23 +12,24 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Store is a [storeapi.Store]. One goroutine runs the lease clock and ends
-// expired holds.
+// Store is an in-memory [storeapi.Store]. A background goroutine expires holds until Close is
+// called.
 type Store struct {
 	*engine.Service
 	engine *engine.Engine
 
 	certain bool // see VersionsGrow
 
-	closing context.Context // ends with Close
+	closing context.Context // cancelled by Close
 	close   context.CancelFunc
 	done    sync.WaitGroup
 }
 
 var _ storeapi.Store = (*Store)(nil)
 
-// New starts an empty store. Its versions begin at the wall clock in microseconds, so that they grow across
-// restarts (rule 5); see [Store.VersionsGrow]. historyBytes is the size of the history, as [engine.Engine.SetHistoryLimit] takes it.
+// New starts an empty store. Its fencing tokens start at the wall clock in microseconds, so that
+// they increase across restarts (rule 5); see [Store.VersionsGrow]. The optional historyBytes is
+// passed to [engine.Engine.SetHistoryLimit].
 func New(historyBytes ...int) *Store {
 	floor, certain := engine.FirstVersion()
 	s := &Store{engine: engine.New(floor), certain: certain}
@@ -39,11 +41,12 @@ func New(historyBytes ...int) *Store {
 	return s
 }
 
-// VersionsGrow reports whether the versions of this store are certainly higher than those before the last restart. Otherwise the wall
-// clock was wrong at the start.
+// VersionsGrow reports whether this store's fencing tokens are known to exceed those issued before
+// the last restart. It is false if the wall clock was implausible at startup.
 func (s *Store) VersionsGrow() bool { return s.certain }
 
-// Close stops the store. Waiting requests and all later ones fail with CodeUnavailable. Further calls have no effect.
+// Close stops the store. Waiting requests and all later requests fail with CodeUnavailable. Close
+// is idempotent.
 func (s *Store) Close() error {
 	s.close()
 	s.Stop()
@@ -51,7 +54,7 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// log applies each command at once.
+// log is an [engine.Log] that applies each command immediately.
 type log struct{ s *Store }
 
 func (l log) Propose(ctx context.Context, cmd table.Command) (engine.Result, error) {

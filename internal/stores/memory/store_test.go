@@ -138,8 +138,8 @@ func TestUndeliveredGrantIsRevoked(t *testing.T) {
 	}
 }
 
-// A request that is repeated while the first attempt waits shares its queue position, and
-// both get the answer. The end of one attempt does not affect the others.
+// A retry of a waiting request shares its queue position, and both attempts get the grant.
+// Cancelling one attempt does not affect the others.
 func TestRepeatedRequestSharesQueuePosition(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := New()
@@ -194,8 +194,8 @@ func TestCloseEndsWaitingRequests(t *testing.T) {
 	}
 }
 
-// When 100,000 holds expire in the same millisecond, a request that arrives during that
-// time is answered long before all of them have ended.
+// When 100,000 holds expire in the same millisecond, a concurrent request completes long before all
+// of them have ended.
 func TestManyExpiriesLetOthersThrough(t *testing.T) {
 	needs.Long(t)
 	const n = 100_000
