@@ -68,7 +68,7 @@ func TestDecodeNode(t *testing.T) {
 	}
 }
 
-func TestMalformedRequestsOfNodeClientsAreRefusedByName(t *testing.T) {
+func TestMalformedNodeRequestErrorNamesTheField(t *testing.T) {
 	const exp = "exp: must be a whole number of milliseconds from 1 to 86400000, not "
 	for _, test := range []struct {
 		op         Op

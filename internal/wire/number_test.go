@@ -9,7 +9,7 @@ import (
 	"holdfast"
 )
 
-func TestWholeNumbersAreReadToTheLastDigit(t *testing.T) {
+func TestIntegersAreParsedExactly(t *testing.T) {
 	for text, want := range map[string]uint64{
 		"0": 0, "-0": 0, "0.0": 0, "0e9": 0, "0.000e-7": 0, "0e99999999999999999999": 0,
 		"5000": 5000, "5000.0": 5000, "5000.000": 5000, "5e3": 5000, "5E+3": 5000, "5.0e3": 5000, "0.5e4": 5000, "50000e-1": 5000, "500000.0E-2": 5000,
@@ -53,7 +53,7 @@ func TestVersionsWithAnExponentAndFewerThan16DigitsMayBeRounded(t *testing.T) {
 var number = regexp.MustCompile(`^-?[0-9]+(\.[0-9]+)?([eE][+-]?[0-9]+)?$`)
 
 // The test compares parseInteger with big.Rat, which is slow but exact.
-func FuzzParseWhole(f *testing.F) {
+func FuzzParseInteger(f *testing.F) {
 	for _, text := range []string{"5000.0", "5e3", "1.797629474596154E15", "-0", "5000.5", "1e-3", "100e-2", "18446744073709551616", "1.e1", "0e5"} {
 		f.Add(text)
 	}

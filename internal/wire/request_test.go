@@ -136,7 +136,7 @@ func TestDecodeOtherRequests(t *testing.T) {
 }
 
 // Every error message names the field, or the position of the error in the body.
-func TestRefusalNamesTheField(t *testing.T) {
+func TestErrorNamesTheField(t *testing.T) {
 	const exp = "exp: must be a whole number of milliseconds from 1 to 86400000"
 	const wait = "wait: must be a whole number of milliseconds from 0 to 86400000"
 	const version = "tokens[0].version: must be a whole number from 0 to 9007199254740991"

@@ -140,7 +140,7 @@ func TestRequestsRoundTrip(t *testing.T) {
 
 // A response contains only the fields of its Go type, so that the encoder and decoder cannot
 // diverge.
-func TestAnswersRoundTrip(t *testing.T) {
+func TestResponsesRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tokens := anyTokens.Draw(t, "tokens")
 
@@ -195,7 +195,7 @@ func TestAnswersRoundTrip(t *testing.T) {
 }
 
 // A new response field must be both encoded and decoded, or the Go client will not see it.
-func TestAllFieldsOfAnswersAreRead(t *testing.T) {
+func TestAllResponseFieldsAreRead(t *testing.T) {
 	everyField(t, AppendGrant, ReadGrant)
 	everyField(t, AppendExtension, ReadExtension)
 	everyField(t, AppendPage, Read[holdfast.Page])
@@ -213,7 +213,7 @@ func everyField[T any](t *testing.T, write func([]byte, T) []byte, read func([]b
 	}
 }
 
-func TestRefusalsRoundTrip(t *testing.T) {
+func TestErrorsRoundTrip(t *testing.T) {
 	codes := []holdfast.Code{holdfast.CodeInvalid, holdfast.CodeLocked, holdfast.CodeDeadlock, holdfast.CodeUnavailable, holdfast.CodeLimit}
 	rapid.Check(t, func(t *rapid.T) {
 		refusal := &holdfast.Error{
@@ -243,7 +243,7 @@ func exactly[T any](t *rapid.T, body []byte) {
 	}
 }
 
-func TestDurationsOfRequestsAreRoundedUpAndOfAnswersDown(t *testing.T) {
+func TestDurationsRoundUpInRequestsAndDownInResponses(t *testing.T) {
 	const short = 1500 * time.Microsecond
 	if got, want := string(AppendLock(nil, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("a"), Exp: short, Wait: short})),
 		`{"uid":"u","keys":"a","exp":2,"wait":2}`; got != want {
@@ -279,7 +279,7 @@ func TestClusterRoundTrips(t *testing.T) {
 }
 
 // The exact bytes of responses, as openapi.yaml describes them.
-func TestAnswersLookAsDocumented(t *testing.T) {
+func TestResponsesMatchTheDocumentation(t *testing.T) {
 	tokens := []holdfast.Token{{Key: "a", Version: 17}, {Key: "b", Version: 17}}
 	for _, test := range []struct{ name, got, want string }{
 		{"grant", string(AppendGrant(nil, holdfast.Grant{Tokens: tokens, Exp: time.Second})),
@@ -321,7 +321,7 @@ func TestAnswersLookAsDocumented(t *testing.T) {
 	}
 }
 
-func TestUnknownFieldsOfAnswersAreSkipped(t *testing.T) {
+func TestUnknownResponseFieldsAreSkipped(t *testing.T) {
 	grant, err := ReadGrant([]byte(`{"tokens":[{"key":"a","version":1,"shard":4}],"exp":5,"region":{"x":[1]}}`))
 	if want := (holdfast.Grant{Tokens: []holdfast.Token{{Key: "a", Version: 1}}, Exp: 5 * time.Millisecond}); err != nil || !reflect.DeepEqual(grant, want) {
 		t.Errorf("got %+v, %v", grant, err)
@@ -332,7 +332,7 @@ func TestUnknownFieldsOfAnswersAreSkipped(t *testing.T) {
 	}
 }
 
-func TestInvalidAnswerHasAnUnknownOutcome(t *testing.T) {
+func TestInvalidResponseHasAnUnknownOutcome(t *testing.T) {
 	for _, body := range []string{"", "<html>Bad Gateway</html>", "[]", `{"message":"m"}`, `{"error":7}`} {
 		refusal := ReadError([]byte(body))
 		if refusal.Code != holdfast.CodeUnavailable || !refusal.OutcomeUnknown || refusal.Cause == nil {

@@ -145,7 +145,7 @@ func TestTheStreamLooksAsDocumented(t *testing.T) {
 	}
 }
 
-func TestPlainAnswersTakeTheFastPath(t *testing.T) {
+func TestPlainResponsesTakeTheFastPath(t *testing.T) {
 	const one = `{"id":12,"status":200,"unlocked":["}]\\\"{["]}`
 	for message, want := range map[string]int{one: 1, "[" + one + "]": 1, "[" + one + "," + one + "," + one + "]": 3} {
 		responses, ok := fastResponses([]byte(message), nil)

@@ -127,7 +127,7 @@ func TestAnswerWithoutIDEndsTheStream(t *testing.T) {
 	}
 }
 
-// In a wire.Answer a Status of zero or less stands for the end of the stream and for a
+// In a wire.Response a Status of zero or less stands for the end of the stream and for a
 // timeout.
 func TestAnswerWithoutStatusEndsTheStream(t *testing.T) {
 	for _, status := range []int{0, statusTimeout} {

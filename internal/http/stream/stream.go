@@ -188,7 +188,7 @@ func (s *Stream) close() {
 	s.socket.Close()
 }
 
-// checkAlive sends a ping if nothing has been received for wire.HeartbeatEvery, and closes the
+// checkAlive sends a ping if nothing has been received for wire.HeartbeatInterval, and closes the
 // connection if the client stays silent for another such interval.
 func (s *Stream) checkAlive() {
 	s.endIdleWorkers()

@@ -53,7 +53,7 @@ func (s *refusing) Revoke(context.Context, string, []holdfast.Token) (storeapi.R
 	return storeapi.Revoked, nil
 }
 
-func TestRevocationIsRepeatedWhileItHasDoneNothing(t *testing.T) {
+func TestRevocationIsRetriedWhileItHasNoEffect(t *testing.T) {
 	const many = int(revokeTimeout/revokeRetryInterval) - 1 // or more
 	noLeader := holdfast.Unavailable(nil, "no leader")
 	for _, test := range []struct {

@@ -100,7 +100,7 @@ func askStream(t *testing.T, address string) *net.TCPConn {
 }
 
 // Every front end revokes a grant if, and only if, its client disconnected before the response.
-func TestGrantIsRevokedIfItsAnswerIsLost(t *testing.T) {
+func TestGrantIsRevokedIfItsResponseIsLost(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux says what was acknowledged")
 	}

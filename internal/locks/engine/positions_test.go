@@ -122,7 +122,7 @@ func (f *fixture) wantUnknown(a lockAnswer) {
 
 // A rejected request is not granted later. If an earlier attempt is still queued from another
 // leader, its position is cancelled before the rejection.
-func TestRefusalIsFinal(t *testing.T) {
+func TestRejectionIsFinal(t *testing.T) {
 	errGone := holdfast.Unavailable(nil, "gone")
 	for name, test := range map[string]func(*fixture){
 		"no request waits at the position": func(f *fixture) {
@@ -295,7 +295,7 @@ func TestGrantToUnclaimedPositionIsRevoked(t *testing.T) {
 
 // While a hold is reserved for a client that may never reconnect, it is unknown whether another
 // response delivers it.
-func TestRevokedAnswerMayLeaveAReservedGrant(t *testing.T) {
+func TestRevocationMayLeaveAReservedGrant(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.engine.ReservePositions()
@@ -338,7 +338,7 @@ func TestUnclaimedPositionsAreCancelledTogether(t *testing.T) {
 
 // A grant by another leader ends the wait but is not returned, because only that leader knows when
 // the hold expires. The request is resubmitted instead.
-func TestGrantOfAnotherLeaderIsAskedForAgain(t *testing.T) {
+func TestGrantOfAnotherLeaderCausesResubmission(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		answer := f.lockInBackground(f.Context(), time.Minute)
@@ -578,7 +578,7 @@ func TestClientThatReconnectsLateGetsItsGrant(t *testing.T) {
 
 // A request for x and for an upgrade of y is granted, but x expires before the response and another
 // owner locks it. The request is then rejected, and its owner gets back its shared hold on y.
-func TestRefusalAfterExpiredGrantRevokesUpgrade(t *testing.T) {
+func TestRejectionAfterExpiredGrantRevokesUpgrade(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		ctx, stop := context.WithCancel(t.Context())

@@ -243,7 +243,7 @@ func TestGrantOfEarlierTermMayStand(t *testing.T) {
 
 // A request may be granted while its position is being cancelled. The response then has the TTL
 // that remains when the Cancel command returns.
-func TestLateGrantHasRemainingTimeToLive(t *testing.T) {
+func TestLateGrantHasRemainingTTL(t *testing.T) {
 	for _, test := range []struct{ late, left time.Duration }{
 		{0, time.Hour},
 		{time.Millisecond, time.Hour - time.Millisecond},
@@ -277,7 +277,7 @@ func TestLateGrantHasRemainingTimeToLive(t *testing.T) {
 }
 
 // If a grant expires before its delivery, the request is sent again. The first grant then does not count as delivered.
-func TestGrantThatIsAskedForAgainIsRevoked(t *testing.T) {
+func TestExpiredGrantIsRevokedAfterResubmission(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		defer func() { f.Stop(); f.Wait() }()

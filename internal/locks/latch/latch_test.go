@@ -12,7 +12,7 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-func TestTurnsBeginInOrderOfArrival(t *testing.T) {
+func TestGuardsAreAcquiredInArrivalOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var all Manager
 		a, b, c := NameOf("one", "a"), NameOf("one", "b"), NameOf("two", "a")
@@ -56,7 +56,7 @@ func TestTurnsBeginInOrderOfArrival(t *testing.T) {
 }
 
 // A request that must be retried lets an earlier one go first.
-func TestEarlierRequestPassesRepeatedOne(t *testing.T) {
+func TestEarlierRequestPassesRequeuedOne(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var all Manager
 		began := time.Now()
@@ -85,7 +85,7 @@ func TestEarlierRequestPassesRepeatedOne(t *testing.T) {
 }
 
 // Every guard is acquired, and no two guards with a common name are held at once.
-func TestTurnsExcludeEachOther(t *testing.T) {
+func TestGuardsExcludeEachOther(t *testing.T) {
 	seed := needs.Seed(t)
 	bubble.Test(t, func(t *testing.T) {
 		var all Manager

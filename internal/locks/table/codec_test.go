@@ -49,7 +49,7 @@ func TestReadCommandReturnsWhatAppendCommandWrote(t *testing.T) {
 	}
 }
 
-func TestReadCommandRefusesUnknownOp(t *testing.T) {
+func TestReadCommandRejectsUnknownOp(t *testing.T) {
 	for _, op := range []Op{0, Transact + 1} {
 		if _, err := ReadCommand(AppendCommand(nil, &Command{Op: op, UID: "u"})); err == nil {
 			t.Errorf("op %d was read", op)
@@ -57,7 +57,7 @@ func TestReadCommandRefusesUnknownOp(t *testing.T) {
 	}
 }
 
-func TestUnknownLevelIsRefused(t *testing.T) {
+func TestUnknownLevelIsRejected(t *testing.T) {
 	if _, err := ReadCommand(AppendCommand(nil, &Command{Op: RaiseLevel, Level: KnownLevel + 1})); !errors.Is(err, ErrNewer) {
 		t.Errorf("command: %v", err)
 	}

@@ -126,7 +126,7 @@ func TestNewHoldsLeaveOthersAlone(t *testing.T) {
 }
 
 // The reader notices each byte that is missing, changed or added.
-func TestDamagedSnapshotIsRefused(t *testing.T) {
+func TestDamagedSnapshotIsRejected(t *testing.T) {
 	good := written(t, busy())
 	for i := range good {
 		if _, err := ReadSnapshot(bytes.NewReader(good[:i])); !errors.Is(err, ErrDamaged) {
@@ -182,7 +182,7 @@ func encoded(fields func(*message)) []byte {
 
 // A table trusts its contents, so a snapshot that no table could have written is rejected even if
 // its checksum is correct.
-func TestInvalidSnapshotIsRefused(t *testing.T) {
+func TestInvalidSnapshotIsRejected(t *testing.T) {
 	header := func(version, position, holds, requests uint64) []byte {
 		var b []byte
 		for i, n := range []uint64{version, position, holds, requests} {

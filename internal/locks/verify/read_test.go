@@ -112,7 +112,7 @@ func TestLinesThatAreNoEvents(t *testing.T) {
 	}
 }
 
-func TestOtherFilesAreRefused(t *testing.T) {
+func TestOtherFilesAreRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "is empty",
 		`{"error":"unauthenticated","message":"no token"}`: "no token",

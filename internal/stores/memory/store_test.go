@@ -140,7 +140,7 @@ func TestUndeliveredGrantIsRevoked(t *testing.T) {
 
 // A retry of a waiting request shares its queue position, and both attempts get the grant.
 // Cancelling one attempt does not affect the others.
-func TestRepeatedRequestSharesQueuePosition(t *testing.T) {
+func TestRetrySharesQueuePosition(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := New()
 		defer s.Close()

@@ -186,7 +186,7 @@ func TestRevocationOfRepeatedUpgradeIsUncertain(t *testing.T) {
 	}
 	for range 2 {
 		if left, err := s.Revoke(t.Context(), "b", []holdfast.Token{token}); left != storeapi.RevokeUnknown || err != nil {
-			t.Errorf("revoke: got %v, %v, want LeftUnknown", left, err)
+			t.Errorf("revoke: got %v, %v, want RevokeUnknown", left, err)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"holdfast"
 )
 
-func TestReturnedTokensAreRememberedByOwner(t *testing.T) {
+func TestRecentUnlocksAreKeptPerOwner(t *testing.T) {
 	var r recentUnlocks
 	tokens := []holdfast.Token{{Key: "a", Version: 1}, {Key: "b", Version: 1}, {Key: "c", Version: 2}}
 	if got := r.among("u", tokens, nil); got != nil {
@@ -30,7 +30,7 @@ func TestReturnedTokensAreRememberedByOwner(t *testing.T) {
 	}
 }
 
-func TestNewestReturnedTokensAreRemembered(t *testing.T) {
+func TestRecentUnlocksKeepTheNewest(t *testing.T) {
 	var r recentUnlocks
 	const all, newest = 10 * len(r), 100
 	token := func(i int) []holdfast.Token { return []holdfast.Token{{Key: "a", Version: uint64(i)}} }
@@ -44,7 +44,7 @@ func TestNewestReturnedTokensAreRemembered(t *testing.T) {
 	}
 }
 
-func BenchmarkReturned(b *testing.B) {
+func BenchmarkRecentUnlocks(b *testing.B) {
 	var r recentUnlocks
 	tokens := make([][]holdfast.Token, 1<<12)
 	for i := range tokens {

@@ -11,11 +11,11 @@ import (
 	"testing"
 )
 
-// TestRoomsImportInOneDirection checks that each package imports only packages of its own room, and of rooms
-// earlier in this list, as README.md promises.
-func TestRoomsImportInOneDirection(t *testing.T) {
-	rooms := []string{"platform", "wire", "locks", "access", "stores", "http", "redis", "bench", "test"}
-	apart := map[string]string{"http": "redis", "redis": "http"} // the front ends do not use each other
+// TestLayersImportInOneDirection checks that each package imports only from its own layer and from
+// the layers before it in the list, as README.md describes.
+func TestLayersImportInOneDirection(t *testing.T) {
+	layers := []string{"platform", "wire", "locks", "access", "stores", "http", "redis", "bench", "test"}
+	forbidden := map[string]string{"http": "redis", "redis": "http"} // the front ends do not use each other
 
 	files := 0
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
@@ -30,10 +30,10 @@ func TestRoomsImportInOneDirection(t *testing.T) {
 		}
 
 		files++
-		room := roomOf(filepath.ToSlash(path))
-		position := slices.Index(rooms, room)
+		layer := layerOf(filepath.ToSlash(path))
+		position := slices.Index(layers, layer)
 		if position < 0 {
-			t.Errorf("%s is in a room that README.md does not have", path)
+			t.Errorf("%s is in a layer that README.md does not have", path)
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
 		if err != nil {
@@ -48,9 +48,9 @@ func TestRoomsImportInOneDirection(t *testing.T) {
 			if !ours {
 				continue
 			}
-			other := roomOf(inside)
-			if slices.Index(rooms, other) > position || apart[room] == other {
-				t.Errorf("%s imports %s: %s may not use %s", path, imported, room, other)
+			other := layerOf(inside)
+			if slices.Index(layers, other) > position || forbidden[layer] == other {
+				t.Errorf("%s imports %s: %s may not use %s", path, imported, layer, other)
 			}
 		}
 		return nil
@@ -63,8 +63,8 @@ func TestRoomsImportInOneDirection(t *testing.T) {
 	}
 }
 
-// roomOf returns the first folder of a path below internal.
-func roomOf(path string) string {
-	room, _, _ := strings.Cut(path, "/")
-	return room
+// layerOf returns the first directory of path, which is relative to internal.
+func layerOf(path string) string {
+	layer, _, _ := strings.Cut(path, "/")
+	return layer
 }

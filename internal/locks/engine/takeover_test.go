@@ -135,7 +135,7 @@ func expire(k *Engine) (ended []string) {
 }
 
 // A new leader may lose the leadership again, or get another table, before every hold has its lease.
-func TestHoldsAreInheritedByPresentClock(t *testing.T) {
+func TestHoldsAreInheritedByCurrentClock(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.engine.mu.Lock()
@@ -155,7 +155,7 @@ func TestHoldsAreInheritedByPresentClock(t *testing.T) {
 
 // After an upgrade is revoked, the hold gets a deadline that a later leader can honor, because the
 // table keeps only the TTL of the shared hold.
-func TestRevokedUpgradeLeavesTimeToLiveOfSharedHold(t *testing.T) {
+func TestRevokedUpgradeRestoresTTLOfSharedHold(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		k := New(0)
 		k.StartClock()

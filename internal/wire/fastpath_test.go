@@ -10,7 +10,7 @@ import (
 )
 
 // The fast path returns the same as the slow one, for any expected keys.
-func TestFastPathReadsAnswersLikeTheSlowPath(t *testing.T) {
+func TestFastPathReadsResponsesLikeTheSlowPath(t *testing.T) {
 	expected := [][]string{nil, {"a"}, {"b", "a"}, {"a", "b"}}
 	for _, body := range []string{
 		string(AppendGrant(nil, holdfast.Grant{Tokens: []holdfast.Token{{Key: "a", Version: 1<<53 - 1}, {Key: "é/b", Version: 7}}, Exp: time.Second})),
@@ -103,7 +103,7 @@ func TestPlainRequestsTakeTheFastPath(t *testing.T) {
 	}
 }
 
-func TestReadAnswers(t *testing.T) {
+func TestReadResponses(t *testing.T) {
 	grant := string(AppendGrant(nil, holdfast.Grant{Tokens: []holdfast.Token{{Key: `"}]{[\`, Version: 7}}, Exp: time.Second}))
 	head := func(h Head) string { return string(AppendHead(nil, h)) + "," + grant[1:] }
 	refusal := &holdfast.Error{Code: holdfast.CodeUnavailable, Message: "no leader", RetryAfter: 2 * time.Second}
