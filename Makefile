@@ -1,14 +1,14 @@
-# `make help` lists what there is to make.
+# `make help` lists the targets.
 
 # Arguments for `make run`, such as ARGS="-p 4000".
 ARGS =
 # Which benchmarks `make bench` runs, as a regular expression.
 BENCH = .
-# For how long `make fuzz` runs each fuzz target.
+# How long `make fuzz` runs each fuzz target.
 FUZZTIME = 10s
-# The seed of `make faults`, its duration, the deployment to test, the kind of fault,
-# and a clone whose program is tested, for example at an earlier commit; empty for a
-# random seed, one short round, all deployments, all kinds, and this clone.
+# Options of `make faults`, with their defaults: the seed (random), the duration (one short round),
+# the deployment (all), the kind of fault (all), and the clone to build the server from, for example
+# at an earlier commit (this clone).
 SEED =
 TIME =
 ONLY =
@@ -17,11 +17,11 @@ PROGRAM =
 # The output of `holdfast version`; empty if it is unknown.
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 
-# Keeps paths of this machine out of binaries. Tests leave it empty, since it compiles
-# all packages again.
+# Keeps local paths out of the binaries. Tests set it to empty, because it would recompile all
+# packages.
 TRIMPATH ?= -trimpath
 
-# Where `make install` installs the program; DESTDIR is a directory in place of /.
+# Where `make install` installs Holdfast. DESTDIR is a staging directory that stands in for /.
 PREFIX ?= /usr/local
 DESTDIR ?=
 
@@ -31,7 +31,7 @@ PLATFORMS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 wind
 # The vulnerability database of `make vulncheck`: an https://, http:// or file:// URL.
 VULNDB ?= https://vuln.go.dev
 
-# The time of the commit: a wall clock that is earlier is wrong.
+# The commit time, which lets the server detect a wall clock that is set too far in the past.
 COMMITTED = $(shell git log -1 --format=%ct 2>/dev/null)
 
 # The flags of go test in the nested modules.
@@ -39,7 +39,7 @@ TEST_FLAGS = -count=1 -vet=off -timeout 30m -parallel 4
 
 LDFLAGS = -s -w -X main.version=$(VERSION) -X holdfast/internal/locks/engine.builtAt=$(COMMITTED)
 
-# Later versions read in go.mod which one is needed, and fetch it.
+# Go 1.21 and later download the toolchain that go.mod requires. Older versions get a clear error.
 GO = $(word 3,$(shell go version 2>/dev/null))
 ifneq (,$(filter go1.1% go1.20%,$(GO)))
 $(error Holdfast needs Go 1.26, and this is $(GO). Go 1.21 or later fetches it by itself)
@@ -50,33 +50,33 @@ endif
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 17
 
-run: ## start the service, its state in holdfast-data; flags: make run ARGS="-p 4000"
+run: ## run a server that keeps its state in holdfast-data; pass flags with make run ARGS="-p 4000"
 	CGO_ENABLED=0 go run ./cmd/holdfast serve $(ARGS)
 
-build: ## build bin/holdfast, one static binary
+build: ## build the static binary bin/holdfast
 	CGO_ENABLED=0 go build $(TRIMPATH) -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/holdfast ./cmd/holdfast
 
-# Without Go, as under sudo, it takes what `make build` has built.
-install: ## install below PREFIX (/usr/local): program, manual pages, completions, systemd unit
+# If Go is not in PATH, as under sudo, this installs the binary from an earlier `make build`.
+install: ## install the binary, man pages, completions and systemd unit under PREFIX (/usr/local)
 	@if command -v go >/dev/null || [ ! -e bin/holdfast ]; then $(MAKE) --no-print-directory build; fi
 	@sh script/install.sh bin/holdfast '$(PREFIX)' '$(DESTDIR)'
 
-packages: build ## build .deb, .rpm and .apk for the Linux platforms in dist
+packages: build ## build .deb, .rpm and .apk packages for Linux into dist
 	@sh script/packages.sh '$(or $(VERSION),devel)' '$(LDFLAGS)' $(patsubst linux/%,%,$(filter linux/%,$(PLATFORMS)))
 	@sh script/warn-old-go.sh '$(GO)'
 
-release: ## build for all platforms, archives with checksums in dist
+release: ## build release archives and checksums for all platforms into dist
 	@sh script/release.sh '$(or $(VERSION),devel)' '$(LDFLAGS)' $(PLATFORMS)
 	@sh script/warn-old-go.sh '$(GO)'
 
 vulncheck: ## check for known vulnerabilities in Go and the dependencies; needs the network
 	@sh script/vulncheck.sh '$(VULNDB)' $(sort $(patsubst %/,%,$(dir $(PLATFORMS))))
 
-# With -trimpath, go and staticcheck reuse what they have built and checked in other
-# clones, and in the copies of this one that tests make. Without DWARF, which no test reads, go compiles faster.
+# With -trimpath, go and staticcheck can share their caches between clones, including the copies
+# that tests make. No test needs DWARF information, and omitting it speeds up compilation.
 test test-all: export GOFLAGS := $(shell go env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false
 
-test: ## formatting, vet and the short tests; needs only Go
+test: ## check formatting, run vet and the short tests; needs only Go
 	@sh script/test.sh
 
 test-all: needs ## install what the tests need, and run all checks and tests
@@ -86,7 +86,7 @@ test-all: needs ## install what the tests need, and run all checks and tests
 test-clients: test-typescript test-python ## test clients/typescript and clients/python, and run the scenarios of all clients
 	@sh script/test-python.sh scenarios
 
-# Fuzzing has a number of inputs and no time limit: at a time limit, go test sometimes fails for no other reason
+# Fuzzing is limited by iterations instead of time, because a time limit causes spurious failures
 # (go.dev/issue/75804, fixed in Go 1.27).
 test-modules: ## test the nested Go modules, and fuzz each target briefly
 	CGO_ENABLED=0 sh script/fuzz.sh 5000x
@@ -102,7 +102,7 @@ test-typescript: ## test clients/typescript; skipped without node, except in CI
 test-python: ## test clients/python; skipped without Python 3.11, except in CI
 	@sh script/test-python.sh
 
-check: ## gofmt, go vet and staticcheck in all modules
+check: ## run gofmt, go vet and staticcheck in all modules
 	@sh script/gofmt.sh
 	@CGO_ENABLED=0 sh script/check.sh .
 	@CGO_ENABLED=0 sh script/check.sh internal/test/fusedisk
@@ -117,7 +117,7 @@ check: ## gofmt, go vet and staticcheck in all modules
 needs: ## install what the tests need besides Go, or list what is missing
 	@sh script/needs.sh
 
-bench: ## run the benchmarks; some of them: make bench BENCH=Lock
+bench: ## run the benchmarks; select some with make bench BENCH=Lock
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
 	go test -C internal/bench/redis -run '^$$' -bench '$(BENCH)' -benchmem ./...
 	go test -C internal/test/browser -run '^$$' -bench '$(BENCH)' -benchmem ./...
@@ -128,19 +128,19 @@ fuzz: ## run each fuzz target for FUZZTIME, and the property tests with random s
 	go test -count=1 -timeout 0 ./internal/stores/redisstore -run MatchTable -rapid.checks=500
 	go test -count=1 ./internal/access/auth ./internal/locks/storeapi ./internal/locks/latch ./internal/wire
 
-abuse: ## overload a server: 10,000 connections, 50,000 waiters, a million keys; some minutes
+abuse: ## stress a server with 10,000 connections, 50,000 waiters and a million keys; takes minutes
 	ulimit -n "$$(ulimit -H -n)" && go test ./internal/http/api -count 1 -v -timeout 1h -abuse \
 		-run 'IdleAndSlow|ManyWaiters|ManyKeys|CompressedAndNested|RequestSmuggling|FloodsOfHeaders|InvalidFrames'
 
 pictures: needs ## update the screenshots in docs; best with the fonts Inter and JetBrains Mono
 	go test -C internal/test/browser -run Pictures -count=1 -pictures "$(CURDIR)/docs"
 
-faults: needs ## inject faults into real deployments and check the rules: SEED=7 TIME=30m ONLY=cluster-3 KIND=pause
+faults: needs ## inject faults into real deployments and check the rules; options: SEED=7 TIME=30m ONLY=cluster-3 KIND=pause
 	go test ./internal/test/faults -run TestFaults -count 1 -v -timeout 0 \
 		-args -giving-up -seed $(or $(SEED),0) $(if $(TIME),-time $(TIME)) $(if $(ONLY),-only $(ONLY)) $(if $(KIND),-kind "$(KIND)") $(if $(PROGRAM),-program "$(abspath $(PROGRAM))")
 
 soak: ## run for TIME (default 1h) and check that memory and goroutines do not grow
 	go test ./internal/test/faults -run TestSoak -count 1 -v -timeout 0 -args -soak $(or $(TIME),1h)
 
-clean: ## remove build results
+clean: ## remove the build output
 	rm -rf bin dist

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Measures lock+unlock pairs per second on this machine, in turns: a cluster of three
-# nodes through its leader and through a follower, a single durable server, and the
-# mutex of etcd on three members and on one.
+# Measures lock+unlock pairs per second on this machine for five setups, one after the other: a
+# three-node cluster through its leader and through a follower, a single durable server, and the
+# etcd mutex with three members and with one.
 #
 #	script/bench-cluster.sh [DURATION] [WARMUP]
 #
-# DURATION is the time of each measurement (default 3s).
+# DURATION is the length of each measurement (default 3s).
 set -eu
 
 duration=${1:-3s}
@@ -16,7 +16,7 @@ go build -o "$dir" ./cmd/holdfast
 go build -C internal/bench/etcd -o "$dir/etcd-bench" .
 go build -C internal/bench/etcd -o "$dir/etcd-server" go.etcd.io/etcd/server/v3
 
-# node NAME ARGS...: start a node of the cluster on ports of its own.
+# node NAME ARGS...: start a cluster node on free ports.
 node() {
 	for attempt in 1 2 3 4 5; do
 		next_port
@@ -25,8 +25,8 @@ node() {
 	exit 1
 }
 
-# etcd NAME MEMBER...: start etcd on ports of its own; NAME.at is where its
-# members answer.
+# etcd NAME MEMBER...: start an etcd cluster on free ports, and write its client addresses to
+# NAME.at.
 etcd() {
 	name=$1
 	shift
@@ -63,7 +63,7 @@ node third --join "$(cat "$dir/leader.at")"
 etcd etcd-alone a
 etcd etcd-three a b c
 
-# turn NAME ARGS...: measure once, and print the pairs a second.
+# turn NAME ARGS...: measure once, and print the pairs per second.
 turn() {
 	name=$1
 	shift
@@ -73,14 +73,14 @@ turn() {
 	esac | pairs
 }
 
-# row TITLE ARGS...: measure all in turn.
+# row TITLE ARGS...: measure every setup, and print one row of the table.
 row() {
 	title=$1
 	shift
 	for name in leader follower etcd-three alone etcd-alone; do
 		turn $name "$@"
 	done | awk -v title="$title" '
-		function ratio(a, b) { return b ? a / b : 0 } # nothing at all may come in a short time
+		function ratio(a, b) { return b ? a / b : 0 } # a short measurement may have no pairs
 		{ pairs[NR] = $1 }
 		END {
 			printf "%-12s %10s %10s %12s %6.2f %10s %12s %6.2f\n", title,

@@ -1,13 +1,13 @@
 #!/bin/sh
-# Shows what becomes of locks when a server is lost: eight clients of Redis lock with
-# SET NX PX and unlock with a script, over Redis with a replica that is promoted, and over
-# three nodes of Holdfast whose leader is killed. It prints how many locks were granted, and
-# how often two clients had the same one. It fails if that happens with Holdfast.
+# Shows what happens to locks in a failover. Eight Redis clients lock with SET NX PX and unlock with
+# a script: first against Redis with a replica that gets promoted, then against three Holdfast nodes
+# whose leader gets killed. The script prints how many locks were granted, and how often two clients
+# held the same lock. It fails if that ever happens with Holdfast.
 #
 #	script/bench-failover.sh [FAILOVERS]
 #
-# Without it 5. The replica is promoted 0.3 s before the clients lose the primary, as when
-# the network between these two fails first: it does not know the last locks.
+# FAILOVERS defaults to 5. The replica is promoted 0.3 s before the clients lose the primary, as when
+# the replication link fails first, so it lacks the most recent locks.
 set -eu
 
 failovers=${1:-5}
@@ -16,7 +16,7 @@ cd "$(dirname "$0")/.."
 . script/servers.sh
 go build -o "$dir" ./cmd/holdfast
 python=python3
-$python -c 'import redis' 2>/dev/null || python=/usr/bin/python3 # where Debian's packages are
+$python -c 'import redis' 2>/dev/null || python=/usr/bin/python3 # sees Debian's packages
 
 # clients NAME SERVER...: start the clients.
 clients() {
@@ -28,10 +28,10 @@ clients() {
 		KEYS=8 HOLD=0.4 $python internal/redis/redisapi/testdata/clients/race.py "$dir/$name-locks" $seconds "$@" >"$dir/$name.$client" &
 		running="$running $!"
 	done
-	pids="$pids$running" # after a failure, they would ask for ever
+	pids="$pids$running" # stop them on failure, or they would retry forever
 }
 
-# result NAME TITLE: wait for the clients, and add up what they print.
+# result NAME TITLE: wait for the clients, and print the sum of their results.
 result() {
 	for client in $running; do wait "$client"; done
 	cat "$dir/$1".[1-8] | awk -v title="$2" '
@@ -39,7 +39,7 @@ result() {
 		END { printf "%-32s %6d %13d\n", title, locks, twice }'
 }
 
-# redis PORT ARGS...: start Redis; its process is in $pid. Fail if it ends.
+# redis PORT ARGS...: start Redis, and set $pid to its process ID. Fail if it exits.
 redis() {
 	at=$1
 	shift
@@ -49,7 +49,7 @@ redis() {
 	logged "$dir/redis-$at.log" 'Ready to accept connections' $pid
 }
 
-# new_redis ARGS...: start Redis on the next free port, which is in $port.
+# new_redis ARGS...: start Redis on the next free port, and set $port to that port.
 new_redis() {
 	for attempt in 1 2 3 4 5; do
 		next_port
@@ -83,7 +83,7 @@ redis_failovers() {
 	result redis 'Redis, its replica promoted'
 }
 
-# node NAME: start a node of Holdfast, again if it was lost; its process is in $pid.
+# node NAME: start or restart a Holdfast node, and write its process ID to NAME.pid.
 node() {
 	serve "$1" --node-id "$1" --peer-addr "$(cat "$dir/$1.peer")" --data-dir "$dir/$1-data" --redis-listen "$(cat "$dir/$1.redis")" $join
 	echo $! >"$dir/$1.pid"

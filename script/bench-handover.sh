@@ -1,12 +1,12 @@
 #!/bin/sh
-# Measures how soon the next owner of a lock starts: the time from just before one owner's
-# unlock to the first step of the next one, in ms. All owners are on this machine.
+# Measures how quickly a lock passes to its next owner: the time in ms from just before one owner
+# unlocks until the next owner has the lock. All owners run on this machine.
 #
 #	script/bench-handover.sh [TURNS [WAITERS [LOCK...]]]
 #
-# TURNS is the number of holds that are measured, rounded up so that each owner can have the
-# same number of them (default 100). WAITERS are three numbers of waiting owners (default
-# 1,8,64). Without LOCK, it measures all that are listed below.
+# TURNS is the number of holds to measure (default 100), rounded up to a multiple of the number of
+# owners. WAITERS is a comma-separated list of waiter counts (default 1,8,64). Without LOCK
+# arguments, the script measures all the locks listed below.
 set -eu
 
 turns=${1:-100}
@@ -17,9 +17,9 @@ numbers=$(echo "${2:-1,8,64}" | tr , ' ')
 cd "$(dirname "$0")/.."
 . script/servers.sh
 python=python3
-$python -c 'import redis' 2>/dev/null || python=/usr/bin/python3 # where Debian's packages are
+$python -c 'import redis' 2>/dev/null || python=/usr/bin/python3 # sees Debian's packages
 
-# etcd: start etcd on free ports; it answers at $etcd.
+# etcd: start etcd on free ports, and set $etcd to its client address.
 etcd() {
 	for attempt in 1 2 3 4 5; do
 		next_port
@@ -34,13 +34,13 @@ etcd() {
 	exit 1
 }
 
-# measure LOCK WAITERS TURNS: print the turns, a line each.
+# measure LOCK WAITERS TURNS: run the benchmark, and print one line per turn.
 measure() {
 	lock=$1
-	# For how many ms an owner holds the lock, and how long it may wait before it asks again.
+	# Append the hold time, and the maximum delay before an owner locks again, both in ms.
 	case $lock in
-	redis-py | node-redlock | redsync) set -- "$2" "$3" 120 100 ;; # they ask again every 50 to 300 ms
-	etcd) set -- "$2" "$3" 120 0 ;;                                # it looks for events of new watchers every 100 ms
+	redis-py | node-redlock | redsync) set -- "$2" "$3" 120 100 ;; # they poll every 50 to 300 ms
+	etcd) set -- "$2" "$3" 120 0 ;;                                # it syncs new watchers every 100 ms
 	flock | run) set -- "$2" "$3" 50 0 ;;                          # the next request has to start a process
 	*) set -- "$2" "$3" 20 0 ;;
 	esac
@@ -59,9 +59,9 @@ measure() {
 	esac
 }
 
-# result OWNERS: read turns, leave the first one of each owner out, and print the median
-# and the 99th percentile of the time between two of them, and the share of the owner that
-# had the fewest, as a fraction of the mean.
+# result OWNERS: read the turns, skip the first round as a warm-up, and print the median and 99th
+# percentile of the handover time. Also print the smallest number of turns that any owner got, as a
+# fraction of the mean.
 result() {
 	awk -v owners="$1" '
 		NR > owners { printf "%d %d\n", $2 - unlocked, $1 }

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Compares the clients for TypeScript and Python with locks over Redis, in turns: with redlock over ioredis, and with
-# the lock of redis-py. It prints the medians of lock+unlock pairs per second, and of the processor time in µs that the
-# process of the client needs for a pair.
+# Compares the TypeScript and Python clients with Redis lock libraries (redlock with ioredis, and the
+# redis-py lock), in alternating runs. It prints the medians of the lock+unlock pairs per second, and
+# of the client's CPU time per pair in µs.
 #
 #	script/bench-languages.sh [DURATION] [ROUNDS]
 #
-# DURATION is the time of each measurement in seconds (default 2); ROUNDS defaults to 3.
+# DURATION is the length of each measurement in seconds (default 2); ROUNDS defaults to 3.
 set -eu
 
 duration=${1:-2}
@@ -39,7 +39,7 @@ turn() {
 # median CLIENT COLUMN
 median() { cut -d ' ' -f "$2" "$dir/$1.figures" | sort -n | sed -n "$(((rounds + 1) / 2))p"; }
 
-# row TITLE CLIENT OTHER CALLERS: measure both clients in turns, and print the medians.
+# row TITLE CLIENT OTHER CALLERS: measure both clients alternately, and print the medians.
 row() {
 	rm -f "$dir"/*.figures
 	round=0

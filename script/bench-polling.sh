@@ -1,6 +1,7 @@
 #!/bin/sh
-# Compares, by turns, a server that busy-polls its only busy connection with one that sleeps. It prints the medians of the lock+unlock
-# pairs per second, and of the processor time of the server for each pair, in µs.
+# Compares a server that busy-polls its only active connection with one that does not, in alternating
+# runs. It prints the medians of the lock+unlock pairs per second, and of the server's CPU time per
+# pair in µs.
 #
 #	script/bench-polling.sh [DURATION] [ROUNDS]
 set -eu
@@ -14,7 +15,7 @@ go build -o "$dir" ./cmd/holdfast
 serve polls -N
 serve sleeps -N --busy-poll 0
 
-# used NAME: the processor time that a server has used, in s.
+# used NAME: print the CPU time that a server has used, in seconds.
 used() { curl -s "$(cat "$dir/$1.at")/metrics" | awk '$1 == "process_cpu_seconds_total" { print $2 }'; }
 
 # median FILE

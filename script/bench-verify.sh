@@ -1,10 +1,11 @@
 #!/bin/sh
-# Measures, by turns, 4 clients alone and while holdfast verify reads the history of the server, on the same machine. It prints
-# the medians of the lock+unlock pairs per second, and of the 99th percentile of a lock in µs.
+# Measures 4 clients with and without holdfast verify reading the server's history on the same
+# machine, in alternating runs. It prints the medians of the lock+unlock pairs per second, and of the
+# 99th percentile lock latency in µs.
 #
 #	script/bench-verify.sh [DURATION [ROUNDS [FILL]]]
 #
-# FILL is the time in which 64 clients fill the history (default 10s, for almost a million holds).
+# FILL is how long 64 clients fill the history first (default 10s, which is almost a million holds).
 set -eu
 rounds=${2:-7}
 duration=${3:-10s}
@@ -21,7 +22,7 @@ while [ $round -lt "$rounds" ]; do
 	bench memory --clients 4 >>"$dir/alone"
 	until [ -e "$dir/enough" ]; do "$dir/holdfast" verify --server "$(cat "$dir/memory.at")" >/dev/null; done &
 	servers=$pids
-	pids="$pids $!" # it ends with the script, also if bench fails
+	pids="$pids $!" # stop it on exit, even if bench fails
 	bench memory --clients 4 >>"$dir/verify"
 	touch "$dir/enough"
 	wait $!
@@ -30,7 +31,7 @@ while [ $round -lt "$rounds" ]; do
 	round=$((round + 1))
 done
 
-# median: print the middle line.
+# median: print the median of the input lines.
 median() { sort -n | sed -n "$(((rounds + 1) / 2))p"; }
 p99() { sed 's/.*"lock_us":{[^}]*"p99":\([0-9]*\).*/\1/'; }
 echo "clients      pairs/s  p99-µs"

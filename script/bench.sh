@@ -1,17 +1,17 @@
 #!/bin/sh
-# Measures locks side by side: Holdfast in memory against Redis, and Holdfast
-# on disk against a Redis that syncs before it answers, both with go-redis. It starts
-# them on free ports, measures them in turns, and prints the medians: lock+unlock
-# pairs per second, and in brackets the pairs of the slowest client divided by the
-# mean.
+# Compares in-memory Holdfast with Redis, and durable Holdfast with a Redis that syncs every write.
+# Redis is measured with go-redis. The script starts the servers on free ports and measures them in
+# alternating runs. It prints the median lock+unlock pairs per second and, in parentheses, the
+# throughput of the slowest client as a fraction of the mean.
 #
 #	script/bench.sh [--apart] [--go-redis | --floor] [DURATION] [ROUNDS] [WARMUP]
 #
-# DURATION is the time of each measurement (default 2s); ROUNDS defaults to 3. With
-# --apart, servers and clients have separate halves of the processors, as on separate
-# machines. With --go-redis, go-redis is the client of all servers, and there is one row.
-# With --floor, the only row is what one client could reach at most: messages of the same
-# size between two programs, synced to disk in the column of the durable server.
+# DURATION is the length of each measurement (default 2s), and ROUNDS defaults to 3.
+#
+#	--apart     pin servers and clients to separate halves of the CPUs, as if on separate machines
+#	--go-redis  use go-redis as the client for all servers, and print a single row
+#	--floor     print only an upper bound for one client: raw messages of the same size between two
+#	            processes, synced to disk for the durable column
 set -eu
 
 on_servers=
@@ -66,8 +66,8 @@ turn() {
 # median FILE
 median() { sort -n "$1" | sed -n "$(((rounds + 1) / 2))p"; }
 
-# row TITLE CALLS ARGS...: measure all servers in turns, and print the medians. CALLS
-# are arguments for Holdfast only, or go-redis for the same client as that of Redis.
+# row TITLE CALLS ARGS...: measure all servers alternately, and print the medians. CALLS is either
+# extra arguments for holdfast bench, or "go-redis" to use that client for Holdfast too.
 row() {
 	title=$1
 	calls=$2

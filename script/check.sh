@@ -3,8 +3,8 @@
 #
 #	script/check.sh MODULE [BUILD FLAGS]
 #
-# MODULE is the directory of the module. Both tools read what go has compiled, so they are fastest
-# with the build flags and the CGO_ENABLED of the module's tests.
+# MODULE is the directory of the module. Both tools reuse the Go build cache, so they are fastest
+# with the same build flags and CGO_ENABLED as the module's tests.
 set -eu
 
 # Staticcheck itself is built without those flags, and without cgo, like the binary.
@@ -15,6 +15,6 @@ cd "$1"
 shift
 go vet "$@" ./...
 
-# The matrix has the flags for the code. With fewer garbage collections, staticcheck takes a fifth
-# less processor time.
+# The build matrix passes the flags for the checked code. A higher GOGC saves staticcheck about 20%
+# of its CPU time.
 echo "tests: CGO_ENABLED=$(go env CGO_ENABLED) $*" | CGO_ENABLED=0 GOGC=400 "$staticcheck" -matrix ./...

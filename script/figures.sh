@@ -1,10 +1,10 @@
 #!/bin/sh
-# Prints the results of benchmarks in the given units, as medians if they ran several
-# times.
+# Prints a table of Go benchmark results in the given units. Repeated runs are reduced to their
+# median.
 #
 #	go test -run '^$' -bench Pairs -count 4 ./internal/http/api | script/figures.sh ratio pairs/s
 #
-# It fails and prints its input if a benchmark failed, or if no result has such a unit.
+# If a benchmark failed, or no result has one of the units, it prints its input and fails.
 set -eu
 
 awk -v units="$*" '
@@ -12,10 +12,10 @@ awk -v units="$*" '
 	/^--- FAIL|^FAIL/ { failed = 1 }
 	/^Benchmark/ {
 		name = substr($1, 10)
-		sub(/-[0-9]+$/, "", name) # number of processors
+		sub(/-[0-9]+$/, "", name) # strip the GOMAXPROCS suffix
 		if (!(name in seen)) { seen[name]; names[++count] = name }
 	}
-	# Other output may stand between the name and the results.
+	# Other output may appear between the name and the results.
 	/ ns\/op/ {
 		for (first = 2; $(first + 1) != "ns/op"; first++);
 		for (i = first; i < NF; i += 2) runs[name, $(i + 1), ++times[name, $(i + 1)]] = $i

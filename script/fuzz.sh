@@ -1,7 +1,7 @@
 #!/bin/sh
-# Runs every fuzz target of every module for a time or a number of inputs:
-# script/fuzz.sh 10s, script/fuzz.sh 40000x. Two run at a time, since some wait for a server. Go would try for up to
-# a minute to make each new input shorter, during which it tries no others.
+# Runs every fuzz target in every module, for a duration (script/fuzz.sh 10s) or a number of
+# iterations (script/fuzz.sh 40000x). Two targets run at a time, because some wait for a server.
+# Minimization is limited, because Go would otherwise pause fuzzing for up to a minute per new input.
 set -eu
 
 export time=$1

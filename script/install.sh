@@ -1,13 +1,13 @@
 #!/bin/sh
-# Installs the program with its manual pages, completions, systemd unit and settings, and
-# the files for Prometheus and Grafana.
+# Installs the binary with its man pages, shell completions, systemd unit and configuration file, and
+# the Prometheus and Grafana files.
 #
 #	script/install.sh BINARY PREFIX [DESTDIR]
 #
-# Below /usr and /usr/local the settings are in /etc, below any other PREFIX in PREFIX/etc.
-# An existing file with settings is kept.
+# The configuration file goes to /etc if PREFIX is /usr or /usr/local, and to PREFIX/etc otherwise. An
+# existing configuration file is kept.
 set -eu
-umask 022 # root may have a stricter one, with which only root could read the manual pages
+umask 022 # with a stricter umask, only root could read the man pages
 
 binary=$1
 prefix=${2%/}
@@ -15,7 +15,7 @@ destdir=${3-}
 cd "$(dirname "$0")/.."
 
 case $prefix in
-*[!A-Za-z0-9/._+-]*) # systemd and sed would read these differently
+*[!A-Za-z0-9/._+-]*) # systemd or sed would interpret these characters
 	echo "PREFIX may have letters, digits and /._+- only, not $prefix" >&2
 	exit 2
 	;;
@@ -44,13 +44,13 @@ install -m 755 "$binary" "$root/bin/holdfast"
 "$binary" completion bash >"$bash/holdfast"
 "$binary" completion zsh >"$zsh/_holdfast"
 "$binary" completion fish >"$fish/holdfast.fish"
-# Without its instructions for a manual installation.
+# Install the unit with adjusted paths, and without its manual installation instructions.
 sed -e '1,/systemctl daemon-reload/d' -e "s|/usr/local/bin/|$prefix/bin/|" -e "s|/etc/holdfast.env|$etc/holdfast.env|" -e "s|\.env\.example|$prefix/share/holdfast/holdfast.env|" \
 	deploy/holdfast.service | sed 1d >"$units/holdfast.service"
 
 install -m 644 docs/alerts.yml docs/grafana.json "$share"
 
-# The settings of this version. The service reads a copy of them, which an upgrade keeps.
+# The configuration template of this version. The service reads a copy, which survives upgrades.
 {
 	echo "# Settings of the service, in $etc/holdfast.env. Remove the # before those that you need,"
 	echo "# and restart it: systemctl restart holdfast"
@@ -61,6 +61,6 @@ install -m 644 docs/alerts.yml docs/grafana.json "$share"
 	sed '1,/^$/d' .env.example
 } >"$share/holdfast.env"
 
-# Only root can read the copy, since it may have passwords. systemd reads it as root.
+# Only root can read the copy, because it may contain passwords. systemd reads it as root.
 settings=$destdir$etc/holdfast.env
 [ -e "$settings" ] || install -m 600 "$share/holdfast.env" "$settings"

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Checks that the programs exist which the tests need besides Go. On Debian, as root, it
-# installs the missing ones; otherwise it lists them.
+# Checks that the programs that the tests need besides Go are installed. If run as root on Debian, it
+# installs the missing ones. Otherwise it lists them.
 set -eu
 
 missing=
 
-# need PACKAGES COMMAND...: PACKAGES are missing unless COMMAND succeeds.
+# need PACKAGES COMMAND...: add PACKAGES to $missing unless COMMAND succeeds.
 need() {
 	packages=$1
 	shift
@@ -16,7 +16,7 @@ c_compiler() {
 	printf '#include <stdlib.h>\nint main(void) { return 0; }\n' | $(go env CC) -x c -o /dev/null -
 }
 
-# On Debian the commands of the server are not in PATH.
+# On Debian, the PostgreSQL server commands are not in PATH.
 postgres_server() {
 	for initdb in /usr/lib/postgresql/*/bin/initdb; do
 		[ -x "$initdb" ] && return
@@ -35,13 +35,13 @@ look() {
 	need dpkg command -v dpkg # installing a package
 	need curl command -v curl # commands in the documentation
 	need python3 python3 -c 'import json, sqlite3, urllib.request' # commands in the documentation
-	need python3-urllib3 python3 -c 'import urllib3' # a client that repeats requests
-	need procps command -v pgrep # processes of the command line
+	need python3-urllib3 python3 -c 'import urllib3' # a client that retries requests
+	need procps command -v pgrep # finding processes in CLI tests
 	need python3-redis /usr/bin/python3 -c 'import redis' # Redis clients that lock
 	need mypy command -v mypy # clients/python
 	need flake8 command -v flake8
-	need "python3-pip python3-setuptools python3-wheel" /usr/bin/python3 -c 'import setuptools, pip, wheel' # its installation
-	need python3-gevent /usr/bin/python3 -c 'import gevent' # programs that use it
+	need "python3-pip python3-setuptools python3-wheel" /usr/bin/python3 -c 'import setuptools, pip, wheel' # installing the Python client
+	need python3-gevent /usr/bin/python3 -c 'import gevent' # frameworks that the Python client is tested with
 	need python3-uvloop /usr/bin/python3 -c 'import uvloop'
 	need python3-celery /usr/bin/python3 -c 'import celery'
 	need python3-django /usr/bin/python3 -c 'import django'
@@ -55,18 +55,18 @@ look() {
 	need php-symfony-lock php -r 'require "Symfony/Component/Lock/autoload.php";'
 	need "ruby ruby-redis" ruby -e 'require "redis"'
 	need redis-server command -v redis-server # the Redis store; redis-cli comes with it
-	need strace command -v strace # disks that are full, slow or broken, for processes
-	need postgresql postgres_server # fence, the SQL side
-	need mariadb-server command -v mariadb-install-db # fence, the SQL side
+	need strace command -v strace # injecting disk faults
+	need postgresql postgres_server # fencing with SQL
+	need mariadb-server command -v mariadb-install-db # fencing with SQL
 	need nginx sh -c 'PATH=$PATH:/usr/sbin command -v nginx' # clients behind a proxy
-	need haproxy sh -c 'PATH=$PATH:/usr/sbin command -v haproxy' # the same
-	need caddy command -v caddy # the same
-	need varnish sh -c 'PATH=$PATH:/usr/sbin command -v varnishd' # the same, behind a cache
+	need haproxy sh -c 'PATH=$PATH:/usr/sbin command -v haproxy' # clients behind a proxy
+	need caddy command -v caddy # clients behind a proxy
+	need varnish sh -c 'PATH=$PATH:/usr/sbin command -v varnishd' # clients behind a cache
 	need prometheus command -v promtool # the alert rules
 	need kubernetes-client command -v kubectl # the manifests
-	need systemd command -v systemd-analyze # the unit
+	need systemd command -v systemd-analyze # the systemd unit
 	need groff command -v groff # the manual pages
-	need "chromium fonts-dejavu-core" browser # the page
+	need "chromium fonts-dejavu-core" browser # the web UI
 }
 
 look

@@ -1,10 +1,11 @@
 #!/bin/sh
-# Prints the version of the packages for what git describe says of a commit:
+# Converts the output of git describe to a package version:
 #
 #	script/package-version.sh VERSION [apk]
 #
-# Package managers compare versions by their numbers, and a hash has no order. Without a tag, the version is the number of
-# commits: 0.0.1471+abcdef0. The third commit after v1.2.0, 1.2.0-3-gabcdef0, would be lower than 1.2.0: 1.2.0+3.gabcdef0.
+# Package managers need versions that sort correctly, which a commit hash does not. Without a tag, the
+# version therefore uses the commit count: 0.0.1471+abcdef0. The third commit after v1.2.0 becomes
+# 1.2.0+3.gabcdef0, because 1.2.0-3-gabcdef0 would sort before 1.2.0.
 set -eu
 
 version=${1#v}
@@ -20,7 +21,7 @@ case $version in
 	;;
 esac
 version=$(echo "$version" | sed -e 's/-\([0-9]*\)-g/+\1.g/' -e 's/\(+.*\)-dirty$/\1.dirty/' -e 's/-dirty$/+dirty/')
-if [ "${2-}" = apk ]; then # its versions have no hash, and suffixes of its own: 1.2.0_p3, 1.2.0_rc1_p3, 0.0.1471
+if [ "${2-}" = apk ]; then # apk allows no hash, and has its own suffixes: 1.2.0_p3, 1.2.0_rc1_p3, 0.0.1471
 	version=$(echo "$version" | sed -E -e 's/-(alpha|beta|pre|rc)\.?/_\1/' -e 's/\+([0-9]+)\.g.*/_p\1/' -e 's/\+.*//')
 fi
 echo "$version"

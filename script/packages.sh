@@ -3,7 +3,7 @@
 #
 #	script/packages.sh VERSION LDFLAGS ARCHITECTURE...
 #
-# bin/holdfast must be a program of this machine; it writes the manual pages.
+# bin/holdfast must be a native binary, because it is run to generate the man pages.
 set -eu
 
 cd "$(dirname "$0")/.."
@@ -21,11 +21,11 @@ mv "$ROOT/usr/share/zsh/site-functions/_holdfast" "$ROOT"
 cp LICENSE "$ROOT/copyright"
 gzip -9n "$ROOT"/usr/share/man/man1/*
 
-# The time of the commit in place of that of the build: the same commit gives the same bytes.
+# Use the commit time instead of the build time, so that the packages are reproducible.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH-$(git log -1 --format=%ct 2>/dev/null || echo 0)}
 export SOURCE_DATE_EPOCH
 
-# Only this build can then be installed with dist/holdfast_*.deb.
+# Remove older packages, so that dist/holdfast_*.deb matches only this build.
 mkdir -p dist
 rm -f dist/holdfast[_-]*.deb dist/holdfast[_-]*.rpm dist/holdfast[_-]*.apk dist/python3-holdfast-lock_*.deb
 for ARCH; do

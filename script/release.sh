@@ -1,6 +1,6 @@
 #!/bin/sh
-# Builds a release into dist: an archive for each platform, and their
-# checksums. The same commit gives the same bytes.
+# Builds a release into dist: an archive for each platform, and their checksums. The build is
+# reproducible.
 #
 #	script/release.sh VERSION LDFLAGS OS/ARCHITECTURE...
 set -eu
@@ -10,13 +10,13 @@ ldflags=$2
 shift 2
 cd "$(dirname "$0")/.."
 time=${SOURCE_DATE_EPOCH-$(git log -1 --format=%ct 2>/dev/null || echo 0)}
-# Packages in dist stay; an unfinished build has left a directory.
+# Remove old archives and any directory left by an interrupted build, but keep the packages.
 mkdir -p dist
 rm -rf dist/holdfast-*/ dist/holdfast-*.tar.gz dist/SHA256SUMS
 archive=$PWD/dist/archive
 go build -o "$archive" ./script/archive
 
-# The files of the repository for people without it: what they refer to is in the archive.
+# files DIR: copy the documentation and deployment files, adjusted to work without the repository.
 files() {
 	cp -R LICENSE .env.example SECURITY.md docs deploy/release/README.md internal/http/api/openapi.yaml "$1"
 	rm "$1"/docs/*.go
@@ -29,7 +29,7 @@ files() {
 	for service in holdfast.service holdfast.openrc; do
 		sed 's|bin/holdfast /usr|holdfast /usr|' "deploy/$service" >"$1/deploy/$service"
 	done
-	# The image gets the program of the archive in place of one that it builds.
+	# Make the Dockerfile copy the binary from the archive instead of building it.
 	awk '
 		/^FROM scratch/ { building = 0 }
 		/^FROM golang/ {

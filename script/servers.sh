@@ -1,21 +1,21 @@
-# Functions for the scripts that measure. Source it from the root of the repository. It
-# starts servers on free ports, with files in $dir, and stops them at the end of the
-# script. $on_servers and $on_clients are commands that start servers and clients.
+# Shared functions for the benchmark scripts. Source this file from the repository root. The functions
+# start servers on free ports with their files in $dir, and the servers are stopped on exit.
+# $on_servers and $on_clients are optional command prefixes, such as taskset.
 
 dir=$(mktemp -d)
 pids=
 trap 'kill $pids 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
 trap 'exit 1' INT TERM
 
-# logged FILE TEXT PID: wait until a process has logged the text; fail if it has ended.
+# logged FILE TEXT PID: wait until a process has logged the text; fail if it has exited.
 logged() {
-	until grep -qs "$2" "$1"; do # which may not exist yet
+	until grep -qs "$2" "$1"; do # the file may not exist yet
 		kill -0 "$3" 2>/dev/null || return 1
 		sleep 0.1
 	done
 }
 
-# serve NAME ARGS...: start Holdfast from $dir; its URL is in NAME.at.
+# serve NAME ARGS...: start Holdfast from $dir, and write its URL to NAME.at.
 serve() {
 	name=$1
 	shift
@@ -25,12 +25,12 @@ serve() {
 	sed -n 's/.*"msg":"listening","url":"\([^"]*\)".*/\1/p' "$dir/$name.log" >"$dir/$name.at"
 }
 
-# next_port: set port to the next candidate, below the range that systems assign, and above that of
-# internal/test/freeport.
+# next_port: set $port to the next candidate. The candidates lie between the range of
+# internal/test/freeport and the ephemeral range.
 port=$((30000 + $$ * 61 % 2700))
 next_port() { port=$((port + 1)); }
 
-# redis NAME ARGS...: start Redis on the next free port; its address is in NAME.at.
+# redis NAME ARGS...: start Redis on the next free port, and write its address to NAME.at.
 redis() {
 	name=$1
 	shift
@@ -55,5 +55,5 @@ bench() {
 	${on_clients:-} "$dir/holdfast" bench --server "$at" --json --duration "$duration" --warmup "$warmup" "$@"
 }
 
-# pairs: extract the pairs per second from such a result.
+# pairs: extract the pairs per second from the output of bench.
 pairs() { sed 's/.*"pairs_per_second":\([0-9]*\).*/\1/'; }

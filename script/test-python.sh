@@ -1,7 +1,7 @@
 #!/bin/sh
-# Tests clients/python against a real server. With the argument "scenarios", it runs clients/scenarios with all clients
-# instead. Without Python 3.11 it is skipped, except in make test-all. The packages that some tests need are those of
-# Debian's Python.
+# Tests clients/python against a real server. With the argument "scenarios", it runs clients/scenarios
+# with all clients instead. Without Python 3.11 it is skipped, except in make test-all. It prefers
+# Debian's Python, because some tests need Debian packages.
 set -eu
 
 python=/usr/bin/python3
@@ -17,7 +17,7 @@ fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 export HOLDFAST_TEST_SERVER="$work/holdfast" PYTHONDONTWRITEBYTECODE=1 MYPY_CACHE_DIR="$work/mypy"
-export CGO_ENABLED=0 # like make build, whose packages go has compiled
+export CGO_ENABLED=0 # shares the build cache with make build
 go build -o "$HOLDFAST_TEST_SERVER" ./cmd/holdfast
 if [ "${1:-}" != scenarios ]; then
 	cd clients/python
@@ -26,7 +26,7 @@ if [ "${1:-}" != scenarios ]; then
 		flake8 . ../scenarios
 	fi
 	run="$python -W error::ResourceWarning -m unittest"
-	# Most tests wait for programs and servers. So four files run at a time, each with servers of its own.
+	# The tests mostly wait for other processes, so run four files at a time, each with its own servers.
 	export run work
 	ls -S tests/test_*.py | xargs -P 4 -n 1 sh -c '
 		name=$(basename "$0" .py)
@@ -37,7 +37,7 @@ if [ "${1:-}" != scenarios ]; then
 	exit
 fi
 
-# The client for TypeScript was compiled by its own tests.
+# The TypeScript client has already been compiled by its own tests.
 export PYTHONPATH="$PWD/clients/python"
 go build -C clients/scenarios -o "$work/driver" .
 set -- "$work/driver" "$python clients/scenarios/driver.py"

@@ -12,5 +12,5 @@ if ! node --test-concurrency=4 -e '' 2>/dev/null || ! command -v npm >/dev/null;
 	exit 0
 fi
 cd "$(dirname "$0")/../clients/typescript"
-npm ci --silent --ignore-scripts # `npm test` builds
+npm ci --silent --ignore-scripts # `npm test` builds the client
 npm test --silent

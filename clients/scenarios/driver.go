@@ -1,4 +1,4 @@
-// Drives the Go client: see run.py.
+// Command scenarios is the scenario driver for the Go client. run.py describes its protocol.
 package main
 
 import (
@@ -16,12 +16,12 @@ import (
 	"holdfast/client"
 )
 
-// work is what an owner does.
+// work is the hold or job of one owner in a scenario.
 type work struct {
 	name   string
 	giveUp context.CancelFunc
-	held   chan *client.Held // has the hold once it is granted
-	ended  chan error        // how the work of a job ends
+	held   chan *client.Held // contains the hold once it is granted
+	ended  chan error        // receives the result that the job should return
 }
 
 func main() {
@@ -53,7 +53,7 @@ func main() {
 	}
 }
 
-// options reads exp, wait and within.
+// options converts the arguments exp=, wait= and within= to client options.
 func (w *work) options(words []string, works map[string]*work) []client.Option {
 	var options []client.Option
 	for _, word := range words {
@@ -82,7 +82,7 @@ func milliseconds(text string) time.Duration {
 
 func (w *work) say(word string) { fmt.Println(w.name, word) }
 
-// sayRefused says why the servers refused what the owner asked for, or that it has given up.
+// sayRejected reports the error code of err, or "gave-up" if it has none.
 func (w *work) sayRefused(err error) {
 	if code := holdfast.ErrorCode(err); code != "" {
 		w.say(string(code))
@@ -107,7 +107,7 @@ func (w *work) hold(ctx context.Context, locks *client.Client, key string, optio
 
 var errFailed = errors.New("the job has failed")
 
-// errLate tells the work to succeed although its call is cancelled during the last step.
+// errLate tells the job to cancel its own call during its last step, and to succeed anyway.
 var errLate = errors.New("the job finishes late")
 
 func (w *work) once(ctx context.Context, locks *client.Client, key string, done time.Duration, options []client.Option) {

@@ -1,4 +1,4 @@
-"""The processes that lock keys in a scenario: see run.py."""
+"""The processes that lock keys in a scenario; see run.py."""
 
 import os
 import queue
@@ -11,7 +11,7 @@ TIMEOUT = 60
 
 
 class Driver:
-    """A process that is told what its owners do, and says what happens."""
+    """A driver process, which executes commands and reports their results."""
 
     def __init__(self, command, url, seats="", env=None):
         self.process = subprocess.Popen(
@@ -53,7 +53,7 @@ class Driver:
 
 
 class Command(Driver):
-    """`holdfast run --done`, which is one owner."""
+    """A `holdfast run --done` process, which acts as a single owner."""
 
     WORDS = {0: "did", 1: "failed", 75: "locked", 76: "lost", 77: "done"}
 
@@ -73,6 +73,6 @@ class Command(Driver):
         super().write("0" if line == "run finish" else "1")
 
     def end(self):
-        self.process.terminate()  # which ends the command, too
+        self.process.terminate()  # also stops the child command
         self.process.wait()
         self.process.stdin.close()

@@ -1,64 +1,65 @@
-"""Runs the scenarios of list.txt: run.py [--peer "DRIVER…"] DRIVER…
+"""Runs the scenarios in list.txt: run.py [--peer "DRIVER…"] DRIVER…
 
-The driver is a program that uses the client. It reads commands from its
-standard input, one a line, and writes what happens:
+A driver is a program that wraps one client library. It reads one command per
+line from standard input, and reports the results on standard output:
 
     NAME hold KEY [exp=MS] [wait=MS] [within=NAME]
-                    NAME held, or the code of a refusal
-    NAME give-up    ends a request that waits: NAME gave-up
-    NAME check      NAME holds, or NAME lost
-    NAME unlock     NAME unlocked, or NAME lost
-
+                    acquires a lock; reports NAME held, or an error code
+    NAME give-up    cancels a waiting request or a job; reports NAME gave-up
+    NAME check      reports NAME holds, or NAME lost
+    NAME unlock     reports NAME unlocked, or NAME lost
     NAME once KEY DONE_MS [exp=MS] [wait=MS]
-                    NAME works when the job begins; NAME done if it was done
-                    before; or the code of a refusal
-    NAME finish     ends the work of a job with success: NAME did
-    NAME fail       ends it with an error: NAME failed
+                    runs a job once; reports NAME works when the job starts,
+                    NAME done if it was already complete, or an error code
+    NAME finish     makes the job succeed; reports NAME did
+    NAME fail       makes the job fail; reports NAME failed
     NAME finish-late
-                    cancels the call during a last step that succeeds
-
+                    cancels the call during the job's last step, which succeeds
     NAME text TEXT NOTE
-                    passes TEXT, as a key and in a uid, and NOTE through
-                    every call: NAME intact, or NAME changed. Both are
-                    percent-encoded.
+                    passes TEXT (as a key and in a uid) and NOTE through every
+                    call; reports NAME intact, or NAME changed. Both arguments
+                    are percent-encoded.
+    NAME book       sells a seat to the owner in a fenced transaction; reports
+                    NAME booked, NAME taken if another owner has the seat, or
+                    NAME stale if the database has seen a newer fencing token
 
-    NAME book       sells a seat to the owner, in a transaction with the
-                    versions of its hold: NAME booked; or taken, if another
-                    owner has it; or stale, if one has seen it since
+A driver also reports NAME lost as soon as a hold is lost, which cancels a
+running job. The seat is the only row of the table `seat` in the SQLite
+database at $SEATS. Its column `who` is empty while the seat is free.
 
-It also writes NAME lost when a hold is lost, which ends the work of a job.
-`NAME give-up` ends it, too. The owner `peer` is in a process of the driver
-that --peer names. The owner `run` is `holdfast run --done`: it only knows
-`once`, `finish` and `fail`. The seat is the row of the table seat in a
-SQLite database, whose path is in $SEATS. Its column who is empty while the
-seat is free. The runner does the rest:
+Three owner names are special:
 
-    NAME WORD       waits until the driver has written it
-    a extended      waits until the hold of a was extended
-    waiters KEY N   waits until a key has that number of waiters
-    free KEY        waits until a key has neither holders nor waiters, which
-                    must not take as long as their exp
-    force KEY       releases a key by force
+    peer            runs in a second driver process, selected by --peer
+    run             is `holdfast run --done`, and supports only `once`,
+                    `finish` and `fail`
+    other           runs in the runner; `other hold KEY` acquires a key
+                    immediately, and `other wait KEY` queues a request for it
+
+The runner executes the remaining steps itself:
+
+    NAME WORD       waits until the driver has reported WORD for NAME
+    NAME extended   waits until the owner's hold has been renewed
+    waiters KEY N   waits until the key has N waiters
+    free KEY        waits until the key has neither holders nor waiters, which
+                    must happen before their TTL runs out
+    force KEY       force-releases the key
     server pause, resume, restart; client pause, resume, kill; proxy cut
     server secure   restarts the server with TLS
     server rejected N
                     waits until a busy server has rejected N more requests
     proxy time-out KEY
-                    cuts off the request that waits for a key, as a proxy with
-                    a short timeout does, and waits until it is sent again
-    crowd KEY N     starts N more owners in the driver that wait for a key
+                    cuts off the request that waits for the key, like a proxy
+                    with a short timeout, and waits until it is retried
+    crowd KEY N     starts N more owners in the driver that wait for the key
     client files N  limits the driver to N open files
 
-The first line may choose a setup:
+The first line of a scenario may select a setup:
 
     disk            the server keeps its state on disk
-    tls             as disk, and the driver has an https:// URL followed by an
-                    http:// URL
-    http            the server grants no stream, so calls are HTTP requests
-    busy            as http, and the server rejects a fourth waiting request
-
-The owner `other` is in the runner. `other hold KEY` holds a key at once, and
-`other wait KEY` adds a request to its queue.
+    tls             like disk, and the driver gets an https:// URL followed by
+                    an http:// URL
+    http            the server rejects streams, so calls use plain HTTP
+    busy            like http, and the server rejects a fourth waiting request
 """
 
 import json
@@ -84,10 +85,10 @@ from holdfast_lock import Client  # noqa: E402
 from owners import TIMEOUT, Command, Driver  # noqa: E402
 from tests.harness import BINARY, Proxy, Server, eventually  # noqa: E402
 
-# How many scenarios run at once. Most of them wait most of the time.
+# Number of concurrent scenarios. They spend most of their time waiting.
 AT_ONCE = 4
 
-# What drivers are told.
+# The commands that are forwarded to a driver.
 COMMANDS = {
     "hold",
     "give-up",
@@ -101,7 +102,7 @@ COMMANDS = {
     "text",
 }
 
-# The flags of the server for each setup. The runner takes the only stream.
+# Server flags for each setup. With ONE_STREAM, the runner occupies the stream.
 DISK = ["--data-dir", "data"]
 ONE_STREAM = ["--max-streams-per-address", "1"]
 BUSY = ["--max-under-way", "4", "--keep-places", "1ms"]
@@ -131,13 +132,13 @@ class Scenario:
         self.proxy = Proxy(self.server.port)
         self.locks = Client(self.server.url)
         self.seats = os.path.join(self.server.directory, "seats.db")
-        self.connections = []  # of requests that the runner leaves open
+        self.connections = []  # kept open until the scenario ends
         if setup in ("http", "busy"):
             self.request("GET", "/events").getresponse()
         env = self.prepare_tls() if setup == "tls" else {}
         self.driver = Driver(command, self.proxy.url, self.seats, env)
         self.peer = peer
-        self.others = {}  # processes by the name of their only owner
+        self.others = {}  # single-owner processes, by owner name
         self.keys = {}
 
     def request(self, method, path, body=None):
@@ -148,7 +149,7 @@ class Scenario:
         return connection
 
     def prepare_tls(self):
-        """Creates certificates, and returns the variables of the driver."""
+        """Creates certificates, and returns the driver's environment."""
         for arguments in ["ca"], ["server", "server", "127.0.0.1"]:
             subprocess.run(
                 [BINARY, "cert", *arguments],
@@ -243,7 +244,7 @@ class Scenario:
 
     def enqueue(self, key):
         """Sends a lock request that waits, and returns whether it was queued.
-        A busy server rejects it while the driver renews its own."""
+        A busy server may reject it while the driver retries its own."""
         uid = f"other-{len(self.connections)}"
         body = {"uid": uid, "keys": key, "wait": 600_000, "exp": 600_000}
         connection = self.request("POST", "/lock", body)
@@ -271,7 +272,7 @@ class Scenario:
             since_cut = time.monotonic() - cut
             return any(seconds <= since_cut + 0.5 for seconds in waited())
 
-        # Clients take only a request that has waited 1 s for cut off.
+        # Clients assume a proxy timeout only after a wait of at least 1 s.
         eventually(lambda: any(seconds > 1.2 for seconds in waited()), TIMEOUT)
         cut = time.monotonic()
         self.proxy.cut()
@@ -318,7 +319,7 @@ class Scenario:
 
 
 def scenarios():
-    """Returns the lines of each scenario by its name."""
+    """Returns a dict from each scenario's name to its lines."""
     found, lines = {}, []
     for line in (HERE / "list.txt").read_text().splitlines():
         if line.lstrip().startswith("#"):

@@ -15,7 +15,8 @@ import (
 
 var errTaken = errors.New("the seat is taken")
 
-// book sells the seat to the owner, unless it is taken or a newer owner has seen it.
+// book sells the seat to the owner in a fenced transaction. It fails if the seat is taken or the
+// tokens are stale.
 func (w *work) book(tokens []holdfast.Token) {
 	db, err := sql.Open("sqlite", "file:"+os.Getenv("SEATS")+"?_txlock=immediate&_pragma=busy_timeout(20000)")
 	if err != nil {

@@ -1,8 +1,8 @@
 """Runs statements on a SQLite database for driver.mjs: sqlite.py FILE
 
-Each line of the standard input is a JSON array of a statement and its values.
-The answer is an object with the rows, and the number of changed rows, or with
-an error. Node has SQLite only from version 22 on.
+Each input line is a JSON array of a statement and its parameters. Each output
+line is a JSON object with either the rows and the number of changed rows, or
+an error. Node.js has built-in SQLite only since version 22.
 """
 
 import json

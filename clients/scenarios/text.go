@@ -13,8 +13,8 @@ import (
 	"holdfast/client"
 )
 
-// sendText passes a percent-encoded text and note through every call, over the stream and as HTTP
-// requests, and says whether they came back unchanged.
+// sendText decodes the percent-encoded text and note, and passes them through every client method,
+// over both the stream and plain HTTP. It reports whether they came back unchanged.
 func (w *work) sendText(encodedText, encodedNote string) {
 	text, textErr := url.PathUnescape(encodedText)
 	note, noteErr := url.PathUnescape(encodedNote)

@@ -27,7 +27,7 @@ async def round_trip(text: str, note: str) -> None:
     expect("lock", grant.tokens[0].key, text)
     async with aclosing(locks.events(text, uid=grant.uid)) as events:
         first = asyncio.ensure_future(anext(events))
-        while not first.done():  # until the stream of events is open
+        while not first.done():  # until the event stream is open
             expect("extend", await locks.extend(grant, 60), grant.tokens)
             await asyncio.wait([first], timeout=0.02)
         event = first.result()

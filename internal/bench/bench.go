@@ -1,5 +1,6 @@
-// Package bench measures a lock service with closed-loop clients, which lock and unlock
-// keys. Each client uses an [Owner], so that different services can be compared.
+// Package bench measures a lock service with closed-loop clients that repeatedly lock and unlock
+// keys. Clients reach the service through the [Owner] interface, so that different services can be
+// compared under the same load.
 package bench
 
 import (
@@ -17,7 +18,7 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// Load configures the clients. Its tags define flags of a command.
+// Load configures the clients. Its struct tags define command-line flags.
 type Load struct {
 	Clients  int           `default:"64" placeholder:"N" help:"Number of clients, each with one call at a time. (default ${default})"`
 	Keys     Keys          `default:"own" complete:"own,shared" placeholder:"KEYS" help:"own: a key for each client; shared: one key for all; or a number: a random one of that many keys. (default ${default})"`
@@ -26,13 +27,13 @@ type Load struct {
 	Warmup   time.Duration `default:"1s" placeholder:"DURATION" help:"How long to run before measuring. (default ${default})"`
 }
 
-// Upper limits, so that a forgotten load ends.
+// Upper limits on a Load, so that a forgotten benchmark eventually stops.
 const (
 	maxClients  = 10_000
 	maxDuration = time.Hour
 )
 
-// Validate returns an error for an invalid setting. kong calls it.
+// Validate returns an error if a setting is out of range. kong calls it after parsing the flags.
 func (l Load) Validate() error {
 	switch {
 	case l.Clients < 1 || l.Clients > maxClients:
@@ -47,7 +48,8 @@ func (l Load) Validate() error {
 	return nil
 }
 
-// Main runs a program that measures, and ends it with an error if run returns one.
+// Main is the main function of a benchmark command. It calls run, and exits with status 1 if run
+// fails.
 func Main(program string, run func(context.Context) error) {
 	if err := run(context.Background()); err != nil {
 		fmt.Fprintln(os.Stderr, program+":", err)
@@ -55,7 +57,7 @@ func Main(program string, run func(context.Context) error) {
 	}
 }
 
-// Keys is the number of keys that all clients share; zero is one for each client.
+// Keys is the number of keys that the clients share. Zero gives each client its own key.
 type Keys int
 
 func (k *Keys) UnmarshalText(text []byte) error {
@@ -85,31 +87,31 @@ func (k Keys) MarshalText() ([]byte, error) {
 	return strconv.AppendInt(nil, int64(k), 10), nil
 }
 
-// Owner is one client of a lock service. Only one goroutine uses it.
+// Owner is one client of a lock service. It is used by only one goroutine.
 type Owner interface {
-	// Lock returns when it holds the key, or when ctx ends.
+	// Lock blocks until it has acquired key or ctx is done.
 	Lock(ctx context.Context, key string) error
 
-	// Unlock unlocks the last locked key.
+	// Unlock releases key, which is the key of the last successful Lock.
 	Unlock(ctx context.Context, key string) error
 }
 
-// ErrNotHeld is the error of Unlock for a hold that has expired.
+// ErrNotHeld is the error that Unlock returns if the hold has expired.
 var ErrNotHeld = errors.New("not held any more")
 
 const (
-	// afterError is how long a client pauses after a failed call, so that it does not
-	// overload a failing server.
+	// afterError is how long a client sleeps after a failed call, so that it does not overload a
+	// failing server.
 	afterError = 10 * time.Millisecond
 
-	// unlockTimeout limits the time of the last unlocks after the end.
+	// unlockTimeout limits how long the final unlocks may take after the run has ended.
 	unlockTimeout = 10 * time.Second
 )
 
-// Run runs a valid load. owner returns the Owner of each client. Run ends after the duration
-// of the load, or with the cause of ctx.
+// Run runs load, which must be valid, and returns the measurements. It calls owner once to create
+// each client. If ctx is cancelled before the load ends, Run returns its cause.
 func Run(ctx context.Context, load Load, owner func(client int, uid string) Owner) (Result, error) {
-	run := "bench/" + rand.Text()[:8] + "/" // no conflict with holds of an earlier run
+	run := "bench/" + rand.Text()[:8] + "/" // avoids conflicts with holds of an earlier run
 	clients := make([]*client, load.Clients)
 	for i := range clients {
 		name := run + strconv.Itoa(i)
@@ -135,10 +137,10 @@ func Run(ctx context.Context, load Load, owner func(client int, uid string) Owne
 	return sum(load, clients), nil
 }
 
-// client locks and unlocks keys, and has the measured values.
+// client is one closed-loop client, together with its measurements.
 type client struct {
 	owner Owner
-	key   func() string // the next one to lock
+	key   func() string // returns the next key to lock
 	hold  time.Duration
 
 	pairs        int
@@ -146,12 +148,12 @@ type client struct {
 	errors       map[string]int // by code
 }
 
-// run locks and unlocks keys until running ends, and counts the pairs that end between
-// begin and end. ending limits the unlocks, so that no key stays locked.
+// run locks and unlocks keys until running is done, and counts the pairs that complete between
+// begin and end. Unlocks use the longer-lived context ending, so that no key stays locked.
 func (c *client) run(running, ending context.Context, begin, end time.Time) {
 	duration := end.Sub(begin)
 	for running.Err() == nil {
-		key, started := c.key(), time.Since(begin) // takes half as long as time.Now
+		key, started := c.key(), time.Since(begin) // twice as fast as time.Now
 		if err := c.owner.Lock(running, key); err != nil {
 			c.failed(running, err)
 			continue
@@ -174,7 +176,7 @@ func (c *client) run(running, ending context.Context, begin, end time.Time) {
 	}
 }
 
-// failed counts an error, unless running has ended.
+// failed counts err and backs off, unless err was caused by the end of the run.
 func (c *client) failed(running context.Context, err error) {
 	if running.Err() != nil && errors.Is(err, context.Cause(running)) {
 		return

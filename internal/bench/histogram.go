@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// histogram counts durations in buckets, 64 for each power of two, so that the relative
-// error is below 1 %. HdrHistogram works the same way.
+// histogram counts durations in log-linear buckets, like HdrHistogram. With 64 buckets per power of
+// two, the relative error is below 1%.
 type histogram struct {
 	steps   [steps]uint32
 	count   int
@@ -15,9 +15,9 @@ type histogram struct {
 }
 
 const (
-	stepBits = 6      // 2^stepBits steps for each power of two
-	maxBits  = 40     // of the longest distinct duration, in ns: 18 minutes
-	linear   = 1 << 7 // below it each value is a separate step
+	stepBits = 6      // there are 2^stepBits buckets per power of two
+	maxBits  = 40     // durations are capped at 2^maxBits ns, about 18 minutes
+	linear   = 1 << 7 // each value below this has its own bucket
 	steps    = (maxBits-stepBits-1)<<stepBits + linear
 )
 
@@ -35,7 +35,7 @@ func (h *histogram) merge(other *histogram) {
 	}
 }
 
-// quantile returns the duration that this part of all durations does not exceed; zero if
+// quantile returns the quantile part, from 0 to 1, of the recorded durations. It returns zero if
 // there are none.
 func (h *histogram) quantile(part float64) time.Duration {
 	rank := int(math.Ceil(part * float64(h.count)))
@@ -54,7 +54,7 @@ func step(d time.Duration) int {
 	return shift<<stepBits + int(v>>shift)
 }
 
-// middle returns the duration in the middle of a bucket.
+// middle returns the midpoint of the bucket with the index step.
 func middle(step int) time.Duration {
 	shift := max(0, step>>stepBits-1)
 	return time.Duration(step-shift<<stepBits)<<shift + 1<<shift/2

@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// Result has the measured values of a run. Latencies are those of successful calls.
+// Result holds the measurements of a run. Latencies cover only successful calls.
 type Result struct {
-	Target string `json:"target"` // the measured service; set by the caller of Run
-	Calls  string `json:"calls"`  // stream or http; likewise
-	Conns  int    `json:"conns"`  // number of connections; likewise
+	Target string `json:"target"` // address of the service; set by the caller of Run
+	Calls  string `json:"calls"`  // protocol, such as "stream" or "http"; set by the caller
+	Conns  int    `json:"conns"`  // number of connections; set by the caller
 
 	Clients int     `json:"clients"`
 	Keys    Keys    `json:"keys"`
 	Hold    float64 `json:"hold_ms"`
 	Seconds float64 `json:"seconds"`
 
-	Pairs     int     `json:"pairs"` // a lock and its unlock
+	Pairs     int     `json:"pairs"` // completed lock and unlock pairs
 	PerSecond float64 `json:"pairs_per_second"`
 	Lock      Latency `json:"lock_us"`
 	Unlock    Latency `json:"unlock_us"`
@@ -31,7 +31,7 @@ type Result struct {
 	Errors map[string]int `json:"errors"` // number of failed calls, by code
 }
 
-// Latency has quantiles of the duration of calls, in microseconds.
+// Latency holds quantiles of the call latency, in microseconds.
 type Latency struct {
 	P50     float64 `json:"p50"`
 	P99     float64 `json:"p99"`
@@ -39,14 +39,14 @@ type Latency struct {
 	Longest float64 `json:"longest"`
 }
 
-// Share has the number of pairs per client.
+// Share describes how evenly the completed pairs were distributed among the clients.
 type Share struct {
 	Smallest int     `json:"smallest"`
 	Mean     float64 `json:"mean"`
 	Largest  int     `json:"largest"`
 }
 
-// sum combines the values of all clients.
+// sum combines the measurements of all clients.
 func sum(load Load, clients []*client) Result {
 	r := Result{
 		Clients: load.Clients, Keys: load.Keys, Hold: 1e3 * load.Hold.Seconds(), Seconds: load.Duration.Seconds(),
@@ -83,7 +83,7 @@ func (r *Result) Failed() int {
 	return failed
 }
 
-// Print writes the result as a line of JSON, or as a table for people.
+// Print writes the result to out, as one line of JSON if asJSON is set and as a table otherwise.
 func (r *Result) Print(out io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(r)

@@ -13,25 +13,26 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// Turns measures how soon the next owner of a key starts. All owners lock the same key, and
-// hold it for a moment. After its unlock an owner asks again when another one has the key, so
-// all the others wait for each unlock.
+// Turns measures how quickly a lock passes to its next owner. All owners lock the same key and hold
+// it briefly. After unlocking, an owner waits until another owner has the key before it locks
+// again, so that every unlock finds all the other owners waiting.
 //
-// For each hold, Run prints the number of the owner, the time when it had the key, and the
-// time just before its unlock, in ns. script/bench-handover.sh computes the result; the
-// programs in other languages print the same.
+// For each hold, Run prints the owner's number, the time of the grant, and the time just before the
+// unlock, in nanoseconds. script/bench-handover.sh computes the result from this output, which the
+// benchmarks in other languages also produce.
 type Turns struct {
-	Waiters int // the number of owners that wait at each unlock
-	Turns   int // the number of holds
+	Waiters int // number of owners waiting at each unlock
+	Turns   int // total number of holds
 	Hold    time.Duration
 
-	// Spread is the longest time that an owner waits before it asks again; each time is a
-	// random one. Without it, clients that ask at intervals would all do so at the same time.
+	// Spread is the maximum random delay before an owner locks again. Without it, clients that poll
+	// at a fixed interval would all poll at the same time.
 	Spread time.Duration
 }
 
-// ParseTurns reads the first arguments of the programs that measure, WAITERS TURNS HOLD SPREAD,
-// with the times in ms. At least one argument must be left.
+// ParseTurns parses the leading arguments WAITERS TURNS HOLD SPREAD of a handover command, with the
+// durations in milliseconds. It returns the remaining arguments, of which there must be at least
+// one.
 func ParseTurns(args []string) (t Turns, rest []string, err error) {
 	if len(args) < 5 {
 		return t, nil, errors.New("usage: WAITERS TURNS HOLD SPREAD …")
@@ -48,7 +49,8 @@ func ParseTurns(args []string) (t Turns, rest []string, err error) {
 	}, args[4:], nil
 }
 
-// Run ends after the last turn, or with the first error. The key stays locked.
+// Run runs the benchmark on key, and prints the turns to w. It returns after the last turn, leaving
+// the key locked, or at the first error.
 func (t Turns) Run(ctx context.Context, key string, w io.Writer, owner func(i int) Owner) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -76,14 +78,14 @@ type turns struct {
 	Turns
 	out   io.Writer
 	began time.Time
-	done  chan struct{} // is closed after the last turn
+	done  chan struct{} // closed after the last turn
 
 	mu    sync.Mutex
 	taken int
-	next  chan struct{} // is closed when the next turn begins
+	next  chan struct{} // closed when the next turn starts
 }
 
-// take lets an owner take its turns until ctx ends.
+// take runs the turns of owner number i until ctx is done.
 func (r *turns) take(ctx context.Context, owner Owner, i int, key string) error {
 	for ctx.Err() == nil {
 		if err := owner.Lock(ctx, key); err != nil {
@@ -107,8 +109,8 @@ func (r *turns) take(ctx context.Context, owner Owner, i int, key string) error 
 	return nil
 }
 
-// begin tells the last owner that the next turn has begun. It returns the channel for the
-// turn after that.
+// begin signals to the previous owner that a new turn has started. It returns the channel that
+// signals the following turn.
 func (r *turns) begin() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -117,7 +119,7 @@ func (r *turns) begin() <-chan struct{} {
 	return r.next
 }
 
-// end prints a turn, and returns whether it was the last one.
+// end prints a completed turn, and reports whether it was the last one.
 func (r *turns) end(i int, started, unlocked time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,10 +1,10 @@
-// Command archive makes an archive of a release from a directory with its files, for
-// script/release.sh. It adds a list of the Go modules in the program (an SBOM). The same
-// files give the same bytes on every machine.
+// Command archive packs a directory into a release archive, for script/release.sh. It adds a
+// software bill of materials (SBOM) that lists the Go modules in the binary. The output is
+// reproducible on any machine.
 //
 //	archive DIRECTORY PROGRAM VERSION SECONDS
 //
-// The archive is DIRECTORY.tar.gz; all files in it have the time SECONDS after 1970.
+// The archive is written to DIRECTORY.tar.gz. All files in it get the Unix timestamp SECONDS.
 package main
 
 import (
@@ -41,7 +41,7 @@ func main() {
 	}
 }
 
-// component is a part of a program, in the format CycloneDX.
+// component is an entry in a CycloneDX SBOM.
 type component struct {
 	Type    string `json:"type"`
 	Name    string `json:"name"`
@@ -49,7 +49,8 @@ type component struct {
 	PURL    string `json:"purl,omitempty"`
 }
 
-// writeSBOM lists the modules that the go command has recorded in the program.
+// writeSBOM writes to file the modules that are recorded in the build information of the binary
+// program.
 func writeSBOM(file, program, version string) error {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
@@ -78,8 +79,8 @@ func writeSBOM(file, program, version string) error {
 	return os.WriteFile(file, append(text, '\n'), 0o644)
 }
 
-// pack writes all files of the directory, in the order of their names. Only the program
-// can be executed.
+// pack writes the files in dir, sorted by name, to the archive file. Only program is marked
+// executable.
 func pack(file, dir, program string, at time.Time) (err error) {
 	out, err := os.Create(file)
 	if err != nil {

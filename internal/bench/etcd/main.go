@@ -1,5 +1,5 @@
-// Command etcd puts the load of `holdfast bench` on the mutex of etcd's Go
-// client, which is a key under a lease.
+// Command etcd runs the load of `holdfast bench` against the mutex of etcd's Go client, which is
+// implemented as a key with a lease.
 package main
 
 import (
@@ -54,8 +54,7 @@ func (c *command) run(ctx context.Context) error {
 	return result.Print(os.Stdout, c.JSON)
 }
 
-// owner is one owner of a key, again and again. Its keys live as long as its
-// session.
+// owner is a bench.Owner whose etcd keys are tied to the lease of its session.
 type owner struct {
 	session *concurrency.Session
 	mutex   *concurrency.Mutex
@@ -65,7 +64,7 @@ func (o *owner) Lock(ctx context.Context, key string) error {
 	o.mutex = concurrency.NewMutex(o.session, "/locks/"+key)
 	err := o.mutex.Lock(ctx)
 	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx) // gRPC has its own error for it
+		return context.Cause(ctx) // instead of gRPC's own cancellation error
 	}
 	return err
 }

@@ -1,6 +1,6 @@
-// Command floor measures what a pair of lock and unlock costs at least: two messages of their usual sizes to another
-// program and back, over one TCP connection, with nothing in between. With a file, the other program appends each
-// message to it and syncs before it answers.
+// Command floor measures a lower bound on the cost of a lock and unlock: two round trips with
+// messages of typical size over one TCP connection, with no processing. With --file, the server
+// also writes each message to a file and syncs it before responding.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 	"holdfast/internal/platform/durable"
 )
 
-// The sizes of a lock request and its answer on the stream, in bytes.
+// Typical sizes of a lock request and its response on the stream, in bytes.
 const (
 	requestSize = 118
 	answerSize  = 100
@@ -40,8 +40,8 @@ type serve struct {
 	File string `placeholder:"FILE" help:"Write each message to this file, and sync it."`
 }
 
-// fileSize is that of the file, which is written again from its beginning, so that its size never changes, like that of
-// a log whose space was reserved.
+// fileSize is the size of the file. Writes wrap around, so that the size never changes, as with a
+// preallocated log.
 const fileSize = 4 << 20
 
 func (s *serve) Run() error {
@@ -70,7 +70,7 @@ func (s *serve) Run() error {
 	}
 }
 
-// answer answers the messages of a connection until it ends.
+// respond replies to each message on conn until the connection closes.
 func answer(conn net.Conn, file *os.File) {
 	defer conn.Close()
 	message := make([]byte, requestSize)
@@ -116,7 +116,7 @@ func (r *run) Run(ctx context.Context) error {
 	return result.Print(os.Stdout, r.JSON)
 }
 
-// caller sends a message in place of each lock and each unlock.
+// caller is a bench.Owner that makes one round trip for each lock and each unlock.
 type caller struct{ net.Conn }
 
 func (c caller) Lock(context.Context, string) error   { return c.call() }

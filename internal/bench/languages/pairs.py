@@ -1,12 +1,12 @@
-"""Locks and unlocks keys in a loop, with the client of Holdfast or with the
-lock of redis-py:
+"""Locks and unlocks keys in a loop, using either the Holdfast client or the
+redis-py lock:
 
     pairs.py CLIENT ADDRESS CALLERS SECONDS
 
-CLIENT is holdfast or redis, and each caller a thread with a key of its own; or
-holdfast-async or redis-async, with coroutines. With bare, threads send the
-messages of holdfast without a client, each on its own connection. It prints
-the pairs per second, and the processor time for a pair in µs.
+Each caller has its own key. With the CLIENT holdfast or redis, callers are
+threads; with holdfast-async or redis-async, they are coroutines. With bare,
+each thread sends raw Holdfast messages on its own connection. The output is
+the number of pairs per second and the CPU time per pair in µs.
 """
 
 import asyncio
@@ -59,7 +59,7 @@ async def in_coroutines(
 
 
 class Bare:
-    """A stream (docs/stream.md) with one call at a time, and no checks."""
+    """A minimal stream client (docs/stream.md) for one call at a time."""
 
     def __init__(self, url: str) -> None:
         address = url.removeprefix("http://")
@@ -77,7 +77,7 @@ class Bare:
 
     def ask(self, request: dict[str, Any]) -> Any:
         text = json.dumps(request).encode()
-        # The mask is zero.
+        # A masking key of zero leaves the payload unchanged.
         head = bytes((0x81, 0xFE)) + len(text).to_bytes(2, "big") + bytes(4)
         self.socket.sendall(head + text)
         answer = self.socket.recv(4096)

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// Conn is a bare connection, on which a test writes HTTP by itself.
+// Conn is a raw connection to a Server, for tests that write HTTP by hand.
 type Conn struct {
 	net.Conn
 	T testing.TB
 }
 
-// Dial opens a connection. It fails after Timeout.
+// Dial opens a raw connection, whose deadline is Timeout from now.
 func (s *Server) Dial() *Conn {
 	s.T.Helper()
 	conn, err := net.Dial("tcp", s.Address)
@@ -36,7 +36,7 @@ func (c *Conn) Send(text string) {
 	}
 }
 
-// ReadAll returns all that is received until the server closes the connection.
+// ReadAll reads until the server closes the connection, and returns everything it received.
 func (c *Conn) ReadAll() string {
 	c.T.Helper()
 	var all bytes.Buffer

@@ -11,8 +11,8 @@ import (
 	"holdfast/internal/test/memnet"
 )
 
-// Memory is a running server whose connections are in memory, so that it works in a bubble of
-// testing/synctest.
+// MemoryServer is a running server with in-memory connections, which makes it usable in a
+// testing/synctest bubble.
 type MemoryServer struct {
 	t        testing.TB
 	listener *memnet.Listener
@@ -20,7 +20,7 @@ type MemoryServer struct {
 	done     chan error
 }
 
-// ServeInMemory starts a server. The test must call Stop.
+// ServeInMemory starts server on an in-memory listener. The test must call Stop.
 func ServeInMemory(t testing.TB, server *httpserver.Server) *MemoryServer {
 	m := &MemoryServer{t, memnet.Listen("localhost"), server, make(chan error, 1)}
 	go func() { m.done <- server.Serve(m.listener) }()
@@ -36,7 +36,7 @@ func (m *MemoryServer) Stop() {
 	<-m.done
 }
 
-// Dial opens a connection.
+// Dial opens a connection to the server.
 func (m *MemoryServer) Dial() net.Conn {
 	m.t.Helper()
 	conn, err := m.listener.Dial(m.t.Context())
@@ -46,11 +46,12 @@ func (m *MemoryServer) Dial() net.Conn {
 	return conn
 }
 
-// Upgrade is the request that opens a stream.
+// Upgrade is the raw HTTP request that opens a stream.
 const Upgrade = "GET /stream HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
 	"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
 
-// OpenStream opens a stream, and returns its bare connection, on which a test writes frames by itself.
+// OpenStream opens a stream and returns its raw connection, for tests that write WebSocket frames
+// by hand.
 func (m *MemoryServer) OpenStream() (net.Conn, *bufio.Reader) {
 	m.t.Helper()
 	conn := m.Dial()

@@ -2,7 +2,8 @@ package apitest
 
 import "runtime"
 
-// MemoryInUse collects garbage, and returns how many bytes of heap and stacks this process uses then.
+// MemoryInUse runs the garbage collector, and returns the number of bytes that the process then
+// uses for its heap and stacks.
 func MemoryInUse() int {
 	runtime.GC()
 	var stats runtime.MemStats

@@ -5,16 +5,17 @@ import (
 	"sync"
 )
 
-// Standstill lets a server stand still, as a process that was stopped: it receives nothing until it goes on.
+// Pauser simulates a paused server process. While it is paused, reads on the server's connections
+// do not return.
 type Pauser struct{ running sync.RWMutex }
 
-// Stop lets the server stand still.
+// Pause blocks the server's reads until Resume is called.
 func (s *Pauser) Pause() { s.running.Lock() }
 
-// GoOn ends that.
+// Resume unblocks the server's reads.
 func (s *Pauser) Resume() { s.running.Unlock() }
 
-// Listener returns l with connections of that server.
+// Listener wraps l so that s controls its connections.
 func (s *Pauser) Listener(l net.Listener) net.Listener { return pausableListener{l, s} }
 
 type pausableListener struct {
@@ -42,5 +43,5 @@ func (c pausableConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// NetConn returns the connection itself.
+// NetConn returns the underlying connection.
 func (c pausableConn) NetConn() net.Conn { return c.Conn }

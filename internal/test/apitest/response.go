@@ -10,8 +10,8 @@ import (
 	"holdfast"
 )
 
-// Answer is the answer to a request, or to a call on a stream. Its methods check it, and give it
-// back for the next check.
+// Response is the response to an HTTP request or to a call on a stream. Its assertion methods
+// return the Response, so that they can be chained.
 type Response struct {
 	T      testing.TB
 	Status int
@@ -19,12 +19,12 @@ type Response struct {
 	Body   string
 }
 
-// NewAnswer returns an answer that was received in another way than with a [Server].
+// NewResponse wraps a response that the test received without using a [Server].
 func NewResponse(t testing.TB, status int, header http.Header, body string) Response {
 	return Response{t, status, header, body}
 }
 
-// WantStatus checks the status.
+// WantStatus fails the test unless the response has the given status.
 func (a Response) WantStatus(status int) Response {
 	a.T.Helper()
 	if a.Status != status {
@@ -33,7 +33,8 @@ func (a Response) WantStatus(status int) Response {
 	return a
 }
 
-// WantRefusal checks a refusal: its status, code and how its message begins.
+// WantError fails the test unless the response is a JSON error with the given status and code,
+// whose message starts with message.
 func (a Response) WantError(status int, code holdfast.Code, message string) Response {
 	a.T.Helper()
 	a.WantStatus(status)
@@ -48,7 +49,8 @@ func (a Response) WantError(status int, code holdfast.Code, message string) Resp
 	return a
 }
 
-// WantBody checks the body. Mask hides the versions and times that are not known.
+// WantBody fails the test unless the body equals want. Call Mask first to hide unpredictable
+// versions and times.
 func (a Response) WantBody(want string) Response {
 	a.T.Helper()
 	if got := strings.TrimSuffix(a.Body, "\n"); got != want {
@@ -57,7 +59,7 @@ func (a Response) WantBody(want string) Response {
 	return a
 }
 
-// Decode reads the body as JSON.
+// Decode unmarshals the JSON body into value, and fails the test on error.
 func (a Response) Decode(value any) Response {
 	a.T.Helper()
 	if err := json.Unmarshal([]byte(a.Body), value); err != nil {
@@ -66,13 +68,14 @@ func (a Response) Decode(value any) Response {
 	return a
 }
 
-// Without removes fields with a number, which must not be the first ones.
+// Without removes the named numeric fields from the body. It cannot remove the first field of an
+// object.
 func (a Response) Without(fields ...string) Response {
 	a.Body = regexp.MustCompile(`,"(`+strings.Join(fields, "|")+`)":-?\d+`).ReplaceAllString(a.Body, "")
 	return a
 }
 
-// Mask replaces the numbers of the named fields by #.
+// Mask replaces the values of the named numeric fields with "#".
 func (a Response) Mask(fields ...string) Response {
 	for _, field := range fields {
 		rest, masked := a.Body, ""

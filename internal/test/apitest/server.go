@@ -1,5 +1,5 @@
-// Package apitest has what tests of HTTP and of the stream share: a running server, and clients that
-// check its answers.
+// Package apitest provides a running server for tests of the HTTP API and the stream, and clients
+// that make assertions about its responses.
 package apitest
 
 import (
@@ -18,21 +18,21 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Timeout is how long a test waits for something that must happen.
+// Timeout is how long a test waits for an expected event before it fails.
 const Timeout = 30 * time.Second
 
-// Server is a running server with real connections, as its clients see it.
+// Server is a server that listens on a real TCP port, together with an HTTP client for it.
 type Server struct {
 	T       testing.TB
 	Service storeapi.Store
 	HTTP    *httpserver.Server
-	Scheme  string // with which URLs begin
+	Scheme  string // URL prefix, such as "http://"
 	Address string
 	Client  *http.Client
 }
 
-// Serve starts a server on a free port, and stops it after the test. The service is the one behind
-// it. run is a method of the server, such as Serve.
+// Serve starts server on a free port, and stops it when the test ends. service must be the store
+// behind server. run starts serving, and is usually (*httpserver.Server).Serve.
 func Serve(t testing.TB, service storeapi.Store, server *httpserver.Server, run func(*httpserver.Server, net.Listener) error) *Server {
 	t.Helper()
 	listener := Listen(t)
@@ -56,7 +56,7 @@ func Serve(t testing.TB, service storeapi.Store, server *httpserver.Server, run 
 	return s
 }
 
-// Listen returns a listener on a free port of this machine.
+// Listen returns a listener on a free loopback port.
 func Listen(tb testing.TB) net.Listener {
 	tb.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -75,7 +75,8 @@ func (s *Server) Stop() {
 	}
 }
 
-// Do sends a request. The path is sent as it is written; header has names and values by turns.
+// Do sends a request with path exactly as given, and fails the test on a transport error. header
+// alternates between names and values.
 func (s *Server) Do(method, path, body string, header ...string) Response {
 	s.T.Helper()
 	answer, err := s.TryDo(s.T.Context(), method, path, body, header...)
@@ -85,7 +86,7 @@ func (s *Server) Do(method, path, body string, header ...string) Response {
 	return answer
 }
 
-// TryDo is Do for requests that may fail.
+// TryDo is like Do, but returns transport errors instead of failing the test.
 func (s *Server) TryDo(ctx context.Context, method, path, body string, header ...string) (Response, error) {
 	target, err := url.Parse(s.Scheme + s.Address + path)
 	if err != nil {
@@ -114,12 +115,12 @@ func (s *Server) Post(path, body string) Response {
 	return s.Do(http.MethodPost, path, body)
 }
 
-// PostAsync is Post in the background.
+// PostAsync sends a POST request in a new goroutine, and returns a channel for its result.
 func (s *Server) PostAsync(ctx context.Context, path, body string) <-chan Result {
 	return s.DoAsync(ctx, http.MethodPost, path, body)
 }
 
-// DoAsync is TryDo in the background.
+// DoAsync calls TryDo in a new goroutine, and returns a channel for its result.
 func (s *Server) DoAsync(ctx context.Context, method, path, body string) <-chan Result {
 	done := make(chan Result, 1)
 	go func() {
@@ -129,13 +130,13 @@ func (s *Server) DoAsync(ctx context.Context, method, path, body string) <-chan 
 	return done
 }
 
-// Result is what came of a request in the background.
+// Result is the outcome of an asynchronous request.
 type Result struct {
 	Response Response
 	Err      error
 }
 
-// Lock locks a key for an hour, and returns its version.
+// Lock locks key for uid with a TTL of one hour, and returns the version.
 func (s *Server) Lock(uid, key string) uint64 {
 	s.T.Helper()
 	var grant struct{ Tokens []holdfast.Token }
@@ -143,14 +144,14 @@ func (s *Server) Lock(uid, key string) uint64 {
 	return grant.Tokens[0].Version
 }
 
-// Unlock unlocks a key.
+// Unlock unlocks key, and fails the test unless the hold was released.
 func (s *Server) Unlock(uid, key string, version uint64) {
 	s.T.Helper()
 	s.Post("/unlock", fmt.Sprintf(`{"uid":%q,"tokens":[{"key":%q,"version":%d}]}`, uid, key, version)).WantStatus(200).
 		WantBody(fmt.Sprintf(`{"unlocked":[%q]}`, key))
 }
 
-// Waiters returns the uids that wait for a key, in the order of the queue.
+// Waiters returns the uids that are waiting for key, in queue order.
 func (s *Server) Waiters(key string) []string {
 	s.T.Helper()
 	state, err := s.Service.Get(s.T.Context(), key)
@@ -164,7 +165,7 @@ func (s *Server) Waiters(key string) []string {
 	return uids
 }
 
-// AwaitQueue waits until exactly these uids wait for a key.
+// AwaitQueue waits until the queue for key consists of exactly uids, in that order.
 func (s *Server) AwaitQueue(key string, uids ...string) {
 	s.T.Helper()
 	Eventually(s.T, func() string {

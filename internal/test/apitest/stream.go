@@ -10,11 +10,11 @@ import (
 	"github.com/gorilla/websocket"
 )
 
-// Stream is a connection of /stream. It splits messages into answers.
+// Stream is a client connection to /stream. It splits batched messages into individual responses.
 type Stream struct {
 	t testing.TB
 	*websocket.Conn
-	responses []string // received, but not returned by next
+	responses []string // received but not yet returned by Next
 }
 
 // OpenStream opens a stream without credentials.
@@ -23,7 +23,7 @@ func (s *Server) OpenStream() *Stream {
 	return s.OpenStreamAs("")
 }
 
-// OpenStreamAs opens a stream with a token.
+// OpenStreamAs opens a stream with the given access token.
 func (s *Server) OpenStreamAs(token string) *Stream {
 	s.T.Helper()
 	header := http.Header{}
@@ -47,7 +47,7 @@ func (s *Stream) Send(message string) {
 	}
 }
 
-// Next returns the next answer, with its versions masked.
+// Next returns the next response, with its versions masked.
 func (s *Stream) Next() Response {
 	s.t.Helper()
 	for len(s.responses) == 0 {
@@ -75,8 +75,8 @@ func (s *Stream) Next() Response {
 	return a.Mask("version")
 }
 
-// NextSorted returns the bodies of the next n answers in alphabetical order, with versions and times
-// masked. Answers may be sent in any order.
+// NextSorted returns the bodies of the next n responses, with versions and TTLs masked. It sorts
+// them, because the server may respond in any order.
 func (s *Stream) NextSorted(n int) []string {
 	s.t.Helper()
 	var all []string
@@ -87,7 +87,7 @@ func (s *Stream) NextSorted(n int) []string {
 	return all
 }
 
-// CloseCode returns the code with which the server closes the connection.
+// CloseCode reads until the server closes the stream, and returns the close code.
 func (s *Stream) CloseCode() int {
 	s.t.Helper()
 	for {

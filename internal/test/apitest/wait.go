@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Eventually waits until wrong, which describes what is wrong, returns "".
+// Eventually polls wrong until it returns "". If that takes longer than Timeout, the test fails
+// with the last result of wrong as the message.
 func Eventually(t testing.TB, wrong func() string) {
 	t.Helper()
 	what := ""
@@ -17,7 +18,7 @@ func Eventually(t testing.TB, wrong func() string) {
 	t.Fatal(what)
 }
 
-// Receive receives a value from a channel, or fails the test after Timeout.
+// Receive returns the next value from channel, or fails the test after Timeout.
 func Receive[T any](t testing.TB, channel <-chan T) T {
 	t.Helper()
 	select {

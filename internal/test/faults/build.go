@@ -11,12 +11,13 @@ import (
 	"strings"
 )
 
-// wallClock is the environment variable that names the file with the offset of
-// the wall clock of a process, in seconds.
+// wallClock is the environment variable that names a file containing the offset of the process's
+// wall clock, in seconds.
 const wallClock = "HOLDFAST_PROOF_WALL_CLOCK"
 
-// Build builds the program into dir with a wall clock that can be set, and returns its path. Everything else is
-// as in a release. Its source is that of this test, or the clone of the repository in source.
+// Build builds the holdfast binary into dir, and returns its path. The binary is a normal build,
+// except that its wall clock can be shifted. source is the repository clone to build from, or ""
+// for the current one.
 func Build(dir, source string) (string, error) {
 	root, err := output("go", "env", "GOROOT")
 	if err != nil {
@@ -35,7 +36,7 @@ func Build(dir, source string) (string, error) {
 	}
 	at += now + len(reading)
 	changed := string(text[:at]) + "\tsec += wallShift.Load()\n" + string(text[at:])
-	// Always the same path, so that the build cache of go stays valid.
+	// Use a fixed path, so that the Go build cache stays valid.
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
@@ -46,7 +47,7 @@ func Build(dir, source string) (string, error) {
 	}
 	overlay := struct{ Replace map[string]string }{map[string]string{}}
 	for name, text := range map[string]string{"time.go": changed, "wallshift.go": shift} {
-		file := filepath.Join(cache, name+".txt") // not .go, so that it is no package
+		file := filepath.Join(cache, name+".txt") // not .go, so that the directory is not a package
 		if err := replace(file, text); err != nil {
 			return "", err
 		}
@@ -72,8 +73,8 @@ func Build(dir, source string) (string, error) {
 	return program, nil
 }
 
-// readSources reads the directories with the sources of the program. Go caches the result of a test, and repeats the
-// test if what it has read is different. It does not see what a build reads.
+// readSources walks the source tree so that go test's result cache depends on it. The cache tracks
+// the files that a test reads, but not those that a child build process reads.
 func readSources() error {
 	module, err := output("go", "env", "GOMOD")
 	if err != nil {
@@ -88,7 +89,7 @@ func readSources() error {
 	})
 }
 
-// replace replaces the text of a file, atomically for its readers.
+// replace atomically replaces the contents of the named file with text.
 func replace(name, text string) error {
 	if before, err := os.ReadFile(name); err == nil && string(before) == text {
 		return nil
@@ -109,7 +110,7 @@ func output(command ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// shift is the file that Build adds to package time.
+// shift is the source file that Build adds to package time.
 const shift = `package time
 
 import (

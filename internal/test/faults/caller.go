@@ -17,18 +17,20 @@ import (
 	"holdfast/internal/wire"
 )
 
-// The callers in this file undo a lock request that they give up, and let the server say what is left of it: nothing, a grant
-// after all, or an unknown outcome.
+// The callers in this file explicitly withdraw or cancel the lock requests that they abandon, and
+// wait for the server to report the outcome: withdrawn, granted after all, or unknown.
 
-// toldTime is how long they wait for that: also a leader that stands still answers by then, or is replaced.
+// withdrawalTimeout is how long a caller waits for that report. Within this time, even a paused
+// leader responds or is replaced.
 const withdrawalTimeout = 10 * time.Second
 
-// errNotTold is the outcome of a request if no server has said what it has left.
+// errOutcomeUnknown is the result of an abandoned request whose outcome no server has reported.
 var errOutcomeUnknown error = &holdfast.Error{Code: holdfast.CodeUnavailable, Message: "no server has said what is left of the request", OutcomeUnknown: true}
 
-// httpCaller withdraws its requests with POST /withdraw, at any server.
+// httpCaller sends plain HTTP requests, and withdraws abandoned ones with POST /withdraw on any
+// server.
 type httpCaller struct {
-	holdfast.Service // the calls that it does not make
+	holdfast.Service // nil; stands in for the unused methods
 	servers          []string
 	calls            int
 }
@@ -43,11 +45,11 @@ func (c *httpCaller) Lock(ctx context.Context, req holdfast.LockRequest) (holdfa
 	return holdfast.Grant{}, withdraw(c.servers[c.calls%len(c.servers)], req.UID, id)
 }
 
-// withdraw withdraws a lock request, and returns what the server says of it as the result of the request.
+// withdraw withdraws a lock request, and returns the error that describes its outcome.
 func withdraw(server, uid, id string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawalTimeout)
 	defer cancel()
-	body, _ := json.Marshal(map[string]string{"uid": uid, "request": id}) // it cannot fail
+	body, _ := json.Marshal(map[string]string{"uid": uid, "request": id}) // cannot fail
 	withdrawn, err := postTo(ctx, server+"/withdraw", "", body, func(text []byte) (bool, error) {
 		var answer struct{ Withdrawn bool }
 		err := json.Unmarshal(text, &answer)
@@ -69,7 +71,8 @@ func (c *httpCaller) Extend(ctx context.Context, req holdfast.ExtendRequest) (ho
 	return postTo(ctx, c.servers[0]+"/extend", "", wire.AppendExtend(nil, req), wire.ReadExtension)
 }
 
-// postTo sends a request, with an id by which it can be withdrawn unless that is empty.
+// postTo posts body to url, and decodes the response with read. If id is not empty, it is sent as
+// the withdrawal ID.
 func postTo[T any](ctx context.Context, url, id string, body []byte, read func([]byte) (T, error)) (answer T, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(string(body)))
 	if err != nil {
@@ -94,13 +97,14 @@ func postTo[T any](ctx context.Context, url, id string, body []byte, read func([
 	return read(text)
 }
 
-// streamCaller cancels its requests on the stream, or ends the stream and withdraws them at another server.
+// streamCaller sends requests on a stream. It abandons a request either by cancelling it on the
+// stream, or by closing the stream and withdrawing the request on another server.
 type streamCaller struct {
-	holdfast.Service // the calls that it does not make
+	holdfast.Service // nil; stands in for the unused methods
 	servers          []string
 	socket           *websocket.Conn
-	named            bool        // the server accepts ids of lock requests
-	responses        chan []byte // closed when the connection has ended
+	named            bool        // the server supports withdrawal IDs
+	responses        chan []byte // closed when the connection closes
 	id               int
 }
 
@@ -127,7 +131,7 @@ func (c *streamCaller) Extend(ctx context.Context, req holdfast.ExtendRequest) (
 	return onStream(ctx, c, "extend", wire.AppendExtend(nil, req), wire.ReadExtension, nil)
 }
 
-// connect opens the stream if there is none.
+// connect opens the stream unless it is already open.
 func (c *streamCaller) connect(ctx context.Context) error {
 	if c.socket != nil {
 		return nil
@@ -157,8 +161,9 @@ func (c *streamCaller) close() {
 	c.socket = nil
 }
 
-// onStream sends a request. When ctx ends, it cancels the request, and waits for what the server says. Or it ends the stream, and
-// returns the result of undo, unless that is nil.
+// onStream sends a request and waits for its response. If ctx is done first and undo is nil, it
+// cancels the request and waits for the server's response. If undo is not nil, it closes the stream
+// instead and returns the result of undo.
 func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byte, read func([]byte) (T, error), undo func() error) (answer T, err error) {
 	if err := c.connect(ctx); err != nil {
 		return answer, err
@@ -178,7 +183,7 @@ func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byt
 			c.close()
 			return answer, undo()
 		}
-		c.socket.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `{"id":%d,"op":"cancel"}`, c.id)) // an error closes the answers
+		c.socket.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `{"id":%d,"op":"cancel"}`, c.id)) // a failure also closes c.responses
 		select {
 		case text, open = <-c.responses:
 		case <-time.After(withdrawalTimeout):

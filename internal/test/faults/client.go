@@ -17,18 +17,18 @@ import (
 	"holdfast/internal/test/lincheck"
 )
 
-// clientWork is the environment variable that turns the test binary into a client process. It holds a [work] as
-// JSON.
+// clientWork is the environment variable that makes the test binary run as a client process. Its
+// value is a [work] in JSON.
 const clientWork = "HOLDFAST_PROOF_CLIENT"
 
-// work describes what a client process does.
+// work is the configuration of a client process.
 type work struct {
 	lincheck.Workload
 	Servers  []string
 	Register string
-	Ways     []accessPath // of the owners that give up
-	Direct   []string     // the servers, without links, for owners whose uid several calls use
-	Jobs     bool         // there are jobs, which are done once
+	Ways     []accessPath // one for each impatient owner
+	Direct   []string     // server URLs that bypass the links, for owners that share a uid
+	Jobs     bool         // also run the run-once jobs
 }
 
 // now reads the monotonic clock that all processes of this machine share.
@@ -40,8 +40,8 @@ func now() int64 {
 	return t.Nano()
 }
 
-// RunClient runs the client process, if this process is one, and exits. The process writes its history to
-// stdout, and stops gracefully on SIGTERM.
+// RunClient returns immediately unless this process was started as a client process. In that case
+// it runs the workload until SIGTERM, writes the history to stdout, and exits.
 func RunClient() {
 	text, ok := os.LookupEnv(clientWork)
 	if !ok {
@@ -66,8 +66,8 @@ func RunClient() {
 		})
 	}
 	w.Run(ctx, record, lincheck.RemoteRegister(w.Register), func(owner int) holdfast.Service {
-		// One server and no retries: a call in the history is one request. The owners
-		// of a group use different servers.
+		// Use one server and no retries, so that each recorded call is one request. The owners in a
+		// group use different servers.
 		c, err := client.Options{Patience: -1}.New(w.Servers[(owner+owner/w.Groups)%len(w.Servers)])
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -79,11 +79,12 @@ func RunClient() {
 	os.Exit(0)
 }
 
-// clientProcess runs a part of the workload. After a kill, a new process continues that part.
+// clientProcess runs one part of the workload. After it is killed, a new process takes over that
+// part.
 type clientProcess struct {
 	*Process
 	work    work
-	history chan []lincheck.Op // of the processes that have ended
+	history chan []lincheck.Op // receives the history of each process when it exits
 	starts  int
 }
 
@@ -93,13 +94,13 @@ func newClientProcess(dir string, n int, w work) *clientProcess {
 	return c
 }
 
-// command returns the command of the next process.
+// command returns the command that starts the next process.
 func (c *clientProcess) command() *exec.Cmd {
 	c.work.Generation = c.starts
 	c.starts++
 	text, err := json.Marshal(c.work)
 	if err != nil {
-		panic(err) // it is made of plain values
+		panic(err) // unreachable: work has only plain fields
 	}
 	command := exec.Command(os.Args[0])
 	command.Env = append(plainEnvironment(), clientWork+"="+string(text))
@@ -116,14 +117,15 @@ func (c *clientProcess) command() *exec.Cmd {
 	return command
 }
 
-// collect returns the histories of all processes so far. They must have ended.
+// collect returns the combined history of all processes started so far. They must all have exited.
 func (c *clientProcess) collect() []lincheck.Op {
 	var all []lincheck.Op
 	for range c.starts {
 		all = append(all, <-c.history...)
 	}
 	for i := range all {
-		// The clients for Go and Python may withdraw in the background what they have given up. That ends with their process.
+		// The Go and Python clients withdraw abandoned requests in the background, which cannot
+		// complete if their process exits.
 		if op := &all[i]; op.Apart == 0 && c.EndedBetween(op.Call, op.Return+int64(withdrawTime)) {
 			op.GaveUp = false
 		}

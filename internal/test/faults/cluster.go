@@ -20,8 +20,8 @@ import (
 	"holdfast/internal/test/freeport"
 )
 
-// cluster returns a deployment of this many nodes, and a spare node that joins and leaves. Each node reaches the
-// others through links of its own.
+// cluster returns the constructor of a Raft cluster with the given number of nodes, plus a spare
+// node that can join and leave. Each node reaches the others through its own links.
 func cluster(nodes int) func(Site) (*Deployment, error) {
 	return func(s Site) (*Deployment, error) {
 		d := &Deployment{Site: s}
@@ -53,19 +53,20 @@ func cluster(nodes int) func(Site) (*Deployment, error) {
 	}
 }
 
-// mesh has the links between all pairs of nodes.
+// mesh holds the addresses of a cluster's nodes, which are linked pairwise.
 type mesh struct {
 	d      *Deployment
 	names  []string
 	ports  []int
 	apis   []string // the API port of each node, including the spare one
-	redis  []string // the address of each node for Redis clients
-	joined int      // spare nodes so far
+	redis  []string // the Redis protocol address of each node
+	joined int      // number of spare nodes started so far
 }
 
 func (c *mesh) hosts(i int) string { return filepath.Join(c.d.Dir, fmt.Sprintf("hosts-%d", i+1)) }
 
-// linkFrom creates the links from a node to the others, and the hosts file that leads to them.
+// linkFrom creates the links from node i to the other nodes, and a hosts file that resolves their
+// names to those links.
 func (c *mesh) linkFrom(i int) error {
 	var hosts strings.Builder
 	hosts.WriteString("127.0.0.1 localhost\n")
@@ -159,8 +160,8 @@ func (d *Deployment) leader(ctx context.Context) (*Process, error) {
 	return leader, err
 }
 
-// LeaderPause is the kind of fault that pauses the leader of a cluster for some seconds, and nothing else. Clients of the
-// followers give up their requests in the meantime.
+// LeaderPause is the fault kind that pauses the cluster's leader for a few seconds while no other
+// fault is active. Clients of the followers abandon their requests in the meantime.
 const LeaderPause = "the leader stands still"
 
 func pauseLeader(r *round, _ any, rng *rand.Rand) (func() error, error) {
@@ -172,7 +173,7 @@ func pauseLeader(r *round, _ any, rng *rand.Rand) (func() error, error) {
 	pauseFor(r.ctx, time.Duration(1000+rng.IntN(3000))*time.Millisecond)
 	return func() error {
 		leader.Resume()
-		pauseFor(r.ctx, storeapi.DefaultGracePeriod) // if the leader changes twice in this time, a lock may stay that no client knows of
+		pauseFor(r.ctx, storeapi.DefaultGracePeriod) // two leader changes within the grace period could orphan a hold
 		return nil
 	}, nil
 }
@@ -186,11 +187,11 @@ func stepDown(r *round, target any, _ *rand.Rand) (func() error, error) {
 		return nil, err
 	}
 	defer via.Close()
-	via.StepDown(ctx, "a fault") // it may fail because of other faults
+	via.StepDown(ctx, "a fault") // may fail because of other faults
 	return func() error { return nil }, nil
 }
 
-// retry repeats a call until it succeeds: there may be no leader for a while.
+// retry calls ask until it succeeds, because the cluster may be without a leader for a while.
 func (d *Deployment) retry(ctx context.Context, ask func(context.Context, *client.Client) error) error {
 	via, err := client.Options{Patience: 5 * time.Second}.New(d.Servers...)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"holdfast"
 )
 
-// connection is that of a client that gives up: after a timeout it closes the connection, and opens a new one for the next
-// request.
+// connection is the TCP connection of an impatient client. After a timeout it is closed, and the
+// next request opens a new one.
 type connection struct {
 	address    string
 	conn       *net.TCPConn
@@ -21,10 +21,10 @@ type connection struct {
 	unanswered bool
 }
 
-// Unanswered reports whether the server has received the last request, and no answer has reached this machine.
+// Unanswered reports whether the last request was sent but timed out before any response arrived.
 func (c *connection) Unanswered() bool { return c.unanswered }
 
-// ask sends a request, and waits for the beginning of its answer.
+// send writes request, and waits for the first byte of the response.
 func (c *connection) send(ctx context.Context, request []byte) error {
 	c.unanswered = false
 	if c.conn == nil {
@@ -52,11 +52,12 @@ func (c *connection) send(ctx context.Context, request []byte) error {
 		c.close()
 		return err
 	}
-	return c.conn.SetDeadline(time.Now().Add(startTime)) // the rest of the answer follows
+	return c.conn.SetDeadline(time.Now().Add(startTime)) // for reading the rest of the response
 }
 
-// hangUp closes both directions. It returns nil if an answer has arrived just before: the server takes it for received. An
-// answer that arrives later is refused with a reset. With Close alone, the server could not tell which of the two has happened.
+// hangUp shuts down both directions of the connection. It returns nil if a response arrived just
+// before, because the server considers that response delivered, and why otherwise. A response that
+// arrives later triggers a reset. With Close alone, the server could not distinguish the two cases.
 func (c *connection) hangUp(why error) error {
 	raw, err := c.conn.SyscallConn()
 	if err != nil {

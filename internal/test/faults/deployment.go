@@ -18,34 +18,34 @@ import (
 	"holdfast/internal/test/freeport"
 )
 
-// Deployment is what faults are injected into: the processes that serve one state, and the links between them
-// and to their clients.
+// Deployment is the system that faults are injected into: the processes of one lock service, and
+// the links between them and to their clients.
 type Deployment struct {
 	Site
 
-	Processes []*Process // in the order in which they are started
+	Processes []*Process // in start order
 	Links     []*Link
-	Servers   []string // the URL of each server, without a link
-	Redis     []string // the address of each server for Redis clients, without a link
+	Servers   []string // the direct URL of each server
+	Redis     []string // the direct Redis protocol address of each server
 
 	clientLinks [][]*Link // the link from each client to each server
-	spare       *mesh     // the cluster, if a spare node can join; otherwise nil
-	disk        *disk     // has the data directory, if write-backs are to fail; otherwise nil
+	spare       *mesh     // set only for a Raft cluster
+	disk        *disk     // holds the data directory if Site.WriteBack is set
 
-	redisPorts []int       // the ports of the Redis below
-	replicated *replicated // the same, if it has replicas
+	redisPorts []int       // the ports of the Redis backend, if any
+	replicated *replicated // set if the Redis backend has replicas
 }
 
-// Site is where a deployment runs.
+// Site describes the environment in which a deployment runs.
 type Site struct {
-	Program string // see Build
+	Program string // path of the binary; see Build
 	Dir     string // for data and logs
 	Clients int    // number of client processes
 
-	WriteBack bool // the data directory of a single server is in a file system for the fault [WriteBack]
+	WriteBack bool // put a single server's data directory on a file system for the [WriteBack] fault
 }
 
-// Deployments are the deployments by name.
+// Deployments maps the name of each deployment to its constructor.
 var Deployments = map[string]func(Site) (*Deployment, error){
 	"memory":  memory,
 	"durable": durable,
@@ -63,7 +63,7 @@ var Deployments = map[string]func(Site) (*Deployment, error){
 	"cluster-haproxy-cfg": clusterBehindOurHAProxy,
 }
 
-// memory is one server that keeps its state in memory, so it is never killed.
+// memory creates a deployment of one in-memory server, which is never killed.
 func memory(s Site) (*Deployment, error) {
 	d := &Deployment{Site: s}
 	if _, err := d.serve("server", "-N"); err != nil {
@@ -72,7 +72,7 @@ func memory(s Site) (*Deployment, error) {
 	return d, d.linkClients()
 }
 
-// durable is one server that keeps its state on disk.
+// durable creates a deployment of one server with a data directory.
 func durable(s Site) (*Deployment, error) {
 	d := &Deployment{Site: s}
 	data := filepath.Join(s.Dir, "data")
@@ -92,7 +92,8 @@ func durable(s Site) (*Deployment, error) {
 	return d, d.linkClients()
 }
 
-// redis is three servers over one Redis that loses no write in a crash.
+// redis creates a deployment of three servers that share one Redis instance, which syncs every
+// write to disk.
 func redis(s Site) (*Deployment, error) {
 	d := &Deployment{Site: s}
 	port, err := freeport.Get()
@@ -133,7 +134,7 @@ func redis(s Site) (*Deployment, error) {
 	return d, d.linkClients()
 }
 
-// serve adds a server with these arguments.
+// serve adds a Holdfast server with the given name and extra arguments to d.
 func (d *Deployment) serve(name string, args ...string) (*Process, error) {
 	port, err := freeport.Get()
 	if err != nil {
@@ -160,13 +161,13 @@ func (d *Deployment) serve(name string, args ...string) (*Process, error) {
 	return p, p.SetClock(0)
 }
 
-// redisPort returns an address at which a server can serve Redis clients.
+// redisPort returns a free address for a server's Redis protocol listener.
 func redisPort() (string, error) {
 	port, err := freeport.Get()
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), err
 }
 
-// plainEnvironment returns the environment without settings of a server.
+// plainEnvironment returns a minimal environment that contains no Holdfast settings.
 func plainEnvironment() []string {
 	var env []string
 	for _, name := range []string{"PATH", "HOME", "TMPDIR", "GORACE"} {
@@ -193,7 +194,7 @@ func ready(ctx context.Context, url string) error {
 	return nil
 }
 
-// link adds a link.
+// link creates a link and adds it to d.
 func (d *Deployment) link(name, listen, to string) (*Link, error) {
 	l, err := NewLink(name, listen, to)
 	if err == nil {
@@ -227,7 +228,7 @@ func (d *Deployment) linkClientsTo(addresses ...string) error {
 	return nil
 }
 
-// URLs returns the URLs of the servers, as a client process reaches them.
+// URLs returns the URLs through which the given client process reaches the servers.
 func (d *Deployment) URLs(client int) []string {
 	var urls []string
 	for _, link := range d.clientLinks[client] {
@@ -258,7 +259,8 @@ func (d *Deployment) Stop() error {
 	return errors.Join(errs...)
 }
 
-// Client returns a client of all servers, which uses no links and retries for 30 seconds. The caller closes it.
+// Client returns a client that connects directly to all servers and retries for up to 30 seconds.
+// The caller must close it.
 func (d *Deployment) Client() *client.Client {
 	c, err := client.Options{Patience: 30 * time.Second}.New(d.Servers...)
 	if err != nil {

@@ -1,42 +1,48 @@
 /*
-Package faults injects faults into real deployments while clients use them.
-Package lincheck checks the history of the clients.
+Package faults injects faults into real deployments while clients use them. Package lincheck then
+checks the history that the clients have recorded.
 
-A [Deployment] is processes and the links between them. Each link is a proxy in
-this process ([Link]), so that it can be cut in one direction or both, slowed
-down, or made to break connections. Processes ([Process]) are paused, killed and
-started again; their disks refuse or delay writes, and their wall clocks jump.
-The clients are processes too, with the same faults. Some of their owners give up
-before a failover is over, and reach the servers in several ways (giveup.go). Others
-make several calls at once under one uid (sharing.go). All Go processes start the same jobs, each
-of which must be done once (jobs.go). Two more processes use the
-clients for Python, if Python 3.11 is installed (python.go), and for TypeScript, if
-Node is installed and the client was compiled (node.go).
+A [Deployment] consists of processes and the links between them. Each [Link] is a TCP proxy inside
+the test process, which can block one or both directions, add latency, or reset connections. Each
+[Process] can be paused, killed and restarted, its disk writes can fail or stall, and its wall clock
+can jump.
 
-All random choices come from a seed, which is logged at the start. The same seed
-gives the same faults at the same times, but what the processes do in the meantime
-depends on the machine. So a failure leaves a directory with the history, the
-logs of all processes, and a picture.
+The clients are processes too, and are subject to the same faults. Besides the basic workload, they
+run:
 
-# How each fault is made
+  - impatient owners, which time out before a failover completes (giveup.go);
+  - owners that make concurrent calls with one uid (sharing.go);
+  - run-once jobs, which all Go client processes compete to execute (jobs.go).
 
-The program is tested as it is. A process is paused with SIGSTOP and killed with
-SIGKILL. Disk faults use strace, which makes system calls of the process fail or
-take long (ENOSPC from pwrite64 and fallocate, EIO from fsync, a delay in fsync).
-The wall clock of a single process cannot be set from outside, since the kernel
-has only one. So the program is built with a changed package time: time.Now adds
-an offset from a file to the wall clock, and leaves the monotonic clock alone
-([Build]). In a cluster each node reaches the others by names that lead to proxies
-of its own, through an /etc/hosts in a mount namespace of its own.
+Two more processes use the Python client, if Python 3.11 is installed (python.go), and the
+TypeScript client, if Node.js is installed and the client has been compiled (node.go).
 
-Some kinds of faults need rounds without others. A data directory is copied while its
-process is paused, and the copy is put back later (setback.go). A file system in
-user space refuses what the kernel writes back from its cache (writeback.go). And the only
-server is away for longer than a hold lasts, while machines start the same jobs (restart.go).
-Redis failovers that lose particular changes are staged without the workload (replay.go).
+All random choices derive from a seed, which is logged at the start. The same seed produces the same
+fault schedule, but the behavior of the processes still depends on the machine. A failed round
+therefore leaves a directory with the history, the logs of all processes, and a visualization.
 
-A full Redis has a maxmemory of one byte. Its name moves when the links of the
-servers lead to a promoted replica; the old primary refuses their commands until
-all servers have left it, and then takes them again (redisfaults.go).
+# How faults are injected
+
+The server has no test hooks. A process is paused with SIGSTOP and killed with SIGKILL. Disk faults
+use strace to inject ENOSPC into pwrite64 and fallocate, and EIO or a delay into fsync.
+
+The kernel has only one wall clock, so [Build] compiles the server with a patched package time
+instead. Its time.Now adds an offset from a file to the wall clock, and leaves the monotonic clock
+unchanged.
+
+In a cluster, each node runs in its own mount namespace with its own /etc/hosts, which resolves the
+names of the other nodes to that node's links.
+
+To fill up Redis, the test sets maxmemory to one byte. To simulate a DNS change, it redirects the
+servers' links to a promoted replica. The old primary rejects their commands until all servers have
+disconnected, and then accepts commands again (redisfaults.go).
+
+Some kinds of faults need a round to themselves:
+
+  - A data directory is copied while its process is paused, and later rolled back to that copy
+    (rollback.go).
+  - A FUSE file system fails the kernel's write-back of cached data (writeback.go).
+  - The only server is down for longer than a TTL while machines start the same jobs (restart.go).
+  - Redis fails over to a replica that lacks particular changes (replay.go).
 */
 package faults

@@ -13,18 +13,20 @@ import (
 	"time"
 )
 
-// faultKind is a kind of fault. Each fault has a target, which no other fault has at the same time.
+// faultKind describes one kind of fault. Each fault has a target, and a target has at most one
+// fault at a time.
 type faultKind struct {
 	name    string
 	targets func(*round) []any
 	longest time.Duration
 
-	// begin injects the fault. end removes it, and returns when the target works again.
+	// begin injects the fault. The returned end function removes it, and returns once the target
+	// has recovered.
 	begin func(*round, any, *rand.Rand) (end func() error, err error)
 }
 
-// faultKinds are all kinds. A pause or a cut is shorter than the time for which the queue positions of a silent
-// server are reserved.
+// faultKinds lists all kinds of faults. Pauses and cuts are shorter than the time for which an
+// unresponsive server's queue positions stay reserved.
 var faultKinds = []faultKind{
 	{"pause", (*round).processes, 2500 * time.Millisecond, pause},
 	{"kill", (*round).killable, 1500 * time.Millisecond, kill},
@@ -90,7 +92,8 @@ func (r *round) links() []any {
 	return all
 }
 
-// whole returns the deployment, if all of its processes may be restarted. No other fault is active at that time.
+// whole returns the deployment as a target if all its processes may be restarted. A fault with that
+// target excludes all other faults.
 func (r *round) whole() []any {
 	for _, p := range r.d.Processes {
 		if !p.Killable {
@@ -100,7 +103,7 @@ func (r *round) whole() []any {
 	return []any{r.d}
 }
 
-// wholeOnDisk returns the deployment if each of its processes has a data directory.
+// wholeOnDisk is like whole, but also requires every process to have a data directory.
 func (r *round) wholeOnDisk() []any {
 	if slices.ContainsFunc(r.d.Processes, func(p *Process) bool { return p.Data == "" }) {
 		return nil
@@ -108,7 +111,7 @@ func (r *round) wholeOnDisk() []any {
 	return r.whole()
 }
 
-// onRefusingDisk returns the server whose data directory is on a [disk].
+// onFailingDisk returns the server whose data directory is on a [disk], if any.
 func (r *round) onFailingDisk() []any {
 	if r.d.disk == nil {
 		return nil
@@ -130,7 +133,7 @@ func (r *round) spares() []any {
 	return []any{r.d.spare}
 }
 
-// clusters returns the deployment if it is a cluster. No other fault is active at that time.
+// clusters returns the deployment as a target if it is a Raft cluster.
 func (r *round) clusters() []any {
 	if r.d.spare == nil {
 		return nil
@@ -138,7 +141,7 @@ func (r *round) clusters() []any {
 	return []any{r.d}
 }
 
-// nodes returns the members of a cluster.
+// nodes returns the members of a Raft cluster.
 func (r *round) nodes() []any {
 	if r.d.spare == nil {
 		return nil
@@ -178,8 +181,8 @@ func setClock(_ *round, target any, rng *rand.Rand) (func() error, error) {
 	}, p.SetClock(by)
 }
 
-// inject makes system calls on a disk fail or take long. The process may exit because of that; then it is
-// started again afterwards.
+// inject returns a fault that makes a process's disk system calls fail or stall. If the process
+// exits as a result, it is restarted when the fault ends.
 func inject(expressions ...string) func(*round, any, *rand.Rand) (func() error, error) {
 	return func(r *round, target any, _ *rand.Rand) (func() error, error) {
 		p := target.(*Process)
@@ -195,7 +198,7 @@ func inject(expressions ...string) func(*round, any, *rand.Rand) (func() error, 
 	}
 }
 
-// recover waits until a process works again after a fault of its disk.
+// recover waits until the process is ready after a disk fault, and restarts it if it has exited.
 func (p *Process) recover(ctx context.Context) error {
 	err := p.AwaitReady(ctx)
 	if !p.Alive() {
@@ -205,7 +208,7 @@ func (p *Process) recover(ctx context.Context) error {
 	return err
 }
 
-// rollingRestart restarts one process after the other, as for an upgrade.
+// rollingRestart restarts the processes one at a time, as in an upgrade.
 func rollingRestart(r *round, target any, _ *rand.Rand) (func() error, error) {
 	for _, p := range target.(*Deployment).Processes {
 		if err := p.Terminate(); err != nil {
@@ -230,7 +233,7 @@ func backup(r *round, target any, _ *rand.Rand) (func() error, error) {
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return nothing, nil // it may fail because of other faults
+		return nothing, nil // may fail because of other faults
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
@@ -254,12 +257,12 @@ func (d *Deployment) url(p *Process) string {
 	panic(errors.New("not a server of this deployment"))
 }
 
-// process returns the process of the server at a URL.
+// process returns the process of the server with the given URL.
 func (d *Deployment) process(url string) *Process {
 	n := slices.Index(d.Servers, url)
 	for _, p := range d.Processes {
 		if p.Clock == "" {
-			continue // no server
+			continue // not a Holdfast server
 		}
 		if n == 0 {
 			return p

@@ -31,11 +31,12 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// budget limits the search for an order of the calls on each group of keys. It takes up to 100 MB a second.
+// budget limits the linearization search for each group of keys, which can allocate up to 100 MB
+// per second.
 const budget = 30 * time.Second
 
-// TestFaults injects faults into each deployment, and checks the rules. For other
-// faults: make faults SEED=… TIME=….
+// TestFaults injects faults into each deployment and checks the rules. To try other faults, run
+// make faults SEED=… TIME=….
 func TestFaults(t *testing.T) {
 	needs.Long(t)
 	if _, there := Deployments[*only]; !there && *only != "" {
@@ -52,8 +53,8 @@ func TestFaults(t *testing.T) {
 	}
 	var names []string
 	for name := range Deployments {
-		// Failovers of Redis need an idle machine: its replicas are not always linked in time. A cluster behind
-		// a proxy is that of cluster-3.
+		// The replicated Redis deployments need an idle machine, or their replicas may not connect
+		// in time. The proxy deployments reuse cluster-3.
 		if *only == "" && !strings.HasPrefix(name, "redis-") && !strings.Contains(name, "nginx") && !strings.Contains(name, "haproxy") || *only == name {
 			names = append(names, name)
 		}
@@ -72,12 +73,13 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// alone has the kinds of faults that need rounds without others, by deployment.
+// alone lists, by deployment, the fault kinds that need a round to themselves.
 var alone = map[string][]string{
 	"durable": {Rollback, WriteBack, Restart}, "cluster-3": {Rollback, LeaderPause}, "cluster-5": {Rollback}, "redis-replicas": {Replay},
 }
 
-// plans returns what to do with a deployment and a seed: each kind of round for a short time, or one for as long as possible.
+// plans returns the rounds to run for a deployment and seed: by default a short round of each kind,
+// and with -time a single long round.
 func plans(name string, seed uint64) []Plan {
 	plan := Plan{Seed: seed, Duration: 15 * time.Second, Kind: *kind}
 	kinds := alone[name]
@@ -142,14 +144,14 @@ func testRound(t *testing.T, program, name string, plan Plan) {
 		}
 		return
 	}
-	plan.GivingUp = *hasty && plan.Kind != Rollback // these rounds do not check what such owners show
+	plan.GivingUp = *hasty && plan.Kind != Rollback // rollback rounds check only versions
 	plan.Sharing = plan.GivingUp || plan.Kind == LeaderPause
 	plan.Jobs = plan.Kind != Rollback
 	history, err := d.Round(t.Context(), plan)
 	if err != nil {
 		t.Error(err)
 	}
-	if err := lincheck.SaveHistory(filepath.Join(dir, "history.jsonl"), history); err != nil { // before the check, which may not return
+	if err := lincheck.SaveHistory(filepath.Join(dir, "history.jsonl"), history); err != nil { // save first, in case the check hangs
 		t.Error(err)
 	}
 	var verdict *lincheck.Verdict

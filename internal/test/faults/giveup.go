@@ -14,16 +14,18 @@ import (
 	"holdfast/internal/test/lincheck"
 )
 
-// way is how an owner that gives up reaches a server.
+// accessPath describes how an impatient owner reaches a server.
 type accessPath struct {
 	Protocol string // curl, plain, stream or redis
-	Address  string // the URL, or that of the port for Redis clients
-	Server   string // its URL, if nothing between the owner and the server can delay a request
+	Address  string // the URL, or the Redis protocol address
+	Server   string // the server's URL, if nothing in between can delay a request
 }
 
-// ways returns a way for each owner that gives up in a client process. A link or a proxy can delay requests, so that they
-// arrive in another order, and can take an answer for a client that has gone. Only the Go client copes with that: it
-// withdraws what it gives up. Others connect to a server directly.
+// ways returns an accessPath for each impatient owner of the given client process.
+//
+// A link or proxy can reorder requests, and can accept a response for a client that has
+// disconnected. Only the Go client copes with that, by withdrawing the requests that it abandons.
+// The other clients therefore connect directly.
 func (d *Deployment) ways(client int) []accessPath {
 	var ways []accessPath
 	for i, url := range d.URLs(client) {
@@ -37,7 +39,7 @@ func (d *Deployment) ways(client int) []accessPath {
 	return ways
 }
 
-// service returns a client that sends each request once.
+// service returns a client for this path that never retries.
 func (w accessPath) service(seed uint64) (holdfast.Service, error) {
 	switch w.Protocol {
 	case "redis":
@@ -48,7 +50,7 @@ func (w accessPath) service(seed uint64) (holdfast.Service, error) {
 	return client.Options{Patience: -1, Plain: w.Protocol == "plain"}.New(w.Address)
 }
 
-// giveUp runs the owners that give up.
+// giveUp runs the impatient owners until ctx is done.
 func (w *work) giveUp(ctx context.Context, record *lincheck.Recorder) {
 	var services []*lincheck.Service
 	if len(w.Ways) == 0 {
@@ -77,29 +79,31 @@ func (w *work) giveUp(ctx context.Context, record *lincheck.Recorder) {
 	programs.Wait()
 }
 
-// apart has the time between two requests after which a server must apply them in this order. The
-// server keeps the order however short the time is, even across a pause, and these clients close
-// their connection before they send the next request. So the values are the smallest that are not
-// zero, which identifies the Go client.
+// apart maps each protocol to the gap after which a server must apply two requests in order. The
+// server preserves the order for any gap, even across a pause, and these clients close their
+// connection before they send the next request. The values are therefore as small as possible; zero
+// is reserved for the Go client.
 var apart = map[string]time.Duration{"redis": time.Millisecond, "curl": time.Millisecond}
 
-// settleTime is how long a server needs to carry out a request whose client has gone, also without a leader.
+// settleTime is how long a server may take to finish a request after its client has disconnected,
+// even if there is no leader at first.
 const settleTime = 10 * time.Second
 
-// gracePeriod is how long a new leader reserves the positions of requests in the queue, with some time for its election.
+// gracePeriod is how long a new leader reserves queue positions, plus some time for its election.
 const gracePeriod = 10 * time.Second
 
-// withdrawTime is how long the Go client may need to withdraw a request that it has given up. If it ends before, it leaves
-// that to the server.
+// withdrawTime is how long the Go client may take to withdraw an abandoned request. If its process
+// exits earlier, the cleanup is left to the server.
 const withdrawTime = 4 * time.Second
 
-// redisTimeout is how long a server waits for an answer of Redis, or until it connects again.
+// redisTimeout is how long a server waits for a Redis reply or a reconnection.
 const redisTimeout = 2 * time.Second
 
-// excuse corrects what a call without an answer promises, if its server has ended or was paused, or was without Redis.
+// excuse relaxes the guarantees that the checker expects of op if a fault explains a weaker result,
+// for example if its server exited or lost its connection to Redis.
 func (r *round) excuse(op *lincheck.Op) {
 	if op.Redis && op.Kind == lincheck.Extend && len(r.leaderChanges) > 0 && r.leaderChanges[len(r.leaderChanges)-1] >= op.Call {
-		op.Server = "" // a shorter time to live is forgotten if a node was away when the first one was to be logged
+		op.Server = "" // a leader change can lose a shortened TTL if a node was down when it was set
 	}
 	if op.Outcome == lincheck.Done {
 		op.ExtraMillis = r.extraMillis(op.Return, time.Duration(op.Exp)*time.Millisecond)
@@ -115,17 +119,18 @@ func (r *round) excuse(op *lincheck.Op) {
 		return (op.Server == "" || d.process(op.Server) == p) && p.EndedBetween(op.Call, until)
 	})
 	if ended {
-		// The request may be lost with its server. It is unknown whether the client has received the answer to a lock.
+		// The request may have been lost with its server, and no server knows whether the client
+		// received a grant.
 		op.Unanswered, op.GaveUp = false, false
 	}
 	if op.Server == "" && op.Return+int64(withdrawTime) > r.clientsEnd {
 		op.GaveUp = false
 	}
 	if during(op, r.betweenNodes, 0) {
-		op.GaveUp = false // the answer of the leader may be lost between the nodes
+		op.GaveUp = false // the leader's response may have been lost between the nodes
 	}
 	if during(op, r.withoutRedis, redisTimeout) {
-		op.Unanswered = false // the server does not repeat a release that Redis has not answered
+		op.Unanswered = false // the server does not retry an unlock that got no reply from Redis
 	}
 	if r.leaderEndedAfter(op) {
 		op.GaveUp = false // only the leader that has made a grant knows whether it is safe to revoke
@@ -137,9 +142,11 @@ func (r *round) excuse(op *lincheck.Op) {
 		}
 	}
 	if changes >= 2 || changes == 1 && (op.Redis || op.Apart == 0 && !hasOwnUID(op)) {
-		// The second leader does not know that the first one had reserved the position. A grant to a Redis client is revoked
-		// by the leader that has made it. And only that leader can tell the Go client what a request has left. The Go owners
-		// have chosen their uid, so another call may rely on the hold.
+		// After two changes, the new leader does not know that its predecessor had reserved the
+		// position. One change is enough for Redis clients, because only the leader that made a
+		// grant revokes it. The same goes for the Go client: only that leader can tell it what a
+		// request has left, and because these owners choose their own uid, another call may rely on
+		// the hold.
 		op.GaveUp = false
 	}
 }
@@ -148,7 +155,7 @@ func (r *round) excuse(op *lincheck.Op) {
 // have the leader revoke the grant.
 const revocationTime = 2 * time.Second
 
-// leaderEndedAfter reports whether the process that led when a client gave up op has ended before a
+// leaderEndedAfter reports whether the leader at the time when op was abandoned exited before a
 // revocation could reach it.
 func (r *round) leaderEndedAfter(op *lincheck.Op) bool {
 	var leader *Process
@@ -160,7 +167,8 @@ func (r *round) leaderEndedAfter(op *lincheck.Op) bool {
 	return leader != nil && leader.EndedBetween(op.Return, op.Return+int64(revocationTime))
 }
 
-// longer returns for how many more ms something exists whose time begins again with each new leader.
+// extraMillis returns how many milliseconds faults may have added to a timer that started at since
+// with the duration lasts. The timer restarts after each leader change and each disk outage.
 func (r *round) extraMillis(since int64, lasts time.Duration) int64 {
 	end := since + int64(lasts)
 	for _, at := range r.leaderChanges {
@@ -176,15 +184,15 @@ func (r *round) extraMillis(since int64, lasts time.Duration) int64 {
 	return (end - since - int64(lasts)) / 1e6
 }
 
-// during reports whether a call was made during one of the faults, or within margin before or after one.
+// during reports whether op overlapped one of the fault periods, extended by margin on both sides.
 func during(op *lincheck.Op, faults [][2]int64, margin time.Duration) bool {
 	return slices.ContainsFunc(faults, func(fault [2]int64) bool {
 		return fault[0] <= op.Return+int64(margin) && op.Call <= fault[1]+int64(margin)
 	})
 }
 
-// watchLeaders notes when the leader of a cluster changes, as the logs of the nodes tell, until ctx ends. Their own times are
-// of no use, since wall clocks jump.
+// watchLeaders polls the nodes' logs for leader changes until ctx is done. It ignores the
+// timestamps in the logs, because the nodes' wall clocks jump.
 func (r *round) watchLeaders(ctx context.Context) {
 	read := map[string]int64{}
 	for ctx.Err() == nil {

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// clusterBehindHAProxy is a cluster of three nodes. All clients reach it through one HAProxy, with the defaults of Debian's
-// package: it does not tell a server that a client has gone.
+// clusterBehindHAProxy creates a three-node cluster behind one HAProxy with Debian's default
+// settings, which do not propagate client disconnects to the servers.
 func clusterBehindHAProxy(s Site) (*Deployment, error) {
 	return clusterBehind("haproxy", func(_, address string, servers []string) (string, error) {
 		var nodes strings.Builder
@@ -29,7 +29,7 @@ backend nodes
 	}, runHAProxy)(s)
 }
 
-// clusterBehindOurHAProxy is the same with the configuration that users find in the directory deploy.
+// clusterBehindOurHAProxy is like clusterBehindHAProxy, but uses deploy/haproxy.cfg.
 func clusterBehindOurHAProxy(s Site) (*Deployment, error) {
 	return clusterBehind("haproxy", func(_, address string, servers []string) (string, error) {
 		text, err := os.ReadFile("../../../deploy/haproxy.cfg")

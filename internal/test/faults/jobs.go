@@ -19,11 +19,13 @@ const (
 	jobDone  = time.Hour // longer than a round
 	jobExp   = 2 * time.Second
 
-	// A job must be done within this time after the last fault: the place of a dead program in the queue is kept for a while.
+	// jobPatience is how long after the last fault all jobs must be complete. It allows for the
+	// queue position of a killed client, which stays reserved for a while.
 	jobPatience = 40 * time.Second
 )
 
-// scheduler starts a job twice each time that all other client processes start it, too, like machines with the same crontab.
+// scheduler starts each job twice, at about the same time as all other client processes, like
+// machines with the same crontab.
 type scheduler struct {
 	client *client.Client
 	record *lincheck.Recorder
@@ -63,7 +65,7 @@ func (w *work) doJobs(ctx context.Context, record *lincheck.Recorder) error {
 	return nil
 }
 
-// await repeats a job until it is done.
+// await retries a job until it is complete or ctx is done.
 func (s *scheduler) await(ctx context.Context, key string, takes time.Duration, fails bool) {
 	s.record.Await(s.name, key, func() (done bool) {
 		for ctx.Err() == nil {
@@ -80,7 +82,7 @@ func (s *scheduler) await(ctx context.Context, key string, takes time.Duration, 
 
 var errJobFailed = errors.New("the job has failed")
 
-// once calls Once, and records who does the job.
+// once calls Client.Once, and records the execution if this client runs the job.
 func (s *scheduler) once(ctx context.Context, key string, takes time.Duration, fails bool) error {
 	call := &jobCall{}
 	var did lincheck.JobRun
@@ -91,7 +93,7 @@ func (s *scheduler) once(ctx context.Context, key string, takes time.Duration, f
 			return errJobFailed
 		}
 		context.AfterFunc(ctx, func() {
-			if context.Cause(ctx) == client.ErrUnlocked && !call.unrecorded.Load() { // Once unlocks the key after it has recorded the success
+			if context.Cause(ctx) == client.ErrUnlocked && !call.unrecorded.Load() { // Once unlocks after storing the completion
 				did.Recorded()
 			}
 		})
@@ -103,10 +105,10 @@ func (s *scheduler) once(ctx context.Context, key string, takes time.Duration, f
 	return err
 }
 
-// jobCall is what the observer is told of one call of Once.
+// jobCall holds what the observer has learned about one call of Once.
 type jobCall struct {
-	granted    atomic.Int64 // when it had the key
-	unrecorded atomic.Bool  // the success could not be recorded
+	granted    atomic.Int64 // when the key was granted
+	unrecorded atomic.Bool  // storing the completion failed
 }
 
 type jobCallKey struct{}

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Link is a proxy for the TCP connections from one process to another. Its zero state passes everything on.
+// Link is a TCP proxy between two processes, into which network faults can be injected. Initially
+// it forwards all data unchanged.
 type Link struct {
 	Name string
 
@@ -23,14 +24,15 @@ type Link struct {
 	closed  bool
 }
 
-// linkState is the fault of a link.
+// linkState describes the current fault of a link. The zero value means no fault.
 type linkState struct {
-	forward, backward bool          // nothing passes in this direction
-	delay             time.Duration // upper limit for the random delay of a piece
-	flaky             float64       // probability that a piece breaks its connection
+	forward, backward bool          // block all data in this direction
+	delay             time.Duration // maximum random delay per chunk of data
+	flaky             float64       // probability that a chunk resets its connection
 }
 
-// NewLink returns a link that listens on one address and leads to another. Port 0 takes any free port.
+// NewLink starts a link that accepts connections on the address listen and forwards them to the
+// address to. Port 0 in listen selects a free port.
 func NewLink(name, listen, to string) (*Link, error) {
 	listener, err := net.Listen("tcp", listen)
 	if err != nil {
@@ -53,7 +55,7 @@ func (l *Link) Set(state linkState) {
 	l.changed = make(chan struct{})
 }
 
-// To makes new connections lead to another address.
+// To forwards new connections to a different address.
 func (l *Link) To(address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,7 +86,7 @@ func (l *Link) accept() {
 	}
 }
 
-// track adds a connection to those that Close ends. It returns false if the link is closed.
+// track registers conn so that Close closes it. It returns false if the link is already closed.
 func (l *Link) track(conn net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,7 +103,7 @@ func (l *Link) untrack(conn net.Conn) {
 	delete(l.conns, conn)
 }
 
-// proxy copies a connection in both directions.
+// proxy connects near to the link's destination, and copies data in both directions.
 func (l *Link) proxy(near net.Conn) {
 	defer l.untrack(near)
 	if !l.track(near) || !l.pass(true) {
@@ -112,7 +114,7 @@ func (l *Link) proxy(near net.Conn) {
 	l.mu.Unlock()
 	far, err := net.Dial("tcp", to)
 	if err != nil {
-		near.(*net.TCPConn).SetLinger(0) // refused
+		near.(*net.TCPConn).SetLinger(0) // reset, to mimic a refused connection
 		return
 	}
 	defer l.untrack(far)
@@ -125,7 +127,8 @@ func (l *Link) proxy(near net.Conn) {
 	both.Wait()
 }
 
-// pass waits until a piece may pass, and says whether the connection continues.
+// pass blocks until the current fault lets a chunk through in the given direction. It returns false
+// if the connection must be reset instead.
 func (l *Link) pass(forward bool) bool {
 	for {
 		l.mu.Lock()

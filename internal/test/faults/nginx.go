@@ -13,16 +13,17 @@ import (
 	"holdfast/internal/test/freeport"
 )
 
-// clusterBehindNginx is a cluster of three nodes. All clients reach it through one nginx, whose settings are the defaults:
-// it passes no WebSocket on, ends a request without an answer after a minute, and avoids a node for ten seconds after an
-// error.
+// clusterBehindNginx creates a three-node cluster behind one nginx with default settings. With
+// those, nginx does not proxy WebSockets, times out a request after a minute, and avoids a node for
+// ten seconds after an error.
 func clusterBehindNginx(s Site) (*Deployment, error) {
 	return clusterBehind("nginx", nginxConfig, func(dir, config string) *exec.Cmd {
 		return exec.Command("nginx", "-p", dir, "-c", config, "-e", "stderr")
 	})(s)
 }
 
-// clusterBehind returns a cluster of three nodes behind a proxy, which has no faults, but restarts with the nodes.
+// clusterBehind returns the constructor of a three-node cluster behind a proxy. No faults are
+// injected into the proxy, but it takes part in rolling restarts.
 func clusterBehind(
 	name string, text func(dir, address string, servers []string) (string, error), command func(dir, config string) *exec.Cmd,
 ) func(Site) (*Deployment, error) {
@@ -53,8 +54,8 @@ func clusterBehind(
 	}
 }
 
-// nginxConfig returns a configuration for servers behind nginx. The upstream has the name localhost, since nginx sends it
-// as that of the host.
+// nginxConfig returns an nginx configuration that proxies address to servers. The upstream is named
+// localhost, because nginx sends that name in the Host header.
 func nginxConfig(dir, address string, servers []string) (string, error) {
 	var upstream strings.Builder
 	for _, server := range servers {

@@ -9,8 +9,8 @@ import (
 // typescriptClient is the directory of the compiled TypeScript client.
 const typescriptClient = "../../../clients/typescript/dist/commonjs"
 
-// newNodeProcess returns a client process whose owners use the TypeScript client and give up (owners.mjs). It returns nil if Node is
-// not installed, or the client was not compiled.
+// newNodeProcess returns a client process that runs impatient owners with the TypeScript client
+// (owners.mjs). It returns nil if Node.js is not installed or the client has not been compiled.
 func newNodeProcess(dir string, n int, w work) (*clientProcess, error) {
 	node, err := exec.LookPath("node")
 	if err != nil {
@@ -20,7 +20,7 @@ func newNodeProcess(dir string, n int, w work) (*clientProcess, error) {
 	if err != nil {
 		return nil, err
 	}
-	// go test repeats a test whose result it has cached if a directory that it has read has changed.
+	// Reading the directory also makes go test's result cache depend on it.
 	if _, err := os.ReadDir(source); err != nil {
 		return nil, nil
 	}

@@ -1,8 +1,9 @@
 """A client process of the faults test that uses the Python client.
 
-Threads and coroutines hold keys and give up at any moment: by a timeout, a
-cancelled task or Ctrl-C. The history goes to stdout, for package lincheck.
-HOLDFAST_PROOF_CLIENT has the work that the Go client processes have.
+Threads and coroutines acquire keys, and give up at random moments through a
+timeout, a cancelled task or Ctrl-C. The history is written to stdout for
+package lincheck. HOLDFAST_PROOF_CLIENT contains the same configuration as for
+the Go client processes.
 """
 
 import asyncio
@@ -18,16 +19,16 @@ from holdfast_lock._lease import Lease
 from holdfast_lock._registry import service_of
 
 WORK = json.loads(os.environ["HOLDFAST_PROOF_CLIENT"])
-KEYS_LAST = 2_000_000_000  # ns, as keyRotation of package lincheck
+KEYS_LAST = 2_000_000_000  # ns; must match lincheck's keyRotation
 TASKS = 6
 
-# An unlock is tried for 5 s, and gives up at most 2 s earlier. If it ends
-# sooner, a server has answered it.
+# The client retries an unlock for 5 s, and may give up as much as 2 s early.
+# An unlock that ends within this time must therefore have got a response.
 ANSWERED = 2_000_000_000  # ns
 
 stopping = threading.Event()
 writing = threading.Lock()
-written = 0  # calls
+written = 0  # number of calls
 
 
 def now():
@@ -35,7 +36,7 @@ def now():
 
 
 def write(op):
-    """Writes a call, or its answer if the call was written before."""
+    """Writes a new call, or the response to a call that was written before."""
     global written
     with writing:
         if "id" not in op:
@@ -45,7 +46,7 @@ def write(op):
 
 
 class Session:
-    """One hold, and what its program was told of it."""
+    """One hold, as observed by the application."""
 
     def __init__(self, name, number, chance):
         self.name = name
@@ -53,13 +54,13 @@ class Session:
         period, n = now() // KEYS_LAST, chance.randrange(3)
         self.key = f"{WORK['Name']}-given-up/{period}/{n}"
         self.mode = chance.choice(["exclusive", "exclusive", "shared"])
-        # Some holds end during a fault, and others show what is left behind.
+        # Short TTLs can expire during a fault; long ones expose leaked holds.
         self.exp = chance.choice([0.3, 0.3, 60])
         self.wait = chance.uniform(0.01, 2)
         self.work = chance.uniform(0, 0.3) + chance.choice([0, 1.5])
         self.patience = chance.uniform(0, 3)
         self.tokens = self.lease = None
-        self.first = self.last = 0  # when it was told that it has the hold
+        self.first = self.last = 0  # when the hold was seen to be valid
         self.call = self.op("lock", call=now(), wait=int(self.wait * 1000) + 1)
         write(self.call)
 
@@ -85,13 +86,13 @@ class Session:
             service.keeper.start()
             return self.lease
 
-        # The history has the owner of each request, also of one that fails.
+        # Fix the uid, so that the history has it even if the request fails.
         hold._lease = lease
         return hold
 
     def is_told(self, held):
-        """Notes that the program still has the hold, or raises Lost."""
-        at = now()  # before the look, since the process may be paused after it
+        """Records that the hold is still valid, or raises Lost."""
+        at = now()  # read first, as the process may be paused after check
         held.check()
         if not self.first:
             self.tokens = [
@@ -101,8 +102,8 @@ class Session:
         self.last = at
 
     def end(self):
-        """Writes what came of it. The client has to release what it has given
-        up, whatever the reason was."""
+        """Writes the outcome to the history. The client must release an
+        abandoned request, regardless of why it was abandoned."""
         if not self.tokens:
             write({**self.call, "return": now(), "gave_up": True})
             return
@@ -113,7 +114,7 @@ class Session:
         ended = False
         while held and not ended:
             ended = self.lease.unlocked
-            if now() >= self.last + ANSWERED:  # also after a pause
+            if now() >= self.last + ANSWERED:  # even after a pause
                 held = {}
             time.sleep(0.005)
         unlock = self.op("unlock", call=self.last + 1, tokens=self.tokens)
@@ -148,7 +149,7 @@ async def run_tasks(locks):
 
 
 class Interrupts:
-    """Sends this process a Ctrl-C, which counts at most once a session."""
+    """Sends Ctrl-C to this process, with effect at most once per session."""
 
     def __init__(self):
         self.allowed = False
@@ -161,7 +162,7 @@ class Interrupts:
             raise KeyboardInterrupt
 
     def _stop(self, *_):
-        self.allowed = False  # or a Ctrl-C might end this function
+        self.allowed = False  # or a Ctrl-C could interrupt this handler
         stopping.set()
 
     def after(self, delay):
@@ -188,12 +189,12 @@ def run_interrupted(locks, interrupts):
         except (Error, KeyboardInterrupt):
             pass
         interrupts.allowed = False
-        held = None  # a program that ends its work drops the hold, too
+        held = None  # an application would drop its reference, too
         session.end()
 
 
 def refuse_streams(client):
-    """Lets a client work as behind a proxy that passes no WebSocket on."""
+    """Makes client use plain HTTP, as behind a proxy without WebSockets."""
     service = service_of(client._settings)
     for server in service.servers:
         service._plain[server] = float("inf")

@@ -11,9 +11,9 @@ import (
 	"holdfast/internal/wire"
 )
 
-// plainClient sends each call once as an HTTP request, as curl does.
+// plainClient sends each call as a single HTTP request, as curl would.
 type plainClient struct {
-	holdfast.Service // the calls that it does not make
+	holdfast.Service // nil; stands in for the unused methods
 	connection
 }
 

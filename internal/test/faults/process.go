@@ -16,34 +16,34 @@ import (
 	"time"
 )
 
-// detachTime is how long strace may take to end a fault.
+// detachTime is how long strace may take to detach from a process.
 const detachTime = 3 * time.Second
 
-// startTime limits how long a process may take until it is ready, or has ended.
+// startTime limits how long a process may take to become ready or to exit.
 const startTime = 2 * time.Minute
 
-// Process is a process that can be stopped and started again. Its methods are called
-// by one goroutine at a time.
+// Process is a child process that can be stopped and restarted. Only one goroutine at a time may
+// control it.
 type Process struct {
 	Name    string
-	Command func() *exec.Cmd            // the command, without stdout and stderr
-	Ready   func(context.Context) error // returns nil when the process serves; nil: it is ready at once
-	Dir     string                      // directory of its log
+	Command func() *exec.Cmd            // returns the command, without output redirection
+	Ready   func(context.Context) error // returns nil once the process is serving; optional
+	Dir     string                      // directory for its log
 
-	Killable bool   // it may be killed: it loses nothing that it has answered
-	Data     string // its data directory, whose disk may be faulty; "" if it has none
-	NoFaults bool   // it is no target of faults
-	Clock    string // file with the offset of its wall clock, or ""
+	Killable bool   // killing it loses no acknowledged changes
+	Data     string // data directory for disk faults, or ""
+	NoFaults bool   // never inject faults into it
+	Clock    string // file with its wall clock offset, or ""
 
-	opened *os.File // a file that is closed in this process after the start
+	opened *os.File // the parent's copy of a pipe, closed once the child has started
 
 	mu      sync.Mutex
-	mayExit bool // it may exit by itself, since its disk is faulty
+	mayExit bool // an exit is expected because of a disk fault
 	running *exec.Cmd
 	exited  chan struct{}
-	wanted  bool    // it should run
-	exitErr error   // why it exited by itself
-	ends    []int64 // when it ended, each time
+	wanted  bool    // it is supposed to be running
+	exitErr error   // set if it exited unexpectedly
+	ends    []int64 // the time of each exit
 }
 
 // Start starts the process and waits until it is ready.
@@ -70,8 +70,8 @@ func (p *Process) launch() error {
 		command.SysProcAttr = &syscall.SysProcAttr{}
 	}
 	command.SysProcAttr.Pdeathsig = syscall.SIGKILL
-	// The kernel sends the death signal when the thread that started the process
-	// ends, so this thread must stay.
+	// The kernel sends the parent-death signal when the starting thread exits, so the goroutine
+	// stays locked to its thread until the child has exited.
 	started := make(chan error)
 	exited := make(chan struct{})
 	go func() {
@@ -102,10 +102,10 @@ func (p *Process) launch() error {
 	return nil
 }
 
-// Log is the name of the file to which the process writes.
+// Log returns the path of the process's log file.
 func (p *Process) Log() string { return filepath.Join(p.Dir, p.Name+".log") }
 
-// AwaitReady waits until the process serves.
+// AwaitReady waits until p.Ready succeeds.
 func (p *Process) AwaitReady(ctx context.Context) error {
 	if p.Ready == nil {
 		return nil
@@ -128,7 +128,7 @@ func (p *Process) AwaitReady(ctx context.Context) error {
 	return fmt.Errorf("%s did not become ready: %w; see %s", p.Name, err, p.Log())
 }
 
-// Alive reports whether the process runs.
+// Alive reports whether the process is running.
 func (p *Process) Alive() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -143,31 +143,32 @@ func (p *Process) Alive() bool {
 	}
 }
 
-// EndedBetween reports whether the process ended between two moments.
+// EndedBetween reports whether the process exited between the times from and to.
 func (p *Process) EndedBetween(from, to int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.ContainsFunc(p.ends, func(at int64) bool { return from <= at && at <= to })
 }
 
-// SetMayExit sets whether the process may exit by itself.
+// SetMayExit sets whether the process may exit on its own without that being an error.
 func (p *Process) SetMayExit(mayExit bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mayExit = mayExit
 }
 
-// Ended returns an error if the process exited by itself.
+// UnexpectedExit returns an error if the process has exited unexpectedly.
 func (p *Process) UnexpectedExit() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.exitErr
 }
 
-// Kill kills the process with SIGKILL, and waits for its end.
+// Kill sends SIGKILL to the process, and waits for it to exit.
 func (p *Process) Kill() { p.end(syscall.SIGKILL) }
 
-// Terminate stops the process with SIGTERM. After a timeout it is killed, and the error says so.
+// Terminate sends SIGTERM to the process, and waits for it to exit. After a timeout, it kills the
+// process and returns an error.
 func (p *Process) Terminate() error {
 	return p.end(syscall.SIGTERM)
 }
@@ -186,7 +187,7 @@ func (p *Process) end(how syscall.Signal) error {
 	case <-exited:
 		return nil
 	case <-time.After(startTime / 2):
-		running.Process.Signal(syscall.SIGQUIT) // writes its goroutines to the log
+		running.Process.Signal(syscall.SIGQUIT) // dumps the goroutine stacks to the log
 		time.Sleep(time.Second)
 		running.Process.Kill()
 		<-exited
@@ -194,7 +195,7 @@ func (p *Process) end(how syscall.Signal) error {
 	}
 }
 
-// Pause stops the process with SIGSTOP: its connections stay open, but it answers nothing.
+// Pause suspends the process with SIGSTOP. Its connections stay open, but it does not respond.
 func (p *Process) Pause() { p.signal(syscall.SIGSTOP) }
 
 // Resume continues a paused process.
@@ -206,13 +207,13 @@ func (p *Process) signal(s syscall.Signal) {
 	}
 }
 
-// SetClock sets the offset of the wall clock of the process.
+// SetClock sets the offset of the process's wall clock.
 func (p *Process) SetClock(by time.Duration) error {
 	return replace(p.Clock, strconv.Itoa(int(by.Seconds()))+"\n")
 }
 
-// Inject makes system calls of the process fail or take long, as the expressions of strace's -e inject= say,
-// until stop is called.
+// Inject makes system calls of the process fail or stall until stop is called. Each element of
+// inject is an expression for strace's "-e inject=" option.
 func (p *Process) Inject(inject ...string) (stop func(), err error) {
 	if !p.Alive() {
 		return func() {}, nil
@@ -239,13 +240,13 @@ func (p *Process) Inject(inject ...string) (stop func(), err error) {
 		return nil, fmt.Errorf("a disk fault needs strace: %w; install it with: apt-get install strace", err)
 	}
 	return func() {
-		tracer.Process.Signal(os.Interrupt) // it detaches from the process
+		tracer.Process.Signal(os.Interrupt) // makes strace detach
 		select {
 		case <-done:
-		case <-time.After(detachTime): // sometimes it waits for a thread, and the process stands still in the meantime
+		case <-time.After(detachTime): // strace sometimes hangs here, which stalls the process
 			tracer.Process.Kill()
 			<-done
 		}
-		syscall.Kill(-tracer.Process.Pid, syscall.SIGKILL) // a child on which strace tries out the kernel when it starts
+		syscall.Kill(-tracer.Process.Pid, syscall.SIGKILL) // kill any child that strace forked to probe the kernel
 	}, nil
 }

@@ -12,8 +12,8 @@ import (
 	"holdfast/internal/test/lincheck"
 )
 
-// program uses the Go client as its documentation shows: it holds keys, with a timeout for each attempt, and asks within
-// a hold for more.
+// program simulates an application that uses the Go client as documented. It acquires holds with a
+// timeout, and requests more keys while it holds one.
 type program struct {
 	*work
 	client *client.Client
@@ -44,7 +44,8 @@ func (p *program) ms(min, max int) time.Duration {
 	return time.Duration(min+p.rng.IntN(max-min+1)) * time.Millisecond
 }
 
-// session holds a key, asks for the same or another one in the meantime, and releases what it has.
+// session acquires a key, requests the same or another key while holding it, and then releases
+// both.
 func (p *program) session(ctx context.Context, uid string) {
 	n := p.rng.IntN(3)
 	ask := holdfast.Ask{Key: p.CurrentKey(p.record, n)}
@@ -57,35 +58,35 @@ func (p *program) session(ctx context.Context, uid string) {
 	}
 	pauseFor(ctx, p.ms(0, 30))
 	var inner *claim
-	if p.rng.IntN(3) == 0 { // another key, as another owner
+	if p.rng.IntN(3) == 0 { // a nested lock on another key, with its own uid
 		inner = p.hold(outer.held.Context(), uid+"-nested", holdfast.Ask{Key: p.CurrentKey(p.record, n+1+p.rng.IntN(2))}, p.ms(0, 500), uid)
-	} else { // the same key again, perhaps as an upgrade
+	} else { // the same key again, possibly as an upgrade
 		inner = p.hold(ctx, uid, holdfast.Ask{Key: ask.Key}, p.ms(0, 100))
 	}
 	pauseFor(ctx, p.ms(0, 200))
 	if inner != nil {
 		if inner.held.UID() == uid {
-			outer.stop() // the first unlock of an owner releases the key for all
+			outer.stop() // the owner's first unlock releases the key for both holds
 		}
 		p.unlock(inner)
 	}
 	p.unlock(outer)
 }
 
-// claim is a hold that a program was told of.
+// claim is a hold that the client has returned to the program.
 type claim struct {
 	held *client.Held
-	stop func() // ends the record of how long it is told so
+	stop func() // stops recording that the client reports it as held
 }
 
-// hold asks for a key, and gives up after a timeout.
+// hold acquires a key and records the call. It returns nil if the call fails or times out.
 func (p *program) hold(ctx context.Context, uid string, ask holdfast.Ask, timeout time.Duration, within ...string) *claim {
 	var held *client.Held
 	asks := []holdfast.Ask{ask}
 	p.record.Call(lincheck.Op{Client: p.name, Kind: lincheck.Lock, UID: uid, Asks: asks, Wait: max(1, timeout.Milliseconds()), Within: within}, func() (answer func(*lincheck.Op), err error) {
 		attempt, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		defer cancel()
-		// The hold lives on after the attempt, so its context is not that of the attempt.
+		// The hold must outlive the attempt, so it needs a separate context.
 		work, end := context.WithCancelCause(ctx)
 		stop := context.AfterFunc(attempt, func() { end(context.Cause(attempt)) })
 		defer stop()

@@ -12,13 +12,13 @@ import (
 // pythonClient is the directory of the Python client.
 const pythonClient = "../../../clients/python"
 
-// pythonName is the name of the process that uses it.
+// pythonName is the name of the client process that uses the Python client.
 const pythonName = "python"
 
-// newPythonProcess returns a client process whose owners use the Python client and give up (owners.py). It returns nil if no
-// Python 3.11 is installed.
+// newPythonProcess returns a client process that runs impatient owners with the Python client
+// (owners.py). It returns nil unless Python 3.11 or later is installed.
 func newPythonProcess(dir string, n int, w work) (*clientProcess, error) {
-	python := "/usr/bin/python3" // that of Debian, for which the tests install packages
+	python := "/usr/bin/python3" // prefer Debian's, which has the test packages
 	if _, err := os.Stat(python); err != nil {
 		python = "python3"
 	}
@@ -29,7 +29,7 @@ func newPythonProcess(dir string, n int, w work) (*clientProcess, error) {
 	if err != nil {
 		return nil, err
 	}
-	// go test repeats a test whose result it has cached if a directory that it has read has changed.
+	// Read the directory so that go test's result cache depends on it.
 	if _, err := os.ReadDir(filepath.Join(source, "holdfast_lock")); err != nil {
 		return nil, err
 	}
@@ -51,7 +51,8 @@ func newPythonProcess(dir string, n int, w work) (*clientProcess, error) {
 	return c, nil
 }
 
-// hasOwnUID reports whether the client for Python or TypeScript has made a call, under a uid that no other call uses.
+// hasOwnUID reports whether op came from the Python or TypeScript client, which use a unique uid
+// for each lock call.
 func hasOwnUID(op *lincheck.Op) bool {
 	return strings.Contains(op.Client, "-python-") || strings.Contains(op.Client, "-node-")
 }

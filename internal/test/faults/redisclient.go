@@ -11,15 +11,15 @@ import (
 	"holdfast"
 )
 
-// redisClient locks as programs do that use Redis. The uid of a request is the value of the lock, and tokens have no
-// version.
+// redisClient acquires locks over the Redis protocol, as Redis lock libraries do. It uses a
+// request's uid as the lock's value, and its tokens have no version.
 type redisClient struct {
-	holdfast.Service // the calls that it does not make
+	holdfast.Service // nil; stands in for the unused methods
 	connection
 	rng *rand.Rand
 }
 
-// The scripts of Spring's RedisLockRegistry. The third one is in most libraries.
+// The scripts of Spring's RedisLockRegistry, and the extension script that most libraries use.
 const (
 	obtainScript = `local value = redis.call("get", KEYS[1])
 if value == ARGV[1] then return redis.call("pexpire", KEYS[1], ARGV[2]) end
@@ -34,7 +34,8 @@ func newRedisClient(address string, seed uint64) *redisClient {
 	return &redisClient{connection: connection{address: address}, rng: rand.New(rand.NewPCG(seed, 3))}
 }
 
-// Lock takes one key: with SET NX, or with a script that succeeds also if the lock has this value already.
+// Lock acquires the first key of req. It randomly uses either SET NX or a reentrant script, which
+// also succeeds if the lock already has this value.
 func (c *redisClient) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	key, exp := req.Keys[0].Key, strconv.FormatInt(req.Exp.Milliseconds(), 10)
 	var answer string
@@ -84,7 +85,7 @@ func (c *redisClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (h
 	return holdfast.Extension{}, fmt.Errorf("an answer to another command: %s", answer)
 }
 
-// do sends a command and returns the line that answers it.
+// do sends a command, and returns its single-line reply.
 func (c *redisClient) do(ctx context.Context, words ...string) (string, error) {
 	command := fmt.Appendf(nil, "*%d\r\n", len(words))
 	for _, word := range words {
@@ -100,7 +101,7 @@ func (c *redisClient) do(ctx context.Context, words ...string) (string, error) {
 	}
 	answer = strings.TrimSuffix(answer, "\r\n")
 	if refusal, done := strings.CutPrefix(answer, "-TRYAGAIN"); done {
-		return "", holdfast.Unavailable(nil, "%s", refusal) // the server has done nothing
+		return "", holdfast.Unavailable(nil, "%s", refusal) // the command had no effect
 	}
 	if refusal, isError := strings.CutPrefix(answer, "-"); isError {
 		return "", errors.New(refusal)

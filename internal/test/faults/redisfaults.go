@@ -15,9 +15,10 @@ import (
 	"holdfast/internal/test/lincheck"
 )
 
-// These faults are of Redis, and none loses a write. Each also checks what the history cannot show.
+// The faults in this file affect the Redis backend without losing any writes. Most of them also
+// check a property that the history cannot show.
 
-// overRedis returns the deployment if its state is in Redis. No other fault is active at that time.
+// overRedis returns the deployment as a target if it uses the Redis backend.
 func (r *round) overRedis() []any {
 	if len(r.d.redisPorts) == 0 {
 		return nil
@@ -25,7 +26,8 @@ func (r *round) overRedis() []any {
 	return []any{r.d}
 }
 
-// movableNames returns the deployment if its servers reach Redis by a name that can be moved.
+// movableNames returns the deployment as a target if its servers reach Redis through an address
+// that can be redirected, like a DNS name.
 func (r *round) movableNames() []any {
 	if r.d.replicated == nil || r.d.replicated.moveName == nil {
 		return nil
@@ -33,11 +35,12 @@ func (r *round) movableNames() []any {
 	return []any{r.d}
 }
 
-// withinTime limits how long servers may take to notice a change.
+// convergeTime limits how long the servers may take to notice a change.
 const convergeTime = 20 * time.Second
 
-// moveName promotes a replica and moves the name of Redis there, as an operator does who cannot reach the old primary. That
-// goes on, and serves all clients again. All servers must leave it.
+// moveName promotes a replica and redirects the Redis address to it, as an operator would who
+// cannot reach the old primary. The old primary keeps running and later accepts commands again, so
+// the fault checks that all servers disconnect from it.
 func moveName(r *round, target any, rng *rand.Rand) (func() error, error) {
 	d := target.(*Deployment)
 	t := d.replicated
@@ -50,8 +53,8 @@ func moveName(r *round, target any, rng *rand.Rand) (func() error, error) {
 		return nil, err
 	}
 	old, next := t.ports[t.primary], t.ports[(t.primary+1+rng.IntN(2))%3]
-	// Until all servers have left the old primary, it serves replicas and redis-cli only: writes would be lost, and what is
-	// read would be old.
+	// Restrict the old primary to replication and administration until all servers have left it.
+	// Otherwise it would accept writes that are then lost, and serve stale reads.
 	if _, err := redisCLI(old, strings.Fields("ACL SETUSER default -@all +acl +client +info +role +replicaof +ping +psync +replconf")...); err != nil {
 		return nil, err
 	}
@@ -84,7 +87,8 @@ func moveName(r *round, target any, rng *rand.Rand) (func() error, error) {
 	}, errors.Join(left, err)
 }
 
-// hasAllOf returns an error if a replica has not received all writes of its primary.
+// checkCaughtUp returns an error if the replica has not received all writes of the primary. Both
+// are given by their port.
 func checkCaughtUp(replica, primary int) error {
 	from, err := redisCLI(primary, "INFO", "replication")
 	if err != nil {
@@ -104,7 +108,8 @@ func infoNumber(info, name string) int {
 	return n
 }
 
-// isLeft returns an error if a Redis has clients, other than redis-cli and replicas.
+// checkNoClients returns an error if the Redis at port has clients other than redis-cli and
+// replicas.
 func checkNoClients(port int) error {
 	clients, err := redisCLI(port, "CLIENT", "LIST")
 	if err != nil {
@@ -118,7 +123,8 @@ func checkNoClients(port int) error {
 	return nil
 }
 
-// fullMemory leaves Redis no memory. The servers must refuse new holds, renew others, and stay ready.
+// fullMemory makes Redis run out of memory. The servers must reject new holds, keep renewing
+// existing ones, and stay ready.
 func fullMemory(r *round, target any, _ *rand.Rand) (func() error, error) {
 	d := target.(*Deployment)
 	via := d.Client()
@@ -176,8 +182,8 @@ func checkRejectsNewHolds(ctx context.Context, url, name string) error {
 	return nil
 }
 
-// flushScripts makes Redis forget its scripts. The servers replay their changes as after a failover,
-// although Redis has all of them.
+// flushScripts clears the script cache of Redis. The servers then replay their changes as after a
+// failover, although Redis has lost none of them.
 func flushScripts(r *round, target any, _ *rand.Rand) (func() error, error) {
 	d := target.(*Deployment)
 	pauseFor(r.ctx, betweenFailovers)
@@ -189,8 +195,9 @@ func flushScripts(r *round, target any, _ *rand.Rand) (func() error, error) {
 	return func() error { return d.awaitService(r.ctx) }, nil
 }
 
-// longOutage takes Redis away for seconds. Some servers or all start in the meantime, and do not know for how long it was away.
-// Then the lease clock must not stay behind the clock of Redis, or all holds end late by the outage.
+// longOutage makes Redis unavailable for several seconds, and restarts some or all servers in the
+// meantime, so that they cannot know how long the outage lasted. Afterwards, the lease clock must
+// catch up with the clock of Redis, or all holds would expire late by the length of the outage.
 func longOutage(r *round, target any, rng *rand.Rand) (func() error, error) {
 	d := target.(*Deployment)
 	via := d.Client()
@@ -224,9 +231,10 @@ func longOutage(r *round, target any, rng *rand.Rand) (func() error, error) {
 	}, nil
 }
 
-// excuseOutage corrects what a lock promises whose client gave up while Redis was away for longer than its server waits. Redis
-// may carry it out afterwards, and only its time to live ends it then. Nor can the server remove it from the queue before Redis
-// is back, so the call counts as one without an end.
+// excuseOutage relaxes the guarantees for a call that was abandoned during a Redis outage longer
+// than redisTimeout. Redis may execute a lock request afterwards, and then only its TTL ends the
+// hold. The server also cannot dequeue the request until Redis is back, so the call is treated as
+// never having returned.
 func (r *round) excuseOutage(op *lincheck.Op) {
 	if op.Outcome == lincheck.Open && slices.ContainsFunc(r.withoutRedis, func(fault [2]int64) bool {
 		return fault[1]-fault[0] > int64(redisTimeout) && fault[0] <= op.Return+int64(redisTimeout) && op.Call <= fault[1]
@@ -235,13 +243,14 @@ func (r *round) excuseOutage(op *lincheck.Op) {
 	}
 }
 
-// excuseTakenBack ignores what a call has shown of other clients while Redis made changes that a failover has taken back. Servers
-// repeat only what they have answered: another client may have seen a lock whose owner got no answer.
+// excuseLostWrites discards what op observed about other clients if it ran while Redis accepted
+// writes that a failover then lost. Servers replay only acknowledged changes, so op may have seen a
+// hold that was never acknowledged and then disappeared.
 func (r *round) excuseLostWrites(op *lincheck.Op) {
 	switch {
 	case !during(op, r.lostWritePeriods, 0):
 	case op.Outcome == lincheck.Locked || op.Outcome == lincheck.Deadlock:
-		op.Outcome, op.Wait, op.Blockers, op.Cycle = lincheck.Locked, max(1, op.Wait), nil, nil // without blockers, a refusal is valid only after a wait
+		op.Outcome, op.Wait, op.Blockers, op.Cycle = lincheck.Locked, max(1, op.Wait), nil, nil // only a wait may end without blockers
 	case op.Redis && op.Kind == lincheck.Extend && op.Outcome != lincheck.Done:
 		op.Server = "" // as in excuse: a shorter TTL may be lost if it was not acknowledged
 	case op.Outcome == lincheck.Done && (op.Kind == lincheck.Get || op.Kind == lincheck.CheckKeys):
@@ -249,8 +258,9 @@ func (r *round) excuseLostWrites(op *lincheck.Op) {
 	}
 }
 
-// excuseAskedAgain corrects what a lock promises whose client gave up while Redis did not answer, after it had given up an unlock
-// of the same key in the same outage. The server repeats the unlock, but spares a hold that its owner has asked for again.
+// excuseRelock relaxes the guarantees for a lock request that was abandoned during a Redis outage,
+// if its owner had earlier abandoned an unlock of the same key during an outage. The server retries
+// that unlock, but keeps a hold that its owner has requested again.
 func (r *round) excuseRelock(history []lincheck.Op, op *lincheck.Op) {
 	if op.Kind != lincheck.Lock || op.Outcome != lincheck.Open || !during(op, r.withoutRedis, redisTimeout) {
 		return
@@ -265,8 +275,9 @@ func (r *round) excuseRelock(history []lincheck.Op, op *lincheck.Op) {
 	}
 }
 
-// stopRedis kills a Redis that has all writes on its disk, and pauses others, for a shorter time than after which they elect
-// a new primary. back starts them again.
+// stopRedis makes Redis unavailable until back is called. It kills a single instance, which has all
+// writes on disk. It pauses replicated instances instead, and the caller must call back before they
+// would elect a new primary.
 func (d *Deployment) stopRedis() (back func(context.Context) error) {
 	if d.replicated == nil {
 		d.Processes[0].Kill()
@@ -284,13 +295,14 @@ func (d *Deployment) stopRedis() (back func(context.Context) error) {
 	}
 }
 
-// servers returns the processes of the servers.
+// servers returns the processes of the Holdfast servers.
 func (d *Deployment) servers() []*Process { return d.Processes[len(d.Processes)-len(d.Servers):] }
 
-// leaseClockIsThatOfRedis returns an error if the lease clock is behind by half a second or more.
+// checkLeaseClock returns an error if the lease clock lags the clock of Redis by half a second or
+// more.
 func (d *Deployment) checkLeaseClock() error {
 	for _, port := range d.redisPorts {
-		state, _ := redisCLI(port, "GET", "{holdfast}:lease") // the other nodes of a cluster refuse it
+		state, _ := redisCLI(port, "GET", "{holdfast}:lease") // fails on the other nodes of a Redis Cluster
 		if words := strings.Fields(state); len(words) == 4 {
 			if behind, err := strconv.Atoi(words[1]); err != nil || behind >= 500_000 {
 				return fmt.Errorf("the lease clock stays behind that of Redis, so that all holds end late: %s", state)

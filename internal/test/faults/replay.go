@@ -15,8 +15,8 @@ import (
 )
 
 // Replay is the kind of round that stages Redis failovers in which the replica lacks particular
-// changes, and checks that the servers restore them. No workload runs beside it: some scenarios need
-// an idle server, and one loses old locks by design.
+// changes, and checks that the servers restore them. No workload runs alongside it, because some
+// scenarios need an idle server and one loses old locks by design.
 const Replay = "replay after failover"
 
 // replayRound is a deployment with three servers over a replicated Redis, and a client of each server.
@@ -34,7 +34,8 @@ type scenario struct {
 	run  func(key string) error
 }
 
-// ReplayScenarios runs every scenario of the kind [Replay] once, and returns what went wrong.
+// ReplayScenarios runs every scenario of the kind [Replay] once, and returns the problems that it
+// found.
 func (d *Deployment) ReplayScenarios(ctx context.Context, plan Plan) error {
 	if d.replicated == nil || d.replicated.moveName == nil {
 		return fmt.Errorf("this deployment has no fault %q", Replay)
@@ -106,7 +107,8 @@ func (r *replayRound) detachReplica() (int, error) {
 	return next, err
 }
 
-// switchTo leads the servers to a new primary, and closes their connections to the old one.
+// switchTo redirects the servers to the new primary at the port next, and closes their connections
+// to the old one.
 func (r *replayRound) switchTo(next int) error {
 	if err := r.redis.follow(next); err != nil {
 		return err
@@ -115,12 +117,12 @@ func (r *replayRound) switchTo(next int) error {
 	return err
 }
 
-// primary returns the port of the primary that findPrimary has found last.
+// primary returns the port of the primary that findPrimary last found.
 func (r *replayRound) primary() int { return r.redis.ports[r.redis.primary] }
 
 func (r *replayRound) awaitService() error { return r.d.awaitService(r.ctx) }
 
-// lock locks a key at a server for an hour.
+// lock locks key for an hour through the given server.
 func (r *replayRound) lock(server int, uid, key string, mode holdfast.Mode) (holdfast.Grant, error) {
 	return r.via[server].Lock(r.ctx, holdfast.LockRequest{UID: uid, Keys: []holdfast.Ask{{Key: key, Mode: mode}}, Exp: time.Hour})
 }
@@ -137,7 +139,7 @@ func (r *replayRound) wantLocked(server int, key string) error {
 	return err
 }
 
-// command sends a command to the Redis port of a server, and returns its integer reply.
+// command sends a command to the Redis port of the given server, and returns its integer reply.
 func (r *replayRound) command(server int, words ...string) (int, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, convergeTime)
 	defer cancel()
@@ -150,7 +152,8 @@ func (r *replayRound) command(server int, words ...string) (int, error) {
 	return strconv.Atoi(strings.TrimPrefix(reply, ":"))
 }
 
-// exclusiveStaysExclusive lets a writer request its key again as a reader.
+// exclusiveStaysExclusive checks that an exclusive hold is replayed as exclusive, even if its owner
+// has since requested the key in shared mode.
 func (r *replayRound) exclusiveStaysExclusive(key string) error {
 	err := r.loseInFailover(func() error {
 		if _, err := r.lock(0, "first", key, holdfast.Exclusive); err != nil {
@@ -260,8 +263,8 @@ const takeTwo = `redis.call("set", KEYS[1], "first", "PX", 3600000)
 redis.call("set", KEYS[2], "first", "PX", 3600000)
 return 1`
 
-// versionIsNotReused loses a transaction while the versions are ahead of the clock, as they are after
-// a move from a restored backup.
+// versionIsNotReused loses a transaction while the versions are ahead of the clock, as they are
+// after a migration from a restored backup.
 func (r *replayRound) versionIsNotReused(key string) error {
 	if err := r.redis.findPrimary(r.ctx); err != nil {
 		return err
@@ -293,8 +296,8 @@ func (r *replayRound) versionIsNotReused(key string) error {
 	return err
 }
 
-// foreignScriptsAreHarmless runs more scripts than Redis 7.4 and later keep. The servers must not take
-// that for a failover.
+// foreignScriptsAreHarmless runs more scripts than Redis 7.4 and later keep in their cache. The
+// servers must not mistake the resulting evictions for a failover.
 func (r *replayRound) foreignScriptsAreHarmless(string) error {
 	if err := r.redis.findPrimary(r.ctx); err != nil {
 		return err

@@ -18,16 +18,16 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// replicated is a Redis with replicas, whose wall clocks differ by seconds.
+// replicated is a Redis deployment with replicas, whose wall clocks differ by several seconds.
 type replicated struct {
 	d       *Deployment
 	dir     string
 	library string
 	ports   []int
-	primary int                                       // index of its port
-	promote func(ctx context.Context, next int) error // promotes the replica with this index. The last writes are lost, as after a crash
+	primary int                                       // index into ports
+	promote func(ctx context.Context, next int) error // promotes the replica with index next, losing the last writes
 
-	moveName func(port int) // lets the name in the URL of the servers lead to this port; nil if there is none
+	moveName func(port int) // redirects the servers' Redis address to port; nil if unsupported
 }
 
 // clocksAhead are the offsets of the wall clocks of the primary and its replicas.
@@ -43,7 +43,8 @@ func newReplicated(s Site) (*replicated, error) {
 	return r, err
 }
 
-// addRedis adds a redis-server process with these arguments, and returns its port.
+// addRedis adds a redis-server process with the clock offset ahead and the given arguments, and
+// returns its port.
 func (r *replicated) addRedis(name string, ahead time.Duration, args ...string) (int, error) {
 	port, err := freeport.Get()
 	if err != nil {
@@ -79,7 +80,7 @@ func (r *replicated) addReplicas() error {
 	return nil
 }
 
-// addServers adds servers over that Redis.
+// addServers adds three Holdfast servers, calling url to get the Redis URL for each.
 func (r *replicated) addServers(url func() (string, error)) (*Deployment, error) {
 	for i := range 3 {
 		at, err := url()
@@ -96,7 +97,8 @@ func (r *replicated) addServers(url func() (string, error)) (*Deployment, error)
 	return r.d, r.d.linkClients()
 }
 
-// redisReplicas is three servers over a Redis with replicas. One address leads to its primary.
+// redisReplicas creates a deployment of three servers and a replicated Redis, which they reach
+// through an address that follows the primary.
 func redisReplicas(s Site) (*Deployment, error) {
 	r, err := newReplicated(s)
 	if err == nil {
@@ -129,7 +131,8 @@ func redisReplicas(s Site) (*Deployment, error) {
 	})
 }
 
-// follow makes all other Redis processes replicas of the one at this port, and moves the name to it.
+// follow makes all other Redis processes replicate from the one at the port primary, and redirects
+// the servers to it.
 func (r *replicated) follow(primary int) error {
 	for _, port := range r.ports {
 		if port != primary {
@@ -142,7 +145,7 @@ func (r *replicated) follow(primary int) error {
 	return nil
 }
 
-// redisSentinel is the same with three sentinels.
+// redisSentinel is like redisReplicas, but the servers find the primary through three sentinels.
 func redisSentinel(s Site) (*Deployment, error) {
 	r, err := newReplicated(s)
 	if err == nil {
@@ -170,7 +173,8 @@ func redisSentinel(s Site) (*Deployment, error) {
 	return r.addServers(func() (string, error) { return "redis+sentinel://" + strings.Join(hosts, ",") + "/main", nil })
 }
 
-// sentinelFailover lets a sentinel choose the new primary. The old one accepts writes in the meantime, and loses them.
+// sentinelFailover asks a sentinel to promote a replica. The old primary keeps accepting writes in
+// the meantime, which are then lost.
 func (r *replicated) sentinelFailover(ctx context.Context, sentinel int) error {
 	old := r.ports[r.primary]
 	err := await(ctx, func() error {
@@ -194,11 +198,12 @@ func (r *replicated) sentinelFailover(ctx context.Context, sentinel int) error {
 		return err
 	}
 	pauseFor(ctx, lostWrites)
-	_, err = redisCLI(old, "REPLICAOF", "127.0.0.1", strconv.Itoa(next)) // otherwise the sentinel does that later
+	_, err = redisCLI(old, "REPLICAOF", "127.0.0.1", strconv.Itoa(next)) // faster than waiting for the sentinel
 	return err
 }
 
-// redisCluster is three servers over a Redis Cluster, each of whose primaries has a replica.
+// redisCluster creates a deployment of three servers and a Redis Cluster with one replica per
+// primary.
 func redisCluster(s Site) (*Deployment, error) {
 	r, err := newReplicated(s)
 	if err != nil {
@@ -216,7 +221,8 @@ func redisCluster(s Site) (*Deployment, error) {
 		}
 		r.ports = append(r.ports, port)
 	}
-	// The servers start when the cluster is complete. That takes longer than the ctx of Ready lasts.
+	// Create the cluster when its last node is up, so that it is complete before the servers start.
+	// This takes longer than the context passed to Ready allows.
 	last := r.d.Processes[len(r.d.Processes)-1]
 	listens, create := last.Ready, sync.OnceValue(r.createCluster)
 	last.Ready = func(ctx context.Context) error {
@@ -233,7 +239,7 @@ func redisCluster(s Site) (*Deployment, error) {
 		if err != nil {
 			return err
 		}
-		lines := strings.Split(role, "\n") // master, offset, and host, port and offset of its replica
+		lines := strings.Split(role, "\n") // "master", offset, then the replica's host, port and offset
 		if len(lines) < 4 {
 			return fmt.Errorf("no replica: %s", role)
 		}
@@ -248,8 +254,8 @@ func redisCluster(s Site) (*Deployment, error) {
 
 const clusterPrimaries = 3
 
-// clusterFailover makes a replica of a Redis Cluster the primary. Redis gives up after five seconds, which a busy machine
-// may need, and has to be asked again.
+// clusterFailover promotes a Redis Cluster replica. It retries, because Redis abandons a failover
+// after five seconds, which may be too short on a busy machine.
 func clusterFailover(ctx context.Context, replica int) error {
 	for {
 		_, asked := redisCLI(replica, "CLUSTER", "FAILOVER", "TAKEOVER")
@@ -265,7 +271,8 @@ func clusterFailover(ctx context.Context, replica int) error {
 	}
 }
 
-// createCluster makes a cluster of all nodes, the first half of them primaries. It returns when each has its replica.
+// createCluster joins all nodes into a cluster, with the first half as primaries. It returns once
+// every primary has its replica.
 func (r *replicated) createCluster() error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTime)
 	defer cancel()
@@ -299,7 +306,7 @@ func (r *replicated) createCluster() error {
 	})
 }
 
-// joinAsReplica adds a node to the cluster of a primary, as its replica.
+// joinAsReplica adds the node at port to the cluster as a replica of primary.
 func joinAsReplica(ctx context.Context, port, primary int) error {
 	id, err := redisCLI(primary, "CLUSTER", "MYID")
 	if err != nil {
@@ -313,19 +320,19 @@ func joinAsReplica(ctx context.Context, port, primary int) error {
 	if _, err := redisCLI(port, "CLUSTER", "MEET", "127.0.0.1", strconv.Itoa(primary), bus); err != nil {
 		return err
 	}
-	return await(ctx, func() error { // after the nodes have found each other
+	return await(ctx, func() error { // fails until the nodes have found each other
 		_, err := redisCLI(port, "CLUSTER", "REPLICATE", id)
 		return err
 	})
 }
 
 const (
-	lostWrites       = 100 * time.Millisecond // for which the old primary still accepts writes after a replica was promoted
-	betweenFailovers = 2 * time.Second        // sentinels wait for longer
+	lostWrites       = 100 * time.Millisecond // how long the old primary accepts writes after a promotion
+	betweenFailovers = 2 * time.Second        // minimum gap between failovers; sentinels wait longer
 )
 
-// failover promotes a replica with another clock, which lacks the last writes. No other fault is active at that time: the locks
-// of a server that dies with them are lost.
+// failover promotes a replica that has a different clock and lacks the last writes. It must not
+// overlap with other faults, because the lost writes cannot be replayed if their server dies too.
 func failover(r *round, target any, rng *rand.Rand) (func() error, error) {
 	t := target.(*Deployment).replicated
 	ctx, cancel := context.WithTimeout(r.ctx, startTime)
@@ -345,10 +352,10 @@ func failover(r *round, target any, rng *rand.Rand) (func() error, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lostWritePeriods = append(r.lostWritePeriods, [2]int64{began, now()})
-	return func() error { return r.d.awaitService(r.ctx) }, nil // the pause of the servers is part of the fault
+	return func() error { return r.d.awaitService(r.ctx) }, nil // the servers' recovery is part of the fault
 }
 
-// awaitService waits until every server can use Redis. It changes no lock.
+// awaitService waits until every server can use Redis. It does not modify any lock.
 func (d *Deployment) awaitService(ctx context.Context) error {
 	for _, url := range d.Servers {
 		via, err := client.Options{Patience: startTime}.New(url)
@@ -364,7 +371,7 @@ func (d *Deployment) awaitService(ctx context.Context) error {
 	return nil
 }
 
-// findPrimary finds the primary that has the locks.
+// findPrimary sets r.primary to the primary that stores the locks.
 func (r *replicated) findPrimary(ctx context.Context) error {
 	return await(ctx, func() error {
 		for i, port := range r.ports {
@@ -379,7 +386,7 @@ func (r *replicated) findPrimary(ctx context.Context) error {
 	})
 }
 
-// awaitReplicas waits until the replicas of the primary are linked.
+// awaitReplicas waits until all replicas of the primary are online.
 func (r *replicated) awaitReplicas(ctx context.Context) error {
 	wanted := len(clocksAhead) - 1
 	if len(r.ports) == 2*clusterPrimaries {
@@ -388,7 +395,7 @@ func (r *replicated) awaitReplicas(ctx context.Context) error {
 	return await(ctx, func() error { return hasReplicas(r.ports[r.primary], wanted) })
 }
 
-// hasReplicas returns an error if a primary has fewer linked replicas.
+// hasReplicas returns an error if the primary at port has fewer than wanted replicas online.
 func hasReplicas(port, wanted int) error {
 	info, err := redisCLI(port, "INFO", "replication")
 	if err == nil && strings.Count(info, "state=online") < wanted {
@@ -407,7 +414,7 @@ func awaitRole(ctx context.Context, port int, role string) error {
 	})
 }
 
-// await repeats try until it succeeds.
+// await calls try until it succeeds. If ctx is done first, it returns the last error.
 func await(ctx context.Context, try func() error) error {
 	for {
 		err := try()

@@ -12,20 +12,22 @@ import (
 	"holdfast/client"
 )
 
-// Restart is the kind of fault that stops the only server while several machines start the same jobs with Once. Each outage is
-// longer than the shorter holds, which the server keeps. The work does not look at its ctx.
+// Restart is the fault kind that restarts the only server while several machines start the same
+// jobs with Once. Each outage lasts longer than the shorter TTLs, but the server keeps those holds.
+// The jobs ignore the cancellation of their context.
 const Restart = "restart under jobs"
 
 const (
-	restartExp = 3 * time.Second // of every second job; the others have the default
+	restartExp = 3 * time.Second // TTL for every second job; the others use the default
 	restartFor = 4 * time.Second
 	machines   = 3
 )
 
-// runs is what has become of a job.
+// runs counts the executions of one job.
 type runs struct{ running, completed int }
 
-// RestartUnderJobs restarts the server until the time is over. No two runs of a job may overlap, and each job is completed once.
+// RestartUnderJobs restarts the server repeatedly for plan.Duration. It returns an error if two
+// executions of a job overlap, or if a job is not completed exactly once.
 func (d *Deployment) RestartUnderJobs(ctx context.Context, plan Plan) error {
 	if len(d.Processes) != 1 || !d.Processes[0].Killable {
 		return fmt.Errorf("this deployment has no fault %q", Restart)
@@ -80,7 +82,7 @@ func (d *Deployment) RestartUnderJobs(ctx context.Context, plan Plan) error {
 
 	restarts, server := 0, d.Processes[0]
 	for began := time.Now(); restarts == 0 || time.Since(began) < plan.Duration-restartFor; restarts++ {
-		for range 10 { // jobs that begin before the outage, and at its beginning
+		for range 10 { // start jobs shortly before the outage
 			start(locks)
 			pauseFor(ctx, 100*time.Millisecond)
 		}

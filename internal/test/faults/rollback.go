@@ -16,13 +16,17 @@ import (
 	"holdfast/client"
 )
 
-// SetBack is the kind of fault that puts an earlier copy of a data directory back, as an operator does with the snapshot of a
-// volume. Disks must never do that, so answered changes may be lost, and only versions are checked: see [lincheck.CheckVersions].
-// No other fault occurs in the same round. Above all wall clocks stay right, since versions follow them.
+// Rollback is the fault kind that replaces a data directory with an earlier copy, as when an
+// operator restores a volume snapshot. This breaks the durability that Raft assumes, so
+// acknowledged changes may be lost and only versions are checked; see [lincheck.CheckVersions].
+//
+// No other fault occurs in the same round. In particular, wall clocks stay correct, because
+// versions depend on them.
 const Rollback = "a directory is set back"
 
-// setBack sets back the data directory of a node. In a cluster, a minority is away until then, and another minority afterwards,
-// the leader among them. So the majority that remains has lost all changes in between, at least one grant among them.
+// rollBack rolls back the data directory of one node. In a cluster, one minority is down before the
+// rollback, and another minority, including the leader, is down after it. The remaining majority
+// has therefore lost all changes since the copy, including at least one grant.
 func rollBack(r *round, _ any, rng *rand.Rand) (func() error, error) {
 	nodes, err := r.d.followersFirst(r.ctx, rng)
 	if err != nil {
@@ -59,7 +63,7 @@ func rollBack(r *round, _ any, rng *rand.Rand) (func() error, error) {
 	return func() error { return startAll(r.ctx, after) }, startAll(r.ctx, append(before, node))
 }
 
-// followersFirst returns the servers in random order, but the leader last.
+// followersFirst returns the servers in random order, with the leader last.
 func (d *Deployment) followersFirst(ctx context.Context, rng *rand.Rand) ([]*Process, error) {
 	var nodes []*Process
 	for _, i := range rng.Perm(len(d.Processes)) {
@@ -81,9 +85,9 @@ func (d *Deployment) followersFirst(ctx context.Context, rng *rand.Rand) ([]*Pro
 	return nodes, err
 }
 
-// hasVoted reports whether a node has changed its term or vote since its directory was copied. If it forgot that, it could vote
-// twice in a term. Then two logs with the same terms differ, and Raft takes them for equal, so that the tables of the nodes
-// differ for good.
+// hasVoted reports whether a node's term or vote has changed since its directory was copied. Such a
+// node must not be rolled back, because it could vote twice in one term. Raft would then treat two
+// different logs as equal, and the nodes' tables would diverge permanently.
 func hasVoted(directory, copied string) (bool, error) {
 	const votes = "log/wal-meta.db"
 	current, err := os.ReadFile(filepath.Join(directory, votes))
@@ -94,7 +98,8 @@ func hasVoted(directory, copied string) (bool, error) {
 	return !bytes.Equal(current, earlier), err
 }
 
-// startAll starts processes that may need each other to become ready.
+// startAll starts all processes before it waits for any of them, because they may need each other
+// to become ready.
 func startAll(ctx context.Context, processes []*Process) error {
 	for _, p := range processes {
 		if err := p.launch(); err != nil {
@@ -109,7 +114,8 @@ func startAll(ctx context.Context, processes []*Process) error {
 	return nil
 }
 
-// grant waits until the service has granted a lock. On a busy machine, the election of a leader may take a while.
+// grant acquires a new lock, retrying as long as necessary. A leader election can be slow on a busy
+// machine.
 func (d *Deployment) grant(ctx context.Context, name string) error {
 	key := fmt.Sprintf("%s-set-back/%d", name, now())
 	return d.retry(ctx, func(ctx context.Context, via *client.Client) error {

@@ -19,23 +19,23 @@ import (
 	"holdfast/internal/test/lincheck"
 )
 
-// Plan describes a round.
+// Plan configures a round.
 type Plan struct {
-	Seed     uint64        // of all random choices
+	Seed     uint64        // seed for all random choices
 	Name     string        // prefix of the keys of this round
-	Duration time.Duration // of the faults
+	Duration time.Duration // how long to inject faults
 
-	NoFaults bool   // only the workload runs
-	Kind     string // the only kind of fault; empty for all that are possible, but SetBack
+	NoFaults bool   // run only the workload
+	Kind     string // the only fault kind to inject; empty for all applicable kinds except Rollback
 
-	Groups, Owners int  // of the workload
-	GivingUp       bool // there are also owners that give up
-	Sharing        bool // there are also owners whose uid several calls use at once
-	Jobs           bool // there are also programs that do jobs once
+	Groups, Owners int  // see lincheck.Workload
+	GivingUp       bool // add impatient owners
+	Sharing        bool // add owners that make concurrent calls with one uid
+	Jobs           bool // add run-once jobs
 	Logf           func(format string, args ...any)
 }
 
-// round is a deployment, its clients, and the faults that are injected for a while.
+// round is one period of fault injection into a deployment while its clients run a workload.
 type round struct {
 	Plan
 	ctx     context.Context
@@ -46,21 +46,21 @@ type round struct {
 	busy     map[any]bool // targets with an active fault
 	backups  []string
 	problems []error
-	counts   map[string]int  // faults by kind
-	timeline strings.Builder // of the faults, with the times of the history
+	counts   map[string]int  // number of faults by kind
+	timeline strings.Builder // log of the faults, on the same clock as the history
 
-	clientsEnd       int64 // when the clients are stopped
+	clientsEnd       int64 // when the clients were stopped
 	leaderChanges    []int64
-	leaders          []*Process // the new leader of each change
-	withoutRedis     [][2]int64 // when Redis, or a connection to it, had a fault
-	lostWritePeriods [][2]int64 // when a primary of Redis made changes that were lost
-	betweenNodes     [][2]int64 // when a connection between two nodes had a fault
-	withoutDisk      [][2]int64 // when a single server could write nothing: holds and positions then stay longer
+	leaders          []*Process // the new leader after each change
+	withoutRedis     [][2]int64 // periods with a fault in Redis or a link to it
+	lostWritePeriods [][2]int64 // periods in which a Redis primary accepted writes that were lost
+	betweenNodes     [][2]int64 // periods with a fault in a link between nodes
+	withoutDisk      [][2]int64 // periods in which the only server could not write, which delays expiry
 }
 
-// Round injects faults into a running deployment while a workload runs. It returns the history of the clients,
-// and the other problems. When it returns, all faults have ended; a fault that could not be removed is a
-// problem.
+// Round injects faults into the running deployment while a workload runs. It returns the clients'
+// history, and an error for any other problems, such as a fault that could not be removed. All
+// faults have ended when it returns.
 func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error) {
 	r := &round{Plan: plan, ctx: ctx, d: d, busy: map[any]bool{}, counts: map[string]int{}}
 	register, err := net.Listen("tcp", "127.0.0.1:0")
@@ -115,7 +115,7 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error
 	} else {
 		r.injectFaults()
 	}
-	pauseFor(ctx, time.Second) // for clients and servers to reconnect
+	pauseFor(ctx, time.Second) // let clients and servers reconnect
 	r.clientsEnd = now()
 	for _, c := range r.clients {
 		r.note(c.UnexpectedExit())
@@ -143,7 +143,7 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error
 		r.note(err)
 		stopWatching()
 		watch.Wait()
-		r.excuseAll(history) // the last fault may have ended several leaders since
+		r.excuseAll(history) // the last fault may have caused more leader changes since
 		history = append(history, left...)
 	}
 	r.note(r.checkBackup(history))
@@ -152,7 +152,8 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error
 	return history, errors.Join(r.problems...)
 }
 
-// excuseAll corrects what calls without an answer promise, as far as the faults so far explain it.
+// excuseAll relaxes the guarantees that the checker expects of each call, as far as the faults so
+// far justify it.
 func (r *round) excuseAll(history []lincheck.Op) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -172,7 +173,7 @@ func (r *round) note(err error) {
 	}
 }
 
-// injectFaults injects random faults until the time is over, and waits until all have ended.
+// injectFaults injects random faults for r.Duration, and waits until all of them have ended.
 func (r *round) injectFaults() {
 	random := rand.New(rand.NewPCG(r.Seed, 1))
 	possible := slices.DeleteFunc(slices.Clone(faultKinds), func(k faultKind) bool {
@@ -197,8 +198,8 @@ func (r *round) injectFaults() {
 	var done sync.WaitGroup
 	defer done.Wait()
 	for step := uint64(0); ; step++ {
-		// Each step has its own random source, so that the timing of one does not
-		// change the others.
+		// Give each step its own random source, so that the timing of one step does not affect the
+		// choices of the others.
 		rng := rand.New(rand.NewPCG(r.Seed, 2+step))
 		rest := time.Duration(20+rng.IntN(400)) * time.Millisecond
 		select {
@@ -228,8 +229,8 @@ func (r *round) injectFaults() {
 	}
 }
 
-// take reserves a target for a fault, if it has none. The whole deployment is reserved only while no other
-// target is.
+// take reserves target for a fault, and reports whether it was available. A reservation of the
+// whole deployment excludes all others.
 func (r *round) take(target any) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -283,7 +284,7 @@ func (r *round) injectFault(k faultKind, target any, rng *rand.Rand) {
 	}
 }
 
-// isRedis reports whether a target is Redis, or a connection to it.
+// isRedis reports whether the target with the given name is a Redis process or a link to one.
 func isRedis(name string) bool { return strings.Contains(strings.ToLower(name), "redis") }
 
 func nameOf(target any) string {
@@ -307,8 +308,8 @@ func pauseFor(ctx context.Context, d time.Duration) {
 	}
 }
 
-// checkBackup restores the last backup into a new server, which must grant newer versions than all in the
-// history (rule 5).
+// checkBackup restores the last backup into a new server, and checks that it grants a version
+// higher than any in history (rule 5).
 func (r *round) checkBackup(history []lincheck.Op) error {
 	if len(r.backups) == 0 {
 		return nil

@@ -11,7 +11,8 @@ import (
 	"holdfast/internal/test/lincheck"
 )
 
-// share runs the owners whose uid several calls use at once. Each group has calls of one kind.
+// share runs the owners that make concurrent calls with one uid. Each owner uses one kind of
+// client.
 func (w *work) share(ctx context.Context, record *lincheck.Recorder) error {
 	if len(w.Direct) == 0 {
 		return nil
@@ -25,7 +26,7 @@ func (w *work) share(ctx context.Context, record *lincheck.Recorder) error {
 		}
 		groups = append(groups, group)
 	}
-	// Each caller has a server for its requests, and may withdraw them at another one.
+	// Each caller sends its requests to one server, and may withdraw them on another.
 	servers := func(i int) []string {
 		return []string{w.Direct[(w.Part+i)%len(w.Direct)], w.Direct[(w.Part+i+1)%len(w.Direct)]}
 	}
@@ -44,7 +45,8 @@ func (w *work) share(ctx context.Context, record *lincheck.Recorder) error {
 	return nil
 }
 
-// sharingClient is a program that uses Lock and Hold of one Go client for the same owner at once.
+// sharingClient simulates an application that calls both Lock and Hold concurrently for one owner
+// on one Go client.
 type sharingClient struct {
 	*client.Client
 	mu   sync.Mutex
@@ -55,7 +57,7 @@ func (c *sharingClient) Lock(ctx context.Context, req holdfast.LockRequest) (hol
 	if rand.IntN(2) == 0 {
 		return c.Client.Lock(ctx, req)
 	}
-	// The hold lives on after the call, so its context is not that of the call.
+	// The hold must outlive the call, so it needs a separate context.
 	work, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
 	held, err := c.Hold(work, req.Keys, client.UID(req.UID), client.Exp(req.Exp), client.Wait(req.Wait))
@@ -68,7 +70,7 @@ func (c *sharingClient) Lock(ctx context.Context, req holdfast.LockRequest) (hol
 	return holdfast.Grant{Tokens: held.Tokens(), Exp: req.Exp}, nil
 }
 
-// Unlock releases the keys of the owner, after the other calls have ended.
+// Unlock releases the owner's keys. It must be called after all Lock calls have returned.
 func (c *sharingClient) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	c.mu.Lock()
 	held := c.held
@@ -76,7 +78,7 @@ func (c *sharingClient) Unlock(ctx context.Context, req holdfast.UnlockRequest) 
 	c.mu.Unlock()
 	keys, err := c.Client.Unlock(ctx, req)
 	for _, h := range held {
-		h.Unlock(ctx) // without effect, but it stops extending
+		h.Unlock(ctx) // already released, but this stops the renewals
 	}
 	return keys, err
 }

@@ -19,9 +19,9 @@ import (
 
 var soak = flag.Duration("soak", 8*time.Second, "for how long the server runs before its memory is checked")
 
-// TestSoak runs a workload on a durable server in this process, in rounds with new
-// keys and owners. In the end the server must need no more memory and goroutines
-// than after the first rounds. For an hour of it: make soak.
+// TestSoak runs rounds of the workload, each with new keys and owners, against a durable in-process
+// server. At the end, the server must not use significantly more memory or goroutines than after
+// the first rounds. make soak runs it for an hour.
 func TestSoak(t *testing.T) {
 	needs.Long(t)
 	store, err := raftstore.Open(t.Context(), raftstore.Options{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler), SnapshotEvery: 4096})
@@ -74,16 +74,16 @@ func TestSoak(t *testing.T) {
 	if last.goroutines > first.goroutines+5 {
 		t.Errorf("%d goroutines at first, %d in the end", first.goroutines, last.goroutines)
 	}
-	// The log keeps 4 bytes in memory for each entry of its newest file, which has
-	// 64 MiB at most: less than 800,000 entries, of 88 bytes at least. When the file
-	// is full, it writes this index out, and needs as much again.
+	// The log keeps a 4-byte index entry in memory for each record in its newest segment. A segment
+	// has at most 64 MiB and a record at least 88 bytes, which gives fewer than 800,000 entries.
+	// Writing out the index of a full segment temporarily doubles that memory.
 	const slack = 8 << 20
 	if last.heap > first.heap+first.heap/4+slack {
 		t.Errorf("%d bytes on the heap at first, %d in the end", first.heap, last.heap)
 	}
 }
 
-// usage is what this process needs while it is idle.
+// usage is the resource usage of this process while it is idle.
 type usage struct {
 	heap       uint64 // bytes that are in use
 	goroutines int

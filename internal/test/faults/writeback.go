@@ -16,15 +16,17 @@ import (
 	"holdfast/client"
 )
 
-// WriteBack is the kind of fault that makes a file system fail after it has accepted a write: the kernel writes its cache back
-// later, and the file system refuses that with any error. It reports the error once, to the next call that syncs the file. The
-// data directory must be in such a file system, so no other fault occurs in the same round: see [Site].
+// WriteBack is the fault kind in which the file system fails a write after accepting it. The error
+// occurs when the kernel writes back its cache, and is reported once, to the next call that syncs
+// the file. The fault needs a special file system (see [Site]), so no other fault occurs in the
+// same round.
 const WriteBack = "write-back fails"
 
-// refusals are the errors of write-backs. Some of them also mean that a system call does not exist or was interrupted.
+// writeBackErrors lists the errors that a write-back can fail with. Some of them normally mean that
+// a system call is unsupported or was interrupted.
 var writeBackErrors = []syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EPERM, syscall.EINVAL, syscall.EOPNOTSUPP, syscall.EINTR, syscall.ENOSYS}
 
-// disk is a process that mounts a directory once more, as a file system in user space with a write-back cache in the kernel.
+// disk is a process that mirrors a directory as a FUSE file system with a kernel write-back cache.
 type disk struct {
 	*Process
 	dir string
@@ -67,14 +69,14 @@ func buildDisk(dir string) (string, error) {
 
 func (d *disk) real() string      { return filepath.Join(d.dir, "real") }
 func (d *disk) mounted() string   { return filepath.Join(d.dir, "mounted") }
-func (d *disk) errnoFile() string { return filepath.Join(d.dir, "refusal") } // a file with the number of the error; without it, writes succeed
+func (d *disk) errnoFile() string { return filepath.Join(d.dir, "refusal") } // while this file exists, writes fail with the errno in it
 
-// refuse lets all write-backs fail.
+// failWrites makes all write-backs fail with errno.
 func (d *disk) failWrites(errno syscall.Errno) error {
 	return os.WriteFile(d.errnoFile(), []byte(strconv.Itoa(int(errno))), 0o644)
 }
 
-// accept ends that.
+// allowWrites lets write-backs succeed again.
 func (d *disk) allowWrites() error {
 	err := os.Remove(d.errnoFile())
 	if errors.Is(err, os.ErrNotExist) {
@@ -83,7 +85,7 @@ func (d *disk) allowWrites() error {
 	return err
 }
 
-// NeedsFUSE returns why no file system in user space can be mounted here, or nil.
+// NeedsFUSE returns an error if a FUSE file system cannot be mounted at dir.
 func NeedsFUSE(dir string) error {
 	device, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
 	if err != nil {
@@ -96,8 +98,9 @@ func NeedsFUSE(dir string) error {
 	return syscall.Unmount(dir, syscall.MNT_DETACH)
 }
 
-// failWriteBack lets write-backs fail for a while. Then the server is killed, and the cache of the kernel is dropped, as in a
-// power cut. What the server has answered in the meantime must be there after that.
+// failWriteBack makes write-backs fail for a while. It then kills the server and drops the kernel's
+// cache, as in a power cut, and checks that every lock that the server acknowledged in the meantime
+// has survived.
 func failWriteBack(r *round, target any, rng *rand.Rand) (func() error, error) {
 	server, disk := target.(*Process), r.d.disk
 	server.SetMayExit(true)
@@ -107,7 +110,7 @@ func failWriteBack(r *round, target any, rng *rand.Rand) (func() error, error) {
 		if err != nil {
 			return err
 		}
-		if rng.IntN(2) == 0 { // the server goes on with what it has
+		if rng.IntN(2) == 0 { // let the server continue on a healthy disk for a moment
 			if err := disk.allowWrites(); err != nil {
 				return err
 			}
@@ -126,7 +129,8 @@ func failWriteBack(r *round, target any, rng *rand.Rand) (func() error, error) {
 	return end, disk.failWrites(errno)
 }
 
-// holdForever tries to lock some keys, and returns the requests and the tokens that were answered.
+// holdForever tries to lock a few keys with a long TTL, and returns the granted tokens with their
+// requests.
 func (r *round) holdForever(prefix string) (map[holdfast.Token]holdfast.LockRequest, error) {
 	via, err := client.Options{Patience: -1}.New(r.d.Servers...)
 	if err != nil {
@@ -146,7 +150,8 @@ func (r *round) holdForever(prefix string) (map[holdfast.Token]holdfast.LockRequ
 	return answered, nil
 }
 
-// stillHeld asks for locks again that were answered. It returns an error if one of them is lost.
+// stillHeld repeats each acknowledged lock request, and returns an error if one returns a different
+// token, which means that the hold was lost.
 func (r *round) stillHeld(answered map[holdfast.Token]holdfast.LockRequest) error {
 	via := r.d.Client()
 	defer via.Close()

@@ -1,4 +1,5 @@
-// Package filled makes values without a zero field, for tests that check that no new field is lost.
+// Package filled creates values in which every field is nonzero. Tests use them to check that code
+// which copies or encodes a struct does not drop a newly added field.
 package filled
 
 import (
@@ -29,8 +30,8 @@ func fill(v reflect.Value) {
 	case reflect.Uint8, reflect.Uint64:
 		v.SetUint(1)
 	case reflect.Int, reflect.Int64:
-		v.SetInt(int64(time.Millisecond)) // also a number
-	case reflect.Pointer: // where to store a part of the answer
+		v.SetInt(int64(time.Millisecond)) // valid as both a duration and a plain integer
+	case reflect.Pointer: // an output parameter; leave it nil
 	default:
 		panic(v.Type())
 	}

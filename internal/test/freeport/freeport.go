@@ -1,4 +1,4 @@
-// Package freeport finds free ports for the processes of tests and measurements.
+// Package freeport allocates TCP ports for the servers that tests and benchmarks start.
 package freeport
 
 import (
@@ -9,24 +9,25 @@ import (
 	"testing"
 )
 
-// All ports are below the ephemeral ports (from 32768 on Linux), so that no outgoing connection takes one while
-// its server is down.
+// All ports are below the ephemeral range, which starts at 32768 on Linux, so that an outgoing
+// connection cannot take a port while its server is down.
 const (
 	firstPort = 10_000
 	blocks    = 400
 	blockSize = 50
 )
 
-// own has the ports of this process. It takes whole blocks, and listens on the first port of each until it
-// ends. So no other process that uses this package gets a port of the same block.
+// own holds the ports that this process has reserved. The process reserves whole blocks, by
+// listening on the first port of each block until it exits. Other processes that use this package
+// therefore never allocate from the same block.
 var own struct {
 	sync.Mutex
-	next, end int // the rest of the newest block
+	next, end int // the unused ports of the latest block
 	listeners []net.Listener
 }
 
-// Get returns a free TCP port of 127.0.0.1 that it has not given before, nor to another process that still runs.
-// Get is safe for concurrent use.
+// Get returns a free TCP port on 127.0.0.1. It never returns the same port twice, or a port that it
+// has returned in another running process. Get is safe for concurrent use.
 func Get() (port int, err error) {
 	own.Lock()
 	defer own.Unlock()
@@ -63,7 +64,7 @@ func listen(port int) (net.Listener, error) {
 	return net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 }
 
-// Port is Get for a test.
+// Port is like Get, but fails the test on error.
 func Port(t testing.TB) int {
 	t.Helper()
 	port, err := Get()
@@ -73,7 +74,7 @@ func Port(t testing.TB) int {
 	return port
 }
 
-// Address returns an address for a test with such a port.
+// Address is like Port, but returns an address of the form "127.0.0.1:port".
 func Address(t testing.TB) string {
 	t.Helper()
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(Port(t)))

@@ -45,13 +45,14 @@ func serve(dir, mountpoint, refusal string) error {
 	return server.Unmount()
 }
 
-// refusing refuses what the kernel writes back.
+// failingFS wraps a file system so that its writes can be made to fail.
 type refusing struct {
 	fuse.RawFileSystem
-	refusal string // the path of the file with the error number
+	refusal string // path of the file that contains the error number
 }
 
-// With a write-back cache, the kernel also reads from files that are open for writing only, to fill the pages that it writes.
+// Open also opens write-only files for reading, because a kernel with a write-back cache reads from
+// them to fill partially written pages.
 func (f refusing) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	in.Flags = alsoForReading(in.Flags)
 	return f.RawFileSystem.Open(cancel, in, out)

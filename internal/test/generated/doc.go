@@ -1,4 +1,4 @@
-// Package generated tests clients that generators make from openapi.yaml: whether they compile, and do what
-// somebody needs from a lock service. It is a module of its own, so that the service does not depend on the
+// Package generated tests that the clients generated from openapi.yaml compile and can perform the
+// basic lock operations. It is a separate module, so that Holdfast does not depend on the
 // generators.
 package generated

@@ -2,7 +2,7 @@
 
 package generated
 
-// What the generated code imports, so that go.mod has it.
+// These imports keep the dependencies of the generated code in go.mod.
 import (
 	_ "github.com/go-faster/errors"
 	_ "github.com/go-faster/jx"

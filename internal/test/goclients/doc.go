@@ -1,4 +1,4 @@
-// Package goclients tests Redis clients for Go with the server of redisapi, and package
-// recipes below it schedulers and telemetry with our client. It is a module of its own,
-// so that the service does not depend on them.
+// Package goclients tests Go Redis libraries against the server in package redisapi. Its subpackage
+// recipes tests schedulers and telemetry with the Holdfast client. It is a separate module, so that
+// Holdfast does not depend on these libraries.
 package goclients

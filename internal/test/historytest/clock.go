@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// Clock is what a test knows of the wall clock that the times of a history are by: that of the leader. The zero Clock is that of the
-// test, which is never set.
+// Clock models the leader's wall clock, which provides the timestamps in the history. The zero
+// value matches the test's own clock and is never adjusted.
 type Clock struct {
 	mu      sync.Mutex
 	changes []change
 }
 
-// change is a moment after which the clock was ahead by another duration.
+// change records that the clock's offset from the test's clock changed.
 type change struct {
-	from, to time.Time // between these two
+	from, to time.Time // the change happened within this interval
 	ahead    time.Duration
-	process  bool // another process leads since then; otherwise its clock was set
+	process  bool // caused by a leader change instead of a clock adjustment
 }
 
 func (c *Clock) String() string {
@@ -30,10 +30,12 @@ func (c *Clock) String() string {
 	return b.String()
 }
 
-// Set records that the clock was set at some time since from.
+// Set records that the leader's clock was adjusted to the offset ahead at some time between from
+// and now.
 func (c *Clock) Set(from time.Time, ahead time.Duration) { c.change(from, ahead, false) }
 
-// Lead records that another process leads, and has begun to at some time since from.
+// Lead records that a new process, whose clock has the offset ahead, became the leader at some time
+// between from and now.
 func (c *Clock) Lead(from time.Time, ahead time.Duration) { c.change(from, ahead, true) }
 
 func (c *Clock) change(from time.Time, ahead time.Duration, process bool) {
@@ -42,15 +44,19 @@ func (c *Clock) change(from time.Time, ahead time.Duration, process bool) {
 	c.changes = append(c.changes, change{from, time.Now(), ahead, process})
 }
 
-// span is how the clock may have counted the time from one moment to another.
+// span is one possible way in which the clock affected the recorded start and end of a hold.
 type span struct {
-	begin, end time.Duration // by how much the two times are ahead
-	late       time.Duration // by how much later the first one may seem
+	begin, end time.Duration // offsets of the recorded start and end
+	late       time.Duration // how much later the recorded start may additionally be
 	twoClocks  bool
 }
 
-// spans returns all possibilities for a beginning and an end that are not known exactly. All times of a hold are by the clock at its end.
-// But a clock that is ahead of an earlier leader's may stand for time that has passed, so the beginning stays by the earlier one.
+// spans returns every possible span for a hold that started between sent and granted, and ended
+// between ending and ended.
+//
+// Normally, all timestamps of a hold are expressed in the clock that was current when it ended. The
+// exception is a new leader whose clock is ahead of its predecessor's. That difference could be
+// real elapsed time, so the start keeps the earlier leader's offset.
 func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,7 +68,7 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 			continue
 		}
 		s := span{begin: c.changes[i].ahead}
-		waited := i > 0 && c.changes[i].process && c.during(i-1, sent, granted) // perhaps for the earlier leader
+		waited := i > 0 && c.changes[i].process && c.during(i-1, sent, granted) // possibly queued at the previous leader
 		for j := i; j < len(c.changes); j++ {
 			if j > i {
 				s.count(&c.changes[j-1], &c.changes[j])
@@ -80,11 +86,11 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 	return spans
 }
 
-// idleLeader is how long a process may still appear to lead after its last entry in the log. That
+// idleLeader is how long a process may still appear to be the leader after its last log entry. That
 // time is missing from the duration of a hold, like the time without any leader.
 const idleLeader = time.Second
 
-// count goes on after a change of the clock.
+// count updates s for the transition from the clock state last to the state now.
 func (s *span) count(last, now *change) {
 	s.twoClocks = s.twoClocks || now.process
 	if by := now.ahead - last.ahead; !now.process || by < 0 {
@@ -95,7 +101,7 @@ func (s *span) count(last, now *change) {
 	}
 }
 
-// during reports whether the clock may have been as after the i-th change at some time between two moments.
+// during reports whether the i-th change may have been in effect at some time between from and to.
 func (c *Clock) during(i int, from, to time.Time) bool {
 	return !c.changes[i].from.After(to.Add(margin)) && (i+1 == len(c.changes) || !c.changes[i+1].to.Before(from.Add(-margin)))
 }

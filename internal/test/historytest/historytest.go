@@ -1,5 +1,5 @@
-// Package historytest compares what servers say about past locks with the record of the clients that had them. It shares no code with
-// internal/locks/history.
+// Package historytest checks the lock history that servers report against what their clients
+// observed. It shares no code with internal/locks/history.
 package historytest
 
 import (
@@ -16,27 +16,28 @@ import (
 	"holdfast/internal/locks/verify"
 )
 
-// margin is by how much a time of a server may differ from that of a client. Expired holds may last longer than that on a busy machine.
+// margin is the allowed difference between a server's timestamp and a client's. late is how long
+// after its deadline a hold may expire on a busy machine.
 const (
 	margin = 100 * time.Millisecond
 	late   = 5 * time.Second
 )
 
-// Service is the part of a store that the clients use and the checks read.
+// Service is the subset of a store that the workload and the checks use.
 type Service interface {
 	holdfast.Service
 	History(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope) (holdfast.History, error)
 }
 
-// Record is what clients know of their holds.
+// Record collects the holds that clients have observed. The zero value is ready for use.
 type Record struct {
-	Clock     Clock     // by which the history has its times
-	Forgotten time.Time // the histories may lack holds that ended before
+	Clock     Clock     // the clock that timestamps the history
+	Forgotten time.Time // holds that ended before this time may be missing from the history
 
 	mu    sync.Mutex
 	holds map[name]*hold
-	lost  map[string]bool // owners that do not know what became of a request
-	last  int             // the number of owners
+	lost  map[string]bool // owners with a request whose outcome is unknown
+	last  int             // number of owners so far
 }
 
 type name struct {
@@ -44,7 +45,8 @@ type name struct {
 	version  uint64
 }
 
-// hold lasted at least from granted to ending, and at most from sent to ended.
+// hold is a client's view of a hold. The hold lasted at least from granted to ending, and at most
+// from sent to ended.
 type hold struct {
 	mode                         holdfast.Mode
 	limit                        int
@@ -59,10 +61,12 @@ func (h *hold) String() string {
 
 func clock(at time.Time) string { return at.UTC().Format("15:04:05.000") }
 
-// enough is how many holds a run should have. On a busy machine it lasts longer, up to twenty times.
+// enough is the number of holds that a run aims for. On a busy machine, Run extends its duration up
+// to twentyfold to reach it.
 const enough = 20
 
-// Run lets clients lock and release some keys for a time. Each request goes to one of the services that now returns.
+// Run runs concurrent clients that lock and release a few keys for the duration d. Each request
+// goes to a random one of the services that now currently returns.
 func (r *Record) Run(t testing.TB, seed uint64, d time.Duration, now func() []Service) {
 	t.Helper()
 	r.mu.Lock()
@@ -91,7 +95,8 @@ func (r *Record) Run(t testing.TB, seed uint64, d time.Duration, now func() []Se
 	clients.Wait()
 }
 
-// use locks a key, and ends the hold in one of the ways there are.
+// use locks a key as a new owner, and then randomly unlocks it, force-releases it or lets it
+// expire.
 func (r *Record) use(ctx context.Context, random *rand.Rand, service func() Service) {
 	r.mu.Lock()
 	r.last++
@@ -138,7 +143,7 @@ func (r *Record) use(ctx context.Context, random *rand.Rand, service func() Serv
 		if h.end = holdfast.EndUnlocked; err != nil || len(keys) != 1 {
 			lose()
 		}
-		// If a server is restarting, the key would stay locked for a minute.
+		// Retry, or the key would stay locked for a minute if the server is restarting.
 		for began := time.Now(); err != nil && ctx.Err() == nil && time.Since(began) < late; time.Sleep(5 * time.Millisecond) {
 			_, err = service().Unlock(ctx, request)
 		}
@@ -151,7 +156,8 @@ func (r *Record) use(ctx context.Context, random *rand.Rand, service func() Serv
 	r.holds[name{key, uid, token.Version}] = h
 }
 
-// Check compares the histories of services with the record. Together they must know all holds, and what each of them says must be right.
+// Check compares the histories of services with r. Every hold must appear in at least one history,
+// and every entry must match what its client observed.
 func (r *Record) Check(t testing.TB, services ...Service) {
 	t.Helper()
 	r.mu.Lock()
@@ -168,7 +174,7 @@ func (r *Record) Check(t testing.TB, services ...Service) {
 			case r.lost[p.UID]:
 				continue
 			case h == nil && (p.End == holdfast.EndExpired || p.End == holdfast.EndUndelivered) && r.grantedAgain(id):
-				continue // it has expired before the server could deliver it, or the leader has changed
+				continue // it expired before delivery, or the leader changed
 			case h == nil:
 				t.Errorf("service %d has a hold that no client had: %+v", i, p)
 				continue
@@ -202,7 +208,8 @@ func (r *Record) Check(t testing.TB, services ...Service) {
 	}
 }
 
-// grantedAgain reports whether the client of a hold has got another one for the same request.
+// grantedAgain reports whether the owner of the hold id later received another hold on the same
+// key.
 func (r *Record) grantedAgain(id name) bool {
 	for other := range r.holds {
 		if other.key == id.key && other.uid == id.uid && other.version > id.version {
@@ -222,7 +229,8 @@ func (h *hold) compare(c *Clock, p *holdfast.PastHold) string {
 	return h.compareTimes(c, p.From, p.Until, p.TwoClocks)
 }
 
-// checkMoments asks who held the keys at some moments. The answers must name those that had them by the whole history.
+// checkMoments queries the holders at sample points in time, and checks that the results agree with
+// the full history past.
 func checkMoments(t testing.TB, i int, s Service, past []holdfast.PastHold) {
 	t.Helper()
 	for n := range min(len(past), 20) {
@@ -246,7 +254,8 @@ func holdersAt(past []holdfast.PastHold, at time.Time) map[name]bool {
 	return holders
 }
 
-// checkVerify checks that holdfast verify accuses nobody, and that it finds second owners. It returns how many those were.
+// checkVerify checks that holdfast verify reports no violations in the real history, and that it
+// detects planted ones. It returns the number of planted violations.
 func checkVerify(t testing.TB, i int, s Service) (planted int) {
 	t.Helper()
 	var pages []holdfast.History
@@ -285,8 +294,8 @@ func read(t testing.TB, s Service, req holdfast.HistoryRequest) (holds []holdfas
 	return holds
 }
 
-// AwaitEnds waits until all holds have ended, so that the history has their ends. After a while, it releases those whose client has got no
-// answer.
+// AwaitEnds waits until all holds of the workload have ended, so that the history is complete.
+// After a while, it force-releases the remaining holds, whose clients never received a response.
 func AwaitEnds(t testing.TB, s Service) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {

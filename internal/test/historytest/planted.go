@@ -9,8 +9,9 @@ import (
 	"holdfast/internal/locks/verify"
 )
 
-// secondOwners are the ways in which a key can have too many owners. Each returns the holds before a later one that must have ended for
-// it to be granted. All of them are on its key, the earliest first.
+// secondOwners lists the ways in which a key can have too many owners. Each function receives the
+// earlier holds on a key, oldest first, and returns those that had to end before later could be
+// granted.
 var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold{
 	"an exclusive owner and an exclusive one": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
 		return last(before, holdfast.Exclusive, 1, later.Mode == holdfast.Exclusive)
@@ -29,7 +30,8 @@ var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.
 	},
 }
 
-// last returns the last n holds if all of them have a mode.
+// last returns the last n holds in before, provided that applies is true and all of them have the
+// given mode. Otherwise it returns nil.
 func last(before []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) []*holdfast.PastHold {
 	if !applies || len(before) < n {
 		return nil
@@ -41,11 +43,11 @@ func last(before []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) 
 	return before
 }
 
-// checkPlanted lets some holds end only after a later one was granted that they exclude, and checks that holdfast verify finds each case.
-// It returns their number.
+// checkPlanted plants violations in the history, by extending holds past the grant of a conflicting
+// one, and checks that holdfast verify finds each of them. It returns the number planted.
 func checkPlanted(t testing.TB, i int, pages []holdfast.History) (planted int) {
 	t.Helper()
-	keys := map[string]*holdfast.History{} // only with the holds, which show who the owners were
+	keys := map[string]*holdfast.History{} // the holds suffice to identify the owners
 	for _, page := range pages {
 		for _, h := range page.Holds {
 			if keys[h.Key] == nil {
@@ -83,8 +85,8 @@ func inOrderOfGrant(holds []holdfast.PastHold) []*holdfast.PastHold {
 	return ordered
 }
 
-// areOfDifferentOwners reports whether no owner has two of the holds. If the answer to a request is lost, its owner asks again, and may get
-// another hold.
+// areOfDifferentOwners reports whether all holds have distinct owners. An owner can have two if it
+// retried after a lost response.
 func areOfDifferentOwners(holds []*holdfast.PastHold) bool {
 	owners := map[string]bool{}
 	for _, h := range holds {
@@ -93,7 +95,7 @@ func areOfDifferentOwners(holds []*holdfast.PastHold) bool {
 	return len(owners) == len(holds)
 }
 
-// verdictWith returns the verdict on the history of a key if some of its holds had lasted until a version was granted.
+// verdictWith returns the verify report for past as if holds had lasted until version was granted.
 func verdictWith(past holdfast.History, holds []*holdfast.PastHold, version uint64) verify.Report {
 	var ends []uint64
 	for _, h := range holds {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// minStall is the shortest time without any grant that counts as a stall. Clients ask for locks every
-// few milliseconds, so the service was restarting or had no processor time.
+// minStall is the shortest gap between grants that counts as a stall. Clients request locks every
+// few milliseconds, so such a gap means that the service was restarting or starved of CPU.
 const minStall = time.Second
 
 // stall is a period in which the service granted no lock.

@@ -1,9 +1,9 @@
-// Command http sends one request and prints the status, the header Retry-After
-// if there is one, and the body. The scripts in cmd/holdfast/testdata use it.
+// Command http sends one HTTP request, and prints the status, the Retry-After header if present,
+// and the body. The scripts in cmd/holdfast/testdata use it.
 //
 //	http [-until REGEXP] METHOD URL [BODY]
 //
-// With -until it repeats the request until the body matches.
+// With -until, it retries the request until the body matches.
 package main
 
 import (
@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// timeout limits how long -until repeats a request.
+// timeout limits how long -until retries.
 const timeout = time.Minute
 
 func main() {
@@ -33,7 +33,7 @@ func main() {
 			body, err = io.ReadAll(response.Body)
 			response.Body.Close()
 		}
-		if err != nil || !wanted.Match(body) { // a server that starts or stops may close a connection
+		if err != nil || !wanted.Match(body) { // a starting or stopping server may close the connection
 			if *until == "" || time.Now().After(deadline) {
 				exitOn(err)
 				exitOn(fmt.Errorf("still %s", body))

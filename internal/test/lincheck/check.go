@@ -20,7 +20,7 @@ import (
 
 // Verdict is the result of a check.
 type Verdict struct {
-	Problems []string // none if the rules held
+	Problems []string // empty if the history obeys the rules
 
 	history        []Op
 	visualizations []visualization
@@ -31,8 +31,8 @@ type visualization struct {
 	info  porcupine.LinearizationInfo
 }
 
-// Check checks whether a history is possible by the rules. The search for an order of the calls on each group of
-// keys is limited to budget; if that is not enough, that is a problem too.
+// Check checks that history obeys the rules. budget limits the time spent searching for a
+// linearization of each group of keys; exceeding it is reported as a problem.
 func Check(history []Op, budget time.Duration) *Verdict {
 	v := &Verdict{history: slices.Clone(history)}
 	for i := range v.history {
@@ -59,8 +59,8 @@ func (v *Verdict) Err() error {
 	return errors.New(strings.Join(shown, "\n"))
 }
 
-// Save writes the data for studying a failure into a directory: the history, one call per line; the problems; and
-// a picture of each group of keys for whose calls there is no order.
+// Save writes the data needed to debug a failure into dir: the history, the list of problems, and a
+// visualization of each group of keys that could not be linearized.
 func (v *Verdict) Save(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -80,7 +80,7 @@ func (v *Verdict) Save(dir string) error {
 	return nil
 }
 
-// SaveHistory writes a history, one call per line.
+// SaveHistory writes history to the named file as JSON, one call per line.
 func SaveHistory(name string, history []Op) error {
 	file, err := os.Create(name)
 	if err != nil {
@@ -96,16 +96,18 @@ func SaveHistory(name string, history []Op) error {
 	return errors.Join(buffered.Flush(), file.Close())
 }
 
-// attemptsEnd is a step of the model after which no earlier attempt of a retried request is granted.
+// attemptsEnd is a synthetic step after which no earlier attempt of a retried request can be
+// granted.
 const attemptsEnd Outcome = "attempts end"
 
-// group has the calls on keys that no call and no owner connects with other keys.
+// group holds the calls on a set of keys that no call or owner links to any other key. Groups can
+// be checked independently.
 type group struct {
 	keys string
 	ops  []*Op
 }
 
-// setFloors sets for each call the newest version that was answered before it.
+// setFloors sets the floor of each call to the highest version returned before the call started.
 func setFloors(history []Op) {
 	newest := newest(history)
 	for i := range history {
@@ -116,8 +118,8 @@ func setFloors(history []Op) {
 	}
 }
 
-// groups splits a history into groups of keys that are requested together or by the same owner. It leaves out
-// calls that have no effect and show nothing.
+// groups partitions history into groups of keys that are requested together or by the same owner.
+// It omits calls that neither change nor observe any state.
 func groups(history []Op) []group {
 	of := unionFind{}
 	for i := range history {
@@ -128,7 +130,7 @@ func groups(history []Op) []group {
 		}
 	}
 	byRoot := map[string]*group{}
-	shared := map[ownerKey]bool{} // owners and keys with a shared hold at some time
+	shared := map[ownerKey]bool{} // owner and key of every shared hold
 	for i := range history {
 		for j, token := range history[i].Held {
 			if op := &history[i]; op.Kind == Lock && j < len(op.Asks) && op.Asks[j].Mode == holdfast.Shared {
@@ -136,7 +138,7 @@ func groups(history []Op) []group {
 			}
 		}
 	}
-	unseen := map[string]bool{} // groups with requests or releases that are not in the history, or without versions
+	unseen := map[string]bool{} // groups with unrecorded requests or without versions
 	for i := range history {
 		if op := &history[i]; op.Kind == Holding || op.Redis || op.Outcome == Withdrawn || op.isGivenUp() {
 			unseen[of.root(namesOf(op)[0])] = true
@@ -146,7 +148,7 @@ func groups(history []Op) []group {
 		op := &history[i]
 		shows := op.Outcome != NoEffect && op.Kind != Write && !op.isAboutJob() && !unseen[of.root(namesOf(op)[0])]
 		if op.Outcome == Open && op.Kind != Lock && op.Kind != Unlock {
-			shows = false // an extension without an answer can only make holds last longer
+			shows = false // an extension with unknown outcome can only prolong holds
 		}
 		if !shows {
 			continue
@@ -156,8 +158,8 @@ func groups(history []Op) []group {
 			byRoot[root] = &group{}
 		}
 		if op.Retried && op.Outcome != Open {
-			// An earlier attempt may have been granted until the answer, and not
-			// afterwards.
+			// An earlier attempt may have been granted at any time before the final response, but
+			// not after it.
 			attempt, end := *op, *op
 			attempt.Outcome = Open
 			end.Outcome, end.Call = attemptsEnd, op.Return
@@ -166,7 +168,7 @@ func groups(history []Op) []group {
 				byRoot[root].ops = append(byRoot[root].ops, &end)
 			}
 		}
-		if op.Outcome != Locked || len(op.Blockers) > 0 { // a refusal without blockers is possible at any point of the order
+		if op.Outcome != Locked || len(op.Blockers) > 0 { // a rejection without blockers fits anywhere in the order
 			byRoot[root].ops = append(byRoot[root].ops, op)
 		}
 	}
@@ -179,16 +181,16 @@ func groups(history []Op) []group {
 	return all
 }
 
-// mayBeUpgrade reports whether a request may have been an upgrade. The upgrade of an earlier attempt can outlive a
-// refusal: it keeps the time to live of the shared hold that it replaced, while another key of the same grant
-// has expired.
+// mayBeUpgrade reports whether op may have been an upgrade. An upgrade by an earlier attempt can
+// outlast the final rejection, because it keeps the TTL of the shared hold that it replaced, while
+// another key of the same grant has expired.
 func mayBeUpgrade(op *Op, shared map[ownerKey]bool) bool {
 	return op.Outcome != Done && slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool {
 		return ask.Mode == holdfast.Exclusive && shared[ownerKey{op.UID, ask.Key}]
 	})
 }
 
-// namesOf returns the keys and the owner of a call.
+// namesOf returns the owners and keys that op refers to.
 func namesOf(op *Op) []string {
 	var names []string
 	if op.UID != "" {
@@ -222,7 +224,7 @@ func keysOf(ops []*Op) string {
 	return strings.Join(slices.Compact(keys), ", ")
 }
 
-// sets is a union-find structure over names.
+// unionFind is a union-find structure that maps each name to its parent.
 type unionFind map[string]string
 
 func (s unionFind) root(name string) string {
@@ -241,7 +243,8 @@ func (s unionFind) join(a, b string) {
 	}
 }
 
-// checkOrder searches for an order of the calls of a group that obeys the rules.
+// checkOrder searches for a linearization of the calls in g, and records a problem if it finds
+// none.
 func (v *Verdict) checkOrder(g group, budget time.Duration) {
 	m := model()
 	result := porcupine.CheckOperationsTimeout(m, operations(g.ops), budget)
@@ -259,7 +262,7 @@ func (v *Verdict) checkOrder(g group, budget time.Duration) {
 	}
 }
 
-// firstImpossible returns the first answer after which no order is left.
+// firstImpossible returns the earliest call whose response makes the history non-linearizable.
 func firstImpossible(m porcupine.Model, ops []*Op, budget time.Duration) *Op {
 	var answered []*Op
 	for _, op := range ops {
@@ -274,7 +277,8 @@ func firstImpossible(m porcupine.Model, ops []*Op, budget time.Duration) *Op {
 	return answered[min(i, len(answered)-1)]
 }
 
-// upTo returns a history as it was known at a moment.
+// upTo returns ops as they were known at the given moment. Locks and unlocks that were still in
+// flight become open.
 func upTo(ops []*Op, moment int64) []*Op {
 	var known []*Op
 	for _, op := range ops {
@@ -291,8 +295,8 @@ func upTo(ops []*Op, moment int64) []*Op {
 	return known
 }
 
-// operations converts the calls for porcupine. An open call is placed at the moment when it was made; the model
-// remembers its possible later effects.
+// operations converts ops for porcupine. An open call is placed at the moment when it started, and
+// the model tracks its possible later effects.
 func operations(ops []*Op) []porcupine.Operation {
 	clients := map[string]int{}
 	all := make([]porcupine.Operation, len(ops))
@@ -311,7 +315,7 @@ func operations(ops []*Op) []porcupine.Operation {
 	return all
 }
 
-// model describes the rules to porcupine.
+// model returns the porcupine model of the lock service.
 func model() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return &state{} },
@@ -326,7 +330,7 @@ func model() porcupine.Model {
 	}
 }
 
-// String returns the call and its answer in one line.
+// String formats the call and its response on one line.
 func (op *Op) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s", op.Client, op.Kind)

@@ -7,7 +7,7 @@ import (
 	"holdfast/internal/locks/verify"
 )
 
-// confirmed is a time in which a hold certainly existed.
+// confirmed is an interval during which a hold certainly existed.
 type confirmed struct {
 	holdfast.Token
 	UID      string
@@ -15,11 +15,11 @@ type confirmed struct {
 	From, To int64
 }
 
-// overlaps returns the pairs of holds on one key that exclude each other and existed at the same time. The holds are all
-// on that key, in the order of From.
+// overlaps yields the pairs of conflicting holds that existed at the same time. All holds must be
+// on the same key, and sorted by From.
 func overlaps(holds []*confirmed) iter.Seq2[*confirmed, *confirmed] {
 	return func(yield func(earlier, later *confirmed) bool) {
-		var current []*confirmed // those that may not have ended yet
+		var current []*confirmed // holds that may still overlap with later ones
 		for _, h := range holds {
 			if h.To <= h.From {
 				continue

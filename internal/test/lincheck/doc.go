@@ -1,52 +1,56 @@
 /*
-Package lincheck checks that a lock service obeys the rules under load: it runs a
-workload, records every call and answer, and checks the resulting history. It
-works with every store. Package faults injects faults concurrently.
+Package lincheck checks that a lock service obeys the rules under load. It runs a workload, records
+every call and response, and checks the resulting history for linearizability and other invariants.
+It works with every store. Package faults runs the workload while it injects faults.
 
-# A history
+# Histories
 
-A [Recorder] records when each call was made and when its answer came, on one
-monotonic clock. A call takes effect at some moment between the two. A call
-without a definite answer stays open: it may take effect at any later moment, or
-never. The workload sends each request once ([Service]), so that one call in the
-history is one request.
+A [Recorder] records when each call started and returned, on one monotonic clock. A call takes
+effect at some moment between those two times. A call with an unknown outcome stays open: it may
+take effect at any later moment, or never. The workload's clients do not retry (see [Service]), so
+each call in the history is exactly one request.
 
-# The check
+# Checks
 
-[Check] makes two kinds of checks. The first is linearizability: the calls must
-have an order, each at one moment between call and answer, that obeys the rules.
-The model in model.go has the rules, and porcupine searches for the order. Keys
-that no request and no owner connects are checked apart.
+[Check] runs two kinds of checks. The first is linearizability: there must be an order of the calls
+that obeys the rules, with each call taking effect between its start and its return. model.go
+defines the rules, and porcupine searches for the order. Keys that share no request and no owner are
+checked independently.
 
-The other checks need no order. Versions are unique and grow in real time, holds
-that exclude each other do not overlap, and the register that the locks guard
-refuses no holder (direct.go). No owner is refused what it holds, every waiter
-that an answer names has sent a request, and no request overtakes an earlier
-waiter (queue.go).
+The second kind consists of invariants that need no order:
 
-# Owners that give up
+  - Versions are unique and increase in real time, conflicting holds do not overlap, and the fenced
+    register never rejects the current holder (invariants.go).
+  - No owner is denied a key that it holds, every reported waiter has sent a request, and no request
+    overtakes an earlier waiter (queue.go).
 
-Other owners do not wait for every answer (giveup.go). Two more rules show what
-that does (told.go). An owner that was told that it holds a key keeps it for its
-exp, if all that it has sent before was answered, or has arrived before. And a hold
-exists only if its client was told of it, but for the short time that it takes to
-notice that the client has gone. Redis clients learn no versions, and the Go client
-sends requests that are not in the history. So the search for an order leaves out
-the keys that they use.
+# Impatient owners
 
-Several calls may use one uid at once (shared.go). A call that is given up must not end
-what another one was granted. Some clients wait until a server has said what is left of
-a request. If that is nothing, its hold must be gone a short time later.
+Some owners abandon requests instead of waiting for the response (giveup.go). Two more invariants
+cover them (ownership.go):
+
+  - An owner that was told that it holds a key keeps the key for the TTL, provided that all its
+    earlier requests had completed or had already reached the server.
+  - A hold exists only if its grant was delivered, except for the short time that the service needs
+    to notice a disconnect.
+
+The linearizability check skips the keys of these owners, because Redis clients see no versions and
+the Go client sends requests that are not recorded.
+
+Other owners make concurrent calls with one uid (shared.go). An abandoned call must not release a
+hold that another call was granted. Some of these clients wait for the server to report the outcome
+of an abandoned request. If it reports that no hold remains, the hold must be gone soon afterwards.
 
 # Time in the model
 
-A hold ends when it is unlocked, or at some moment after its exp has passed since
-its grant or last extension. A client knows neither that moment nor the exact
-time of the grant. But each step has an earliest moment: not before its call, nor
-before the previous step in the order, nor before the end of a hold that must have
-expired for it. So a hold cannot have expired before the earliest moment of its
-last grant or extension plus exp. An order is impossible if a step needs the hold
-to have expired, but was answered before that. These are lower bounds throughout,
-so the smallest solution is sufficient, and the model remembers only that.
+A hold ends when it is unlocked, or at some moment after its TTL has elapsed since its grant or last
+extension. A client knows neither that moment nor the exact time of the grant, so the model works
+with lower bounds.
+
+A step cannot happen before its call started, before the previous step in the order, or before the
+deadline of a hold that must have expired for it. The deadline of a hold is in turn the earliest
+time of its last grant or extension, plus its TTL. An order is impossible if a step returned before
+its earliest time. All constraints are lower bounds, so the model needs to track only the smallest
+solution.
 */
 package lincheck

@@ -12,16 +12,17 @@ import (
 	"holdfast"
 )
 
-// This file has owners that give up: they wait for answers for less time than a failover takes, and then retry, release, or go
-// away. The holds that they leave behind stay visible, since these live for longer than a round.
+// This file simulates impatient owners. Their timeouts are shorter than a failover, and after a
+// timeout they retry, release the lock, or abandon it. Their TTL is longer than a round, so any
+// hold that they leave behind can be detected.
 
 const (
 	givenUpExp  = time.Minute
-	keyRotation = 2 * time.Second // after this time all owners move on to new keys, since holds may be left on the old ones
+	keyRotation = 2 * time.Second // how often owners switch to new keys, since old ones may stay locked
 )
 
-// GiveUp makes owners that give up send requests through services, an owner for each, until ctx ends. It returns
-// when all calls have ended.
+// GiveUp runs one impatient owner on each of services until ctx is done. It returns once all calls
+// have returned.
 func (w *Workload) GiveUp(ctx context.Context, services []*Service) {
 	var done sync.WaitGroup
 	for n, s := range services {
@@ -40,25 +41,27 @@ func (w *Workload) GiveUp(ctx context.Context, services []*Service) {
 	done.Wait()
 }
 
-// prefix returns the prefix of the keys of owners that give up.
+// prefix returns the key prefix for impatient owners.
 func (w *Workload) prefix() string { return w.Name + givenUpKeys }
 
 const givenUpKeys = "-given-up/"
 
-// isGivenUp reports whether a lock is for a key of owners that give up. Their clients send requests that are not in the history.
+// isGivenUp reports whether op locks a key of the impatient owners, whose clients also send
+// requests that are not recorded in the history.
 func (op *Op) isGivenUp() bool {
 	return slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return strings.Contains(ask.Key, givenUpKeys) })
 }
 
-// CurrentKey returns one of the keys that owners that give up lock at the moment.
+// CurrentKey returns the n-th, modulo 3, of the keys that impatient owners currently use.
 func (w *Workload) CurrentKey(record *Recorder, n int) string {
 	return fmt.Sprintf("%s%d/%d", w.prefix(), record.clock()/int64(keyRotation), n%3)
 }
 
-// hurry takes a lock, keeps it for a moment, and releases it, and gives up from time to time.
+// impatientCycle acquires a lock, holds it briefly and releases it. Any of these calls may time
+// out.
 func (o *owner) impatientCycle(ctx context.Context, w *Workload) {
 	if !o.oneIn(3) {
-		o.number++ // otherwise it uses its last uid again
+		o.number++ // otherwise reuse the previous uid
 	}
 	first := o.rng.IntN(3)
 	lease, held := o.lockImpatiently(ctx, w.CurrentKey(o.Record, first))
@@ -69,12 +72,12 @@ func (o *owner) impatientCycle(ctx context.Context, w *Workload) {
 	if o.oneIn(3) {
 		o.extendImpatiently(lease)
 	}
-	if o.Redis && o.oneIn(8) { // some programs do not release a lock, but let it end soon
+	if o.Redis && o.oneIn(8) { // some applications shorten the TTL instead of unlocking
 		lease.Exp = o.ms(100, 1000)
 		o.extendImpatiently(lease)
 		return
 	}
-	if o.oneIn(4) { // a nested lock, often against the order of another owner
+	if o.oneIn(4) { // a nested lock, often in the opposite order to another owner
 		inner, held := o.lockImpatiently(ctx, w.CurrentKey(o.Record, first+1+o.rng.IntN(2)))
 		if held && inner.Keys[0] != lease.Keys[0] {
 			pause(ctx, o.ms(0, 20))
@@ -84,13 +87,14 @@ func (o *owner) impatientCycle(ctx context.Context, w *Workload) {
 	o.unlockImpatiently(ctx, lease)
 }
 
-// lease is a lock that an owner was told of.
+// lease is a grant that an owner has received, together with its request.
 type lease struct {
 	holdfast.LockRequest
 	tokens []holdfast.Token
 }
 
-// hasty returns a ctx for a call, which often ends before a slow answer.
+// impatientContext returns the context for a call with the given wait. Its random timeout is often
+// too short for a slow response.
 func (o *owner) impatientContext(wait time.Duration) (context.Context, context.CancelFunc) {
 	timeout := o.ms(50, 500)
 	switch o.rng.IntN(4) {
@@ -102,7 +106,7 @@ func (o *owner) impatientContext(wait time.Duration) (context.Context, context.C
 	return context.WithTimeout(context.Background(), wait+timeout)
 }
 
-// takeInHaste asks for a key, several times if there is no answer or the key is held.
+// lockImpatiently tries to lock key, with a few retries after a timeout or a rejection.
 func (o *owner) lockImpatiently(ctx context.Context, key string) (lease, bool) {
 	req := holdfast.LockRequest{UID: o.uid(), Keys: holdfast.Keys(key), Exp: givenUpExp}
 	for range 1 + o.rng.IntN(6) {
@@ -116,7 +120,7 @@ func (o *owner) lockImpatiently(ctx context.Context, key string) (lease, bool) {
 			return lease{req, grant.Tokens}, true
 		}
 		if o.Redis && holdfast.ErrorCode(err) != holdfast.CodeLocked && o.oneIn(3) {
-			// Redlock releases after each attempt that failed.
+			// Like Redlock, release after a failed attempt.
 			o.releaseOnce(lease{req, []holdfast.Token{{Key: key}}})
 		}
 		if !pause(ctx, o.ms(1, 40)) {
@@ -139,7 +143,8 @@ func (o *owner) releaseOnce(l lease) error {
 	return err
 }
 
-// releaseInHaste releases a lock. Without an answer it goes away, releases it again, or first locks the key again.
+// unlockImpatiently releases l. After a failed attempt, it randomly gives up, retries, or locks the
+// key again before it retries.
 func (o *owner) unlockImpatiently(ctx context.Context, l lease) {
 	for o.releaseOnce(l) != nil {
 		switch o.rng.IntN(4) {
@@ -159,8 +164,9 @@ func (o *owner) unlockImpatiently(ctx context.Context, l lease) {
 	}
 }
 
-// Leftovers returns calls that show the holds which owners that gave up have left behind, when their requests have
-// ended. It waits until these holds may exist, but not for longer than it takes to be sure that they should not.
+// Leftovers returns Get operations that show the holds left behind by impatient owners. It must be
+// called after their requests have ended. If it finds a waiter or a hold that should not exist, it
+// allows the service until orphanTime after the last call to clean up.
 func (w *Workload) Leftovers(ctx context.Context, record *Recorder, service holdfast.Service, history []Op) ([]Op, error) {
 	for {
 		call := record.clock()
@@ -173,7 +179,7 @@ func (w *Workload) Leftovers(ctx context.Context, record *Recorder, service hold
 			get := Op{Client: "in the end", Kind: Get, Keys: []string{l.Key}, Call: call, Return: record.clock(), Outcome: Done, Waiters: l.Waiters}
 			for _, h := range l.Holders {
 				if strings.Contains(h.UID, "redis-client/") {
-					h.UID, h.Version = h.Note, 0 // as in the calls of Redis clients
+					h.UID, h.Version = h.Note, 0 // match how calls of Redis clients are recorded
 				}
 				get.Holders = append(get.Holders, h)
 			}

@@ -15,8 +15,9 @@ import (
 // Kind is the kind of a call.
 type Kind string
 
-// The kinds of calls. Write goes to the register, the others to the service. Holding is not a call: from Call to
-// Return, a program was told at any moment that it holds the tokens.
+// The kinds of calls. Write goes to the register, and the other calls go to the service. Holding is
+// not a call: it records that a client library reported the tokens as held throughout the interval
+// from Call to Return.
 const (
 	Lock      Kind = "lock"
 	Unlock    Kind = "unlock"
@@ -32,23 +33,23 @@ type Outcome string
 
 // The outcomes of calls.
 const (
-	Open     Outcome = "open"     // no definite answer: it may take effect at any time from the call on, or never
-	Done     Outcome = "done"     // the call took effect, as the answer says
-	Locked   Outcome = "locked"   // a lock: refused because of blockers
-	Deadlock Outcome = "deadlock" // a lock: refused, it would close a cycle
-	Stale    Outcome = "stale"    // a write: refused, the register has seen a newer version
-	NoEffect Outcome = "nothing"  // refused, and certain to have had no effect
+	Open     Outcome = "open"     // unknown: the call may take effect at any later time, or never
+	Done     Outcome = "done"     // the call took effect as its response says
+	Locked   Outcome = "locked"   // a lock was rejected because of blockers
+	Deadlock Outcome = "deadlock" // a lock was rejected because it would deadlock
+	Stale    Outcome = "stale"    // a write was rejected because the register has seen a higher version
+	NoEffect Outcome = "nothing"  // the call failed and certainly had no effect
 
-	// Withdrawn is a lock that its client has given up, and the server has said that nothing is left of it. Until then it may
-	// have been granted.
+	// Withdrawn means that the client abandoned a lock request, and the server confirmed that it
+	// left no hold. The request may have been granted temporarily before that.
 	Withdrawn Outcome = "withdrawn"
 )
 
-// Op is one call and its answer. Times are in ns of one monotonic clock,
-// durations in ms.
+// Op is one call and its response. Timestamps are in nanoseconds on a shared monotonic clock, and
+// durations are in milliseconds.
 type Op struct {
 	ID     int    `json:"id"`     // unique among the calls of one client
-	Client string `json:"client"` // the caller, for readers of the history
+	Client string `json:"client"` // name of the caller, for debugging
 	Kind   Kind   `json:"kind"`
 
 	UID         string           `json:"uid,omitempty"`
@@ -57,41 +58,40 @@ type Op struct {
 	All         bool             `json:"all,omitempty"`    // extend: all holds of uid
 	Keys        []string         `json:"keys,omitempty"`   // check, get
 	Exp         int64            `json:"exp,omitempty"`    // lock, extend
-	ExtraMillis int64            `json:"longer,omitempty"` // for how many more ms the hold or the queue position may exist, since a new leader starts its time again
+	ExtraMillis int64            `json:"longer,omitempty"` // extra lifetime of the hold or queue position, from timers restarted by a new leader
 	Wait        int64            `json:"wait,omitempty"`   // lock
-	Within      []string         `json:"within,omitempty"` // lock: the uids of the outer holds, which wait, too
+	Within      []string         `json:"within,omitempty"` // lock: the outer owners, which also wait
 
-	// Again says that the request may have reached the store more than once before
-	// its answer: a lock is retried when its server has stopped, or when its hold
-	// expired before the grant was delivered.
+	// Retried indicates that the request may have reached the store more than once. A lock request
+	// is retried if its server stops, or if its hold expires before the grant is delivered.
 	Retried bool `json:"again,omitempty"`
 
-	// Left says that an attempt of a refused lock may still be queued: its server
-	// has stopped, and the leader may not have noticed.
+	// MayRemainQueued indicates that an earlier attempt of a rejected lock request may still be
+	// queued, because its server stopped and the leader may not have noticed yet.
 	MayRemainQueued bool `json:"left,omitempty"`
 
-	// GaveUp says that the caller of a lock had stopped waiting before the answer. The
-	// client then withdraws the request, and asks once more whether it was granted: it
-	// may have left the queue, and still get the key if that is free by then.
+	// GaveUp indicates that the caller stopped waiting before the lock request returned. The client
+	// then withdraws the request and checks once more whether it was granted. The request can
+	// therefore leave the queue and still get the key, if the key is free by then.
 	GaveUp bool `json:"gave_up,omitempty"`
 
-	// Server is the server to which the request was sent, if nothing on the way can
-	// delay it. It comes after earlier requests of the same client to that server which
-	// were sent at least Apart ms before. Over HTTP, an extension on another connection
-	// may still overtake an unlock.
+	// Server is the server that the request was sent to. It is set only if nothing in between can
+	// delay requests. The request is then ordered after all requests that the same client sent to
+	// that server at least Apart milliseconds earlier. As an exception, an extension over HTTP may
+	// overtake an unlock on another connection.
 	Server string `json:"server,omitempty"`
 	Apart  int64  `json:"apart,omitempty"`
 
-	// Unanswered says that the server has received the request, and that the client
-	// has closed the connection before the answer.
+	// Unanswered indicates that the server received the request, but the client closed the
+	// connection before the response arrived.
 	Unanswered bool `json:"unanswered,omitempty"`
 
-	// Redis says that a Redis client made the call. UID is the value of its lock, and
-	// its tokens have no versions.
+	// Redis indicates that a Redis client made the call. UID is then the lock's value, and tokens
+	// have no versions.
 	Redis bool `json:"redis,omitempty"`
 
 	Call   int64 `json:"call"`
-	Return int64 `json:"return,omitempty"` // when the answer arrived, or the caller timed out
+	Return int64 `json:"return,omitempty"` // when the response arrived or the caller timed out
 
 	Outcome  Outcome            `json:"outcome"`
 	Held     []holdfast.Token   `json:"held,omitempty"` // granted, unlocked or extended
@@ -101,13 +101,13 @@ type Op struct {
 	Cycle    []holdfast.Link    `json:"cycle,omitempty"`
 	Holders  []holdfast.Holder  `json:"holders,omitempty"`  // get
 	Waiters  []holdfast.Waiter  `json:"waiters,omitempty"`  // get
-	Sequence int64              `json:"sequence,omitempty"` // write: its number among the accepted writes
+	Sequence int64              `json:"sequence,omitempty"` // write: position among the accepted writes
 	Error    string             `json:"error,omitempty"`
 
-	floor uint64 // the newest version in an answer before the call
+	floor uint64 // the highest version returned before the call started
 }
 
-// Recorder records calls and answers. It is safe for concurrent use.
+// Recorder records calls and their responses. It is safe for concurrent use.
 type Recorder struct {
 	clock  func() int64
 	stream *json.Encoder
@@ -116,9 +116,11 @@ type Recorder struct {
 	ops []Op
 }
 
-// NewRecorder returns a recorder that reads a monotonic clock in ns. If stream is not nil, each call is written
-// to it as a line of JSON before it is made, and again with its answer. [ReadStream] reads these lines, however
-// the process that wrote them ended.
+// NewRecorder returns a Recorder that takes timestamps from clock, which must be monotonic and in
+// nanoseconds.
+//
+// If stream is not nil, each call is written to it as a line of JSON when it starts, and again when
+// it returns. [ReadStream] can read these lines even if the writing process was killed.
 func NewRecorder(clock func() int64, stream io.Writer) *Recorder {
 	r := &Recorder{clock: clock}
 	if stream != nil {
@@ -127,7 +129,7 @@ func NewRecorder(clock func() int64, stream io.Writer) *Recorder {
 	return r
 }
 
-// begin records a call before it is made, and returns its number.
+// begin records the start of a call, and returns its ID.
 func (r *Recorder) begin(op Op) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,7 +139,7 @@ func (r *Recorder) begin(op Op) int {
 	return op.ID
 }
 
-// end records the answer.
+// end records that the call with the given id has returned. answer fills in the response.
 func (r *Recorder) end(id int, answer func(*Op)) {
 	at := r.clock()
 	r.mu.Lock()
@@ -154,7 +156,8 @@ func (r *Recorder) write(op Op) {
 	}
 }
 
-// Call records a call that do makes, and its answer, which do returns as a change of op.
+// Call records op around a call of do. do makes the actual call, and returns its error together
+// with a function that fills in the response.
 func (r *Recorder) Call(op Op, do func() (answer func(*Op), err error)) {
 	id := r.begin(op)
 	answer, err := do()
@@ -164,12 +167,12 @@ func (r *Recorder) Call(op Op, do func() (answer func(*Op), err error)) {
 	})
 }
 
-// Holding records for how long a program is told that it holds tokens. It calls told again and again until that returns
-// false, or until ctx ends.
+// Holding records how long a client library reports tokens as held. It polls told until that
+// returns false or ctx is done.
 func (r *Recorder) Holding(ctx context.Context, client, uid string, asks []holdfast.Ask, tokens []holdfast.Token, told func() bool) {
 	id := r.begin(Op{Client: client, Kind: Holding, UID: uid, Asks: asks, Held: tokens})
 	for {
-		at := r.clock() // before the program asks, since it may be paused afterwards
+		at := r.clock() // read first, since the process may be paused after told
 		if !told() {
 			return
 		}
@@ -190,7 +193,7 @@ func (r *Recorder) History() []Op {
 	return slices.Clone(r.ops)
 }
 
-// ReadStream reads what a recorder wrote, up to the end or to a line that was cut off.
+// ReadStream reads the calls that a Recorder has streamed, up to EOF or a truncated line.
 func ReadStream(from io.Reader) []Op {
 	var ops []Op
 	for lines := json.NewDecoder(from); ; {
@@ -206,7 +209,7 @@ func ReadStream(from io.Reader) []Op {
 	}
 }
 
-// Counts says how many calls there are of each kind and outcome.
+// Counts returns a summary of the number of calls by kind and outcome.
 func Counts(history []Op) string {
 	n := map[string]int{}
 	for i := range history {
@@ -215,7 +218,7 @@ func Counts(history []Op) string {
 	return fmt.Sprint(n)
 }
 
-// NewerThanAll returns an error unless version is newer than every version in a history.
+// NewerThanAll returns an error unless version is higher than every version in history.
 func NewerThanAll(history []Op, version uint64) error {
 	for i := range history {
 		for _, token := range history[i].Held {

@@ -9,7 +9,7 @@ import (
 	"holdfast"
 )
 
-// direct makes the checks that need no order of the calls.
+// checkInvariants runs the checks that do not need a linearization, and returns the problems found.
 func checkInvariants(history []Op) []string {
 	d := newInvariantChecker(history)
 	for i := range d.ops {
@@ -30,8 +30,9 @@ func checkInvariants(history []Op) []string {
 	return d.problems
 }
 
-// CheckVersions checks only that versions are unique and grow, over all keys. That also holds if the service has lost
-// answered changes. But then an owner may have a hold again that had ended.
+// CheckVersions checks only that versions are unique and increase across all keys. This must be
+// true even if the service has lost acknowledged changes, although released holds may then
+// reappear.
 func CheckVersions(history []Op) *Verdict {
 	d := newInvariantChecker(history)
 	d.endsAreLost = true
@@ -58,27 +59,27 @@ func newInvariantChecker(history []Op) *invariantChecker {
 }
 
 type invariantChecker struct {
-	ops      []Op               // by call
-	asked    map[ownerKey][]*Op // lock calls
-	waits    map[ownerKey][]*Op // lock calls that make an owner wait for a key
+	ops      []Op               // sorted by start time
+	asked    map[ownerKey][]*Op // all lock calls
+	waits    map[ownerKey][]*Op // lock calls that make an owner, or an outer owner, wait for a key
 	byOwner  map[ownerKey][]*Op // lock calls that may have had an effect
 	byToken  map[holdID]*holdOps
 	byHolder map[ownerKey][]*confirmed
-	byKey    map[string][]*confirmed // in the order of their beginning
-	owners   map[uint64]string       // by version
+	byKey    map[string][]*confirmed // sorted by start time
+	owners   map[uint64]string       // owner of each version
 	problems []string
 
-	endsAreLost bool // a hold may be there again after it has ended
+	endsAreLost bool // a released hold may reappear
 }
 
-// owned is an owner and a key.
+// ownerKey is a pair of an owner and a key.
 type ownerKey struct{ uid, key string }
 
 func (d *invariantChecker) problem(format string, args ...any) {
 	d.problems = append(d.problems, fmt.Sprintf(format, args...))
 }
 
-// wellFormed checks each answer by itself.
+// wellFormed checks that the response to op is consistent with its request.
 func (d *invariantChecker) wellFormed(op *Op) {
 	if op.Kind == Unlock && op.Error != "" && op.Outcome == Done {
 		d.problem("%s: %s", op.Error, op)
@@ -125,7 +126,7 @@ func (d *invariantChecker) wellFormed(op *Op) {
 	}
 }
 
-// full reports whether a refusal names as many sharing holders of a key as the limit allows.
+// full reports whether the blockers of op include enough shared holders to reach the limit of ask.
 func (op *Op) full(ask holdfast.Ask) bool {
 	sharing := 0
 	for _, b := range op.Blockers {
@@ -136,14 +137,14 @@ func (op *Op) full(ask holdfast.Ask) bool {
 	return ask.Limit > 0 && (sharing >= ask.Limit || len(op.Blockers) >= holdfast.MaxBlockers)
 }
 
-// isOf reports whether a lock makes an owner wait: the owner of the request, or that of an outer hold.
+// isOf reports whether the lock call op blocks uid, either as its owner or as an outer owner.
 func (op *Op) isOf(uid string) bool { return op.UID == uid || slices.Contains(op.Within, uid) }
 
 func (op *Op) asks(key string) bool {
 	return slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return ask.Key == key })
 }
 
-// sameTokens reports whether two lists have the same tokens, in any order.
+// sameTokens reports whether a and b contain the same tokens, in any order.
 func sameTokens(a, b []holdfast.Token) bool {
 	sorted := func(tokens []holdfast.Token) []holdfast.Token {
 		return slices.SortedFunc(slices.Values(tokens), func(a, b holdfast.Token) int {
@@ -166,13 +167,13 @@ func (d *invariantChecker) unique(op *Op) {
 	}
 }
 
-// seen is the newest version in all answers up to a moment.
+// seen is the highest version returned up to a moment.
 type seen struct {
 	at      int64
 	version uint64
 }
 
-// newest returns the newest version after each answer.
+// newest returns the running maximum of the granted versions, ordered by response time.
 func newest(ops []Op) []seen {
 	var all []seen
 	for i := range ops {
@@ -189,8 +190,8 @@ func newest(ops []Op) []seen {
 	return all
 }
 
-// versionsGrow checks rule 5 in real time, over all keys: a request after the answer to a grant gets a newer
-// version.
+// versionsGrow checks rule 5 in real time across all keys: a request that starts after a grant has
+// returned must get a higher version.
 func (d *invariantChecker) versionsGrow() {
 	newest := newest(d.ops)
 	for i := range d.ops {
@@ -203,9 +204,9 @@ func (d *invariantChecker) versionsGrow() {
 			if n == len(newest) || newest[n].at >= op.Call {
 				continue
 			}
-			// An earlier request must have been granted this version: perhaps one whose
-			// grant was not delivered, and which was refused when another of its keys
-			// had expired.
+			// The version is valid only if an earlier request of this owner was granted it. That
+			// includes a request whose grant was not delivered, and whose retry was rejected after
+			// another of its keys had expired.
 			if !slices.ContainsFunc(d.byOwner[ownerKey{op.UID, token.Key}], func(o *Op) bool {
 				return o.Call <= newest[n].at && (d.endsAreLost || o.mayHave(op) || o.Retried && o.Outcome == Locked || o.Outcome == Done && slices.Contains(o.Held, token))
 			}) {
@@ -215,13 +216,13 @@ func (d *invariantChecker) versionsGrow() {
 	}
 }
 
-// mayHave reports whether a lock call without a definite answer may have been granted the hold that the later call
-// `found` shows.
+// mayHave reports whether op, a lock call with an uncertain outcome, may have created the hold that
+// the later call found observed.
 func (op *Op) mayHave(found *Op) bool {
 	return op.Outcome == Open || op.Retried && op.Outcome != Done && (op.MayRemainQueued || op.Return >= found.Call)
 }
 
-// noOverlap checks rule 2: two holds that exclude each other never exist at the same time.
+// noOverlap checks rule 2: two conflicting holds never exist at the same time.
 func (d *invariantChecker) noOverlap() {
 	for _, holds := range d.byKey {
 		for a, b := range overlaps(holds) {
@@ -231,8 +232,8 @@ func (d *invariantChecker) noOverlap() {
 	}
 }
 
-// limits checks the other half of rule 2: a request with a limit was granted while fewer than that many other
-// owners shared the key.
+// limits checks the rest of rule 2: a request with a limit is granted only while fewer than that
+// many other owners share the key.
 func (d *invariantChecker) limits() {
 	for i := range d.ops {
 		op := &d.ops[i]
@@ -259,8 +260,8 @@ func (d *invariantChecker) limits() {
 	}
 }
 
-// register checks what package fence promises: the register accepts no older version after a newer one, and
-// refuses no write of a holder.
+// register checks the guarantees of package fence: the register never accepts a lower version after
+// a higher one, and never rejects a write by the current holder.
 func (d *invariantChecker) register() {
 	last := map[string]*Op{}
 	var writes []*Op

@@ -6,25 +6,29 @@ import (
 	"slices"
 )
 
-// This file is about jobs that are done once, whichever program is first. A job is the only key of its operations.
+// This file checks run-once jobs, which several clients compete to execute. An operation on a job
+// has the job's name as its only key.
 
-// These are not calls to the service.
+// These kinds record the behavior of an application, not calls to the service.
 const (
-	// Job is a program that does a job. It had the key of the job at Call, and looked afterwards whether the job is done. If it
-	// is Done, that was recorded by Return.
+	// Job is one execution of a job. At Call, the client held the job's key and had not yet checked
+	// whether the job was complete. If the outcome is Done, the job's completion had been stored by
+	// Return.
 	Job Kind = "job"
 
-	// Await is a program that waits until a job is done, by itself or by another one. The outcome is Nothing if it has given up.
+	// Await is a client waiting for a job to be completed by any client. The outcome is NoEffect if
+	// it gave up.
 	Await Kind = "await"
 )
 
-// Did is a job that a program does.
+// JobRun is a handle to a recorded execution of a job.
 type JobRun struct {
 	record *Recorder
 	id     int
 }
 
-// Job records that a program begins to do a job. It has had the key since a time of the clock.
+// Job records that client starts to execute the job key. since is the time at which it acquired the
+// key.
 func (r *Recorder) Job(client, key string, since int64) JobRun {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -34,7 +38,8 @@ func (r *Recorder) Job(client, key string, since int64) JobRun {
 	return JobRun{r, op.ID}
 }
 
-// Recorded records that the job counts as done from now on, unless that was recorded earlier.
+// Recorded notes that the job's completion has been stored by now. Only the first call has an
+// effect.
 func (d JobRun) Recorded() {
 	at := d.record.clock()
 	d.record.mu.Lock()
@@ -45,7 +50,8 @@ func (d JobRun) Recorded() {
 	}
 }
 
-// Await records how long a program waits until a job is done. wait reports whether it was.
+// Await calls wait, and records how long client waited for the job key. wait reports whether the
+// job was completed.
 func (r *Recorder) Await(client, key string, wait func() (done bool)) {
 	id := r.begin(Op{Client: client, Kind: Await, Keys: []string{key}})
 	done := wait()
@@ -58,10 +64,11 @@ func (r *Recorder) Await(client, key string, wait func() (done bool)) {
 
 func (op *Op) isAboutJob() bool { return op.Kind == Job || op.Kind == Await }
 
-// jobs checks that no job is done again after it was recorded, and that none is left undone while a program waits for it. The
-// service must not lose what it has answered.
+// jobs checks that no job runs again after its completion was stored, and that no job stays
+// incomplete while a client waits for it. It assumes that the service loses no acknowledged
+// changes.
 func (d *invariantChecker) jobs() {
-	done := map[string]*Op{} // the first by job
+	done := map[string]*Op{} // first completion of each job
 	for i := range d.ops {
 		op := &d.ops[i]
 		if op.Kind != Job || op.Outcome != Done {
@@ -82,7 +89,7 @@ func (d *invariantChecker) jobs() {
 	}
 }
 
-// Jobs says how many jobs were done, and how many programs began one.
+// Jobs returns a summary of how many jobs were completed and how many executions started.
 func Jobs(history []Op) string {
 	var began int
 	var done []string

@@ -7,35 +7,35 @@ import (
 	"holdfast"
 )
 
-// state is the state of the model after some steps. The package comment explains its time. It is never changed,
-// only copied.
+// state is an immutable state of the model. The package comment explains how it represents time.
 type state struct {
-	now   int64     // the earliest moment of the last step
-	last  uint64    // the newest version in an answer
+	now   int64     // earliest possible time of the last step
+	last  uint64    // highest version returned so far
 	holds []hold    // ordered by key and uid
-	open  []request // locks without a definite answer, in the order of their calls
+	open  []request // lock calls with an unknown outcome, in start order
 }
 
-// hold is a hold that may exist. From end on it may have expired.
+// hold is a hold that may exist. end is the earliest time at which it can expire.
 type hold struct {
 	key, uid string
 	version  uint64
 	mode     holdfast.Mode
 	end      int64
 
-	// An uncertain hold may have ended earlier, or may never have existed: no answer
-	// has confirmed it to its owner, or an unlock of it has no answer.
+	// If either flag is set, the hold may have ended early or never have existed. unconfirmed means
+	// that no response has confirmed the hold to its owner. unlocking means that an unlock of it
+	// has an unknown outcome.
 	unconfirmed, unlocking bool
 }
 
 func (h *hold) uncertain() bool { return h.unconfirmed || h.unlocking }
 
-// request is a lock call that may be granted from now on, and revoked again.
+// request is an open lock call, which may be granted or revoked at any later time.
 type request struct {
 	id    int
 	uid   string
 	asks  []holdfast.Ask
-	floor uint64 // its version is newer than this one: see Op.floor
+	floor uint64 // any version that it is granted exceeds this; see Op.floor
 }
 
 func (s *state) equal(o *state) bool {
@@ -43,7 +43,7 @@ func (s *state) equal(o *state) bool {
 		slices.EqualFunc(s.open, o.open, func(a, b request) bool { return a.id == b.id })
 }
 
-// hash differs for most different states.
+// hash returns a hash of s that is consistent with equal.
 func (s *state) hash() uint64 {
 	h := uint64(s.now)*31 + s.last
 	for i := range s.holds {
@@ -52,14 +52,15 @@ func (s *state) hash() uint64 {
 	return h*31 + uint64(len(s.open))
 }
 
-// step applies one call to the model. If wrong is set, the call cannot have happened in this place of the order.
+// step is a mutable copy of a state, to which one call is being applied.
 type step struct {
 	state
-	until     int64  // the moment of the answer
-	violation string // why the call cannot have happened here; "" if it can
+	until     int64  // when the call returned
+	violation string // why the call cannot be linearized here, or ""
 }
 
-// apply applies a call, and returns why its answer is not possible here; "" if it is.
+// apply returns the state after op. The string explains why op's response is impossible in the
+// state s, and is empty if the response is possible.
 func (s *state) apply(op *Op) (*state, string) {
 	t := &step{until: op.Return}
 	t.state = state{now: max(s.now, op.Call), last: s.last, holds: slices.Clone(s.holds), open: s.open}
@@ -86,8 +87,8 @@ func (s *state) apply(op *Op) (*state, string) {
 	if t.now > t.until {
 		t.fail("it was answered too early")
 	}
-	// For a hold that may have expired, the time no longer matters. Clearing it makes
-	// equivalent states equal, so that porcupine visits them once.
+	// Once a hold may have expired, its deadline no longer matters. Clearing it makes equivalent
+	// states equal, so that porcupine visits them only once.
 	for i := range t.holds {
 		if h := &t.holds[i]; h.end <= t.now {
 			h.end = 0
@@ -108,7 +109,7 @@ func (t *step) find(key, uid string) (int, bool) {
 	})
 }
 
-// hold returns the hold of uid on key, to be changed; nil if there is none.
+// hold returns a pointer to the hold of uid on key, or nil if there is none.
 func (t *step) hold(key, uid string) *hold {
 	if i, ok := t.find(key, uid); ok {
 		return &t.holds[i]
@@ -125,14 +126,15 @@ func (t *step) put(h hold) {
 	t.last = max(t.last, h.version)
 }
 
-// end removes a hold. If nothing else can have ended it, it has expired, so the step is not before that.
+// end removes the hold of uid on key. If only expiry can explain its removal, the step is delayed
+// until the hold's deadline.
 func (t *step) end(key, uid string) {
 	i, ok := t.find(key, uid)
 	if !ok {
 		return
 	}
 	h := &t.holds[i]
-	// An upgrade without an answer may have replaced it.
+	// An open upgrade may have replaced the hold.
 	upgraded := h.mode == holdfast.Shared && t.mayBeGranted(uid, holdfast.Ask{Key: key}, holdfast.VersionEnd)
 	if !h.uncertain() && !upgraded {
 		t.delay(h.end, "the hold of "+h.uid+" on "+h.key+" cannot have ended by then")
@@ -140,7 +142,8 @@ func (t *step) end(key, uid string) {
 	t.holds = slices.Delete(t.holds, i, i+1)
 }
 
-// delay moves the step to a later moment; it fails if the answer came before that.
+// delay moves the step to the time until or later. It fails the step with the reason why if the
+// call returned before then.
 func (t *step) delay(until int64, why string) {
 	t.now = max(t.now, until)
 	if t.now > t.until {
@@ -148,8 +151,9 @@ func (t *step) delay(until int64, why string) {
 	}
 }
 
-// mayBeGranted reports whether an open request of uid may have been granted the key with this version. When an
-// upgrade is revoked, the shared hold from before returns with its older version.
+// mayBeGranted reports whether an open request of uid can explain a hold for ask with the given
+// version. This includes a revoked upgrade, which restores the earlier shared hold with its lower
+// version.
 func (t *step) mayBeGranted(uid string, ask holdfast.Ask, version uint64) bool {
 	return slices.ContainsFunc(t.open, func(r request) bool {
 		return r.uid == uid && slices.ContainsFunc(r.asks, func(a holdfast.Ask) bool {
@@ -160,8 +164,8 @@ func (t *step) mayBeGranted(uid string, ask holdfast.Ask, version uint64) bool {
 	})
 }
 
-// endConflicts ends all holds that exclude the ask of uid (rule 2). For a new grant, fewer owners than the limit
-// share the key.
+// endConflicts removes all holds that conflict with the ask of uid (rule 2). If isNew is true, it
+// also delays the step until fewer owners than the limit share the key.
 func (t *step) endConflicts(uid string, ask holdfast.Ask, isNew bool) {
 	var excluded []string
 	var sharing []int64
@@ -184,7 +188,7 @@ func (t *step) endConflicts(uid string, ask holdfast.Ask, isNew bool) {
 	}
 }
 
-// granted checks the answer to a granted lock: rules 1 to 5.
+// granted applies a successful lock call, and checks rules 1 to 5.
 func (t *step) granted(op *Op) {
 	var fresh uint64
 	last := t.last
@@ -230,8 +234,8 @@ func covers(held, asked holdfast.Mode) bool {
 	return held == holdfast.Exclusive || asked == holdfast.Shared
 }
 
-// confirm records that an answer has confirmed a hold to its owner, which lasts for at least exp from now on.
-// Only its owner can end it earlier.
+// confirm records that a response has confirmed a hold to its owner. The hold then lasts for at
+// least exp milliseconds, unless the owner releases it.
 func (t *step) confirm(uid string, token holdfast.Token, exp int64) {
 	if h := t.hold(token.Key, uid); h != nil {
 		h.unconfirmed = false
@@ -239,7 +243,7 @@ func (t *step) confirm(uid string, token holdfast.Token, exp int64) {
 	}
 }
 
-// exists expects that a hold exists; an open request may have been granted it.
+// exists asserts that uid has the hold named by token, which an open request may have created.
 func (t *step) exists(uid string, token holdfast.Token, mode holdfast.Mode) {
 	own := t.hold(token.Key, uid)
 	if own != nil && own.version == token.Version {
@@ -257,14 +261,15 @@ func (t *step) exists(uid string, token holdfast.Token, mode holdfast.Mode) {
 	t.put(hold{key: token.Key, uid: uid, version: token.Version, mode: mode, unconfirmed: true})
 }
 
-// absent expects that a token names no hold.
+// absent asserts that uid does not have the hold named by token.
 func (t *step) absent(uid string, token holdfast.Token) {
 	if h := t.hold(token.Key, uid); h != nil && h.version == token.Version {
 		t.end(token.Key, uid)
 	}
 }
 
-// refused checks a refusal: the holds of all its blockers, or of its cycle, exist at one moment.
+// rejected applies a rejected lock call. The holds of all its blockers, or of its deadlock cycle,
+// must exist at the same time.
 func (t *step) rejected(op *Op) {
 	for _, b := range op.Blockers {
 		if !b.Waiting {
@@ -279,7 +284,7 @@ func (t *step) rejected(op *Op) {
 	}
 }
 
-// unlocked checks the answer to an unlock: rule 6.
+// unlocked applies a completed unlock, and checks rule 6.
 func (t *step) unlocked(op *Op) {
 	for _, token := range op.Tokens {
 		if !slices.Contains(op.Held, token) {
@@ -293,7 +298,7 @@ func (t *step) unlocked(op *Op) {
 	}
 }
 
-// mayUnlock records an unlock without an answer, which may take effect from now on.
+// mayUnlock applies an open unlock, which may take effect at any later time.
 func (t *step) mayUnlock(op *Op) {
 	for _, token := range op.Tokens {
 		if h := t.hold(token.Key, op.UID); h != nil && h.version == token.Version {

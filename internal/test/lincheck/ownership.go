@@ -8,22 +8,24 @@ import (
 	"holdfast"
 )
 
-// This file derives from the answers to owners when an owner certainly holds a key, and which holds may exist.
+// This file derives from the responses when an owner certainly holds a key, and which holds may
+// exist at all.
 
-// ownToken is a hold. Among the holds of Redis clients, which have no versions, it is all holds of an owner on a key.
+// holdID identifies a hold. Redis clients see no versions, so for them it covers all holds of one
+// owner on one key.
 type holdID struct {
 	uid string
 	holdfast.Token
 }
 
-// answers are the answers about a hold, in the order of the calls.
+// holdOps lists the calls that concern one hold, in start order.
 type holdOps struct {
 	mode     holdfast.Mode
-	confirms []*Op // calls whose answers told the owner that it holds the key
-	ends     []*Op // calls that may have ended the hold, or shortened its time to live
+	confirms []*Op // calls whose response confirmed the hold to its owner
+	ends     []*Op // calls that may have released the hold or shortened its TTL
 }
 
-// index adds a call to the maps. Calls are added in the order in which they were made.
+// index adds op to the checker's indexes. Calls must be added in start order.
 func (d *invariantChecker) index(op *Op) {
 	if op.Kind == Lock {
 		for _, ask := range op.Asks {
@@ -62,12 +64,12 @@ func (d *invariantChecker) opsOf(uid string, token holdfast.Token) *holdOps {
 	return d.byToken[id]
 }
 
-// findConfirmed finds when each hold certainly existed: from an answer that confirmed it to its owner until the earliest
-// moment at which it can have ended.
+// findConfirmed computes when each hold certainly existed: from a response that confirmed it until
+// the earliest time at which it can have ended.
 func (d *invariantChecker) findConfirmed() {
 	for id, a := range d.byToken {
 		ends := a.ends
-		if a.mode == holdfast.Shared { // a request for an exclusive hold may have replaced it
+		if a.mode == holdfast.Shared { // an upgrade may have replaced it
 			for _, op := range d.byOwner[ownerKey{id.uid, id.Key}] {
 				if slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return ask.Key == id.Key && ask.Mode == holdfast.Exclusive }) {
 					ends = append(slices.Clip(ends), op)
@@ -89,11 +91,12 @@ func (d *invariantChecker) findConfirmed() {
 
 type span struct{ from, to int64 }
 
-// certain returns the spans of time in which a hold certainly existed. An answer that confirms the hold counts if all
-// earlier requests that may have ended it are over. With a version, what existed at two moments existed between them.
+// certain returns the intervals during which a hold certainly existed. A confirmation counts only
+// if every earlier request that could end the hold has settled. If versioned is true, a hold that
+// existed at two moments also existed between them.
 func certain(confirms, ends []*Op, versioned bool) []span {
 	var spans []span
-	last := int64(0) // the call of the last answer that counts
+	last := int64(0) // start of the last confirmation that counted
 	for _, op := range confirms {
 		if op.Kind == Holding {
 			spans = append(spans, span{op.Call, op.Return})
@@ -103,7 +106,7 @@ func certain(confirms, ends []*Op, versioned bool) []span {
 			continue
 		}
 		s := span{op.Return, op.Call + op.Exp*1e6}
-		ended := false // between the last answer and this one
+		ended := false // whether the hold may have ended since that confirmation
 		for _, end := range ends {
 			if end.Kind == Extend {
 				if end != op && !end.settledBefore(op) {
@@ -126,8 +129,9 @@ func certain(confirms, ends []*Op, versioned bool) []span {
 	return spans
 }
 
-// isOverBefore reports whether a request can no longer end a hold that is granted to a later one. Either it was answered; or its
-// client has given it up, and has sent the later one to the same server late enough.
+// settledBefore reports whether op can no longer end a hold that is granted to later. That is the
+// case if op completed first, or if its client abandoned it and sent later to the same server
+// sufficiently long afterwards.
 func (op *Op) settledBefore(later *Op) bool {
 	if op.Kind == Lock || op.Return == 0 || op.Return > later.Call {
 		return false
@@ -138,14 +142,16 @@ func (op *Op) settledBefore(later *Op) bool {
 	return op.Outcome == Done || op.Server != "" && op.Server == later.Server && later.Call-op.Call >= later.Apart*1e6
 }
 
-// holdsThroughout reports whether an owner certainly holds a key during a call.
+// holdsThroughout reports whether uid certainly held token for the whole duration of the call
+// during.
 func (d *invariantChecker) holdsThroughout(uid string, token holdfast.Token, during *Op) bool {
 	return slices.ContainsFunc(d.byHolder[ownerKey{uid, token.Key}], func(h *confirmed) bool {
 		return h.Token == token && h.From < during.Call && during.Return < h.To
 	})
 }
 
-// noneLosesItsHold checks that no owner is told that it has lost a hold that it certainly has.
+// holdsAreNotLost checks that no unlock or extension reports a hold as missing while it certainly
+// exists.
 func (d *invariantChecker) holdsAreNotLost() {
 	for i := range d.ops {
 		op := &d.ops[i]
@@ -167,13 +173,14 @@ func (d *invariantChecker) holdsAreNotLost() {
 	}
 }
 
-// leftBehind is for how long a hold may exist of which no client was told, after its client has given up the request:
-// until a server notices that another server has died, the queue positions of the latter are reserved, and the client may
-// still try to withdraw its request.
+// orphanTime is how long a hold may outlive its abandoned request without any client knowing of it.
+// It covers the time for a server to notice that another one has died, the reservation of that
+// server's queue positions, and the client's attempts to withdraw the request.
 const orphanTime = 3 * positionReserved
 
-// clientsWereTold checks rule 9 where a call shows who holds a key: the client of each hold was told of it, and has not
-// released it since, unless that was a short time ago.
+// noOrphanedHolds checks rule 9 against the result of each Get. Every hold must have been delivered
+// to its client and not released since, and every waiter must have a client. Requests that ended
+// within the last orphanTime are exempt.
 func (d *invariantChecker) noOrphanedHolds() {
 	for i := range d.ops {
 		get := &d.ops[i]
@@ -194,18 +201,20 @@ func (d *invariantChecker) noOrphanedHolds() {
 	}
 }
 
-// askedSince reports whether an owner has asked for a key, and its client was still waiting at a moment.
+// askedSince reports whether uid has a lock request for key that was still active at or after
+// moment.
 func (d *invariantChecker) askedSince(uid, key string, moment int64) bool {
 	return slices.ContainsFunc(d.asked[ownerKey{uid, key}], func(op *Op) bool { return op.Return == 0 || op.Return+op.ExtraMillis*1e6 >= moment })
 }
 
-// leftover returns why a hold should not exist, given the requests that ended before a moment; "" if it may exist.
+// leftover explains why the hold h on key should not exist, considering only the requests that
+// ended before the time before. It returns "" if the hold may exist.
 func (d *invariantChecker) leftover(h holdfast.Holder, key string, before int64) string {
 	if d.askedSince(h.UID, key, before) {
 		return "" // the client may still withdraw its request
 	}
 	if slices.ContainsFunc(d.asked[ownerKey{h.UID, key}], func(op *Op) bool { return op.Outcome == Open && !op.GaveUp }) {
-		return "" // the client was told that it may have been granted the key, and has to ask again
+		return "" // the client knows that the outcome is unknown, and must retry
 	}
 	a := d.byToken[holdID{h.UID, holdfast.Token{Key: key, Version: h.Version}}]
 	if a == nil || len(a.confirms) == 0 {
@@ -227,7 +236,8 @@ func (d *invariantChecker) leftover(h holdfast.Holder, key string, before int64)
 	return ""
 }
 
-// mayGoOnAfter reports whether a request without an answer may have extended a hold after an answer that confirmed it.
+// mayBeRenewedAfter reports whether an open request may have renewed the hold of uid on key after
+// the confirmation last.
 func (d *invariantChecker) mayBeRenewedAfter(last *Op, uid, key string) bool {
 	return slices.ContainsFunc(d.ops, func(op Op) bool {
 		return op.UID == uid && op.Outcome == Open && op.Call+op.Apart*1e6 > last.Call &&
@@ -236,8 +246,8 @@ func (d *invariantChecker) mayBeRenewedAfter(last *Op, uid, key string) bool {
 	})
 }
 
-// unknownIsNoRefusal checks the errors of Redis clients: some take an error that begins with ERR to mean that the
-// lock is not theirs.
+// unknownIsNotRejection checks that an unknown outcome is never reported to a Redis client as an
+// ERR reply. Some clients take such a reply to mean that they do not own the lock.
 func (d *invariantChecker) unknownIsNotRejection() {
 	for i := range d.ops {
 		if op := &d.ops[i]; op.Redis && op.Kind != Lock && op.Outcome == Open && strings.HasPrefix(op.Error, "ERR") {

@@ -8,10 +8,11 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Rules 3, 4 and 8, as far as they can be checked without an order of the calls:
-// the queue, and the order of grants.
+// This file checks the parts of rules 3, 4 and 8 that need no linearization: the contents of the
+// queue and the order of grants.
 
-// noneRefusedItsHold checks that no owner is refused a key that it holds (rule 4).
+// holdersAreNotRejected checks that an owner's request for keys that it already holds is never
+// rejected (rule 4).
 func (d *invariantChecker) holdersAreNotRejected() {
 	for i := range d.ops {
 		op := &d.ops[i]
@@ -29,7 +30,8 @@ func (d *invariantChecker) holdersAreNotRejected() {
 	}
 }
 
-// queuedHaveAsked checks that every waiter that an answer names has sent a request that waits.
+// waitersHaveRequests checks that every waiter named in a response corresponds to a lock request
+// with a wait.
 func (d *invariantChecker) waitersHaveRequests() {
 	for i := range d.ops {
 		op := &d.ops[i]
@@ -57,17 +59,18 @@ func (d *invariantChecker) waitersHaveRequests() {
 	}
 }
 
-// mayWait reports whether an owner may have been queued for a key at some moment of a call.
+// mayWait reports whether uid may have been queued for key at some point while the call during was
+// in flight.
 func (d *invariantChecker) mayWait(uid, key string, during *Op) bool {
 	return slices.ContainsFunc(d.waits[ownerKey{uid, key}], func(o *Op) bool {
 		return o.Wait > 0 && o.Call <= during.Return && (o.Outcome == Open || o.MayRemainQueued || o.Return >= during.Call ||
-			o.isGivenUp() && o.Return+int64(orphanTime) >= during.Call) // an attempt whose server has died leaves the queue later
+			o.isGivenUp() && o.Return+int64(orphanTime) >= during.Call) // an attempt stays queued for a while if its server dies
 	})
 }
 
-// grantedInOrder checks that no request overtakes another one (rule 3), for requests for one key whose owner
-// sends no other request. A waiter is granted before the waiters that Get shows after it, and before requests sent after
-// the Get.
+// grantedInOrder checks that no request overtakes an earlier one (rule 3). A waiter that appears in
+// a Get must be granted before the waiters behind it, and before any request sent after that Get.
+// Only single-key requests whose owner sends no other lock request are checked.
 func (d *invariantChecker) grantedInOrder() {
 	asked := map[string]int{}
 	for i := range d.ops {
@@ -76,7 +79,7 @@ func (d *invariantChecker) grantedInOrder() {
 		}
 	}
 	ended := map[ownerKey]*Op{}   // requests that were granted, or whose wait expired
-	granted := map[string][]*Op{} // the granted ones by key, in the order of their calls
+	granted := map[string][]*Op{} // granted requests by key, in start order
 	for i := range d.ops {
 		op := &d.ops[i]
 		if op.Kind != Lock || len(op.Asks) != 1 || asked[op.UID] != 1 {
@@ -100,7 +103,7 @@ func (d *invariantChecker) grantedInOrder() {
 		later := granted[key]
 		first := sort.Search(len(later), func(i int) bool { return later[i].Call > get.Return })
 		later = later[first:min(len(later), first+100)]
-		var queue []*Op // the waiters so far, in the order of the queue
+		var queue []*Op // the waiters ahead of w
 		for _, w := range get.Waiters {
 			op := ended[ownerKey{w.UID, key}]
 			if op == nil {
@@ -123,23 +126,23 @@ func (d *invariantChecker) grantedInOrder() {
 	}
 }
 
-// positionReserved is how long the queue position of a client is reserved when its server has stopped.
+// positionReserved is how long a client's queue position stays reserved after its server stops.
 const positionReserved = storeapi.DefaultGracePeriod
 
-// overtook reports whether op was granted a key before `ahead`, which Get showed ahead of it in the queue and which
-// cannot share the key with it.
+// overtook reports whether op was granted its key before the conflicting request ahead, although
+// get showed ahead as queued first.
 //
-// A request that took longer than positionReserved may have lost its queue position. A request that was retried
-// may have been granted the key without a delivered answer, and queued again after that hold had expired. So it
-// counts only if the key was never free for long enough.
+// There are two exceptions. A request that took longer than positionReserved may have lost its
+// queue position. And a retried request may have received an undelivered grant, and queued again
+// after that hold expired; it counts only if the key was never free for long enough to allow that.
 func (d *invariantChecker) overtook(op, ahead, get *Op) bool {
 	shares := ahead.Asks[0].Mode == holdfast.Shared
 	switch {
 	case op.Outcome != Done || ahead.GaveUp || shares && (op.Asks[0].Mode == holdfast.Shared || ahead.Retried):
 		return false
 	case ahead.Outcome == Locked:
-		// It stayed queued until its wait was over. The wait may have been cut to
-		// whole milliseconds.
+		// ahead stayed queued until its wait ran out. The wait may have been truncated to whole
+		// milliseconds.
 		return !ahead.Retried && op.Return < ahead.Call+(ahead.Wait-1)*1e6
 	case ahead.Held[0].Version < op.Held[0].Version || ahead.Return-ahead.Call >= int64(positionReserved):
 		return false
@@ -147,7 +150,8 @@ func (d *invariantChecker) overtook(op, ahead, get *Op) bool {
 	return !ahead.Retried || d.longestFree(ahead.Asks[0].Key, get.Call, op.Return) < ahead.Exp*1e6
 }
 
-// longestFree returns the longest time within a span during which no hold on the key is certain.
+// longestFree returns the longest interval between from and to during which key is not known to be
+// held.
 func (d *invariantChecker) longestFree(key string, from, to int64) int64 {
 	var longest int64
 	for _, h := range d.byKey[key] {

@@ -14,14 +14,14 @@ import (
 	"holdfast/fence"
 )
 
-// Register is the resource that the locks guard in a proof. It accepts writes with tokens, and refuses stale
-// ones. It never stops, and never loses its state. It is safe for concurrent use.
+// Register is the fenced resource that the workload's locks protect. It accepts writes with current
+// tokens and rejects stale ones. It never fails or loses its state, and is safe for concurrent use.
 type Register struct {
 	guard fence.Guard
 	count atomic.Int64
 }
 
-// Write returns the number of the write among the accepted ones, or [fence.ErrStale].
+// Write returns the sequence number of the accepted write, or [fence.ErrStale].
 func (r *Register) Write(ctx context.Context, tokens []holdfast.Token) (int64, error) {
 	var n int64
 	err := r.guard.Do(ctx, tokens, func() error {
@@ -31,7 +31,7 @@ func (r *Register) Write(ctx context.Context, tokens []holdfast.Token) (int64, e
 	return n, err
 }
 
-// ServeHTTP accepts a write from another process: see [RemoteRegister].
+// ServeHTTP handles a write from a [RemoteRegister] in another process.
 func (r *Register) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	handler := fence.Handler{Gate: &r.guard, Next: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, r.count.Add(1))
@@ -39,12 +39,12 @@ func (r *Register) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	handler.ServeHTTP(w, request)
 }
 
-// Writer accepts writes with tokens.
+// Writer is the interface of [Register] and [RemoteRegister].
 type Writer interface {
 	Write(ctx context.Context, tokens []holdfast.Token) (int64, error)
 }
 
-// RemoteRegister is a [Register] at a URL.
+// RemoteRegister is the URL of a [Register] in another process.
 type RemoteRegister string
 
 // Write sends the tokens to the register.

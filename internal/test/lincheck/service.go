@@ -10,29 +10,29 @@ import (
 	"holdfast/client"
 )
 
-// Service sends the calls of a workload to a lock service and records them. To must send each call once: a
-// client that retries by itself would make two requests of one call in the history.
+// Service wraps a lock service and records all calls to it. To must not retry, because each call in
+// the history has to correspond to exactly one request.
 type Service struct {
 	To     holdfast.Service
 	Record *Recorder
-	Client string // the caller, for readers of the history
+	Client string // name of the caller, for debugging
 
 	Server string        // see Op.Server
 	Apart  time.Duration // see Op.Apart
 	Redis  bool          // see Op.Redis
 
-	// Told says that To waits until the server has said what is left of a lock request that is given up. Otherwise nothing may
-	// be left: see Op.GaveUp.
+	// ConfirmsWithdrawal indicates that To, when a lock request is abandoned, waits for the server
+	// to report its outcome. Otherwise an abandoned request must leave no hold; see Op.GaveUp.
 	ConfirmsWithdrawal bool
 }
 
-// begin records a call before it is made.
+// begin records the start of a call, and returns its ID.
 func (s *Service) begin(op Op) int {
 	op.Client, op.Server, op.Apart, op.Redis = s.Client, s.Server, s.Apart.Milliseconds(), s.Redis
 	return s.Record.begin(op)
 }
 
-// Lock locks keys.
+// Lock calls and records To.Lock.
 func (s *Service) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	id := s.begin(Op{
 		Kind: Lock, UID: req.UID, Asks: slices.Clone(req.Keys),
@@ -47,12 +47,12 @@ func (s *Service) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.
 	return grant, err
 }
 
-// goClient is a [client.Client], or a service that has one.
+// goClient is implemented by [client.Client] and the types that embed it.
 type goClient interface {
 	Election(key string, options ...client.Option) *client.Election
 }
 
-// Unlock unlocks tokens.
+// Unlock calls and records To.Unlock.
 func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	id := s.begin(Op{Kind: Unlock, UID: req.UID, Tokens: req.Tokens})
 	var returned []holdfast.Token
@@ -63,10 +63,10 @@ func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 	s.Record.end(id, func(op *Op) {
 		op.setOutcome(err)
 		if _, repeats := s.To.(goClient); repeats && op.Outcome == NoEffect {
-			op.Outcome = Open // the client goes on in the background
+			op.Outcome = Open // the client retries in the background
 		}
 		if len(*req.Returned) > 0 && op.Outcome == Done {
-			op.Outcome = Open // an attempt of this call may have released them, or an earlier call
+			op.Outcome = Open // either this call or an earlier one released them
 		}
 		if to, knows := s.To.(interface{ Unanswered() bool }); knows {
 			op.Unanswered = to.Unanswered()
@@ -83,7 +83,7 @@ func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 	return keys, err
 }
 
-// Extend renews the time to live of holds.
+// Extend calls and records To.Extend.
 func (s *Service) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	id := s.begin(Op{
 		Kind: Extend, UID: req.UID, Tokens: req.Tokens, All: req.Tokens == nil,
@@ -97,7 +97,7 @@ func (s *Service) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdf
 	return extension, err
 }
 
-// Check reports whether one of the keys is held.
+// Check calls and records To.Check.
 func (s *Service) Check(ctx context.Context, keys []string) (bool, error) {
 	id := s.begin(Op{Kind: CheckKeys, Keys: keys})
 	is, err := s.To.Check(ctx, keys)
@@ -108,7 +108,7 @@ func (s *Service) Check(ctx context.Context, keys []string) (bool, error) {
 	return is, err
 }
 
-// Get returns the state of a key.
+// Get calls and records To.Get.
 func (s *Service) Get(ctx context.Context, key string) (holdfast.Lock, error) {
 	id := s.begin(Op{Kind: Get, Keys: []string{key}})
 	state, err := s.To.Get(ctx, key)
@@ -119,7 +119,7 @@ func (s *Service) Get(ctx context.Context, key string) (holdfast.Lock, error) {
 	return state, err
 }
 
-// answered sets the outcome that an error means.
+// setOutcome derives the outcome of op from the error that the call returned.
 func (op *Op) setOutcome(err error) {
 	op.Outcome = Done
 	if err == nil {

@@ -11,11 +11,12 @@ import (
 	"holdfast"
 )
 
-// This file has owners whose uid several calls use at once, as in a program that repeats itself. Some of the calls are given up.
-// That must neither end what another call was granted, nor leave anything behind.
+// This file simulates owners that make concurrent calls with the same uid, and abandon some of
+// them. An abandoned call must neither release a hold that another call was granted, nor leave a
+// hold behind.
 
-// Share makes such owners, one for each group of services, until ctx ends. Each service of a group makes one call at a time.
-// Share returns when all calls have ended.
+// Share runs one such owner on each group of services until ctx is done. Each service in a group
+// makes one call at a time. Share returns once all calls have returned.
 func (w *Workload) Share(ctx context.Context, groups [][]*Service) {
 	var done sync.WaitGroup
 	for n, services := range groups {
@@ -29,8 +30,9 @@ func (w *Workload) Share(ctx context.Context, groups [][]*Service) {
 	done.Wait()
 }
 
-// session lets each service ask for the same key under one uid. Calls that are granted rely on the hold for a while, and check
-// that it is still there. It is released when none relies on it.
+// session requests the same key as uid through each of services concurrently. Each call that is
+// granted uses the hold for a while, and then checks that it still exists. The hold is released
+// after all calls have finished.
 func (w *Workload) session(uid string, services []*Service, rng *rand.Rand) {
 	req := holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(w.CurrentKey(services[0].Record, rng.IntN(3))), Exp: givenUpExp}
 	var relying sync.WaitGroup

@@ -11,24 +11,24 @@ import (
 	"holdfast"
 )
 
-// Workload makes many owners send requests to a lock service. All random choices come from Seed, so the same
-// seed sends the same requests, as long as the answers are the same.
+// Workload generates random requests from many concurrent owners. All choices derive from Seed, so
+// the same seed produces the same requests as long as the responses are the same.
 type Workload struct {
 	Seed   uint64
 	Name   string // prefix of all keys and owners
-	Groups int    // half of them have three keys that are requested together, half one key with a queue
-	Owners int    // in each group
+	Groups int    // even groups use three keys in combination; odd groups queue for one key
+	Owners int    // owners per group
 
-	// Part and Parts split the owners among several processes: this one runs the
-	// owners of part number Part out of Parts.
+	// Part and Parts divide the owners among several processes. This process runs part number Part
+	// out of Parts.
 	Part, Parts int
 
-	// Generation differs between processes that run the same part one after the
-	// other, and so do the uids of their owners.
+	// Generation distinguishes successive processes that run the same part, so that they use
+	// different uids.
 	Generation int
 }
 
-// keys returns the keys of a group: three, or one with a queue.
+// keys returns the keys of the given group.
 func (w *Workload) keys(group int) []string {
 	if w.queued(group) {
 		return []string{fmt.Sprintf("%s/queue-%d", w.Name, group)}
@@ -42,8 +42,8 @@ func (w *Workload) keys(group int) []string {
 
 func (w *Workload) queued(group int) bool { return group%2 == 1 }
 
-// Run runs the owners until ctx ends, and returns when all calls have been answered. Each owner gets a service
-// of its own from dial, since a client stays with one server.
+// Run runs the owners until ctx is done, and returns once all calls have returned. It calls dial
+// once per owner, because each client stays connected to one server.
 func (w *Workload) Run(ctx context.Context, record *Recorder, register Writer, dial func(owner int) holdfast.Service) {
 	var done sync.WaitGroup
 	for n := range w.Groups * w.Owners {
@@ -70,28 +70,28 @@ func (w *Workload) Run(ctx context.Context, record *Recorder, register Writer, d
 	done.Wait()
 }
 
-// owner makes one call after the other.
+// owner is a simulated client that makes one call at a time.
 type owner struct {
 	Service
 	register Writer
 	keys     []string
 	name     string
-	number   int // part of its uid, which changes when its holds are unknown
+	number   int // uid suffix; incremented to start over as a new owner
 	rng      *rand.Rand
 
-	held []holdfast.Token // the tokens that it remembers
+	held []holdfast.Token // tokens that the owner believes it holds
 }
 
 func (o *owner) uid() string { return fmt.Sprintf("%s.%d", o.name, o.number) }
 
-// ms returns a random duration.
+// ms returns a random duration from min to max milliseconds.
 func (o *owner) ms(min, max int) time.Duration {
 	return time.Duration(min+o.rng.IntN(max-min+1)) * time.Millisecond
 }
 
 func (o *owner) oneIn(in int) bool { return o.rng.IntN(in) == 0 }
 
-// pause waits for d, and reports whether to continue.
+// pause sleeps for d, and reports whether ctx is still active.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -101,8 +101,8 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// bounded returns a ctx for one call. The end of ctx does not cancel it, so that a grant at the end of the
-// workload is still delivered.
+// bounded returns a context with the timeout d for one call. Cancelling ctx does not cancel it, so
+// that a grant at the end of the workload is still delivered.
 func bounded(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), d)
 }
@@ -110,7 +110,7 @@ func bounded(ctx context.Context, d time.Duration) (context.Context, context.Can
 // callTime is how long a call may take in addition to its wait.
 const callTime = 4 * time.Second
 
-// mixCalls makes all kinds of calls for a few keys.
+// mixCalls makes random calls of all kinds on the owner's keys until ctx is done.
 func (o *owner) mixCalls(ctx context.Context) {
 	for pause(ctx, o.ms(0, 15)) {
 		switch o.rng.IntN(12) {
@@ -132,7 +132,7 @@ func (o *owner) mixCalls(ctx context.Context) {
 	}
 }
 
-// some returns some of the keys in random order.
+// some returns a nonempty random subset of the owner's keys, in random order.
 func (o *owner) some() []string {
 	n := 1
 	if o.oneIn(3) {
@@ -162,7 +162,7 @@ func (o *owner) lock(ctx context.Context) {
 		req.Wait = o.ms(1, 400)
 	}
 	timeout := req.Wait + callTime
-	if o.oneIn(6) { // cancelled before the answer
+	if o.oneIn(6) { // likely to time out before the response
 		timeout = o.ms(0, 30)
 	}
 	call, cancel := bounded(ctx, timeout)
@@ -177,8 +177,7 @@ func (o *owner) lock(ctx context.Context) {
 	case holdfast.CodeLocked, holdfast.CodeDeadlock:
 		return
 	}
-	// The outcome is unknown. Sending the same request again is harmless, and shows which keys are
-	// held.
+	// The outcome is unknown. Lock is idempotent, so retry to find out which keys are held.
 	for range 1 + o.rng.IntN(2) {
 		pause(ctx, o.ms(0, 100))
 		again, cancel := bounded(ctx, req.Wait+callTime)
@@ -195,7 +194,7 @@ func (o *owner) lock(ctx context.Context) {
 	}
 }
 
-// remember keeps tokens, the newest of each key.
+// remember stores tokens, replacing any earlier token for the same key.
 func (o *owner) remember(tokens []holdfast.Token) {
 	for _, token := range tokens {
 		o.forget(token.Key)
@@ -204,12 +203,12 @@ func (o *owner) remember(tokens []holdfast.Token) {
 }
 
 func (o *owner) forget(key string) {
-	// A copy: the recorder keeps the tokens of earlier calls.
+	// Clone first, because the recorder still references the old slice.
 	o.held = slices.DeleteFunc(slices.Clone(o.held), func(token holdfast.Token) bool { return token.Key == key })
 }
 
-// use writes to the register with the tokens of exclusive holds. Shared holders do not write: fence is for
-// exclusive keys.
+// use sometimes writes to the register with the tokens of the exclusive holds in req. Shared
+// holders do not write, because fencing applies only to exclusive holds.
 func (o *owner) use(ctx context.Context, req holdfast.LockRequest) {
 	if !o.oneIn(2) {
 		return
@@ -239,10 +238,10 @@ func (o *owner) unlock(ctx context.Context) {
 	req := holdfast.UnlockRequest{UID: o.uid(), Tokens: tokens}
 	_, err := o.Unlock(call, req)
 	if err != nil || o.oneIn(10) {
-		o.Unlock(call, req) // a repeated unlock is harmless
+		o.Unlock(call, req) // unlock is idempotent
 	}
 	if o.oneIn(10) {
-		return // keep the tokens, and use them when they are stale
+		return // keep the stale tokens, and use them in later calls
 	}
 	for _, token := range tokens {
 		o.forget(token.Key)
@@ -265,8 +264,8 @@ func (o *owner) extend(ctx context.Context) {
 	}
 }
 
-// queueRepeatedly waits for one key again and again, each time as another owner, so that the history shows the
-// order of the requests. Some of them are shared.
+// queueRepeatedly queues for the same key in a loop. It uses a new uid each time, so that the
+// history reveals the order of the requests. Some of the requests are shared.
 func (o *owner) queueRepeatedly(ctx context.Context) {
 	for pause(ctx, o.ms(0, 40)) {
 		o.number++
@@ -301,8 +300,8 @@ func (o *owner) queueRepeatedly(ctx context.Context) {
 	}
 }
 
-// Settle waits until all keys are free and no request is queued: holds that were not unlocked must expire. When
-// ctx ends it returns an error that names what is left.
+// Settle waits until all of the workload's keys are free, which requires any holds that were not
+// unlocked to expire. If ctx is done first, it returns an error that lists what remains.
 func (w *Workload) Settle(ctx context.Context, service holdfast.Service) error {
 	left := "no answer from List"
 	for {

@@ -1,4 +1,4 @@
-// Package logtest has a log that tests can read.
+// Package logtest captures log output for tests.
 package logtest
 
 import (
@@ -6,28 +6,28 @@ import (
 	"sync"
 )
 
-// Log keeps what is written to it. It is safe for concurrent use, and must not be
-// copied.
+// Log is an io.Writer that keeps what is written to it. It is safe for concurrent use, and must not
+// be copied.
 type Log struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-// Write adds to the log.
+// Write appends p to the log.
 func (l *Log) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-// String returns all that was written, save for what was taken.
+// String returns everything written since the last call of Take.
 func (l *Log) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
 }
 
-// Take returns the same, and takes it out of the log.
+// Take returns the contents of the log, and clears it.
 func (l *Log) Take() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

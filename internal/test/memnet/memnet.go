@@ -1,5 +1,5 @@
-// Package memnet has connections in memory. Unlike sockets they work in a bubble of
-// testing/synctest, so that a test can run a client and its server in virtual time.
+// Package memnet provides in-memory network connections. Unlike sockets, they work in a
+// testing/synctest bubble, so a test can run a client and its server in virtual time.
 package memnet
 
 import (
@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Listener is a [net.Listener] for connections that Dial makes.
+// Listener is a [net.Listener] that accepts the connections created by its Dial method.
 type Listener struct {
 	name   name
 	conns  chan net.Conn
@@ -19,12 +19,12 @@ type Listener struct {
 	closed chan struct{}
 }
 
-// Listen returns a listener, whose Addr returns the address.
+// Listen returns a Listener whose Addr method reports address.
 func Listen(address string) *Listener {
 	return &Listener{name: name(address), conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-// Dial connects to the listener. It waits for Accept.
+// Dial connects to the listener. It blocks until the connection is accepted.
 func (l *Listener) Dial(ctx context.Context) (net.Conn, error) {
 	near, far := Pipe()
 	if err := l.Deliver(ctx, far); err != nil {
@@ -33,8 +33,8 @@ func (l *Listener) Dial(ctx context.Context) (net.Conn, error) {
 	return near, nil
 }
 
-// Deliver makes Accept return this connection. It fails with [ErrRefused] after Close, and with
-// the error of ctx when that ends first.
+// Deliver hands conn to a call of Accept. It returns [ErrRefused] if the listener is closed, and
+// ctx's error if ctx is done first.
 func (l *Listener) Deliver(ctx context.Context, conn net.Conn) error {
 	select {
 	case l.conns <- conn:
@@ -46,7 +46,7 @@ func (l *Listener) Deliver(ctx context.Context, conn net.Conn) error {
 	}
 }
 
-// ErrRefused is the error of Dial when the listener is closed.
+// ErrRefused is the error that Dial returns when the listener is closed.
 var ErrRefused error = &net.OpError{Op: "dial", Net: "memory", Err: syscall.ECONNREFUSED}
 
 // Accept waits for the next connection. After Close it fails with
@@ -66,7 +66,7 @@ func (l *Listener) Close() error {
 	return nil
 }
 
-// Addr is the address that Listen was given.
+// Addr returns the address that was passed to Listen.
 func (l *Listener) Addr() net.Addr { return l.name }
 
 type name string
@@ -74,8 +74,8 @@ type name string
 func (n name) Network() string { return "memory" }
 func (n name) String() string  { return string(n) }
 
-// Pipe returns the two ends of a connection without a buffer: a write waits for reads at the other
-// end.
+// Pipe returns the two ends of an unbuffered connection: a write blocks until the other end has
+// read all of it.
 func Pipe() (near, far *Conn) {
 	toFar, fromNear := net.Pipe()
 	toNear, fromFar := net.Pipe()
@@ -88,28 +88,28 @@ type Conn struct{ out, in net.Conn }
 func (c *Conn) Read(p []byte) (int, error)  { return c.in.Read(p) }
 func (c *Conn) Write(p []byte) (int, error) { return c.out.Write(p) }
 
-// CloseRead closes the direction from the other end.
+// CloseRead closes the incoming direction.
 func (c *Conn) CloseRead() error { return c.in.Close() }
 
-// CloseWrite closes the direction to the other end.
+// CloseWrite closes the outgoing direction.
 func (c *Conn) CloseWrite() error { return c.out.Close() }
 
 // Close closes both directions.
 func (c *Conn) Close() error { return errors.Join(c.in.Close(), c.out.Close()) }
 
-// LocalAddr is the same for all connections.
+// LocalAddr returns a placeholder that is the same for all connections.
 func (c *Conn) LocalAddr() net.Addr { return c.out.LocalAddr() }
 
-// RemoteAddr is the same for all connections.
+// RemoteAddr returns a placeholder that is the same for all connections.
 func (c *Conn) RemoteAddr() net.Addr { return c.out.RemoteAddr() }
 
-// SetReadDeadline is as [net.Conn] says.
+// SetReadDeadline implements [net.Conn].
 func (c *Conn) SetReadDeadline(t time.Time) error { return c.in.SetReadDeadline(t) }
 
-// SetWriteDeadline is as [net.Conn] says.
+// SetWriteDeadline implements [net.Conn].
 func (c *Conn) SetWriteDeadline(t time.Time) error { return c.out.SetWriteDeadline(t) }
 
-// SetDeadline is as [net.Conn] says.
+// SetDeadline implements [net.Conn].
 func (c *Conn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }

@@ -2,5 +2,5 @@
 
 package racetest
 
-// Enabled reports whether this binary has the race detector.
+// Enabled reports whether this binary was built with the race detector.
 const Enabled = true

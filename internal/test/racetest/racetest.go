@@ -1,5 +1,5 @@
-// Package racetest leaves tests that calculate much to a test binary without the race detector, in which they
-// take about a tenth of the time.
+// Package racetest runs CPU-intensive tests without the race detector, which would make them about
+// ten times slower.
 package racetest
 
 import (
@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// Skip skips a test if this test binary has the race detector. The test must be one of those that the package
-// passes to RunWithout.
+// Skip skips the test if the race detector is enabled. The package must also call RunWithout with a
+// pattern that matches the test.
 func Skip(t *testing.T) {
 	t.Helper()
 	if Enabled {
@@ -17,8 +17,9 @@ func Skip(t *testing.T) {
 	}
 }
 
-// RunWithout runs the tests of this package whose names match the pattern in a test binary without the race
-// detector. It is skipped in such a binary, where go test runs them itself.
+// RunWithout runs the current package's tests that match pattern in a separate go test process
+// without the race detector. It skips itself if the race detector is already off, because those
+// tests then run normally.
 func RunWithout(t *testing.T, pattern string, flags ...string) {
 	t.Helper()
 	if !Enabled {
@@ -26,7 +27,7 @@ func RunWithout(t *testing.T, pattern string, flags ...string) {
 	}
 	args := append([]string{"test", "-race=false", "-vet=off", "-count=1", "-timeout=15m", "-run=" + pattern, "."}, flags...)
 	cmd := exec.Command("go", args...)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // like the program, whose packages go has compiled
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // shares the build cache with the binary
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

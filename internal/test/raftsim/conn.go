@@ -11,14 +11,15 @@ import (
 	"time"
 )
 
-// conn is one end of a connection. Data arrives late and in order, and not while the link is cut.
+// conn is one end of a simulated connection. Data arrives in order after a random delay, and is
+// held back while the link is cut.
 type conn struct {
 	port    *Port
 	in, out *flow
 	abrupt  atomic.Bool // Close drops data that has not arrived yet
 }
 
-// add registers the connection with its port, unless the process has crashed.
+// add registers the connection with its port. It returns false if the port's process has crashed.
 func (c *conn) add() bool {
 	c.port.mu.Lock()
 	defer c.port.mu.Unlock()
@@ -60,7 +61,7 @@ func (c *conn) Close() error {
 
 func (c *conn) LocalAddr() net.Addr                { return name(c.port.address) }
 func (c *conn) RemoteAddr() net.Addr               { return name("another node") }
-func (c *conn) SetWriteDeadline(time.Time) error   { return nil } // a write never waits
+func (c *conn) SetWriteDeadline(time.Time) error   { return nil } // writes never block
 func (c *conn) SetReadDeadline(at time.Time) error { c.in.setDeadline(at); return nil }
 func (c *conn) SetDeadline(at time.Time) error     { c.in.setDeadline(at); return nil }
 
@@ -72,14 +73,14 @@ type flow struct {
 
 	mu       sync.Mutex
 	packets  []packet
-	ended    bool      // nothing more is sent
-	err      error     // for the reader from failAt on, and for the writer
+	ended    bool      // the writer has closed the flow
+	err      error     // returned to the writer immediately, and to the reader from failAt on
 	failAt   time.Time // zero while err is nil
 	deadline time.Time
-	changed  chan struct{} // closed when the reader has to look again
+	changed  chan struct{} // closed to wake the reader
 }
 
-// packet is the data of one write; without bytes it is the end.
+// packet is the data of one write. A packet with nil bytes marks EOF.
 type packet struct {
 	at    time.Time
 	bytes []byte
@@ -96,7 +97,8 @@ func (f *flow) changedLocked() {
 	f.changed = make(chan struct{})
 }
 
-// fail breaks the flow: at once for the writer, and after a while for the reader.
+// fail breaks the flow with err. The writer sees the error immediately, and the reader after the
+// given delay.
 func (f *flow) fail(err error, after time.Duration) {
 	f.mu.Lock()
 	if at := time.Now().Add(after); f.err == nil || at.Before(f.failAt) {
@@ -118,7 +120,8 @@ func (f *flow) setDeadline(at time.Time) {
 
 func (f *flow) end() { f.put(nil) }
 
-// discard drops all data that has not arrived. The reader learns of it after a while.
+// discard drops all undelivered data and resets the flow. The reader sees the reset after a network
+// delay.
 func (f *flow) discard() {
 	f.network.mu.Lock()
 	after := f.link.delay()
@@ -183,8 +186,8 @@ func (f *flow) read(b []byte) (int, error) {
 	}
 }
 
-// readArrived reads what has arrived. If that is nothing, it returns when to try again, unless
-// something changes before.
+// readArrived is a non-blocking read. If no data is available, it returns the time at which to
+// retry, if any, and a channel that is closed if the state changes earlier.
 func (f *flow) readArrived(b []byte) (n int, again time.Time, changed <-chan struct{}, err error) {
 	f.network.mu.Lock()
 	cut, running := f.link.Cuts > 0, f.network.paused[f.to]

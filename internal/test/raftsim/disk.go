@@ -1,6 +1,6 @@
-// Package raftsim simulates the disk and the network of nodes in virtual time, for the tests of
-// package raftstore and of those below it. Faults are set by the test, and their details are
-// drawn from a seed.
+// Package raftsim simulates the disks and the network of a cluster in virtual time, for the tests
+// of raftstore and its subpackages. A test chooses the faults, and their details are derived from a
+// seed.
 package raftsim
 
 import (
@@ -18,33 +18,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Disk is the disk of a node. A write takes a random time, and returns when it is synced. A
-// crash before that leaves all of it or nothing, as it does with the real log and files.
+// Disk simulates a node's log store, stable store and snapshot store. A write takes a random time
+// and returns once it is synced. A crash during a write either applies or discards all of it, as
+// with the real log and files.
 type Disk struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
 	synced  diskState
 	pending map[*pending]struct{}
 
-	MaxWrite       time.Duration // the longest time of a write
+	MaxWrite       time.Duration // maximum duration of a write
 	Full           bool
-	FullAfterIndex uint64 // there is room up to this entry of the log; zero for any
-	FailDeletes    bool   // dropping entries fails for lack of room
+	FullAfterIndex uint64 // log entries above this index fail with ENOSPC; zero means no limit
+	FailDeletes    bool   // deleting log entries fails with ENOSPC
 
-	LogDelay time.Duration // added to each write of entries
-	PowerCut *PowerCut     // nil if none is due
-	afterCut *Disk         // the disk after a power cut; nil if there was none
+	LogDelay time.Duration // added to every log write
+	PowerCut *PowerCut     // nil if none is scheduled
+	afterCut *Disk         // the disk as a power cut left it, or nil
 
-	LostEntries int // how many synced entries a crash removes, for a disk that lies
+	LostEntries int // synced entries that a crash loses, to simulate a disk that ignores fsync
 }
 
-// kept is the content of a disk. Entries, values and snapshots never change once they are there.
+// diskState is the content of a disk. Stored entries, values and snapshots are immutable.
 type diskState struct {
-	first, last uint64 // entries of the log; zero if there are none
+	first, last uint64 // range of log indexes; zero if the log is empty
 	entries     map[uint64]*raft.Log
 	values      map[string][]byte
 	numbers     map[string]uint64
-	snapshots   []snapshot // the newest first
+	snapshots   []snapshot // newest first
 }
 
 type snapshot struct {
@@ -52,10 +53,10 @@ type snapshot struct {
 	data []byte
 }
 
-// pending is a write that is not synced yet.
+// pending is a write that has not been synced yet.
 type pending struct{ change func(*diskState) }
 
-// writeKind distinguishes the writes at which a fault can be aimed.
+// writeKind classifies writes, so that a fault can target one kind.
 type writeKind int
 
 const (
@@ -64,12 +65,12 @@ const (
 	writeOther
 )
 
-// PowerCut ends the process of the node in the middle of one of its next writes.
+// PowerCut kills the node's process in the middle of an upcoming write.
 type PowerCut struct {
-	After    int    // writes until then
-	VoteOnly bool   // only writes of a vote count
-	Written  bool   // whether that write reaches the disk
-	Off      func() // closes the connections of the process
+	After    int    // number of writes that complete first
+	VoteOnly bool   // count only the writes of a vote
+	Written  bool   // whether the interrupted write reaches the disk
+	Off      func() // called to close the process's connections
 }
 
 const DefaultMaxWrite = time.Millisecond
@@ -83,8 +84,8 @@ func NewDisk(rng *rand.Rand) *Disk {
 	}
 }
 
-// AfterCrash returns the disk as the next process of the node finds it. This one must not be
-// used any more.
+// AfterCrash returns the disk as the node's next process will find it. d must not be used
+// afterwards.
 func (d *Disk) AfterCrash() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,7 +98,7 @@ func (d *Disk) AfterCrash() *Disk {
 func (d *Disk) crashed() *Disk {
 	next := NewDisk(rand.New(rand.NewPCG(d.rng.Uint64(), d.rng.Uint64())))
 	next.Full, next.FullAfterIndex, next.MaxWrite, next.LogDelay, next.LostEntries = d.Full, d.FullAfterIndex, d.MaxWrite, d.LogDelay, d.LostEntries
-	d.Full, d.MaxWrite, d.LogDelay = false, DefaultMaxWrite, 0 // so that the old process ends soon
+	d.Full, d.MaxWrite, d.LogDelay = false, DefaultMaxWrite, 0 // let the old process exit quickly
 	next.synced = diskState{
 		first: d.synced.first, last: d.synced.last, entries: maps.Clone(d.synced.entries),
 		values: maps.Clone(d.synced.values), numbers: maps.Clone(d.synced.numbers), snapshots: slices.Clone(d.synced.snapshots),
@@ -116,14 +117,14 @@ func (d *Disk) crashed() *Disk {
 	return next
 }
 
-// LostPower reports whether the power was cut.
+// LostPower reports whether a power cut has occurred.
 func (d *Disk) LostPower() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.afterCut != nil
 }
 
-// write makes a change, and returns when it is synced.
+// write applies change after a simulated delay, and returns once it is synced.
 func (d *Disk) write(kind writeKind, change func(*diskState)) error {
 	d.mu.Lock()
 	took := time.Duration(d.rng.Int64N(int64(d.MaxWrite)))
@@ -141,7 +142,7 @@ func (d *Disk) write(kind writeKind, change func(*diskState)) error {
 	time.Sleep(took)
 	cut := d.cutsPower(kind)
 	if cut != nil {
-		cut.Off() // first, so that no other node learns of a write that the disk then lacks
+		cut.Off() // first, so that no other node hears of a write that is then lost
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -156,7 +157,7 @@ func (d *Disk) write(kind writeKind, change func(*diskState)) error {
 	return nil
 }
 
-// cutsPower counts a write, and returns the power cut if that is due now.
+// cutsPower counts a write, and returns the scheduled power cut if this write triggers it.
 func (d *Disk) cutsPower(kind writeKind) *PowerCut {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -171,7 +172,8 @@ func (d *Disk) cutsPower(kind writeKind) *PowerCut {
 	return cut
 }
 
-// Change changes the settings of the disk, also of the one that a power cut has left.
+// Change calls change under the disk's mutex to modify its settings. It also applies change to the
+// disk that a power cut has left.
 func (d *Disk) Change(change func(*Disk)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -204,7 +206,7 @@ func (d *Disk) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// IsMonotonic tells raft that the log refuses gaps, as the real one does.
+// IsMonotonic tells raft that the log does not allow gaps, like the real one.
 func (d *Disk) IsMonotonic() bool { return true }
 
 func (d *Disk) StoreLog(entry *raft.Log) error { return d.StoreLogs([]*raft.Log{entry}) }
@@ -242,8 +244,8 @@ func (d *Disk) DeleteRange(from, to uint64) error {
 		return syscall.ENOSPC
 	}
 	return d.write(writeLog, func(k *diskState) {
-		// The log may have become another one since the range was chosen: a
-		// snapshot of this node drops entries while another snapshot comes from the leader.
+		// Clamp the range, because the log may have changed since raft chose it: a local snapshot
+		// can compact the log while another snapshot arrives from the leader.
 		first, last := max(from, k.first), min(to, k.last)
 		for index := first; index <= last; index++ {
 			delete(k.entries, index)
@@ -260,7 +262,7 @@ func (d *Disk) DeleteRange(from, to uint64) error {
 	})
 }
 
-// kindOf recognises the keys of a vote, LastVoteTerm and LastVoteCand.
+// kindOf returns writeVote for the keys LastVoteTerm and LastVoteCand, and writeOther otherwise.
 func kindOf(key []byte) writeKind {
 	if bytes.HasPrefix(key, []byte("LastVote")) {
 		return writeVote
@@ -268,10 +270,10 @@ func kindOf(key []byte) writeKind {
 	return writeOther
 }
 
-// IsVote reports whether raft keeps a part of its vote under this key.
+// IsVote reports whether raft stores part of its vote under key.
 func IsVote(key []byte) bool { return kindOf(key) == writeVote }
 
-var errNotFound = errors.New("not found") // the text by which raft recognises it
+var errNotFound = errors.New("not found") // raft matches on this exact text
 
 func (d *Disk) Set(key, value []byte) error {
 	value = bytes.Clone(value)
@@ -331,7 +333,7 @@ func (d *Disk) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return nil, nil, errNotFound
 }
 
-// sink takes a snapshot, which exists once Close is synced.
+// sink receives a snapshot, which becomes visible once Close has synced it.
 type sink struct {
 	bytes.Buffer
 	disk   *Disk

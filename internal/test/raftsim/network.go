@@ -10,37 +10,37 @@ import (
 	"time"
 )
 
-// Network has a link from each node to each other one.
+// Network simulates the network between nodes, with one Link for each ordered pair.
 type Network struct {
 	mu        sync.Mutex
 	links     map[[2]int]*Link
 	listeners map[string]*listener // by address
 	flows     map[*flow]struct{}
 	rafts     map[string]*Transport // by address
-	paused    map[int]time.Time     // nodes whose process is paused, and until when
+	paused    map[int]time.Time     // end of each node's pause
 
-	Timeout  time.Duration // of raft's messages
-	FailFast bool          // an unreachable node refuses at once, as a machine without the process does
+	Timeout  time.Duration // timeout for raft RPCs
+	FailFast bool          // RPCs to an unreachable node fail immediately, as with a closed port
 }
 
-// Link is one direction between two nodes. What happens to each message is drawn from the seed.
+// Link is one direction between two nodes. The fate of each message is derived from the seed.
 type Link struct {
 	rng          *rand.Rand
-	Cuts         int           // faults that cut it now
-	MaxDelay     time.Duration // of messages
-	Drop         float64       // the share of raft's messages that are lost
-	Duplicate    float64       // the share that arrive twice
-	Late         float64       // the share that take up to MaxLate
+	Cuts         int           // number of faults that currently cut the link
+	MaxDelay     time.Duration // maximum message delay, except for stragglers
+	Drop         float64       // fraction of raft messages that are lost
+	Duplicate    float64       // fraction of raft messages that arrive twice
+	Late         float64       // fraction of messages that are delayed by up to MaxLate
 	MaxLate      time.Duration
-	DropPayloads bool // only messages without entries or a snapshot pass
+	DropPayloads bool // drop all messages that carry log entries or a snapshot
 }
 
 const (
 	DefaultDelay = time.Millisecond
-	SlowDelay    = 20 * time.Millisecond // in a slow network
+	SlowDelay    = 20 * time.Millisecond // for a slow network
 
-	// Some messages are much slower than the others, so that later ones
-	// overtake them.
+	// A few messages take up to straggler times longer than usual, so that later ones overtake
+	// them.
 	straggler    = 10
 	LongestDelay = straggler * SlowDelay
 )
@@ -60,7 +60,7 @@ func NewNetwork(seed uint64, nodes int) *Network {
 	return n
 }
 
-// delay draws the time of a message in flight.
+// delay returns a random latency for one message.
 func (l *Link) delay() time.Duration {
 	if l.Late > 0 && l.rng.Float64() < l.Late {
 		return RandomDuration(l.rng, time.Millisecond, l.MaxLate)
@@ -72,12 +72,12 @@ func (l *Link) delay() time.Duration {
 	return time.Duration(l.rng.Int64N(int64(maxDelay)))
 }
 
-// DrawTime draws a time so that each order of magnitude is equally likely.
+// RandomDuration returns a duration between min and max with a log-uniform distribution.
 func RandomDuration(rng *rand.Rand, min, max time.Duration) time.Duration {
 	return time.Duration(float64(min) * math.Pow(float64(max)/float64(min), rng.Float64()))
 }
 
-// Pause pauses the process of a node until a time: it neither sends nor receives.
+// Pause keeps node from sending and receiving until the given time.
 func (n *Network) Pause(node int, until time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -86,7 +86,7 @@ func (n *Network) Pause(node int, until time.Time) {
 	}
 }
 
-// AwaitRunning returns when the process of a node is not paused.
+// AwaitRunning blocks while node is paused.
 func (n *Network) AwaitRunning(node int) {
 	for {
 		n.mu.Lock()
@@ -99,7 +99,7 @@ func (n *Network) AwaitRunning(node int) {
 	}
 }
 
-// Change changes links, and delivers what a cut has held up.
+// Change calls do to modify links, and then wakes the connections that a cut had blocked.
 func (n *Network) Change(do func(link func(from, to int) *Link)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -109,7 +109,8 @@ func (n *Network) Change(do func(link func(from, to int) *Link)) {
 	}
 }
 
-// send delivers a message of raft once, twice, late or never.
+// send simulates the transmission of a raft message, by calling deliver zero, one or two times
+// after a delay. long reports whether the message carries entries or a snapshot.
 func (n *Network) send(from, to int, long bool, deliver func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -133,7 +134,7 @@ func (n *Network) send(from, to int, long bool, deliver func()) {
 	}
 }
 
-// Port is the network as one process of a node uses it.
+// Port is the interface through which one process of a node listens and dials on the Network.
 type Port struct {
 	network *Network
 	node    int
@@ -144,7 +145,7 @@ type Port struct {
 	dead  bool
 }
 
-// NewPort connects a process to the network.
+// NewPort attaches a new process of node to network.
 func NewPort(network *Network, node int, address string) *Port {
 	return &Port{network: network, node: node, address: address}
 }
@@ -160,7 +161,7 @@ func (p *Port) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial waits while the link is cut.
+// Dial connects to address. It blocks while the link is cut.
 func (p *Port) Dial(ctx context.Context, address string) (net.Conn, error) {
 	for {
 		ours, theirs, answered := p.connect(address)
@@ -191,8 +192,8 @@ func (p *Port) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-// connect returns the two ends of a new connection, or none if nothing listens at the address.
-// While the link is cut, answered is false.
+// connect returns the two ends of a new connection, or nil if nothing listens at address. answered
+// is false if the link is cut.
 func (p *Port) connect(address string) (ours, theirs *conn, answered bool) {
 	n := p.network
 	n.mu.Lock()
@@ -224,7 +225,7 @@ func (p *Port) listener() *listener {
 	return &listener{}
 }
 
-// Crash breaks all connections. The other ends learn of it after a while.
+// Crash resets all connections of the process. The peers notice after the delay heardAfter.
 func (p *Port) Crash(heardAfter time.Duration) {
 	p.mu.Lock()
 	p.dead = true
@@ -232,7 +233,7 @@ func (p *Port) Crash(heardAfter time.Duration) {
 	p.conns = nil
 	p.mu.Unlock()
 	p.network.mu.Lock()
-	if l := p.network.listeners[p.address]; l != nil && l.port == p { // the next process may listen there already
+	if l := p.network.listeners[p.address]; l != nil && l.port == p { // a new process may already listen there
 		delete(p.network.listeners, p.address)
 	}
 	p.network.mu.Unlock()
@@ -272,7 +273,7 @@ func (l *listener) Close() error {
 
 func (l *listener) Addr() net.Addr { return name(l.port.address) }
 
-// IsCut reports whether two nodes cannot reach each other.
+// IsCut reports whether the link between a and b is cut in either direction.
 func (n *Network) IsCut(a, b int) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -283,7 +284,7 @@ func (n *Network) cut(a, b int) bool {
 	return n.links[[2]int{a, b}].Cuts+n.links[[2]int{b, a}].Cuts > 0
 }
 
-// InspectReach calls do with a function that reports whether two nodes reach each other. The
+// WithReachability calls do with a function that reports whether one node can reach another. The
 // links do not change until do returns.
 func (n *Network) WithReachability(do func(reaches func(from, to int) bool)) {
 	n.mu.Lock()

@@ -8,13 +8,13 @@ import (
 	"holdfast/internal/platform/durable"
 )
 
-// ErrNotSynced is the error of a sync that a test lets fail.
+// ErrNotSynced is the error of a sync that Syncs.Fails has selected to fail.
 var ErrNotSynced = errors.New("not on disk")
 
 // Syncs records which files and directories are synced while a test runs.
 type Syncs struct {
 	Names []string
-	Fails func(name string) bool // whether the sync of this file fails
+	Fails func(name string) bool // reports whether syncing the named file should fail
 }
 
 // WatchSyncs records syncs until the test ends.

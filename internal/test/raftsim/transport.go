@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Transport carries the messages of raft from and to one process of a node. Each message
-// travels by itself, so it can be lost, arrive twice or overtake others. A snapshot is a
-// stream, and arrives once, whole or in part.
+// Transport is the raft.Transport of one process of a node. Each message travels independently, so
+// it can be lost, duplicated or reordered. A snapshot is delivered at most once, but may be
+// truncated.
 type Transport struct {
 	network   *Network
 	node      int
@@ -21,7 +21,7 @@ type Transport struct {
 	consumer  chan raft.RPC
 	mu        sync.Mutex
 	heartbeat func(raft.RPC)
-	commits   map[chan<- raft.RPCResponse]uint64 // the leader's commit index in messages that raft has not answered
+	commits   map[chan<- raft.RPCResponse]uint64 // leader's commit index in each AppendEntries in progress
 	divert    func(command any) chan<- raft.RPC  // see Divert
 	once      sync.Once
 	closed    chan struct{} // closed by Close
@@ -40,7 +40,7 @@ func NewTransport(n *Network, node int, self raft.ServerAddress) *Transport {
 	return t
 }
 
-// Close ends the process: no message of it arrives any more, and none reaches it.
+// Close disconnects the process, which then neither sends nor receives messages.
 func (t *Transport) Close() error {
 	t.once.Do(func() {
 		close(t.closed)
@@ -62,7 +62,8 @@ func (t *Transport) isClosed() bool {
 	}
 }
 
-// send sends a message. Its answer, if one comes, is put into the channel.
+// send sends a message, and returns the channel on which its response will arrive, if it is not
+// lost.
 func (t *Transport) send(target raft.ServerAddress, command any, data []byte) <-chan raft.RPCResponse {
 	answers := make(chan raft.RPCResponse, 2)
 	t.network.AwaitRunning(t.node)
@@ -98,8 +99,8 @@ func (t *Transport) send(target raft.ServerAddress, command any, data []byte) <-
 	return answers
 }
 
-// Deliver hands a message to raft, and returns the answer. It returns false if the process ends
-// first.
+// Deliver passes a message to the local raft instance, and returns its response. It returns false
+// if the transport is closed first.
 func (t *Transport) Deliver(command any, data []byte) (raft.RPCResponse, bool) {
 	t.network.AwaitRunning(t.node)
 	answer := make(chan raft.RPCResponse, 1)
@@ -140,15 +141,15 @@ func (t *Transport) Deliver(command any, data []byte) (raft.RPCResponse, bool) {
 	}
 }
 
-// Divert sends messages to the channel that which returns, instead of Consumer. For nil they go
-// the usual way.
+// Divert routes each incoming message to the channel that which returns for it. If which returns
+// nil, the message goes to Consumer as usual.
 func (t *Transport) Divert(which func(command any) chan<- raft.RPC) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.divert = which
 }
 
-// Receive hands a message to Consumer, and does not wait for the answer.
+// Receive passes rpc to Consumer without waiting for the response.
 func (t *Transport) Receive(rpc raft.RPC) { t.consumer <- rpc }
 
 // Closed returns a channel that is closed by Close.
@@ -166,15 +167,15 @@ func (t *Transport) forgetCommit(answer chan<- raft.RPCResponse) {
 	delete(t.commits, answer)
 }
 
-// SentCommit returns the commit index that the leader has sent in a message that raft
-// answers there.
+// SentCommit returns the leader's commit index from the in-progress AppendEntries request with the
+// given response channel.
 func (t *Transport) SentCommit(answer chan<- raft.RPCResponse) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.commits[answer]
 }
 
-// isLong reports whether a message carries entries or a snapshot.
+// hasPayload reports whether a message carries log entries or a snapshot.
 func hasPayload(command any) bool {
 	switch m := command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -185,14 +186,14 @@ func hasPayload(command any) bool {
 	return false
 }
 
-// isHeartbeat recognises heartbeats as raft's own transport does.
+// isHeartbeat recognizes heartbeats in the same way as raft's own transport.
 func isHeartbeat(command any) bool {
 	m, ok := command.(*raft.AppendEntriesRequest)
 	return ok && m.Term != 0 && m.PrevLogEntry == 0 && m.PrevLogTerm == 0 && len(m.Entries) == 0 && m.LeaderCommitIndex == 0
 }
 
-// copied returns a message that shares nothing with the sender's, as if it had been encoded.
-// The bytes of an entry never change.
+// copied returns a copy of command, as if it had been sent over the wire. The data of log entries
+// is shared, because it is immutable.
 func copied(command any) any {
 	switch m := command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -230,7 +231,7 @@ func (t *Transport) await(answers <-chan raft.RPCResponse, limit time.Duration) 
 	}
 }
 
-// exchange sends a message and waits for its answer.
+// exchange sends a message and waits for its response.
 func exchange[T any](t *Transport, target raft.ServerAddress, command any, data []byte, answer *T) error {
 	a, err := t.await(t.send(target, command, data), t.network.Timeout)
 	if err == nil {
@@ -266,7 +267,7 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress, 
 	t.network.mu.Lock()
 	to := t.network.rafts[string(target)]
 	if to != nil && t.network.links[[2]int{t.node, to.node}].rng.IntN(4) == 0 {
-		data = data[:len(data)/2] // the connection breaks
+		data = data[:len(data)/2] // simulate a broken connection
 	}
 	t.network.mu.Unlock()
 	return exchange(t, target, m, data, a)
@@ -283,7 +284,8 @@ func (t *Transport) SetHeartbeatHandler(heartbeat func(raft.RPC)) {
 	t.heartbeat = heartbeat
 }
 
-// AppendEntriesPipeline sends entries without waiting for earlier answers.
+// AppendEntriesPipeline returns a pipeline that sends entries without waiting for earlier
+// responses.
 func (t *Transport) AppendEntriesPipeline(_ raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	p := &pipeline{
 		transport: t, target: target, closed: make(chan struct{}), sent: make(chan *appendFuture, 16), answered: make(chan raft.AppendFuture, 16),
@@ -318,7 +320,7 @@ func (p *pipeline) AppendEntries(m *raft.AppendEntriesRequest, a *raft.AppendEnt
 	return nil, raft.ErrPipelineShutdown
 }
 
-// collect returns the answers in the order of the messages. When one is lost, so are all later ones.
+// collect delivers the responses in request order. After one is lost, all later ones fail too.
 func (p *pipeline) collect() {
 	lost := false
 	for {
@@ -355,7 +357,7 @@ func (p *pipeline) Close() error {
 	return nil
 }
 
-// appendFuture is a message in a pipeline, and later its answer.
+// appendFuture is a pipelined request and its eventual response.
 type appendFuture struct {
 	began    time.Time
 	request  *raft.AppendEntriesRequest

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// clockSource is a library that, if it is preloaded, shifts the wall clock of a process by CLOCK_AHEAD µs. The
-// monotonic clock is not changed.
+// clockSource is the C source of an LD_PRELOAD library that shifts the wall clock of a process by
+// CLOCK_AHEAD microseconds. It leaves the monotonic clock unchanged.
 const clockSource = `
 #define _GNU_SOURCE
 #include <stdlib.h>
@@ -59,7 +59,7 @@ time_t time(time_t *at) {
 }
 `
 
-// ClockLibrary compiles the library that [ClockEnv] needs, and returns its path.
+// ClockLibrary compiles the library for [ClockEnv] into dir, and returns its path.
 func ClockLibrary(dir string) (string, error) {
 	source, library := filepath.Join(dir, "clock.c"), filepath.Join(dir, "clock.so")
 	if err := os.WriteFile(source, []byte(clockSource), 0o600); err != nil {
@@ -72,13 +72,13 @@ func ClockLibrary(dir string) (string, error) {
 	return library, nil
 }
 
-// ClockEnv returns the environment variables for a process whose wall clock is ahead by a duration, or behind if that is
-// negative.
+// ClockEnv returns the environment variables that shift a process's wall clock by ahead, which may
+// be negative.
 func ClockEnv(library string, ahead time.Duration) []string {
 	return []string{"LD_PRELOAD=" + library, "CLOCK_AHEAD=" + strconv.FormatInt(ahead.Microseconds(), 10)}
 }
 
-// SetClock shifts the wall clock of a server that has not been started yet.
+// SetClock shifts the server's wall clock by ahead. It must be called before Start.
 func (s *Server) SetClock(ahead time.Duration) {
 	s.t.Helper()
 	library, err := ClockLibrary(s.dir)

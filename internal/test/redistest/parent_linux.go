@@ -2,5 +2,6 @@ package redistest
 
 import "syscall"
 
-// killWithParent lets the kernel kill a process when its parent ends, however that ends.
+// killWithParent returns process attributes that make the kernel kill the child when its parent
+// exits, even after a crash.
 func killWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

@@ -4,5 +4,5 @@ package redistest
 
 import "syscall"
 
-// killWithParent is for Linux only.
+// killWithParent returns nil, because parent-death signals are used only on Linux.
 func killWithParent() *syscall.SysProcAttr { return nil }

@@ -9,21 +9,21 @@ import (
 	"testing"
 )
 
-// Proxy forwards connections to a server. The server can be replaced, as behind a DNS name or a Kubernetes
-// Service.
+// Proxy is a TCP proxy in front of a Redis server. The server can be replaced while the address
+// stays the same, as with a DNS name or a Kubernetes Service.
 type Proxy struct {
 	listener net.Listener
 
 	mu       sync.Mutex
-	to       []*Server // new connections go to each in turn
+	to       []*Server // new connections are distributed round-robin
 	accepted int
 	conns    []net.Conn
 	silenced map[net.Conn]bool
-	stalled  map[net.Conn]chan struct{} // closed when the connection transports again
-	writes   sync.WaitGroup             // on stalled connections
+	stalled  map[net.Conn]chan struct{} // each channel is closed when the stall ends
+	writes   sync.WaitGroup             // writes that a stall has blocked
 }
 
-// NewProxy is a proxy in front of a server.
+// NewProxy starts a proxy that forwards to the server to. It is closed when the test ends.
 func NewProxy(t testing.TB, to *Server) *Proxy {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -47,13 +47,14 @@ func NewProxy(t testing.TB, to *Server) *Proxy {
 	return p
 }
 
-// URL is how a store reaches the server through the proxy.
+// URL returns the Redis URL of the proxy.
 func (p *Proxy) URL() string { return "redis://" + p.listener.Addr().String() }
 
-// To forwards new connections to another server. Existing ones stay.
+// To forwards new connections to server. Existing connections are not affected.
 func (p *Proxy) To(server *Server) { p.RoundRobin(server) }
 
-// RoundRobin forwards new connections to each of the servers in turn. Existing ones stay.
+// RoundRobin forwards new connections to each of servers in turn. Existing connections are not
+// affected.
 func (p *Proxy) RoundRobin(servers ...*Server) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,7 +78,7 @@ func (p *Proxy) Cut() {
 	p.conns = nil
 }
 
-// Silence lets the existing connections transport nothing any more, without closing them.
+// Silence makes the existing connections drop all data, without closing them.
 func (p *Proxy) Silence() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,13 +87,14 @@ func (p *Proxy) Silence() {
 	}
 }
 
-// Stall keeps what the existing connections transport in a direction: requests to the server, or its answers. deliver
-// delivers it, also if the client has closed the connection since. So does TCP after a failure of the network.
+// Stall holds back the requests, the replies, or both on the existing connections. deliver releases
+// the held data, even if the client has closed its connection in the meantime, as TCP does after a
+// network outage.
 func (p *Proxy) Stall(requests, answers bool) (deliver func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	goesOn := make(chan struct{})
-	for i, conn := range p.conns { // those to the client and to the server take turns
+	for i, conn := range p.conns { // conns alternates between client and server sides
 		if toServer := i%2 == 1; toServer && requests || !toServer && answers {
 			p.stalled[conn] = goesOn
 		}

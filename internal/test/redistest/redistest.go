@@ -1,7 +1,7 @@
 //go:build unix
 
-// Package redistest starts real Redis servers for tests, each on a free port and with its files in a temporary
-// directory of the test.
+// Package redistest starts real Redis servers for tests. Each server gets a free port and a
+// temporary directory.
 package redistest
 
 import (
@@ -28,7 +28,7 @@ const timeout = time.Minute
 type Server struct {
 	t    testing.TB
 	args []string
-	env  []string // in addition to that of the test
+	env  []string // added to the environment of the test process
 	dir  string
 	Host string
 	Port int
@@ -38,8 +38,8 @@ type Server struct {
 	output  *bytes.Buffer
 }
 
-// Start starts a server with these arguments of redis-server, such as "--requirepass", "secret". By default it
-// stores nothing on disk.
+// Start starts a server with additional redis-server arguments, such as "--requirepass", "secret".
+// Persistence is off by default.
 func Start(t testing.TB, args ...string) *Server {
 	t.Helper()
 	s := New(t, args...)
@@ -47,7 +47,7 @@ func Start(t testing.TB, args ...string) *Server {
 	return s
 }
 
-// New returns a server that has not been started yet. Its port is reserved.
+// New is like Start, but only reserves the port. The test must call [Server.Start].
 func New(t testing.TB, args ...string) *Server {
 	t.Helper()
 	needs.Program(t, "redis-server", "redis-server")
@@ -63,7 +63,7 @@ func (s *Server) common() []string {
 	return []string{"--bind", s.Host, "--dir", s.dir, "--daemonize", "no", "--logfile", ""}
 }
 
-// NewSentinel returns a sentinel that watches a primary under the name "main".
+// NewSentinel returns an unstarted sentinel that monitors primary under the name "main".
 func NewSentinel(t testing.TB, primary *Server, quorum int) *Server {
 	t.Helper()
 	s := New(t)
@@ -82,14 +82,15 @@ sentinel failover-timeout main 3000
 	return s
 }
 
-// StartCluster starts a cluster with this number of nodes, without replicas.
+// StartCluster starts a Redis Cluster with the given number of primaries and no replicas.
 func StartCluster(t testing.TB, nodes int) []*Server {
 	t.Helper()
 	var servers []*Server
 	create := []string{"--cluster", "create"}
 	for range nodes {
 		s := New(t)
-		// By default, the port of the cluster bus is 10000 above the other one, and may be in use.
+		// Choose the cluster bus port explicitly. The default, the client port plus 10000, may be
+		// in use.
 		s.Args("--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(freeport.Port(t)), "--cluster-node-timeout", "2000")
 		s.Start()
 		servers = append(servers, s)
@@ -107,13 +108,13 @@ func StartCluster(t testing.TB, nodes int) []*Server {
 	return servers
 }
 
-// PID is the process of a server that runs.
+// PID returns the process ID of the running server.
 func (s *Server) PID() int { return s.process.Process.Pid }
 
-// Args adds arguments before the server is started.
+// Args adds command-line arguments for the next Start.
 func (s *Server) Args(args ...string) { s.args = append(s.args, args...) }
 
-// Start starts the process, also after Kill, and returns when it listens.
+// Start starts the process, or restarts it after Kill, and returns once it accepts connections.
 func (s *Server) Start() {
 	s.t.Helper()
 	s.output = new(bytes.Buffer)
@@ -146,31 +147,31 @@ func (s *Server) Start() {
 	}
 }
 
-// Addr is the address of the server.
+// Addr returns the server's host and port.
 func (s *Server) Addr() string { return net.JoinHostPort(s.Host, strconv.Itoa(s.Port)) }
 
-// URL is the URL of the server, without a password.
+// URL returns the server's Redis URL, without a password.
 func (s *Server) URL() string { return "redis://" + s.Addr() }
 
-// Kill ends the process with SIGKILL, if it runs.
+// Kill terminates the process with SIGKILL if it is running, and waits for it to exit.
 func (s *Server) Kill() {
 	if s.process == nil {
 		return
 	}
 	s.process.Process.Kill()
-	s.Resume() // a paused process ends only then
+	s.Resume() // make sure that a paused process exits
 	<-s.exited
 	s.process = nil
 }
 
-// Pause stops the process: it keeps its connections but does not answer.
+// Pause suspends the process with SIGSTOP. Its connections stay open, but it does not reply.
 func (s *Server) Pause() { s.process.Process.Signal(syscall.SIGSTOP) }
 
 // Resume continues a paused process.
 func (s *Server) Resume() { s.process.Process.Signal(syscall.SIGCONT) }
 
-// Do sends a command with redis-cli, and returns the raw answer; an error ends the test. It does not use the client
-// library of the code under test.
+// Do runs a command and returns the raw reply, or fails the test on error. It uses redis-cli, so
+// that it is independent of the client library under test.
 func (s *Server) Do(args ...string) string {
 	s.t.Helper()
 	answer, err := s.Try(args...)
@@ -180,12 +181,12 @@ func (s *Server) Do(args ...string) string {
 	return answer
 }
 
-// Try is Do, but returns the error.
+// Try is like Do, but returns the error.
 func (s *Server) Try(args ...string) (string, error) {
 	return s.TryAt(strconv.Itoa(s.Port), args...)
 }
 
-// TryAt is Try at another port.
+// TryAt is like Try, but connects to the given port.
 func (s *Server) TryAt(port string, args ...string) (string, error) {
 	out, err := exec.Command("redis-cli", append([]string{"-e", "-h", s.Host, "-p", port}, args...)...).CombinedOutput()
 	answer := strings.TrimRight(string(out), "\n")
@@ -195,7 +196,8 @@ func (s *Server) TryAt(port string, args ...string) (string, error) {
 	return answer, nil
 }
 
-// Eventually waits until a condition is true, and fails the test after a timeout.
+// Eventually polls is until it returns true. After a timeout, it fails the test with the
+// description what.
 func Eventually(t testing.TB, what string, is func() bool) {
 	t.Helper()
 	for end := time.Now().Add(timeout); !is(); time.Sleep(5 * time.Millisecond) {
@@ -205,7 +207,8 @@ func Eventually(t testing.TB, what string, is func() bool) {
 	}
 }
 
-// Failover makes a replica the primary without losing a write, and the other servers its replicas.
+// Failover promotes the replica to without losing any writes, and makes from and others its
+// replicas.
 func Failover(t testing.TB, from, to *Server, others ...*Server) {
 	t.Helper()
 	Eventually(t, "the replica is linked", func() bool {
@@ -220,8 +223,8 @@ func Failover(t testing.TB, from, to *Server, others ...*Server) {
 	}
 }
 
-// StartReplica starts a replica whose wall clock is ahead by so much, or behind if that is negative, and waits until
-// it is in sync.
+// StartReplica starts a replica of the server of, and waits until it is in sync. The replica's wall
+// clock is shifted by ahead, which may be negative.
 func StartReplica(t testing.TB, of *Server, ahead time.Duration) *Server {
 	t.Helper()
 	s := New(t, "--replicaof", of.Host+" "+strconv.Itoa(of.Port))

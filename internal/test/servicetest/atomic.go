@@ -2,7 +2,7 @@ package servicetest
 
 import "holdfast"
 
-// Rule 1. One request locks all its keys in one step, or none.
+// Rule 1. A request locks either all of its keys atomically or none of them.
 var allOrNothing = []testCase{
 	{"one request locks all its keys", lockAll},
 	{"a request that cannot have all its keys holds none", refusedHoldsNone},
@@ -90,7 +90,7 @@ func twiceIsOnce(c *fixture) {
 	c.free("x", "y", "z")
 }
 
-// tokensInOrder compares no tokens itself: checkGrant does so for every grant.
+// tokensInOrder has no assertion of its own: checkGrant checks the token order of every grant.
 func tokensInOrder(c *fixture) {
 	c.lock("a", "z", "x", "y")
 	c.lock("b", "k9", "k10", "k1")

@@ -9,7 +9,7 @@ import (
 	"holdfast"
 )
 
-// errDisconnected is the cause with which a case cancels a call, as when its client disconnects.
+// errDisconnected is the cause with which a case cancels a call to simulate a client disconnect.
 var errDisconnected = errors.New("the client has disconnected")
 
 // lock sends a request that does not wait, and expects a grant.
@@ -20,8 +20,8 @@ func (c *fixture) lock(uid string, asks ...string) holdfast.Grant {
 	return grant
 }
 
-// tryLock is lock for other goroutines than that of the case: it returns the error. It waits for as long as the
-// fixture says.
+// tryLock is like lock, but returns the error, so that it can be called from any goroutine. It uses
+// the fixture's wait.
 func (c *fixture) tryLock(uid string, asks ...string) (holdfast.Grant, error) {
 	ctx, cancel := c.callContext()
 	defer cancel()
@@ -33,7 +33,7 @@ func (c *fixture) tryLock(uid string, asks ...string) (holdfast.Grant, error) {
 	return grant, err
 }
 
-// checkGrant checks what must be true of every grant, and remembers its tokens.
+// checkGrant checks the invariants of a grant, and records its tokens.
 func (c *fixture) checkGrant(req holdfast.LockRequest, grant holdfast.Grant) error {
 	req, err := req.Normal()
 	if err != nil {
@@ -56,17 +56,17 @@ func (c *fixture) checkGrant(req holdfast.LockRequest, grant holdfast.Grant) err
 	return nil
 }
 
-// token returns the newest token of uid on the key.
+// token returns the latest token that uid was granted for key.
 func (c *fixture) token(uid, key string) holdfast.Token {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.tokens[[2]string{uid, key}]
 }
 
-// version returns the version of the newest token of uid on the key.
+// version returns the version of the latest token that uid was granted for key.
 func (c *fixture) version(uid, key string) uint64 { return c.token(uid, key).Version }
 
-// newest returns the newest tokens of uid on several keys.
+// newest returns the latest tokens that uid was granted for keys.
 func (c *fixture) newest(uid string, keys ...string) []holdfast.Token {
 	tokens := make([]holdfast.Token, len(keys))
 	for i, key := range keys {
@@ -75,7 +75,7 @@ func (c *fixture) newest(uid string, keys ...string) []holdfast.Token {
 	return tokens
 }
 
-// unlock unlocks the newest tokens of uid on the keys, and expects all of them to be released.
+// unlock unlocks keys with the latest tokens of uid, and expects all of them to be released.
 func (c *fixture) unlock(uid string, keys ...string) {
 	c.t.Helper()
 	equal(c, "unlocked by "+uid, c.unlockTokens(uid, c.newest(uid, keys...)...), keys)
@@ -89,7 +89,8 @@ func (c *fixture) unlockTokens(uid string, tokens ...holdfast.Token) []string {
 	return keys
 }
 
-// tryUnlockTokens is unlockTokens for other goroutines than that of the case.
+// tryUnlockTokens is like unlockTokens, but returns the error, so that it can be called from any
+// goroutine.
 func (c *fixture) tryUnlockTokens(uid string, tokens ...holdfast.Token) ([]string, error) {
 	ctx, cancel := c.callContext()
 	defer cancel()
@@ -100,8 +101,8 @@ func (c *fixture) tryUnlockTokens(uid string, tokens ...holdfast.Token) ([]strin
 	return keys, err
 }
 
-// tryUnlock is unlock for other goroutines than that of the case. It expects every token of the grant to be
-// released.
+// tryUnlock unlocks grant, and returns an error unless all its holds were released. It can be
+// called from any goroutine.
 func (c *fixture) tryUnlock(uid string, grant holdfast.Grant) error {
 	keys, err := c.tryUnlockTokens(uid, grant.Tokens...)
 	if err == nil && len(keys) != len(grant.Tokens) {
@@ -110,7 +111,7 @@ func (c *fixture) tryUnlock(uid string, grant holdfast.Grant) error {
 	return err
 }
 
-// extend extends the holds that the tokens name or, without tokens, all holds of uid.
+// extend extends the holds named by tokens, or all holds of uid if there are no tokens.
 func (c *fixture) extend(uid string, tokens ...holdfast.Token) holdfast.Extension {
 	c.t.Helper()
 	ctx, cancel := c.callContext()
@@ -121,16 +122,16 @@ func (c *fixture) extend(uid string, tokens ...holdfast.Token) holdfast.Extensio
 	return extension
 }
 
-// forceReason is the reason of every force.
+// forceReason is the reason that the fixture gives for every forced release.
 const forceReason = "a test"
 
-// force releases the key, and returns the uids whose holds it ended.
+// force force-releases key, and returns the uids of the former holders.
 func (c *fixture) force(key string) []string {
 	c.t.Helper()
 	return c.forceSome(holdfast.ForceRequest{Key: key})
 }
 
-// forceSome releases some holds on the key: req has the short names of the key and the owner.
+// forceSome force-releases the holds that match req, whose Key and UID are short names.
 func (c *fixture) forceSome(req holdfast.ForceRequest) []string {
 	c.t.Helper()
 	ctx, cancel := c.callContext()
@@ -177,8 +178,8 @@ func (c *fixture) holder(key, uid string) holdfast.Holder {
 	return holdfast.Holder{}
 }
 
-// heldBy expects exactly these holders of the key, in this order and in these modes: "a", "a shared", "a shared
-// 3". Without names, the key must be free.
+// heldBy expects key to have exactly the holders in want, in that order, written as "a", "a shared"
+// or "a shared 3". If want is empty, the key must have no holders.
 func (c *fixture) heldBy(key string, want ...string) {
 	c.t.Helper()
 	equal(c, "holders of "+key, c.holders(key), want)
@@ -193,7 +194,8 @@ func (c *fixture) holders(key string) []string {
 	return uids
 }
 
-// queue expects exactly these waiters for the key, in this order and with these modes.
+// queue expects key to have exactly the waiters in want, in that order and in the notation of
+// heldBy.
 func (c *fixture) queue(key string, want ...string) {
 	c.t.Helper()
 	equal(c, "queue for "+key, c.waiters(key), want)
@@ -217,14 +219,14 @@ func (c *fixture) free(keys ...string) {
 	}
 }
 
-// call is a Lock that runs in its own goroutine.
+// call is a lock request that runs in its own goroutine.
 type call struct {
 	c    *fixture
 	uid  string
 	asks []string
 	req  holdfast.LockRequest
 
-	sent   time.Time // just before the request
+	sent   time.Time // taken just before the request is sent
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed when the fields below are set
 
@@ -233,8 +235,8 @@ type call struct {
 	answered time.Time
 }
 
-// start sends a request and returns at once. The request waits in the queue for a minute, unless the fixture
-// says for how long.
+// start sends a lock request in the background. The request waits for up to a minute, unless the
+// fixture sets a different wait.
 func (c *fixture) start(uid string, asks ...string) *call {
 	w := &call{c: c, uid: uid, asks: asks, req: c.lockRequest(uid, asks), done: make(chan struct{})}
 	if w.req.Wait == 0 {
@@ -253,7 +255,7 @@ func (c *fixture) start(uid string, asks ...string) *call {
 	return w
 }
 
-// waits sends a request that must be queued, and returns when Get shows it in the queue.
+// waits starts a request that is expected to be queued, and returns once Get shows it in the queue.
 func (c *fixture) waits(uid string, asks ...string) *call {
 	c.t.Helper()
 	positions := func() (n int) {
@@ -287,7 +289,7 @@ func (w *call) returned() bool {
 	}
 }
 
-// answer waits until the call returns.
+// result waits for the call to return, and returns its result.
 func (w *call) answer() (holdfast.Grant, error) {
 	w.c.t.Helper()
 	select {
@@ -301,7 +303,7 @@ func (w *call) answer() (holdfast.Grant, error) {
 	return w.grant, w.err
 }
 
-// granted waits for the grant.
+// granted waits for the call to return, and expects a grant.
 func (w *call) granted() holdfast.Grant {
 	w.c.t.Helper()
 	grant, err := w.answer()
@@ -309,7 +311,7 @@ func (w *call) granted() holdfast.Grant {
 	return grant
 }
 
-// stillWaits expects that the request has not been answered yet.
+// stillWaits expects that the call has not returned yet.
 func (w *call) stillWaits() {
 	w.c.t.Helper()
 	if w.returned() {
@@ -317,7 +319,7 @@ func (w *call) stillWaits() {
 	}
 }
 
-// disconnects ends the ctx of the call, and expects that the call returns the cause.
+// disconnects cancels the call's context, and expects the call to fail with the cause.
 func (w *call) disconnects() {
 	w.c.t.Helper()
 	w.cancel(errDisconnected)

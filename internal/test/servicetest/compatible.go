@@ -2,8 +2,9 @@ package servicetest
 
 import "fmt"
 
-// Rule 2. An exclusive hold excludes every other hold on the key; shared ones share. A shared request with limit
-// n is granted only while fewer than n other owners share the key.
+// Rule 2. An exclusive hold conflicts with every other hold on its key, while shared holds are
+// compatible with each other. A shared request with the limit n is granted only while fewer than n
+// other owners share the key.
 var compatible = []testCase{
 	{"an exclusive hold excludes every other hold", exclusiveAlone},
 	{"shared holds share", sharedTogether},

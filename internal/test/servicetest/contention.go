@@ -13,7 +13,8 @@ import (
 	"holdfast"
 )
 
-// The rules under load. What the keys guard is checked for two owners that use it at the same time.
+// The rules under load. The cases check that two owners never use a guarded resource at the same
+// time.
 var contention = []testCase{
 	{"each of many concurrent holds has its own version, time to live and note", manyHolds},
 	{"64 owners on one key lose no update", counterBehindLock},
@@ -27,7 +28,8 @@ var contention = []testCase{
 	{"random requests of many owners", randomRequests},
 }
 
-// manyHolds also unlocks and locks again, so that a store that sends requests together has both kinds among them.
+// manyHolds mixes unlocks with locks, so that a store that batches requests sees both kinds in one
+// batch.
 func manyHolds(c *fixture) {
 	const owners = 200
 	expOf := func(i int) time.Duration { return time.Hour + time.Duration(i)*time.Minute }
@@ -130,11 +132,12 @@ func queueOf64(c *fixture) {
 	c.free("x")
 }
 
-// resource is what a key guards. It remembers the highest version that it has seen, and refuses lower ones.
+// resource simulates a fenced resource. It remembers the highest version that it has seen, and
+// rejects lower ones.
 type resource struct {
 	mu      sync.Mutex
 	highest uint64
-	inside  string // the owner that uses it
+	inside  string // the owner that is currently using it
 }
 
 func (r *resource) enter(uid string, version uint64) error {
@@ -290,7 +293,8 @@ func severalKeys(c *fixture) {
 	c.free("k0", "k1", "k2", "k3", "k4", "k5")
 }
 
-// expiringHolds never unlocks: each hold expires. Its owner can be certain of it until exp after its request.
+// expiringHolds lets every hold expire instead of unlocking it. An owner can rely on its hold for
+// one TTL from the time it sent its request.
 func expiringHolds(c *fixture) {
 	const owners, rounds, exp = 8, 3, 15 * time.Millisecond
 	type certain struct {
@@ -315,8 +319,8 @@ func expiringHolds(c *fixture) {
 			if hold.uid != uid && grant.Tokens[0].Version > hold.version && answered.Before(hold.until) {
 				return fmt.Errorf("%s was granted the key %v before the hold of %s could expire", uid, hold.until.Sub(answered), hold.uid)
 			}
-			// After a wait the owner does not know when its time to live began. A
-			// request for what it holds already renews it at a known time.
+			// After waiting, the owner does not know when its TTL started. Locking the key again
+			// renews the TTL at a known time.
 			sent := time.Now()
 			if grant, err = c.exp(exp).wait(time.Minute).tryLock(uid, "x"); err != nil {
 				return err
@@ -331,8 +335,8 @@ func expiringHolds(c *fixture) {
 	})
 }
 
-// randomRequests sends all kinds of requests, some of which are cancelled, and checks only that exclusive holds
-// do not overlap.
+// randomRequests sends all kinds of requests and cancels some of them. It checks only that
+// exclusive holds never overlap.
 func randomRequests(c *fixture) {
 	const owners, rounds, keys = 16, 15, 5
 	seed := uint64(time.Now().UnixNano())

@@ -2,9 +2,9 @@ package servicetest
 
 import "fmt"
 
-// Rule 8. A request that would close a cycle of owners, each waiting for what the next one holds, fails at once
-// with the code deadlock, and the answer names the cycle. An owner that holds nothing and waits for nothing else
-// cannot close one.
+// Rule 8. A request that would complete a cycle of owners, each waiting for a hold of the next,
+// fails immediately with CodeDeadlock, and the error lists the cycle. An owner that neither holds
+// nor waits for anything else cannot complete a cycle.
 var deadlock = []testCase{
 	{"two owners that wait for each other", cycleOfTwo},
 	{"a cycle of three owners", func(c *fixture) { cycleOf(c, 3) }},
@@ -32,7 +32,7 @@ func cycleOfTwo(c *fixture) {
 	a.granted()
 }
 
-// cycleOf makes a cycle of n owners, each of which waits for what the next one holds.
+// cycleOf builds a cycle of n owners, each waiting for a hold of the next.
 func cycleOf(c *fixture, n int) {
 	var calls []*call
 	var cycle []string
@@ -46,7 +46,7 @@ func cycleOf(c *fixture, n int) {
 			calls = append(calls, c.waits(fmt.Sprint("a", i), key))
 		}
 	}
-	// The last request closes the cycle, and the answer begins with its owner.
+	// The last request completes the cycle, so the reported cycle starts with its owner.
 	last := fmt.Sprint("a", n-1)
 	c.deadlock(last, "k0").cycle(append(cycle[n-1:], cycle[:n-1]...)...)
 	c.unlock(last, fmt.Sprint("k", n-1))

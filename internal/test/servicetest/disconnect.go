@@ -8,9 +8,9 @@ import (
 	"holdfast"
 )
 
-// Rule 9. A request leaves the queue as soon as its client disconnects. A request is identified by its uid and
-// by what it asks for, so a client that reconnects keeps its queue position. For grants that cannot be delivered
-// see races.go.
+// Rule 9. A request leaves the queue as soon as its client disconnects. A request is identified by
+// its uid and the keys that it asks for, so a client that reconnects keeps its queue position. For
+// undelivered grants, see races.go.
 var disconnects = []testCase{
 	{"a waiter whose client disconnects leaves the queue", disconnectDequeues},
 	{"the requests that only it blocked are granted", disconnectLetsIn},
@@ -79,7 +79,7 @@ func deadlineDequeues(c *fixture) {
 	c.eventually("b has left the queue", func() bool { return len(c.waiters("x")) == 0 })
 }
 
-// cancelledWithCause makes each call with a ctx that has ended with a cause.
+// cancelledWithCause calls each method with a context that is already cancelled with a cause.
 func cancelledWithCause(c *fixture) {
 	c.lock("a", "x")
 	ctx, cancel := context.WithCancelCause(c.ctx)
@@ -136,7 +136,7 @@ func disconnectedBefore(c *fixture) {
 	c.heldBy("x", "a")
 }
 
-// resend sends the request of w once more, and returns when it has arrived: the waiter then shows the new note.
+// resend sends the request of w again with a new note, and returns once the waiter shows that note.
 func (c *fixture) resend(w *call) *call {
 	c.t.Helper()
 	key := c.short(w.req.Keys[0].Key)

@@ -1,8 +1,8 @@
 /*
-Package servicetest is the conformance suite: one list of cases that every
-implementation of [holdfast.Service] passes, whatever keeps its state.
+Package servicetest is the conformance suite that every implementation of [holdfast.Service] must
+pass, regardless of where it stores its state.
 
-A store runs it with one test:
+A store runs the suite from a single test:
 
 	func TestConformance(t *testing.T) {
 		servicetest.Run(t, func(t *testing.T) servicetest.Target {
@@ -12,40 +12,37 @@ A store runs it with one test:
 		})
 	}
 
-Several services that share one state, such as the nodes of a cluster or the
-servers in front of one Redis, are one target: the requests of each case go to
-them in turn, so each must see what another one has granted.
+A target can consist of several services that share their locks, such as the nodes of a cluster or
+the servers in front of one Redis. Each case sends its requests to them in round-robin order, so
+every service must see what the others have granted.
 
-# How it is arranged
+# Layout
 
-Each file has the cases of one topic: a rule, or a call of the service. It
-begins with the list of its cases, each named by a sentence that is true of
-every service. Cases call the service through a fixture (fixture.go, call.go,
-refusal.go, watcher.go), which checks the answers. Owners are named "a", "b", …,
-keys "x", "y", …, and a request asks for "x", "x shared" or "x shared 3".
+Each file covers one rule or one method. It starts with the list of its cases, each named by the
+property that it checks. Cases call the service through a fixture, which also checks the responses;
+see fixture.go, call.go, rejection.go and watcher.go. By convention, owners are named "a", "b" and
+so on, and keys "x", "y" and so on. A request is written as "x", "x shared" or "x shared 3".
 
-	c.lock("a", "x")                        // granted at once
-	c.refused("b", "x").by("x a")           // refused; the answer names a
-	b := c.waits("b", "x")                  // waits in the queue, as Get shows
+	c.lock("a", "x")               // granted immediately
+	c.rejected("b", "x").by("x a") // rejected, with a as the blocker
+	b := c.waits("b", "x")         // queued, as confirmed by Get
 	c.unlock("a", "x")
 	b.granted()
 
-# How it fits every implementation
+# Isolation and timing
 
-Opening a cluster is slow, so all cases share one target and run in parallel.
-They do not affect each other, because each fixture puts its own prefix before the
-names of its keys and owners.
+Starting a cluster is slow, so all cases share one target and run in parallel. Each fixture adds its
+own prefix to the names of its keys and owners, which isolates the cases from each other.
 
-No case depends on how fast the target is. A case waits for what must happen, with
-a timeout that only a fault reaches, and uses Get to see that a request is
-queued before it goes on. Whether a hold expired too early is measured by the
-clock of the case: from before the request was sent until after the answer that
-shows the end of the hold. The service's own time lies between the two.
+No case depends on the speed of the target. A case waits for each expected event with a generous
+timeout, and uses Get to confirm that a request is queued before it continues. To detect an early
+expiry, a case measures from before it sends the lock request until after it sees that the hold has
+ended. That interval always contains the hold's real lifetime.
 
-After each case its fixture cancels the requests that are still running, releases
-all holds, and checks that nothing is left under its prefix. After the suite, when
-the target has closed, no goroutine may be left.
+After each case, the fixture cancels the requests that are still running, releases all holds, and
+checks that nothing is left under its prefix. After the target has closed, the suite checks for
+leaked goroutines.
 
-Rule 10 is about disks and crashes, so each store tests it itself.
+Rule 10 concerns disks and crashes, so each store tests it separately.
 */
 package servicetest

@@ -8,11 +8,11 @@ import (
 	"holdfast"
 )
 
-// shortly is a short time to live or wait.
+// shortly is a short duration for TTLs and waits.
 const shortly = 60 * time.Millisecond
 
-// Rule 7. A hold expires exp after its grant or last extension, and never early. The bound on how late it
-// expires is wide here; the stores have tests of their own for an idle machine.
+// Rule 7. A hold expires one TTL after its grant or last extension, and never earlier. These cases
+// allow it to expire very late; each store has its own tests with tighter bounds.
 var expiry = []testCase{
 	{"a hold expires exp after its grant, never early", holdExpires},
 	{"a waiter is granted when a hold expires, never early", expiryLetsIn},
@@ -31,7 +31,7 @@ var expiry = []testCase{
 	{"the answer gives the remaining time of the hold that expires first", expOfFirst},
 }
 
-// awaitFree waits until the key has no holder, and returns the time at which that was seen.
+// awaitFree waits until key has no holder, and returns the time at which it observed that.
 func (c *fixture) awaitFree(key string) time.Time {
 	c.t.Helper()
 	c.eventually(key+" is free", func() bool { return len(c.holders(key)) == 0 })

@@ -6,8 +6,8 @@ import (
 	"holdfast"
 )
 
-// Extend renews the time to live of holds: of those that the tokens name or, without tokens, of all holds of the
-// uid. It never shortens a hold.
+// Extend renews the TTL of the holds that the tokens name, or of all holds of the uid if there are
+// no tokens. It never shortens a TTL.
 var extending = []testCase{
 	{"the holds that the tokens name are extended", extendTokens},
 	{"without tokens all holds of the uid are extended", extendAll},
@@ -21,7 +21,7 @@ var extending = []testCase{
 	{"a shared hold is extended only by its own owner", extendShared},
 }
 
-// expBetween expects that a hold has more than min left, and at most max.
+// expBetween expects the remaining TTL of a hold to be above min and at most max.
 func (c *fixture) expBetween(key, uid string, min, max time.Duration) {
 	c.t.Helper()
 	if left := c.holder(key, uid).Exp; left <= min || left > max {
@@ -57,7 +57,7 @@ func extendAll(c *fixture) {
 	c.expBetween("p", "b", 0, time.Minute)
 }
 
-// extendEmpty is the request of a client that has collected its tokens and has found none.
+// extendEmpty sends an empty, non-nil list of tokens, as a client does that has nothing to renew.
 func extendEmpty(c *fixture) {
 	c.lock("a", "x")
 	ctx, cancel := c.callContext()

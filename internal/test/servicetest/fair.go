@@ -2,9 +2,9 @@ package servicetest
 
 import "fmt"
 
-// Rule 3. A request is granted if it conflicts with no holder, and would still conflict with none if every
-// request queued before it on its keys already held them. So the order of the queue decides, and nothing
-// starves. A release wakes exactly the requests that it lets in.
+// Rule 3. A request is granted only if it conflicts with no holder, and would still conflict with
+// none if all earlier queued requests for its keys were granted. The queue order therefore decides,
+// and no request starves. A release wakes exactly the requests that it unblocks.
 var fair = []testCase{
 	{"waiters are granted in the order of their arrival", arrivalOrder},
 	{"no request overtakes a waiter, even without a wait", noBarging},
@@ -219,7 +219,7 @@ func laterDoesNotFill(c *fixture) {
 	c.lock("r", "p shared") // leaves two of three for v
 	c.unlock("z", "y")
 	w.granted()
-	c.lock("r", "x shared") // a limit binds only on the way in
+	c.lock("r", "x shared") // a limit applies only at the time of the grant
 	v.stillWaits()
 }
 

@@ -17,41 +17,42 @@ import (
 )
 
 const (
-	// timeout bounds every wait for something that must happen. Only a fault reaches it.
+	// timeout bounds every wait for an expected event. It is reached only if something is broken.
 	timeout = time.Minute
 
-	// lateness is by how much something may be late on a busy machine. The stores
-	// have tests of their own for the bounds on an idle one.
+	// lateness is how late a timed event may be on a busy machine. Each store has its own tests for
+	// the tighter bounds on an idle one.
 	lateness = 5 * time.Second
 )
 
 // errCaseEnded is the cause with which a fixture cancels the calls that are still running when its case ends.
 var errCaseEnded = errors.New("the case has ended")
 
-// fixture is what one case works with: keys and owners under its own prefix, and methods that call the
-// service and check the answers. A failed check ends the case.
+// fixture is the environment of one test case. It gives the case its own namespace of keys and
+// owners, and provides methods that call the service and check the responses. A failed check ends
+// the case.
 type fixture struct {
 	*fixtureState
-	request holdfast.LockRequest // exp, wait, note and within of the next requests
+	request holdfast.LockRequest // template for lock requests: Exp, Wait, Note and Within
 }
 
-// fixtureState is what all copies of a fixture share: exp, wait, note and within return a copy.
+// fixtureState is shared by the copies of a fixture that exp, wait, note and within return.
 type fixtureState struct {
 	t      *testing.T
 	suite  *suite
-	home   holdfast.Service // the service of all watchers
-	prefix string           // of every key and uid
+	home   holdfast.Service // the service that all watchers use
+	prefix string           // prepended to every key and uid
 	turn   atomic.Uint64
 
-	ctx   context.Context // ends with the case
+	ctx   context.Context // cancelled when the case ends
 	end   context.CancelCauseFunc
 	calls sync.WaitGroup
 
 	mu     sync.Mutex
-	tokens map[[2]string]holdfast.Token // the newest token by uid and key, in short names
+	tokens map[[2]string]holdfast.Token // latest token by short uid and key
 }
 
-// newFixture returns the fixture of the next case.
+// newFixture returns the fixture for the next case.
 func (s *suite) newFixture(t *testing.T) *fixture {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,11 +67,11 @@ func (s *suite) newFixture(t *testing.T) *fixture {
 	}
 	st.turn.Store(uint64(number))
 	st.ctx, st.end = context.WithCancelCause(context.Background())
-	// No hold expires during a case that does not set exp.
+	// The default TTL is long enough that no hold expires during a case.
 	return &fixture{fixtureState: st, request: holdfast.LockRequest{Exp: time.Minute}}
 }
 
-// execute runs the case, and then checks that it has left nothing behind.
+// execute runs the case and then cleans up after it.
 func (c *fixture) execute(run func(c *fixture)) {
 	defer c.cleanUp()
 	run(c)
@@ -105,7 +106,7 @@ func (c *fixture) cleanUp() {
 	}
 }
 
-// unlockAll unlocks every hold under the prefix, and returns the locks that it found.
+// unlockAll unlocks every hold under the fixture's prefix, and returns the locks that it found.
 func (c *fixture) unlockAll(ctx context.Context) ([]holdfast.Lock, error) {
 	page, err := c.service().List(ctx, holdfast.ListRequest{Prefix: c.prefix, Limit: holdfast.MaxPage})
 	if err != nil {
@@ -127,13 +128,14 @@ func (c *fixture) unlockAll(ctx context.Context) ([]holdfast.Lock, error) {
 	return page.Locks, nil
 }
 
-// service returns the next of the services of the target.
+// service returns the target's services in round-robin order.
 func (c *fixture) service() holdfast.Service {
 	services := c.suite.target.Services
 	return services[c.turn.Add(1)%uint64(len(services))]
 }
 
-// store is service for calls that only servers make. It skips the case if the services are clients.
+// store is like service, for calls that only a store supports. It skips the case if the target's
+// services are clients.
 func (c *fixture) store() storeapi.Store {
 	c.t.Helper()
 	store, is := c.service().(storeapi.Store)
@@ -143,15 +145,15 @@ func (c *fixture) store() storeapi.Store {
 	return store
 }
 
-// callContext returns a ctx for a call that should be answered at once.
+// callContext returns a context for a call that is not expected to wait.
 func (c *fixture) callContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(c.ctx, timeout)
 }
 
-// name returns the key or uid for a short name.
+// name returns the full key or uid for a short name.
 func (c *fixture) name(short string) string { return c.prefix + short }
 
-// names returns the keys or uids for several short names.
+// names applies name to each short name.
 func (c *fixture) names(short ...string) []string {
 	long := make([]string, len(short))
 	for i := range short {
@@ -160,8 +162,8 @@ func (c *fixture) names(short ...string) []string {
 	return long
 }
 
-// grantedVersion returns the version that a grant gives for a key, or 0. It may be older than that of the other
-// keys, if the answer to an earlier request was lost.
+// grantedVersion returns the version in grant for the key with the given short name, or 0. It can
+// be lower than the versions of the other keys if the response to an earlier request was lost.
 func (c *fixture) grantedVersion(grant holdfast.Grant, short string) uint64 {
 	for _, token := range grant.Tokens {
 		if token.Key == c.name(short) {
@@ -174,7 +176,7 @@ func (c *fixture) grantedVersion(grant holdfast.Grant, short string) uint64 {
 // short returns the short name of a key or uid.
 func (c *fixture) short(name string) string { return strings.TrimPrefix(name, c.prefix) }
 
-// exp returns a copy of the fixture whose requests have this time to live.
+// exp returns a copy of the fixture whose requests have the TTL d.
 func (c *fixture) exp(d time.Duration) *fixture {
 	next := *c
 	next.request.Exp = d
@@ -195,14 +197,14 @@ func (c *fixture) note(note string) *fixture {
 	return &next
 }
 
-// within returns a copy of the fixture whose requests are made inside the holds of these owners.
+// within returns a copy of the fixture whose requests are nested inside the holds of uids.
 func (c *fixture) within(uids ...string) *fixture {
 	next := *c
 	next.request.Within = c.names(uids...)
 	return &next
 }
 
-// lockRequest returns the request of uid for asks such as "x", "x shared" and "x shared 3".
+// lockRequest builds a request by uid from asks of the form "x", "x shared" or "x shared 3".
 func (c *fixture) lockRequest(uid string, asks []string) holdfast.LockRequest {
 	req := c.request
 	req.UID = c.name(uid)
@@ -227,7 +229,7 @@ func (c *fixture) lockRequest(uid string, asks []string) holdfast.LockRequest {
 	return req
 }
 
-// inMode writes a name and a mode as the cases do.
+// inMode formats a name, mode and limit in the notation of lockRequest.
 func (c *fixture) inMode(name string, mode holdfast.Mode, limit int) string {
 	text := c.short(name)
 	if mode == holdfast.Shared {
@@ -239,7 +241,7 @@ func (c *fixture) inMode(name string, mode holdfast.Mode, limit int) string {
 	return text
 }
 
-// eventually waits until a condition is true.
+// eventually polls is until it returns true, and fails the case after the timeout.
 func (c *fixture) eventually(what string, is func() bool) {
 	c.t.Helper()
 	deadline := time.Now().Add(timeout)
@@ -251,7 +253,7 @@ func (c *fixture) eventually(what string, is func() bool) {
 	}
 }
 
-// must ends the case if err is not nil.
+// must fails the case if err is not nil.
 func (c *fixture) must(err error, format string, args ...any) {
 	c.t.Helper()
 	if err != nil {
@@ -259,7 +261,7 @@ func (c *fixture) must(err error, format string, args ...any) {
 	}
 }
 
-// equal ends the case unless both lists are the same.
+// equal fails the case unless got and want are equal.
 func equal[T comparable](c *fixture, what string, got, want []T) {
 	c.t.Helper()
 	if !slices.Equal(got, want) {
@@ -267,7 +269,8 @@ func equal[T comparable](c *fixture, what string, got, want []T) {
 	}
 }
 
-// concurrently calls do for n owners at the same time, and ends the case if one of the calls fails.
+// concurrently runs do(0) to do(n-1) in parallel, and fails the case if any of them returns an
+// error.
 func (c *fixture) concurrently(n int, do func(i int) error) {
 	c.t.Helper()
 	errs := make([]error, n)

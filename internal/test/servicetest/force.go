@@ -86,7 +86,8 @@ func forceOneOwner(c *fixture) {
 	e.granted()
 }
 
-// forceKeepsExtended also tries an extension for less than the time that the hold has left: it shows as well that the owner is alive.
+// forceKeepsExtended includes an extension by less than the remaining TTL, which also proves that
+// the owner is alive.
 func forceKeepsExtended(c *fixture) {
 	extend := func(exp time.Duration) func(uid, key string) {
 		return func(uid, key string) {
@@ -142,7 +143,8 @@ func forceKeepsQueue(c *fixture) {
 	b.granted()
 }
 
-// forceUpgrading ends the shared hold from which an upgrade began. The upgrade becomes a request like any other.
+// forceUpgrading force-releases the shared hold of an owner that is waiting for an upgrade. The
+// upgrade then becomes an ordinary request.
 func forceUpgrading(c *fixture) {
 	c.lock("a", "x shared")
 	c.lock("b", "x shared")

@@ -6,7 +6,7 @@ import (
 	"holdfast"
 )
 
-// What a service remembers of past locks.
+// History reports past holds and waits.
 var remembering = []testCase{
 	{"the history has the last owners of a key, and how each hold ended", historyOfOwners},
 	{"the history has the requests that gave up, and the refused deadlocks", historyOfRequests},
@@ -15,8 +15,8 @@ var remembering = []testCase{
 	{"the time in queues counts by prefix", historyOfWaits},
 }
 
-// history returns the history that req selects when it is as expected. A follower may be a moment behind. The case is skipped
-// if the service has no history, or only a part of it.
+// history polls the history that req selects until expected returns true, because a follower may
+// lag slightly. It skips the case if the service has no history, or only a partial one.
 func (c *fixture) history(what string, req holdfast.HistoryRequest, expected func(holdfast.History) bool) (h holdfast.History) {
 	c.t.Helper()
 	c.eventually(what, func() bool {

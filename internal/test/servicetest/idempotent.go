@@ -8,9 +8,10 @@ import (
 	"holdfast"
 )
 
-// Rule 4. An owner that asks again for what it holds gets the same version, and the time to live starts again;
-// no waiter blocks that. If it holds a part, that part keeps its version, and the rest gets a new one. So a lost
-// answer is harmless: send the request again. For upgrades see upgrade.go.
+// Rule 4. An owner that locks a key that it already holds gets the same version and a renewed TTL,
+// regardless of any waiters. If it holds only some of the requested keys, those keep their versions
+// and the others get a new one. A client can therefore safely retry after a lost response. For
+// upgrades, see upgrade.go.
 var idempotent = []testCase{
 	{"asking again returns the same version", againSameVersion},
 	{"asking again extends the hold", againExtends},
@@ -165,7 +166,7 @@ func partlyHeldPastWaiters(c *fixture) {
 }
 
 func lostAnswer(c *fixture) {
-	// The first answer is lost: the fixture does not remember its tokens.
+	// Simulate a lost response: the fixture does not record these tokens.
 	ctx, cancel := c.callContext()
 	defer cancel()
 	lost, err := c.service().Lock(ctx, c.lockRequest("a", []string{"x", "y shared"}))
@@ -174,7 +175,7 @@ func lostAnswer(c *fixture) {
 	again := c.lock("a", "x", "y shared")
 	equal(c, "tokens after a lost answer", again.Tokens, lost.Tokens)
 
-	// So are the answers to unlock and extend.
+	// The responses to unlock and extend can be lost, too.
 	c.unlock("a", "x")
 	equal(c, "unlocked again", c.unlockTokens("a", c.token("a", "x")), nil)
 	for range 2 {

@@ -10,8 +10,7 @@ import (
 	"holdfast"
 )
 
-// A malformed request is refused as invalid, with a message that names the
-// field, and changes nothing.
+// A malformed request fails with CodeInvalid and a message that names the field, and has no effect.
 var invalid = []testCase{
 	{"a malformed lock", invalidLock},
 	{"a malformed unlock", invalidUnlock},
@@ -22,7 +21,7 @@ var invalid = []testCase{
 	{"it is refused even if it could not be granted", invalidBeforeLocked},
 }
 
-// badNames are valid neither as keys nor as uids.
+// badNames are invalid both as keys and as uids.
 var badNames = map[string]string{
 	"empty":                  "",
 	"too long":               strings.Repeat("k", holdfast.MaxKey+1),
@@ -38,7 +37,7 @@ var badNames = map[string]string{
 	"with a carriage return": "k\rk",
 }
 
-// nothingChanges calls do, and expects that it changes no key of the fixture.
+// nothingChanges calls do, and expects the state of the fixture's keys to stay the same.
 func (c *fixture) nothingChanges(do func()) {
 	c.t.Helper()
 	state := func() holdfast.Page {
@@ -67,7 +66,7 @@ func (c *fixture) nothingChanges(do func()) {
 	}
 }
 
-// isInvalid expects that the request was refused as invalid, with a message that names the field.
+// isInvalid expects err to have CodeInvalid and a message that names field.
 func (c *fixture) isInvalid(what, field string, err error) {
 	c.t.Helper()
 	if holdfast.ErrorCode(err) != holdfast.CodeInvalid {
@@ -77,7 +76,7 @@ func (c *fixture) isInvalid(what, field string, err error) {
 	}
 }
 
-// someState makes a hold and a waiter that must not change.
+// someState creates a hold and a waiter, so that nothingChanges has something to compare.
 func (c *fixture) someState() {
 	c.t.Helper()
 	c.lock("a", "x", "y shared 3")
@@ -143,7 +142,7 @@ func (c *fixture) manyNames(n int) []string {
 	return names
 }
 
-// manyTokens returns n different tokens, the first of which is a's on x.
+// manyTokens returns n distinct tokens, starting with the token of owner "a" for key "x".
 func (c *fixture) manyTokens(n int) []holdfast.Token {
 	tokens := []holdfast.Token{c.token("a", "x")}
 	for _, name := range c.manyNames(n - 1) {

@@ -12,9 +12,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Limits tests that a service keeps its limits: requests up to a limit are granted, the next one is refused
-// with CodeLimit and changes nothing, and other owners are not affected. open opens an empty service with
-// these limits.
+// Limits tests that a service enforces its limits. Requests up to a limit must succeed, the next
+// one must fail with CodeLimit and have no effect, and other owners must be unaffected. open must
+// return an empty service with the given limits.
 func Limits(t *testing.T, open func(t *testing.T, limits table.Limits) holdfast.Service) {
 	for _, test := range []struct {
 		name    string
@@ -94,7 +94,8 @@ func Limits(t *testing.T, open func(t *testing.T, limits table.Limits) holdfast.
 	}
 }
 
-// RoundRobin returns a service that sends each Lock to the next of several services that share one state.
+// RoundRobin returns a service that distributes Lock calls across services, which must share the
+// same locks.
 func RoundRobin(services ...holdfast.Service) holdfast.Service {
 	return &roundRobin{Service: services[0], services: services}
 }
@@ -126,7 +127,7 @@ func must(t *testing.T, s holdfast.Service, req holdfast.LockRequest) {
 	}
 }
 
-// describe describes all holders and waiters.
+// describe returns a text snapshot of all holders and waiters in s.
 func describe(t *testing.T, s holdfast.Service) string {
 	t.Helper()
 	page, err := s.List(t.Context(), holdfast.ListRequest{Limit: holdfast.MaxPage})

@@ -24,7 +24,7 @@ var listing = []testCase{
 	{"a page has 100 locks by default, and at most 1000", listSizes},
 }
 
-// list lists locks. Prefix, uid and after of the request are short names, and so are the keys of the answer.
+// list calls List. The Prefix, UID and After of req, and the keys in the result, are short names.
 func (c *fixture) list(req holdfast.ListRequest) holdfast.Page {
 	c.t.Helper()
 	req.Prefix = c.name(req.Prefix)
@@ -45,7 +45,7 @@ func (c *fixture) list(req holdfast.ListRequest) holdfast.Page {
 	return page
 }
 
-// listed lists locks and returns their keys.
+// listed is like list, but returns only the keys.
 func (c *fixture) listed(req holdfast.ListRequest) []string {
 	c.t.Helper()
 	var keys []string
@@ -55,7 +55,7 @@ func (c *fixture) listed(req holdfast.ListRequest) []string {
 	return keys
 }
 
-// lockMany locks the keys k000000 and following, in as few requests as possible.
+// lockMany locks n keys, numbered from k000000, in as few requests as possible.
 func (c *fixture) lockMany(uid string, n int) []string {
 	c.t.Helper()
 	keys := make([]string, n)
@@ -211,8 +211,8 @@ func listWaited(c *fixture) {
 	equal(c, "keys", c.listed(holdfast.ListRequest{}), nil)
 }
 
-// pages returns the keys of all pages. It expects that only the last page is shorter than the limit, and that
-// only this one has no next.
+// pages follows the pagination of req and returns all keys. It expects every page except the last
+// to be full and to have a Next cursor.
 func (c *fixture) pages(req holdfast.ListRequest) []string {
 	c.t.Helper()
 	var all []string

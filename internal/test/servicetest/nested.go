@@ -2,8 +2,9 @@ package servicetest
 
 import "time"
 
-// Nested locks. A request that names the owners of outer holds is one during which these owners cannot go on. That
-// counts for rule 8 and for the exception of rule 3. For everything else each of them is another owner.
+// Nested locks. A request can name the owners of outer holds, which are blocked for as long as it
+// waits. This affects deadlock detection (rule 8) and the exception to rule 3. For all other
+// purposes, the outer owners are unrelated owners.
 var nested = []testCase{
 	{"nested locks in opposite orders are refused", nestedOppositeOrders},
 	{"the cycle may begin at any of the outer holds", nestedCycleOfThree},
@@ -119,8 +120,9 @@ func passesAlongPathThroughOwnPosition(c *fixture) {
 	v.stillWaits()
 }
 
-// letsItselfIn makes a request that conflicts with earlier ones when it arrives. Once it is queued, another request of its
-// owner may pass over these (rule 3). That one is granted, which ends the conflict.
+// letsItselfIn sends a request that conflicts with earlier ones on arrival. Once it is queued,
+// another request of the same owner may skip those earlier ones (rule 3) and be granted, which
+// resolves the conflict.
 func letsItselfIn(c *fixture) {
 	c.lock("b", "x shared 2")
 	c.waits("d", "x")

@@ -1,8 +1,8 @@
 package servicetest
 
-// Rule 3, the exception. A queued request that waits, directly or through others, for something that this owner
-// holds is passed over. It could not be granted first anyway, and the queue must not create a deadlock of its
-// own.
+// The exception to rule 3. A request skips any queued request that waits, directly or indirectly,
+// for a hold of the same owner. That queued request could not be granted first anyway, and the
+// queue order alone must not cause a deadlock.
 var passing = []testCase{
 	{"a waiter for a hold of this owner is passed over", passesOwnWaiter},
 	{"so is a waiter for a holder that waits for this owner", passesThroughHolder},

@@ -7,14 +7,16 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Ways has all ways in which stores begin calls, as functions that wrap a store in memory. That of "non-blocking" answers at once.
+// CallStyles maps each way in which a store can start a call to a function that makes an in-memory
+// store behave that way. The "non-blocking" style leaves the store unchanged.
 var CallStyles = map[string]func(storeapi.Store) storeapi.Store{
 	"non-blocking": func(s storeapi.Store) storeapi.Store { return s },
 	"pipelined":    func(s storeapi.Store) storeapi.Store { return Pipelined{s} },
 	"goroutines":   func(s storeapi.Store) storeapi.Store { return Slow{Pipelined{s}} },
 }
 
-// Pipelined wraps a store so that it accepts every valid Lock and Unlock, and carries it out when its answer is asked for.
+// Pipelined wraps a store so that it accepts every valid lock and unlock immediately, but executes
+// it only when Receive is called.
 type Pipelined struct{ storeapi.Store }
 
 func (s Pipelined) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
@@ -35,7 +37,7 @@ func (s Pipelined) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (s
 	}}, nil
 }
 
-// Slow wraps a store so that it accepts no call at once.
+// Slow wraps a store so that every lock and unlock is deferred entirely to Wait.
 type Slow struct{ Pipelined }
 
 func (s Slow) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {

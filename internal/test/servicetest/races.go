@@ -10,8 +10,9 @@ import (
 	"holdfast"
 )
 
-// Rule 9, in races: a client disconnects at the very moment of its grant. Afterwards either the client has got
-// the grant, or the grant has been revoked completely. Each case repeats its race many times.
+// Rule 9 under races: a client disconnects at the moment of its grant. Afterwards, either the
+// client has received the grant, or the grant has been revoked completely. Each case repeats its
+// race many times.
 var races = []testCase{
 	{"a client that disconnects at the moment of its grant holds nothing", disconnectAtGrant},
 	{"an undelivered upgrade leaves the shared hold as it was", disconnectAtUpgrade},
@@ -31,8 +32,8 @@ const (
 	maxRaces = 2000                   // on a fast one
 )
 
-// race runs two functions at the same time, again and again. After each run it adjusts the head start of the
-// first one, so that both take effect at about the same moment.
+// race repeatedly runs two functions concurrently. After each run, it adjusts the head start of the
+// first function, so that the two take effect at nearly the same time.
 type race struct {
 	count int
 	begin time.Time
@@ -67,8 +68,8 @@ func (m *race) run(first, second func()) {
 	both.Wait()
 }
 
-// adjust changes the head start after a run. The steps become smaller each time that the winner changes, and
-// larger while it stays the same.
+// adjust changes the head start after a run. The step size shrinks whenever the winner changes, and
+// grows while the winner stays the same.
 func (m *race) adjust(firstWon bool) {
 	switch {
 	case m.step == 0:
@@ -86,9 +87,11 @@ func (m *race) adjust(firstWon bool) {
 	}
 }
 
-// unlockWhileDisconnecting lets uid unlock the keys while the client of w disconnects, and says whether w
-// returned a grant. Half of the runs do one right after the other, so that a service in this process cannot have
-// noticed the first; the other half are races, for a service at the other end of a connection.
+// unlockWhileDisconnecting unlocks the keys of uid while the client of w disconnects, and reports
+// whether w returned a grant.
+//
+// Half of the runs do both in immediate succession, before an in-process service can react to the
+// first. The other half race them, which suits a service behind a network connection.
 func (m *race) unlockWhileDisconnecting(w *call, uid string, keys ...string) bool {
 	w.c.t.Helper()
 	tokens := w.c.newest(uid, keys...)
@@ -237,8 +240,8 @@ func disconnectAndWaitForPart(c *fixture) {
 	disconnectForPart(c, func() *call { return c.waits("b", "x") })
 }
 
-// disconnectForPart lets the client of b disconnect at the moment of a grant of x and y. Another request of b
-// asks for x alone, and is granted in any case.
+// disconnectForPart disconnects a request of b for x and y at the moment of its grant. A second
+// request of b, for x alone, must be granted either way.
 func disconnectForPart(c *fixture, ask func() *call) {
 	var m race
 	for m.more() {

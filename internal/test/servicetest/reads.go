@@ -23,7 +23,7 @@ var reads = []testCase{
 	{"reads change nothing", readsChangeNothing},
 }
 
-// getMulti reads two keys between which a lock moves all the time.
+// getMulti reads two keys while a lock keeps moving between them.
 func getMulti(c *fixture) {
 	const reads = 200
 	mover := c.store()
@@ -68,7 +68,7 @@ func (c *fixture) check(keys ...string) bool {
 	return locked
 }
 
-// locked expects this answer of check.
+// locked expects check to return want.
 func (c *fixture) locked(want bool, keys ...string) {
 	c.t.Helper()
 	if c.check(keys...) != want {
@@ -123,7 +123,7 @@ func getQueue(c *fixture) {
 	c.queue("x", "m", "b", "z", "a")
 }
 
-// limitedGetter is a store or a client.
+// limitedGetter is implemented by both stores and clients.
 type limitedGetter interface {
 	GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error)
 }

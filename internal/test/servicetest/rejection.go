@@ -8,14 +8,14 @@ import (
 	"holdfast"
 )
 
-// refusal is the answer to a request that was not granted.
+// rejection is the error response to a lock request, with methods that check its details.
 type refusal struct {
 	*holdfast.Error
 	c   *fixture
 	uid string
 }
 
-// refused sends a request that does not wait, and expects that it is refused as locked.
+// rejected sends a request that does not wait, and expects it to fail with CodeLocked.
 func (c *fixture) refused(uid string, asks ...string) refusal {
 	c.t.Helper()
 	ctx, cancel := c.callContext()
@@ -27,7 +27,8 @@ func (c *fixture) refused(uid string, asks ...string) refusal {
 	return c.refusal(uid, asks, err, holdfast.CodeLocked)
 }
 
-// deadlock sends a request that would wait for a minute, and expects that it is refused at once as a deadlock.
+// deadlock sends a request with a wait of one minute, and expects it to fail with CodeDeadlock
+// instead of waiting.
 func (c *fixture) deadlock(uid string, asks ...string) refusal {
 	c.t.Helper()
 	w := c.start(uid, asks...)
@@ -35,7 +36,7 @@ func (c *fixture) deadlock(uid string, asks ...string) refusal {
 	return c.refusal(uid, asks, err, holdfast.CodeDeadlock)
 }
 
-// timesOut expects that the request is refused when its wait is over, and not before.
+// timesOut expects the call to fail with CodeLocked once its wait has elapsed, and no earlier.
 func (w *call) timesOut() refusal {
 	w.c.t.Helper()
 	_, err := w.answer()
@@ -57,8 +58,8 @@ func (c *fixture) refusal(uid string, asks []string, err error, code holdfast.Co
 	return refusal{Error: e, c: c, uid: uid}
 }
 
-// by expects exactly these blockers, in this order: "x a" and "x a shared" are holds, "x a waiting" is an
-// earlier waiter.
+// by expects exactly the blockers in want, in that order. "x a" and "x a shared" denote holds, and
+// "x a waiting" denotes an earlier waiter.
 func (r refusal) by(want ...string) {
 	c := r.c
 	c.t.Helper()
@@ -82,8 +83,8 @@ func (r refusal) by(want ...string) {
 	equal(c, r.uid+" was refused by", got, want)
 }
 
-// cycle expects this cycle: "a x", "b y" says that a waits for x, which b holds, and b for y, which a holds. It
-// begins with the owner that was refused.
+// cycle expects the given deadlock cycle, which starts with the rejected owner. For example, "a x",
+// "b y" means that a waits for x, which b holds, and b waits for y, which a holds.
 func (r refusal) cycle(want ...string) {
 	c := r.c
 	c.t.Helper()
@@ -103,9 +104,9 @@ func (r refusal) cycle(want ...string) {
 	}
 }
 
-// notBefore ends the case if a hold expired too early, or much too late. Its request was sent at sent with this
-// exp, and its end was seen at seen. The grant comes after sent, so the hold must last at least until sent plus
-// exp.
+// notBefore fails the case if a hold with the TTL exp expired early or much too late. The hold was
+// requested at the time sent, and was observed to have expired at the time seen. The grant happened
+// after sent, so the hold must have lasted until at least sent plus exp.
 func (c *fixture) notBefore(sent time.Time, exp time.Duration, seen time.Time) {
 	c.t.Helper()
 	switch lived := seen.Sub(sent); {

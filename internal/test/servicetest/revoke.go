@@ -7,7 +7,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// A server revokes a grant whose answer did not arrive, or whose client has withdrawn its request.
+// A server revokes a grant if its response was not delivered or its client withdrew the request.
 var revoking = []testCase{
 	{"what a grant has newly taken is released, and a waiting request is granted", revokeNew},
 	{"what the owner held before stays", revokeHeldBefore},
@@ -22,8 +22,8 @@ var revoking = []testCase{
 	{"a hold that has ended stays ended", revokeEnded},
 }
 
-// revocable locks keys, and returns what revokes the grant. The service must know that this grant leaves nothing behind,
-// whatever the owner holds by other calls.
+// revocable locks keys, and returns a function that revokes the grant. That function expects a
+// definite result from the service, regardless of what the owner holds through other calls.
 func (c *fixture) revocable(uid string, asks ...string) (revoke func()) {
 	c.t.Helper()
 	store := c.store()

@@ -12,17 +12,18 @@ import (
 	"holdfast"
 )
 
-// Target is what the suite tests.
+// Target is the system under test.
 type Target struct {
-	// Services share one state. The requests of each case go to them in turn.
+	// Services must all share the same locks. Each case sends its requests to them in round-robin
+	// order.
 	Services []holdfast.Service
 }
 
-// NewTarget returns a target of services that share one state.
+// NewTarget returns a Target for services that share the same locks.
 func NewTarget(services ...holdfast.Service) Target { return Target{Services: services} }
 
-// Run tests that a service obeys the rules. open is called once, and should close the service in a cleanup of
-// the t that it gets. Do not call Run from a parallel test: it checks for leaked goroutines.
+// Run runs the conformance suite. It calls open once, which should register the service's shutdown
+// with t.Cleanup. Run checks for leaked goroutines, so it must not be called from a parallel test.
 func Run(t *testing.T, open func(t *testing.T) Target) {
 	t.Helper()
 	others := goleak.IgnoreCurrent()
@@ -63,18 +64,19 @@ func (s *suite) runGroup(t *testing.T, group caseGroup) {
 	}
 }
 
-// caseGroup has the cases of one rule or one call.
+// caseGroup holds the cases for one rule or one method.
 type caseGroup struct {
 	name       string
 	cases      []testCase
-	sequential bool // does not run in parallel with other groups
+	sequential bool // must not run in parallel with other groups
 
-	// atOnce is for short cases: all of the group run at the same time, however few processors there are. So a store
-	// that sends concurrent requests together does so, and the cases check the result.
+	// atOnce runs all cases of the group concurrently, regardless of GOMAXPROCS. This exercises
+	// stores that batch concurrent requests. Use it only for short cases.
 	atOnce bool
 }
 
-// testCase is one case. Its name is a sentence that is true of every service; run fails if it is not.
+// testCase is one case of the suite. Its name states a property of every service, and run checks
+// that property.
 type testCase struct {
 	name string
 	run  func(c *fixture)
@@ -110,10 +112,10 @@ var groups = []caseGroup{
 	{name: "limits and odd names", cases: sizes},
 }
 
-// suite is one run over one target.
+// suite is one run of all cases against one target.
 type suite struct {
 	target Target
-	name   string // random, since other runs may share the state of the target
+	name   string // random key prefix, since other runs may share the target
 	began  time.Time
 
 	mu       sync.Mutex
@@ -121,7 +123,8 @@ type suite struct {
 	versions map[uint64]string // the uid that was granted each version
 }
 
-// record remembers which uid was granted a version, and fails if another uid was granted it before (rule 5).
+// record notes that version was granted to uid. It returns an error if the version is out of range
+// or was granted to another uid before (rule 5).
 func (s *suite) record(version uint64, uid string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"holdfast"
 )
 
-// Values up to their limits, and legal names of all kinds. For values beyond the limits see invalid.go.
+// Values at their size limits, and unusual but valid names. For values beyond the limits, see
+// invalid.go.
 var sizes = []testCase{
 	{"256 keys in one request", sizeKeys},
 	{"the longest key, uid, note and reason", sizeNames},
@@ -41,7 +42,7 @@ func sizeKeys(c *fixture) {
 	equal(c, "keys", c.listed(holdfast.ListRequest{}), nil)
 }
 
-// padded returns a short name whose long form has this many bytes.
+// padded pads a short name so that its full name has the given number of bytes.
 func (c *fixture) padded(short string, bytes int) string {
 	return short + strings.Repeat("p", bytes-len(c.name(short)))
 }
@@ -159,7 +160,8 @@ func sizeHolders(c *fixture) {
 	c.heldBy("x", line[1:]...)
 }
 
-// odd names are legal, but often go wrong: in paths, queries, patterns, JSON, scripts or logs.
+// odd lists valid names that are often mishandled in paths, queries, patterns, JSON, scripts or
+// logs.
 var odd = []string{
 	".", "..", "/", "//", "a//b", "/a", "a/", "../..", "./a", "a/../b", "/../", "a/./b", "a/..",
 	"%", "%%", "%2F", "%2f", "%2e%2e", "%00", "%zz", "a+b", "a b", " ", " a ", "  ",
@@ -172,7 +174,7 @@ var odd = []string{
 	"holdfast", "lock", "locks", "events",
 }
 
-// useKey makes every call with one key.
+// useKey calls every method of the service with key.
 func (c *fixture) useKey(key string) {
 	ctx, cancel := c.callContext()
 	defer cancel()
@@ -229,7 +231,7 @@ func (c *fixture) useKey(key string) {
 	}
 }
 
-// oddKeys uses keys outside the fixture's prefix. useKey itself checks that nothing is left of them.
+// oddKeys uses keys outside the fixture's prefix, so useKey has to check that they are cleaned up.
 func oddKeys(c *fixture) {
 	for _, name := range odd {
 		c.useKey(name)

@@ -8,8 +8,9 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
-// EveryFigureIsFed checks that each figure of [stats.Locks] is above zero in one of the results, so that no store forgets a new
-// figure. The caller has caused everything that a store counts.
+// CheckAllStatsReported checks that every field of [stats.Locks] is nonzero in at least one of
+// results, so that no store forgets to report a new metric. The caller must first have triggered
+// every kind of event that a store counts.
 func CheckAllStatsReported(t testing.TB, results ...stats.Locks) {
 	t.Helper()
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[stats.Locks]()) {

@@ -10,7 +10,8 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// A transaction changes several keys in one step, if all are as its caller has read them.
+// A transaction changes several keys atomically, provided that none has changed since the caller
+// read it.
 var transactions = []testCase{
 	{"a transaction takes, renews and releases", transactAll},
 	{"a transaction changes nothing if one hold has another note", transactComparesNotes},
@@ -22,12 +23,13 @@ var transactions = []testCase{
 	{"a transaction has more keys than a lock request, and changes all or none", transactManyKeys},
 }
 
-// take returns the change of a free key: it is only compared if exp is zero.
+// take returns an update that locks the free key. If exp is zero, the update only checks that the
+// key is free.
 func (c *fixture) take(key, note string, exp time.Duration) storeapi.Update {
 	return storeapi.Update{Token: holdfast.Token{Key: c.name(key)}, NewNote: note, Exp: exp}
 }
 
-// change returns the change u of the hold of uid on a key.
+// change returns u, completed so that it applies to the hold of uid on key with the expected note.
 func (c *fixture) change(uid, key, note string, u storeapi.Update) storeapi.Update {
 	c.t.Helper()
 	u.UID, u.Token, u.Note = c.name(uid), c.newest(uid, key)[0], note
@@ -109,7 +111,7 @@ func transactWakes(c *fixture) {
 
 func transactRaisesVersions(c *fixture) {
 	c.exp(time.Hour).lock("a", "x")
-	floor := c.token("a", "x").Version + 1<<16 // further ahead of the clock, Redis would say for long that new holds have just begun
+	floor := c.token("a", "x").Version + 1<<16 // a larger jump would distort hold ages on Redis
 	ctx, cancel := c.callContext()
 	defer cancel()
 	done, err := c.store().Transact(ctx, storeapi.Transaction{Owner: c.name("new"), Floor: floor, Changes: []storeapi.Update{c.change("a", "x", "", storeapi.Update{Exp: time.Minute})}})

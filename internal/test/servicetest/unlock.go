@@ -6,7 +6,8 @@ import (
 	"holdfast"
 )
 
-// Rule 6. Only the same uid, key and version unlocks. Any other token is ignored, and left out of the answer.
+// Rule 6. An unlock must match the uid, key and version of the hold. Any other token is ignored,
+// and omitted from the response.
 var exactUnlock = []testCase{
 	{"the same uid, key and version release", unlockReleases},
 	{"anything else releases nothing", unlockElseNothing},
@@ -131,7 +132,7 @@ func unlockRepeated(c *fixture) {
 	forgotten := 0
 	repeat := func(uid string, tokens []holdfast.Token, unlocked []string, returned ...holdfast.Token) {
 		c.t.Helper()
-		got := []holdfast.Token{{}} // the answer replaces it
+		got := []holdfast.Token{{}} // overwritten by the response
 		ctx, cancel := c.callContext()
 		defer cancel()
 		keys, err := c.service().Unlock(ctx, holdfast.UnlockRequest{UID: c.name(uid), Tokens: tokens, Returned: &got})

@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Update changes holds that still have the notes that the caller has read.
+// Update changes holds only if their notes have not changed since the caller read them.
 var updating = []testCase{
 	{"a hold ends sooner, and a waiting request is granted", updateEndsSooner},
 	{"a shortened hold can be extended", updateThenExtend},
@@ -22,7 +22,8 @@ var updating = []testCase{
 	{"of several owners that replace a note, one succeeds", updateRace},
 }
 
-// Update makes changes that need no owner, and reports whether the holds were as the changes say.
+// Update applies updates to existing holds in one transaction, and reports whether their
+// preconditions held.
 func Update(ctx context.Context, s interface {
 	Transact(context.Context, storeapi.Transaction) (storeapi.TransactionResult, error)
 }, updates []storeapi.Update) (bool, error) {
@@ -30,7 +31,7 @@ func Update(ctx context.Context, s interface {
 	return done.Done, err
 }
 
-// update makes the change u to the holds of uid on some keys, whose note the caller has read.
+// update applies u to the holds of uid that tokens name, provided that they have the given note.
 func (c *fixture) update(uid, note string, u storeapi.Update, tokens ...holdfast.Token) bool {
 	c.t.Helper()
 	ctx, cancel := c.callContext()

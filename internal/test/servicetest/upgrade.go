@@ -6,8 +6,8 @@ import (
 	"holdfast"
 )
 
-// Rule 4. From shared to exclusive is an upgrade: the request waits until the owner is alone on the key, and
-// keeps its shared hold until then.
+// Rule 4. An exclusive request for a key that the owner holds shared is an upgrade. It waits until
+// no other owner holds the key, and the owner keeps its shared hold in the meantime.
 var upgrade = []testCase{
 	{"the only holder is upgraded at once, with a new version", upgradeAlone},
 	{"an upgrade keeps the longer exp, and the note unless it brings a new one", upgradeKeeps},

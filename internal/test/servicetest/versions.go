@@ -8,9 +8,10 @@ import (
 	"holdfast"
 )
 
-// Rule 5. Each grant that creates or upgrades holds takes the next number of one counter, one for the whole
-// request. The counter begins at the wall clock in µs, and all numbers stay below 2^53. checkGrant checks every
-// grant of every case for that, and that no two owners are granted the same number.
+// Rule 5. Each grant that creates or upgrades holds takes one new version from a service-wide
+// counter. The counter starts at the wall clock time in microseconds, and stays below 2^53. For
+// every grant in every case, checkGrant checks that range and that no two owners get the same
+// version.
 var versionsGrow = []testCase{
 	{"each grant gets a larger number than the ones before", versionsGrowByGrant},
 	{"one version serves the whole request", versionForRequest},

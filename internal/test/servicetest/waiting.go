@@ -6,7 +6,7 @@ import (
 	"holdfast"
 )
 
-// For how long a request waits in the queue, and how it is answered when the wait is over.
+// How long a request waits in the queue, and the response when its wait runs out.
 var waiting = []testCase{
 	{"a request without a wait is answered at once", noWait},
 	{"a wait lasts as long as asked, then the answer names the blockers", waitExpires},

@@ -9,7 +9,7 @@ import (
 	"holdfast"
 )
 
-// Watch follows the events of holds and of the queue, in their order.
+// Watch streams the events of holds and waiters in order.
 var watching = []testCase{
 	{"granted and released", watchGranted},
 	{"extended, by extend and by asking again", watchExtended},
@@ -29,12 +29,13 @@ var watching = []testCase{
 	{"it ends when the loop over the events breaks", watchBreak},
 }
 
-// These cannot run in parallel with others: they could cause gaps for other watchers.
+// These cases must not run in parallel with others, because they could cause gaps for other
+// watchers.
 var watchingAlone = []testCase{
 	{"a watcher that does not read delays no other client, and gets a gap", watchUnread},
 }
 
-// compareEvent compares the fields of an event that expects does not compare.
+// compareEvent compares the fields of an event that watcher.expects ignores.
 func (c *fixture) compareEvent(got, want holdfast.Event) {
 	c.t.Helper()
 	want.ID, want.Time, want.Type, want.Key, want.UID = got.ID, got.Time, got.Type, got.Key, got.UID
@@ -272,8 +273,8 @@ func watchBreak(c *fixture) {
 	equal(c, "seen", seen, []string{"x", "y"})
 }
 
-// watchUnread causes more events than any connection buffers, and perhaps more than the service keeps, while the
-// watcher does not read.
+// watchUnread generates events while the watcher is not reading: more than any connection can
+// buffer, and possibly more than the service retains.
 func watchUnread(c *fixture) {
 	const rounds = 36
 	ctx, cancel := context.WithCancel(c.ctx)

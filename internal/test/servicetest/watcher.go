@@ -8,23 +8,23 @@ import (
 	"holdfast"
 )
 
-// watcher follows events for a case.
+// watcher collects the events of one Watch call.
 type watcher struct {
 	c      *fixture
 	cancel context.CancelFunc
 	events chan holdfast.Event
-	done   chan struct{} // closed when the fields below are set
+	done   chan struct{} // closed when the watch has ended and err is set
 	err    error
 	last   uint64
 }
 
-// watch follows the events under the fixture's prefix.
+// watch starts watching all events under the fixture's prefix.
 func (c *fixture) watch() *watcher {
 	c.t.Helper()
 	return c.watchFor(holdfast.WatchRequest{})
 }
 
-// watchFor follows events. The prefix and the uid are short names.
+// watchFor starts watching the events that match req, whose Prefix and UID are short names.
 func (c *fixture) watchFor(req holdfast.WatchRequest) *watcher {
 	c.t.Helper()
 	req.Prefix = c.name(req.Prefix)
@@ -39,7 +39,7 @@ func (c *fixture) watchFor(req holdfast.WatchRequest) *watcher {
 	}
 	w := &watcher{
 		c: c, cancel: cancel, last: req.After,
-		events: make(chan holdfast.Event, 1<<14), // holds all events of any case
+		events: make(chan holdfast.Event, 1<<14), // large enough for any case
 		done:   make(chan struct{}),
 	}
 	c.calls.Go(func() {
@@ -55,7 +55,7 @@ func (c *fixture) watchFor(req holdfast.WatchRequest) *watcher {
 	return w
 }
 
-// next waits for the next event, and expects that its ID is larger than that of the event before.
+// next waits for the next event, and checks that event IDs increase.
 func (w *watcher) next() holdfast.Event {
 	w.c.t.Helper()
 	var event holdfast.Event
@@ -73,8 +73,8 @@ func (w *watcher) next() holdfast.Event {
 	return event
 }
 
-// expects waits for exactly these events, in this order: "granted a x", "waiting b x", … It returns them for further
-// checks.
+// expects checks that the next events are exactly want, in the notation "granted a x" or "waiting b
+// x". It returns the events for further checks.
 func (w *watcher) expects(want ...string) []holdfast.Event {
 	w.c.t.Helper()
 	var events []holdfast.Event
@@ -88,7 +88,7 @@ func (w *watcher) expects(want ...string) []holdfast.Event {
 	return events
 }
 
-// ends cancels the watch, and expects that it ends without an error.
+// ends cancels the watch, and checks that it ends without an error.
 func (w *watcher) ends() {
 	w.c.t.Helper()
 	w.cancel()

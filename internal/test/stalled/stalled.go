@@ -1,5 +1,5 @@
-// Package stalled lets a test stall single connections of a server, as the scheduler may do, so that
-// later requests on other connections get ahead.
+// Package stalled lets a test stall individual connections of a server, as the scheduler might, so
+// that later requests on other connections overtake them.
 package stalled
 
 import (
@@ -50,8 +50,8 @@ func (n *Network) Stall(client net.Conn) (resume func()) {
 	return resume
 }
 
-// AwaitWaiter returns when a request waits for earlier input, or when answered is closed because the
-// request has not waited.
+// AwaitWaiter blocks until a request is waiting for earlier input. It also returns if answered is
+// closed, which means that the request completed without waiting.
 func (n *Network) AwaitWaiter(answered <-chan struct{}) {
 	n.t.Helper()
 	timeout := time.After(time.Minute)

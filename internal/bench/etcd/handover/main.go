@@ -1,4 +1,4 @@
-// Command handover is internal/bench/redis/handover with the mutex of etcd's Go client:
+// Command handover is like internal/bench/redis/handover, but uses the mutex of etcd's Go client:
 //
 //	handover WAITERS TURNS HOLD SPREAD HOST:PORT
 package main
@@ -39,7 +39,7 @@ func run(ctx context.Context) error {
 	return turns.Run(ctx, key, os.Stdout, func(i int) bench.Owner { return owners[i] })
 }
 
-// owner has a session, and a mutex in it.
+// owner is a bench.Owner with its own etcd session and mutex.
 type owner struct{ mutex *concurrency.Mutex }
 
 func (o owner) Lock(ctx context.Context, _ string) error   { return o.mutex.Lock(ctx) }

@@ -1,7 +1,6 @@
-// Command goredis measures what many services do for a lock, in the same way
-// as `holdfast bench` measures a lock service: SET NX PX, and a script that
-// deletes the key if it still has the owner's value, with go-redis. It stands
-// here so that the service itself does not depend on go-redis.
+// Command goredis runs the load of `holdfast bench` against the usual Redis lock, using go-redis:
+// SET NX PX to acquire, and a compare-and-delete script to release. It is in a separate module so
+// that Holdfast itself does not depend on go-redis.
 package main
 
 import (
@@ -54,10 +53,10 @@ func (c *command) run(ctx context.Context) error {
 	return nil
 }
 
-// unlock deletes a key unless it has run out and belongs to another one.
+// unlock deletes the key only if it still has this owner's value.
 var unlock = redis.NewScript(`if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("DEL", KEYS[1]) end return 0`)
 
-// owner is one owner of a key, again and again.
+// owner is a bench.Owner that polls Redis until it acquires the key.
 type owner struct {
 	*command
 	db  *redis.Client

@@ -8,9 +8,10 @@ import (
 	"os/exec"
 )
 
-// command runs a shell under a lock. The shell prints a line when it starts, and ends with its input.
+// command is a bench.Owner that runs a shell under a locking program. The shell prints a line once
+// it has the lock, and exits when its input is closed.
 type command struct {
-	args    []string // the program that locks, and its arguments
+	args    []string // the locking program and its arguments
 	running *exec.Cmd
 	input   io.Closer
 }
@@ -37,6 +38,6 @@ func (c *command) Lock(ctx context.Context, _ string) error {
 
 func (c *command) Unlock(context.Context, string) error {
 	c.input.Close()
-	_ = c.running.Wait() // the status is that of read, which finds no line
+	_ = c.running.Wait() // always fails, because read hits EOF
 	return nil
 }

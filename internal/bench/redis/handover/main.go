@@ -1,9 +1,9 @@
-// Command handover measures how soon the next owner of a lock starts, for
+// Command handover measures how quickly a lock passes to its next owner, for
 // script/bench-handover.sh:
 //
 //	handover WAITERS TURNS HOLD SPREAD go URL             the Go client
-//	handover WAITERS TURNS HOLD SPREAD LOCK HOST:PORT     the command on the port for Redis clients
-//	handover WAITERS TURNS HOLD SPREAD command PROGRAM…   a program that runs the command after its arguments
+//	handover WAITERS TURNS HOLD SPREAD LOCK HOST:PORT     the LOCK command on the Redis port
+//	handover WAITERS TURNS HOLD SPREAD command PROGRAM…   a wrapper such as flock or holdfast run
 package main
 
 import (
@@ -51,7 +51,7 @@ func run(ctx context.Context) error {
 	return turns.Run(ctx, "handover/"+rand.Text(), os.Stdout, owner)
 }
 
-// holder locks with the Go client.
+// holder is a bench.Owner that uses the Go client.
 type holder struct {
 	locks *client.Client
 	held  *client.Held
@@ -64,7 +64,7 @@ func (h *holder) Lock(ctx context.Context, key string) (err error) {
 
 func (h *holder) Unlock(ctx context.Context, _ string) error { return h.held.Unlock(ctx) }
 
-// waiter locks with the command LOCK.
+// waiter is a bench.Owner that uses the LOCK command.
 type waiter struct {
 	db    *redis.Client
 	value string
@@ -73,7 +73,7 @@ type waiter struct {
 func (w *waiter) Lock(ctx context.Context, key string) error {
 	w.value = rand.Text()
 	for {
-		// go-redis does not end a command when ctx does, so each one waits for 2 s only.
+		// go-redis does not interrupt a command when ctx is cancelled, so wait only 2 s at a time.
 		err := w.db.Do(ctx, "LOCK", w.value, 30_000, 2_000, key).Err()
 		if err != redis.Nil || ctx.Err() != nil {
 			return err

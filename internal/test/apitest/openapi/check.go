@@ -16,11 +16,11 @@ import (
 
 const form = "application/x-www-form-urlencoded"
 
-// Check reports how a request and its answer differ from the document; "" if they do not.
-// sent and body are their bodies, which have been read.
+// Check validates a request and its response against the document. It returns a description of the
+// mismatch, or "" if there is none. sent and body are the request and response bodies.
 func (d *Document) Check(request *http.Request, sent []byte, response *http.Response, body []byte) string {
 	head := request.Method == http.MethodHead
-	if response.StatusCode == http.StatusNotFound || response.StatusCode == http.StatusMethodNotAllowed { // the document may not have this path
+	if response.StatusCode == http.StatusNotFound || response.StatusCode == http.StatusMethodNotAllowed { // the path may not be in the document
 		if head {
 			return ""
 		}
@@ -34,8 +34,8 @@ func (d *Document) Check(request *http.Request, sent []byte, response *http.Resp
 	if err != nil {
 		return err.Error()
 	}
-	// The server must refuse what the document does not allow. It may refuse valid requests,
-	// too, for instance because a key is locked.
+	// The server must reject any request that the document does not allow. It may also reject valid
+	// requests, for example because a key is locked, so only accepted requests are validated.
 	if response.StatusCode < 400 {
 		if err := operation.checkRequest(request, segment, sent); err != nil {
 			return "the document refuses the request: " + err.Error()
@@ -50,8 +50,8 @@ func (d *Document) Check(request *http.Request, sent []byte, response *http.Resp
 	return ""
 }
 
-// find returns the operation for a request, and the segment of its path for the {…} in the
-// operation's path.
+// find returns the operation that matches method and u, and the path segment that matched its
+// placeholder.
 func (d *Document) find(method string, u *url.URL) (*operation, string, error) {
 	path := u.EscapedPath()
 	for _, o := range d.operations {
@@ -107,13 +107,13 @@ func (o *operation) checkBody(request *http.Request, sent []byte) error {
 		}
 		return body.check(fields)
 	}
-	if body := o.body["application/json"]; body != nil { // the server reads JSON whatever the header says
+	if body := o.body["application/json"]; body != nil { // the server ignores Content-Type
 		return body.checkJSON(sent)
 	}
-	return nil // the server ignores it
+	return nil // the server ignores the body
 }
 
-// readForm returns the fields of a form. One that is repeated is a list.
+// readForm parses a URL-encoded form. A repeated field becomes a list.
 func readForm(sent []byte) (map[string]any, error) {
 	values, err := url.ParseQuery(string(sent))
 	fields := map[string]any{}
@@ -167,7 +167,7 @@ func (a *responseSpec) checkBody(response *http.Response, body []byte) error {
 	}
 }
 
-// checkTexts checks a parameter of a query, or a header.
+// checkTexts validates the values of a query parameter or header.
 func (v *value) checkTexts(texts []string) error {
 	switch {
 	case len(texts) > 1:
@@ -188,7 +188,7 @@ func (v *value) checkJSON(text []byte) error {
 	return v.check(parsed)
 }
 
-// checkEvents checks the data of each server-sent event.
+// checkEvents validates the data of each server-sent event in stream.
 func (v *value) checkEvents(stream string) error {
 	var problems []error
 	for line := range strings.Lines(stream) {
@@ -206,7 +206,8 @@ func (v *value) check(parsed any) error {
 	return nil
 }
 
-// CheckRefusal reports what is wrong with the body of a refusal that has only a code and a message.
+// CheckError checks that body is an error response with exactly a code and a message. It returns a
+// description of the mismatch, or "" if there is none.
 func CheckError(body []byte) string {
 	var refusal map[string]any
 	if err := json.Unmarshal(body, &refusal); err != nil {

@@ -1,5 +1,5 @@
-// Package openapi compares requests and answers with openapi.yaml, and the document with the
-// specification of OpenAPI 3.1.
+// Package openapi validates requests and responses against openapi.yaml, and validates that
+// document against the OpenAPI 3.1 specification.
 package openapi
 
 import (
@@ -17,13 +17,13 @@ import (
 //go:embed specification/schema.yaml
 var specification []byte
 
-// Document is a description of the API.
+// Document is a parsed OpenAPI document.
 type Document struct {
 	operations []*operation
 }
 
-// Parse reads a document, and reports where it differs from the specification. Later checks are
-// strict: a field that the document does not mention is wrong, in answers too.
+// Parse parses a document, and returns an error if it violates the OpenAPI specification. The
+// resulting Document is strict: it rejects any field that is not documented, even in a response.
 func Parse(text []byte) (*Document, error) {
 	root, err := read(text)
 	if err != nil {
@@ -43,7 +43,7 @@ func Parse(text []byte) (*Document, error) {
 	return &Document{operations}, errors.Join(slices.Concat(r.problems, repeatedIDs(operations), r.sharedNames())...)
 }
 
-// read returns a YAML document as encoding/json would, but with exact numbers.
+// read parses YAML into the same types as encoding/json, but keeps numbers exact.
 func read(text []byte) (map[string]any, error) {
 	var parsed any
 	if err := yaml.Unmarshal(text, &parsed); err != nil {
@@ -97,7 +97,8 @@ func repeatedIDs(operations []*operation) (problems []error) {
 	return problems
 }
 
-// sharedNames reports components of different kinds with the same name. Generators make a type of each.
+// sharedNames reports each name that is used for both a schema and a response. Code generators
+// would create two types with that name.
 func (r *reader) sharedNames() (problems []error) {
 	components := r.field(part{"#", r.root}, "components")
 	schemas := r.field(components, "schemas")
@@ -109,8 +110,8 @@ func (r *reader) sharedNames() (problems []error) {
 	return problems
 }
 
-// Routes returns a line for each operation: method, path, operationId and the names of its query
-// parameters.
+// Routes returns a sorted list with one line per operation, containing its method, path,
+// operationId and query parameter names.
 func (d *Document) Routes() []string {
 	var routes []string
 	for _, o := range d.operations {

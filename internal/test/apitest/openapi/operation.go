@@ -9,10 +9,10 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// location is the name of the document in the compiler for schemas.
+// location is the resource name under which the schema compiler knows the document.
 const location = "openapi.yaml"
 
-// operation is one method of one path.
+// operation describes one method on one path.
 type operation struct {
 	method, path, id string
 	parameters       []*value
@@ -26,28 +26,29 @@ type responseSpec struct {
 	content map[string]*value // by media type
 }
 
-// value is something with a schema: a parameter, a header or a body.
+// value describes a parameter, header or body, together with its schema.
 type value struct {
 	name, in string
 	required bool
-	kind     string // its type, if that is one word
+	kind     string // the schema's type, if it has a single one
 	schema   *jsonschema.Schema
 }
 
-// reader reads the operations of a document that fits the specification.
+// reader extracts the operations from a document that conforms to the specification.
 type reader struct {
 	root     map[string]any
 	schemas  *jsonschema.Compiler
 	problems []error
 }
 
-// part is an object in the document.
+// part is a JSON object in the document, together with its JSON pointer.
 type part struct {
 	pointer string
 	fields  map[string]any
 }
 
-// field returns an object in p, or the one to which it refers. It is empty if there is none.
+// field returns the object in the field name of p, following any $ref. The result is empty if there
+// is no such object.
 func (r *reader) field(p part, name string) part {
 	fields, _ := p.fields[name].(map[string]any)
 	return r.follow(part{p.pointer + "/" + strings.NewReplacer("~", "~0", "/", "~1").Replace(name), fields})
@@ -72,7 +73,7 @@ func (r *reader) problem(p part, format string, args ...any) {
 	r.problems = append(r.problems, fmt.Errorf("%s: %s", p.pointer, fmt.Sprintf(format, args...)))
 }
 
-// names returns the names of the fields of p, in order.
+// names returns the sorted field names of p.
 func (p part) names() []string { return slices.Sorted(maps.Keys(p.fields)) }
 
 func (p part) text(name string) string {
@@ -144,7 +145,7 @@ func (r *reader) content(p part) map[string]*value {
 	return all
 }
 
-// value reads an object that has a schema.
+// value compiles the schema of the parameter, header or body p.
 func (r *reader) value(p part, name string) *value {
 	v := &value{name: name, in: p.text("in"), required: p.fields["required"] == true}
 	if name == "" {

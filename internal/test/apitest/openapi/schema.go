@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// keywords are the keywords of JSON Schema that a document may use. A misspelt one would check
-// nothing, so that all others are refused. allOf is not among them: makeStrict would have to look at
-// its schemas together.
+// keywords lists the JSON Schema keywords that a document may use. All others are rejected, because
+// a misspelled keyword would silently check nothing. allOf is excluded because makeStrict would
+// have to merge its subschemas.
 var keywords = map[string]func(value any) []any{
 	"$ref": nil, "type": nil, "enum": nil, "const": nil, "required": nil,
 	"minimum": nil, "maximum": nil, "minLength": nil, "maxLength": nil, "minItems": nil, "maxItems": nil, "pattern": nil, "format": nil,
@@ -21,16 +21,17 @@ var keywords = map[string]func(value any) []any{
 	"properties": named,
 }
 
-// The schemas in the value of a keyword.
+// single, list and named return the subschemas in a keyword's value, for each shape of value.
 func single(value any) []any { return []any{value} }
 func list(value any) []any   { return value.([]any) }
 func named(value any) []any  { return slices.Collect(maps.Values(value.(map[string]any))) }
 
-// formats are the formats that a document may use. Numbers with int64 are checked by their type.
+// formats lists the formats that a document may use. Values with the format int64 are checked only
+// by their type.
 var formats = []any{nil, "date-time", "int64"}
 
-// makeStrict forbids, in each schema with properties, those that it does not mention, except where it
-// has additionalProperties.
+// makeStrict sets additionalProperties to false in every schema that lists properties and does not
+// set additionalProperties itself.
 func makeStrict(value any) error {
 	var problems []error
 	switch value := value.(type) {
@@ -57,7 +58,7 @@ func makeStrict(value any) error {
 
 func makeSchemaStrict(value any) error {
 	schema, ok := value.(map[string]any)
-	if !ok { // true or false
+	if !ok { // a boolean schema
 		return nil
 	}
 	var problems []error
@@ -83,8 +84,8 @@ func makeSchemaStrict(value any) error {
 	return errors.Join(problems...)
 }
 
-// scalar returns the value that the text of a parameter or header stands for: a number or a boolean
-// if the schema wants one.
+// scalar converts the text of a parameter or header to a number or boolean if the schema calls for
+// one. Otherwise it returns text unchanged.
 func (v *value) scalar(text string) any {
 	switch {
 	case v.kind == "integer" && json.Valid([]byte(text)) && !strings.ContainsAny(text, `"[{ `):

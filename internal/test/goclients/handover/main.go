@@ -1,4 +1,4 @@
-// Command handover is internal/bench/redis/handover with the mutex of redsync:
+// Command handover is like internal/bench/redis/handover, but uses the redsync mutex:
 //
 //	handover WAITERS TURNS HOLD SPREAD HOST:PORT
 package main
@@ -30,7 +30,8 @@ func main() {
 	}
 }
 
-// owner has the defaults of redsync, but does not give up after 32 attempts.
+// owner is a bench.Owner that uses redsync's defaults, except that it does not give up after 32
+// attempts.
 type owner struct {
 	locks *redsync.Redsync
 	mutex *redsync.Mutex

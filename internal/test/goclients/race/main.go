@@ -1,4 +1,4 @@
-// Command race is testdata/clients/race.py with go-redis and redislock.
+// Command race is the Go counterpart of testdata/clients/race.py, using go-redis and redislock.
 package main
 
 import (
@@ -18,7 +18,7 @@ import (
 
 var release = redis.NewScript(`if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end`)
 
-// servers are clients of all servers. The current one is used until it fails.
+// servers holds a client for each server. The current client is used until it fails.
 type servers struct {
 	clients []*redis.Client
 	current int
@@ -26,7 +26,7 @@ type servers struct {
 
 func (s *servers) client() *redis.Client { return s.clients[s.current] }
 
-// release asks until there is an answer.
+// release releases the lock, and retries on the next server until one replies.
 func (s *servers) release(ctx context.Context, value string) {
 	for release.Run(ctx, s.client(), []string{"race"}, value).Err() != nil {
 		s.current = (s.current + 1) % len(s.clients)
@@ -54,7 +54,7 @@ func main() {
 		value := rand.Text()
 		mine, err := take(ctx, s.client(), value)
 		if err != nil {
-			s.release(ctx, value) // it may be taken all the same
+			s.release(ctx, value) // the lock may have been acquired anyway
 		}
 		if !mine {
 			time.Sleep(5*time.Millisecond + mathrand.N(25*time.Millisecond))
@@ -69,7 +69,8 @@ func main() {
 	fmt.Println(counted, overlaps)
 }
 
-// take takes the lock if it is free: by hand, or with redislock, which releases it in the same way.
+// take tries to acquire the lock, randomly using SET NX or redislock. Both are released by the same
+// script.
 func take(ctx context.Context, client *redis.Client, value string) (bool, error) {
 	if mathrand.IntN(2) == 0 {
 		return client.SetNX(ctx, "race", value, 30*time.Second).Result()
@@ -81,13 +82,13 @@ func take(ctx context.Context, client *redis.Client, value string) (bool, error)
 	return err == nil, err
 }
 
-// count adds one to the number in the file. It returns true if another client is about to do
-// the same.
+// count increments the counter file in directory. It reports whether another client was doing the
+// same concurrently.
 func count(directory string) (overlap bool) {
 	inside, file := filepath.Join(directory, "inside"), filepath.Join(directory, "count")
 	overlap = os.Mkdir(inside, 0o700) != nil
 	defer os.Remove(inside)
-	text, _ := os.ReadFile(file) // which the first client creates
+	text, _ := os.ReadFile(file) // missing until the first client writes it
 	n, _ := strconv.Atoi(string(text))
 	time.Sleep(mathrand.N(20 * time.Millisecond))
 	if err := os.WriteFile(file, []byte(strconv.Itoa(n+1)), 0o600); err != nil {

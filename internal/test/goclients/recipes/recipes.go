@@ -1,4 +1,5 @@
-// Package recipes has code for Go services, to copy: schedulers, a handler, a shutdown, and telemetry. docs/go.md refers to it.
+// Package recipes contains code to copy into Go services: schedulers, an HTTP handler, graceful
+// shutdown and telemetry. docs/go.md links to it.
 package recipes
 
 import (
@@ -22,25 +23,26 @@ import (
 	"holdfast/client"
 )
 
-// nightly starts a job with robfig/cron.
+// nightly schedules a job with robfig/cron, so that only one machine runs it each night.
 func nightly(ctx context.Context, c *cron.Cron, locks *client.Client, report func(context.Context, []holdfast.Token) error) error {
 	_, err := c.AddFunc("0 2 * * *", func() {
 		err := locks.Do(ctx, holdfast.Keys("report"), report, client.Wait(0), client.Patience(0), client.AtLeast(5*time.Minute))
-		if err != nil && holdfast.ErrorCode(err) != holdfast.CodeLocked { // otherwise another machine runs it
+		if err != nil && holdfast.ErrorCode(err) != holdfast.CodeLocked { // CodeLocked: another machine runs it
 			slog.Error("report", "error", err)
 		}
 	})
 	return err
 }
 
-// locker is a gocron.Locker. gocron does not stop a job whose hold is lost.
+// locker implements gocron.Locker. Note that gocron does not stop a job if its lock is lost.
 type locker struct{ locks *client.Client }
 
 func (l locker) Lock(ctx context.Context, key string) (gocron.Lock, error) {
 	return l.locks.Hold(ctx, holdfast.Keys(key), client.Wait(0), client.Patience(0), client.AtLeast(30*time.Second))
 }
 
-// elector is a gocron.Elector. Call its Resign when the program ends: otherwise the next one leads 10 s later.
+// elector implements gocron.Elector. Call Resign before the process exits, or the next leader takes
+// over only after 10 s.
 type elector struct{ *client.Election } // locks.Election("scheduler", client.Wait(0), client.Patience(0))
 
 func (e elector) IsLeader(ctx context.Context) error {
@@ -61,7 +63,8 @@ func pay(locks *client.Client, book func(context.Context, []holdfast.Token) erro
 	}
 }
 
-// serve ends within the time that Kubernetes gives a container.
+// serve runs server and a leader election, and shuts both down within Kubernetes' default
+// termination grace period.
 func serve(server *http.Server, locks *client.Client, lead func(context.Context, holdfast.Token) error) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
@@ -72,12 +75,12 @@ func serve(server *http.Server, locks *client.Client, lead func(context.Context,
 	ending, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	err := server.Shutdown(ending) // each request releases its locks
-	<-leading                      // the next leader begins at once
+	<-leading                      // lets the next leader take over immediately
 	locks.Close()
 	return err
 }
 
-// telemetry makes spans, metrics and log lines of what becomes of locks.
+// telemetry turns the client's lock events into spans, metrics and log lines.
 type telemetry struct{}
 
 func (telemetry) Observe(ctx context.Context, e client.Event) {
@@ -96,7 +99,7 @@ func (telemetry) Observe(ctx context.Context, e client.Event) {
 	}
 }
 
-// TraceParent lets the lines in the log of the server name the trace.
+// TraceParent lets the server include the trace ID in its log lines.
 func (telemetry) TraceParent(ctx context.Context) string {
 	header := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, header)

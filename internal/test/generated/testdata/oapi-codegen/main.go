@@ -1,4 +1,4 @@
-// Uses the client that oapi-codegen makes.
+// This program exercises the client that oapi-codegen generates.
 package main
 
 import (
@@ -24,7 +24,7 @@ func main() {
 	var err error
 	locks, err = client.NewClientWithResponses(os.Getenv("HOLDFAST_SERVER"))
 	check(err)
-	events, err := locks.Events(ctx, &client.EventsParams{Prefix: pointer("a/")}) // EventsWithResponse would wait for the end
+	events, err := locks.Events(ctx, &client.EventsParams{Prefix: pointer("a/")}) // EventsWithResponse would block until the stream ends
 	check(err)
 
 	granted := lock("anna", 0).JSON200

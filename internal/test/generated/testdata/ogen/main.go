@@ -1,4 +1,4 @@
-// Uses the client that ogen makes.
+// This program exercises the client that ogen generates.
 package main
 
 import (
@@ -22,7 +22,7 @@ var (
 	locks *client.Client
 )
 
-// noToken is for servers without access control.
+// noToken is the security source for servers without access control.
 type noToken struct{}
 
 func (noToken) Bearer(context.Context, client.OperationName) (client.Bearer, error) {
@@ -60,7 +60,7 @@ func main() {
 		if !ok {
 			continue
 		}
-		var event struct{ Type, Key, UID string } // ogen leaves out how to read its type Event
+		var event struct{ Type, Key, UID string } // ogen generates no decoder for its Event type
 		check(json.Unmarshal([]byte(data), &event))
 		fmt.Println("event:", event.Type, event.Key, event.UID)
 		if event.Type == "forced" {
@@ -80,7 +80,7 @@ func list() []client.Lock {
 	return answer[*client.Page](locks.List(ctx, client.ListParams{Key: client.NewOptKey(key)})).Locks
 }
 
-// answer returns the answer if it is the expected one.
+// answer returns the response got as a T, and exits if it has another type.
 func answer[T any](got any, err error) T {
 	check(err)
 	expected, ok := got.(T)
