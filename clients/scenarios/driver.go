@@ -83,7 +83,7 @@ func milliseconds(text string) time.Duration {
 func (w *work) say(word string) { fmt.Println(w.name, word) }
 
 // sayRejected reports the error code of err, or "gave-up" if it has none.
-func (w *work) sayRefused(err error) {
+func (w *work) sayRejected(err error) {
 	if code := holdfast.ErrorCode(err); code != "" {
 		w.say(string(code))
 	} else {
@@ -94,7 +94,7 @@ func (w *work) sayRefused(err error) {
 func (w *work) hold(ctx context.Context, locks *client.Client, key string, options []client.Option) {
 	held, err := locks.Hold(ctx, holdfast.Keys(key), options...)
 	if err != nil {
-		w.sayRefused(err)
+		w.sayRejected(err)
 		return
 	}
 	w.say("held")
@@ -130,7 +130,7 @@ func (w *work) once(ctx context.Context, locks *client.Client, key string, done 
 	case errors.Is(err, client.ErrLost):
 		w.say("lost")
 	case err != nil:
-		w.sayRefused(err)
+		w.sayRejected(err)
 	case ran:
 		w.say("did")
 	default:

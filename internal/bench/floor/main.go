@@ -18,8 +18,8 @@ import (
 
 // Typical sizes of a lock request and its response on the stream, in bytes.
 const (
-	requestSize = 118
-	answerSize  = 100
+	requestSize  = 118
+	responseSize = 100
 )
 
 type program struct {
@@ -66,12 +66,12 @@ func (s *serve) Run() error {
 		if err != nil {
 			return err
 		}
-		go answer(conn, file)
+		go respond(conn, file)
 	}
 }
 
 // respond replies to each message on conn until the connection closes.
-func answer(conn net.Conn, file *os.File) {
+func respond(conn net.Conn, file *os.File) {
 	defer conn.Close()
 	message := make([]byte, requestSize)
 	for at := int64(0); ; at = (at + requestSize) % (fileSize - requestSize) {
@@ -86,7 +86,7 @@ func answer(conn net.Conn, file *os.File) {
 				return
 			}
 		}
-		if _, err := conn.Write(message[:answerSize]); err != nil {
+		if _, err := conn.Write(message[:responseSize]); err != nil {
 			return
 		}
 	}
@@ -127,6 +127,6 @@ func (c caller) call() error {
 	if _, err := c.Write(message[:]); err != nil {
 		return err
 	}
-	_, err := io.ReadFull(c, message[:answerSize])
+	_, err := io.ReadFull(c, message[:responseSize])
 	return err
 }

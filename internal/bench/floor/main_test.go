@@ -20,7 +20,7 @@ func TestMessageIsInTheFileBeforeItsAnswer(t *testing.T) {
 	defer file.Close()
 	near, far := net.Pipe()
 	defer near.Close()
-	go answer(far, file)
+	go respond(far, file)
 	if err := (caller{near}).Lock(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}

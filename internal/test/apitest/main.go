@@ -8,11 +8,11 @@ import (
 
 // Main is the TestMain for packages whose tests use streams. It runs the tests and exits, with a
 // failure if any goroutines have leaked.
-func Main(m *testing.M) { goleak.VerifyTestMain(main{m}, errands) }
+func Main(m *testing.M) { goleak.VerifyTestMain(main{m}, ignoreBackground) }
 
 // ignoreBackground exempts the background releases of closed clients from the leak check. A client
 // retries them for up to a minute, even after its test's server has stopped.
-var errands = goleak.IgnoreAnyFunction("holdfast/client/internal/rpc.(*Caller).runErrands")
+var ignoreBackground = goleak.IgnoreAnyFunction("holdfast/client/internal/rpc.(*Caller).runErrands")
 
 type main struct{ *testing.M }
 
@@ -20,7 +20,7 @@ type main struct{ *testing.M }
 // to close its side, which is longer than goleak waits.
 func (m main) Run() int {
 	status := m.M.Run()
-	for attempt := 0; attempt < 10 && goleak.Find(errands) != nil; attempt++ { // each attempt takes 0.4 s
+	for attempt := 0; attempt < 10 && goleak.Find(ignoreBackground) != nil; attempt++ { // each attempt takes 0.4 s
 	}
 	return status
 }

@@ -27,14 +27,14 @@ func main() {
 	}
 }
 
-func serve(dir, mountpoint, refusal string) error {
+func serve(dir, mountpoint, errnoFile string) error {
 	end := make(chan os.Signal, 1)
 	signal.Notify(end, syscall.SIGTERM)
 	root, err := fs.NewLoopbackRoot(dir)
 	if err != nil {
 		return err
 	}
-	server, err := fuse.NewServer(refusing{fs.NewNodeFS(root, &fs.Options{}), refusal}, mountpoint, &fuse.MountOptions{
+	server, err := fuse.NewServer(failingFS{fs.NewNodeFS(root, &fs.Options{}), errnoFile}, mountpoint, &fuse.MountOptions{
 		DirectMount: true, FsName: "proof", ExtraCapabilities: fuse.CAP_WRITEBACK_CACHE, DisabledCapabilities: fuse.CAP_PASSTHROUGH,
 	})
 	if err != nil {
@@ -46,19 +46,19 @@ func serve(dir, mountpoint, refusal string) error {
 }
 
 // failingFS wraps a file system so that its writes can be made to fail.
-type refusing struct {
+type failingFS struct {
 	fuse.RawFileSystem
-	refusal string // path of the file that contains the error number
+	errnoFile string // path of the file that contains the error number
 }
 
 // Open also opens write-only files for reading, because a kernel with a write-back cache reads from
 // them to fill partially written pages.
-func (f refusing) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+func (f failingFS) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	in.Flags = alsoForReading(in.Flags)
 	return f.RawFileSystem.Open(cancel, in, out)
 }
 
-func (f refusing) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
+func (f failingFS) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	in.Flags = alsoForReading(in.Flags)
 	return f.RawFileSystem.Create(cancel, in, name, out)
 }
@@ -70,8 +70,8 @@ func alsoForReading(flags uint32) uint32 {
 	return flags
 }
 
-func (f refusing) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
-	if text, err := os.ReadFile(f.refusal); err == nil {
+func (f failingFS) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
+	if text, err := os.ReadFile(f.errnoFile); err == nil {
 		errno, _ := strconv.Atoi(string(text))
 		return 0, fuse.Status(max(errno, int(syscall.EIO)))
 	}

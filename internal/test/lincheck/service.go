@@ -126,17 +126,17 @@ func (op *Op) setOutcome(err error) {
 		return
 	}
 	op.Error, op.Outcome = err.Error(), Open
-	refusal, ok := errors.AsType[*holdfast.Error](err)
+	e, ok := errors.AsType[*holdfast.Error](err)
 	switch {
 	case !ok:
-	case refusal.Code == holdfast.CodeLocked:
-		op.Outcome, op.Blockers = Locked, refusal.Blockers
-		op.MayRemainQueued = refusal.OutcomeUnknown
-	case refusal.Code == holdfast.CodeDeadlock:
-		op.Outcome, op.Cycle = Deadlock, refusal.Cycle
-	case refusal.Code == holdfast.CodeCancelled && !refusal.OutcomeUnknown:
+	case e.Code == holdfast.CodeLocked:
+		op.Outcome, op.Blockers = Locked, e.Blockers
+		op.MayRemainQueued = e.OutcomeUnknown
+	case e.Code == holdfast.CodeDeadlock:
+		op.Outcome, op.Cycle = Deadlock, e.Cycle
+	case e.Code == holdfast.CodeCancelled && !e.OutcomeUnknown:
 		op.Outcome = Withdrawn
-	case !refusal.OutcomeUnknown:
+	case !e.OutcomeUnknown:
 		op.Outcome = NoEffect
 	}
 }

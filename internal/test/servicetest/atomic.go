@@ -18,7 +18,7 @@ func lockAll(c *fixture) {
 	c.lock("a", "x", "y", "z")
 	for _, key := range []string{"x", "y", "z"} {
 		c.heldBy(key, "a")
-		c.refused("b", key).by(key + " a")
+		c.rejected("b", key).by(key + " a")
 	}
 	c.unlock("a", "x", "y", "z")
 	c.free("x", "y", "z")
@@ -26,7 +26,7 @@ func lockAll(c *fixture) {
 
 func refusedHoldsNone(c *fixture) {
 	c.lock("a", "y")
-	c.refused("b", "x", "y", "z").by("y a")
+	c.rejected("b", "x", "y", "z").by("y a")
 	c.free("x", "z")
 	c.lock("c", "x", "z")
 }
@@ -71,11 +71,11 @@ func modesMixed(c *fixture) {
 	c.heldBy("z", "a shared 2")
 
 	// Were the modes one for the whole request, this would hold x.
-	c.refused("b", "x shared", "y shared").by("y a")
+	c.rejected("b", "x shared", "y shared").by("y a")
 	c.heldBy("x", "a shared")
 
 	c.lock("b", "x shared", "z shared 2")
-	c.refused("c", "z shared 2", "x shared").by("z a shared", "z b shared")
+	c.rejected("c", "z shared 2", "x shared").by("z a shared", "z b shared")
 	c.unlock("a", "y", "z")
 	c.lock("c", "z shared 2", "x shared", "y")
 }

@@ -230,9 +230,9 @@ type call struct {
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed when the fields below are set
 
-	grant    holdfast.Grant
-	err      error
-	answered time.Time
+	grant      holdfast.Grant
+	err        error
+	returnedAt time.Time
 }
 
 // start sends a lock request in the background. The request waits for up to a minute, unless the
@@ -250,7 +250,7 @@ func (c *fixture) start(uid string, asks ...string) *call {
 		defer close(w.done)
 		defer w.cancel(nil)
 		w.grant, w.err = service.Lock(ctx, w.req)
-		w.answered = time.Now()
+		w.returnedAt = time.Now()
 	})
 	return w
 }
@@ -290,7 +290,7 @@ func (w *call) returned() bool {
 }
 
 // result waits for the call to return, and returns its result.
-func (w *call) answer() (holdfast.Grant, error) {
+func (w *call) result() (holdfast.Grant, error) {
 	w.c.t.Helper()
 	select {
 	case <-w.done:
@@ -306,7 +306,7 @@ func (w *call) answer() (holdfast.Grant, error) {
 // granted waits for the call to return, and expects a grant.
 func (w *call) granted() holdfast.Grant {
 	w.c.t.Helper()
-	grant, err := w.answer()
+	grant, err := w.result()
 	w.c.must(err, "request of %s for %q", w.uid, w.asks)
 	return grant
 }
@@ -323,7 +323,7 @@ func (w *call) stillWaits() {
 func (w *call) disconnects() {
 	w.c.t.Helper()
 	w.cancel(errDisconnected)
-	if grant, err := w.answer(); !errors.Is(err, errDisconnected) {
+	if grant, err := w.result(); !errors.Is(err, errDisconnected) {
 		w.c.t.Fatalf("%s disconnected while it waited for %q: got %v, %v; want the cause of the end of ctx", w.uid, w.asks, grant, err)
 	}
 }

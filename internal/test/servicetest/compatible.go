@@ -18,15 +18,15 @@ var compatible = []testCase{
 
 func exclusiveAlone(c *fixture) {
 	c.lock("a", "x")
-	c.refused("b", "x").by("x a")
-	c.refused("b", "x shared").by("x a")
-	c.refused("b", "x shared 5").by("x a")
+	c.rejected("b", "x").by("x a")
+	c.rejected("b", "x shared").by("x a")
+	c.rejected("b", "x shared 5").by("x a")
 
 	c.lock("r1", "y shared")
 	c.lock("r2", "y shared 3")
-	c.refused("b", "y").by("y r1 shared", "y r2 shared")
+	c.rejected("b", "y").by("y r1 shared", "y r2 shared")
 	c.unlock("r1", "y")
-	c.refused("b", "y").by("y r2 shared")
+	c.rejected("b", "y").by("y r2 shared")
 	c.unlock("r2", "y")
 	c.lock("b", "y")
 }
@@ -43,23 +43,23 @@ func limitReached(c *fixture) {
 	c.lock("a", "x shared 3")
 	c.lock("b", "x shared 3")
 	c.lock("c", "x shared 3")
-	c.refused("d", "x shared 3").by("x a shared", "x b shared", "x c shared")
+	c.rejected("d", "x shared 3").by("x a shared", "x b shared", "x c shared")
 	c.unlock("b", "x")
 	c.lock("d", "x shared 3")
-	c.refused("b", "x shared 3").by("x a shared", "x c shared", "x d shared")
+	c.rejected("b", "x shared 3").by("x a shared", "x c shared", "x d shared")
 }
 
 func limitCountsAll(c *fixture) {
 	c.lock("a", "x shared")
 	c.lock("b", "x shared 7")
-	c.refused("c", "x shared 2").by("x a shared", "x b shared")
-	c.refused("c", "x shared 1").by("x a shared", "x b shared")
+	c.rejected("c", "x shared 2").by("x a shared", "x b shared")
+	c.rejected("c", "x shared 1").by("x a shared", "x b shared")
 	c.lock("c", "x shared 3")
 }
 
 func limitBindsAsker(c *fixture) {
 	c.lock("a", "x shared 1")
-	c.refused("b", "x shared 1").by("x a shared")
+	c.rejected("b", "x shared 1").by("x a shared")
 	c.lock("b", "x shared")
 	c.lock("c", "x shared 3")
 	c.heldBy("x", "a shared 1", "b shared", "c shared 3")
@@ -86,7 +86,7 @@ func keysAreFlat(c *fixture) {
 func uidsAreExact(c *fixture) {
 	c.lock("a", "x")
 	for _, uid := range []string{"A", "a ", "aa", "a/", "á"} {
-		c.refused(uid, "x").by("x a")
+		c.rejected(uid, "x").by("x a")
 		equal(c, "unlocked by "+uid, c.unlockTokens(uid, c.token("a", "x")), nil)
 	}
 	c.heldBy("x", "a")

@@ -189,7 +189,7 @@ func staleOwnerRefused(c *fixture) {
 	c.exp(shortly).lock("a", "x")
 	b := c.start("b", "x")
 	b.granted()
-	c.notBefore(sent, shortly, b.answered)
+	c.notBefore(sent, shortly, b.returnedAt)
 	c.must(r.enter("b", c.version("b", "x")), "b uses the resource")
 	r.leave()
 	// a has not noticed that its hold has expired.

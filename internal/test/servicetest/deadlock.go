@@ -118,7 +118,7 @@ func noWaitNoDeadlock(c *fixture) {
 	c.lock("a", "x")
 	c.lock("b", "y")
 	a := c.waits("a", "y")
-	c.refused("b", "x").by("x a")
+	c.rejected("b", "x").by("x a")
 	a.stillWaits()
 }
 

@@ -53,7 +53,7 @@ func expiryLetsIn(c *fixture) {
 		c.exp(exp).lock("a", "x")
 		b := c.start("b", "x")
 		b.granted()
-		c.notBefore(sent, exp, b.answered)
+		c.notBefore(sent, exp, b.returnedAt)
 		c.unlock("b", "x")
 	}
 }
@@ -68,7 +68,7 @@ func expiresAfterExtension(c *fixture) {
 		second = first // too late, on a very busy machine
 	}
 	b.granted()
-	c.notBefore(second, exp, b.answered)
+	c.notBefore(second, exp, b.returnedAt)
 }
 
 func expiresAfterRepeat(c *fixture) {
@@ -81,7 +81,7 @@ func expiresAfterRepeat(c *fixture) {
 	}
 	b := c.start("b", "x")
 	b.granted()
-	c.notBefore(sent, exp, b.answered)
+	c.notBefore(sent, exp, b.returnedAt)
 }
 
 func expFromGrant(c *fixture) {
@@ -141,7 +141,7 @@ func eachExpiresAlone(c *fixture) {
 	c.lock("a", "y")
 	b := c.start("w", "x")
 	b.granted()
-	c.notBefore(sent, long, b.answered)
+	c.notBefore(sent, long, b.returnedAt)
 	c.heldBy("y", "a")
 }
 
@@ -180,7 +180,7 @@ func expiredIsLost(c *fixture) {
 	equal(c, "lost", extension.Lost, []holdfast.Token{x, y})
 	c.lock("b", "x")
 	equal(c, "unlocked", c.unlockTokens("a", x), nil)
-	c.refused("a", "x").by("x b")
+	c.rejected("a", "x").by("x b")
 	c.lock("a", "y")
 	if again := c.version("a", "y"); again <= y.Version {
 		c.t.Fatalf("a held y with version %d, lost it, and now has %d", y.Version, again)

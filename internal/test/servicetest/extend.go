@@ -117,7 +117,7 @@ func extendDefaultExp(c *fixture) {
 		second, exp = sent, 500*time.Millisecond // too late, on a very busy machine
 	}
 	b.granted()
-	c.notBefore(second, exp, b.answered)
+	c.notBefore(second, exp, b.returnedAt)
 }
 
 func extendNothingElse(c *fixture) {

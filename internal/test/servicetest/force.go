@@ -153,7 +153,7 @@ func forceUpgrading(c *fixture) {
 	equal(c, "released by force", c.force("x"), []string{"a", "b"})
 	a.stillWaits()
 	c.heldBy("x")
-	c.refused("e", "x").by("x a waiting")
+	c.rejected("e", "x").by("x a waiting")
 	ctx, cancel := c.callContext()
 	defer cancel()
 	// The reason may be left out.

@@ -70,7 +70,7 @@ func exclusiveCoversShared(c *fixture) {
 	equal(c, "tokens", c.lock("a", "x shared").Tokens, first.Tokens)
 	equal(c, "tokens", c.lock("a", "x shared 1").Tokens, first.Tokens)
 	c.heldBy("x", "a")
-	c.refused("b", "x shared").by("x a")
+	c.rejected("b", "x shared").by("x a")
 }
 
 func sharedCoversLimit(c *fixture) {
@@ -129,7 +129,7 @@ func partlyHeld(c *fixture) {
 func partlyHeldRefused(c *fixture) {
 	c.note("mine").lock("a", "x")
 	c.lock("b", "z")
-	c.exp(time.Hour).note("new").refused("a", "x", "y", "z").by("z b")
+	c.exp(time.Hour).note("new").rejected("a", "x", "y", "z").by("z b")
 	h := c.holder("x", "a")
 	if h.Version != c.version("a", "x") || h.Exp > time.Minute || h.Note != "mine" {
 		c.t.Fatalf("a refused request changed the held part to %+v", h)
@@ -143,7 +143,7 @@ func partlyHeldWaits(c *fixture) {
 	c.lock("b", "z")
 	a := c.waits("a", "x", "z")
 	c.heldBy("x", "a")
-	c.refused("c", "x").by("x a")
+	c.rejected("c", "x").by("x a")
 	c.unlock("b", "z")
 	a.granted()
 	if c.version("a", "x") != old || c.version("a", "z") <= old {

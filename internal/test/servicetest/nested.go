@@ -24,7 +24,7 @@ func nestedOppositeOrders(c *fixture) {
 	c.lock("b", "y")
 	a := c.within("a").waits("a2", "y")
 	c.within("b").deadlock("b2", "x").cycle("b x", "a y")
-	c.within("b").refused("b2", "x").by("x a")
+	c.within("b").rejected("b2", "x").by("x a")
 	a.stillWaits()
 	c.unlock("b", "y")
 	a.granted()
@@ -56,7 +56,7 @@ func nestedPlaces(c *fixture) {
 func passesOuterWaiter(c *fixture) {
 	c.lock("a", "x")
 	v := c.waits("v", "x", "y")
-	c.refused("d", "y").by("y v waiting")
+	c.rejected("d", "y").by("y v waiting")
 	c.within("a").lock("a2", "y")
 	c.unlock("a2", "y")
 	v.stillWaits()
@@ -145,8 +145,8 @@ func waitsForOuterHold(c *fixture) {
 
 func outerHoldIsAnotherOwner(c *fixture) {
 	c.lock("a", "x")
-	c.within("a").refused("a2", "x").by("x a")
-	c.within("a").refused("a2", "x shared").by("x a")
+	c.within("a").rejected("a2", "x").by("x a")
+	c.within("a").rejected("a2", "x shared").by("x a")
 	c.within("a").lock("a2", "y")
 	equal(c, "unlocked by a", c.unlockTokens("a", c.newest("a2", "y")...), nil)
 	c.unlock("a", "x")

@@ -18,7 +18,7 @@ var passing = []testCase{
 func passesOwnWaiter(c *fixture) {
 	c.lock("a", "x")
 	b := c.waits("b", "x", "y")
-	c.refused("c", "y").by("y b waiting")
+	c.rejected("c", "y").by("y b waiting")
 	c.lock("a", "y")
 	b.stillWaits()
 	c.unlock("a", "x", "y")
@@ -72,7 +72,7 @@ func otherWaitersBlock(c *fixture) {
 	c.lock("a", "x")
 	c.lock("d", "z")
 	b := c.waits("b", "z", "y") // for d, which does not wait for a
-	c.refused("a", "y").by("y b waiting")
+	c.rejected("a", "y").by("y b waiting")
 	a := c.waits("a", "y")
 	c.unlock("d", "z")
 	b.granted()
@@ -87,7 +87,7 @@ func queuedBehindBlocks(c *fixture) {
 	w := c.waits("w", "h")      // waits for a hold of a
 	a := c.waits("a", "p", "q") // queued for other keys
 	b := c.waits("b", "q", "y") // only queued behind a
-	c.refused("a", "y").by("y b waiting")
+	c.rejected("a", "y").by("y b waiting")
 	c.unlock("z", "p")
 	a.granted()
 	// After the grant b waits for a hold of a.
@@ -114,7 +114,7 @@ func passesInQueue(c *fixture) {
 func passesShared(c *fixture) {
 	c.lock("a", "x shared")
 	b := c.waits("b", "x", "y shared 1")
-	c.refused("c", "y shared").by("y b shared waiting")
+	c.rejected("c", "y shared").by("y b shared waiting")
 	c.lock("a", "y shared")
 	c.unlock("a", "x")
 	b.stillWaits()

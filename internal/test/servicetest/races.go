@@ -113,7 +113,7 @@ func (m *race) unlockWhileDisconnecting(w *call, uid string, keys ...string) boo
 	}
 	w.c.must(err, "%s unlocks %q", uid, keys)
 	equal(w.c, "unlocked by "+uid, released, keys)
-	_, err = w.answer()
+	_, err = w.result()
 	if err != nil && !errors.Is(err, errDisconnected) {
 		w.c.t.Fatalf("the request of %s, which disconnected, got %v", w.uid, err)
 	}
@@ -181,7 +181,7 @@ func unlockDuringUpgrade(c *fixture) {
 			func() { b.cancel(errDisconnected) },
 		)
 		c.must(err, "a and b unlock")
-		_, err = b.answer()
+		_, err = b.result()
 		if err == nil {
 			c.unlock("b", "x")
 		}
@@ -275,7 +275,7 @@ func waitExpiresAtGrant(c *fixture) {
 			func() { <-b.done },
 		)
 		c.must(err, "a unlocks")
-		_, err = b.answer()
+		_, err = b.result()
 		switch {
 		case err == nil:
 			c.heldBy("x", "b")

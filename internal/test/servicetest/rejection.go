@@ -9,14 +9,14 @@ import (
 )
 
 // rejection is the error response to a lock request, with methods that check its details.
-type refusal struct {
+type rejection struct {
 	*holdfast.Error
 	c   *fixture
 	uid string
 }
 
 // rejected sends a request that does not wait, and expects it to fail with CodeLocked.
-func (c *fixture) refused(uid string, asks ...string) refusal {
+func (c *fixture) rejected(uid string, asks ...string) rejection {
 	c.t.Helper()
 	ctx, cancel := c.callContext()
 	defer cancel()
@@ -24,29 +24,29 @@ func (c *fixture) refused(uid string, asks ...string) refusal {
 	if err == nil {
 		c.t.Fatalf("%s asks for %q and should be refused, but was granted %v", uid, asks, grant)
 	}
-	return c.refusal(uid, asks, err, holdfast.CodeLocked)
+	return c.rejection(uid, asks, err, holdfast.CodeLocked)
 }
 
 // deadlock sends a request with a wait of one minute, and expects it to fail with CodeDeadlock
 // instead of waiting.
-func (c *fixture) deadlock(uid string, asks ...string) refusal {
+func (c *fixture) deadlock(uid string, asks ...string) rejection {
 	c.t.Helper()
 	w := c.start(uid, asks...)
-	_, err := w.answer()
-	return c.refusal(uid, asks, err, holdfast.CodeDeadlock)
+	_, err := w.result()
+	return c.rejection(uid, asks, err, holdfast.CodeDeadlock)
 }
 
 // timesOut expects the call to fail with CodeLocked once its wait has elapsed, and no earlier.
-func (w *call) timesOut() refusal {
+func (w *call) timesOut() rejection {
 	w.c.t.Helper()
-	_, err := w.answer()
-	if waited := w.answered.Sub(w.sent); waited < w.req.Wait || waited > w.req.Wait+lateness {
+	_, err := w.result()
+	if waited := w.returnedAt.Sub(w.sent); waited < w.req.Wait || waited > w.req.Wait+lateness {
 		w.c.t.Fatalf("%s asked to wait for %v and waited for %v", w.uid, w.req.Wait, waited)
 	}
-	return w.c.refusal(w.uid, w.asks, err, holdfast.CodeLocked)
+	return w.c.rejection(w.uid, w.asks, err, holdfast.CodeLocked)
 }
 
-func (c *fixture) refusal(uid string, asks []string, err error, code holdfast.Code) refusal {
+func (c *fixture) rejection(uid string, asks []string, err error, code holdfast.Code) rejection {
 	c.t.Helper()
 	e, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || e.Code != code {
@@ -55,12 +55,12 @@ func (c *fixture) refusal(uid string, asks []string, err error, code holdfast.Co
 	if e.Message == "" {
 		c.t.Fatalf("%s asks for %q: the refusal %+v has no message", uid, asks, e)
 	}
-	return refusal{Error: e, c: c, uid: uid}
+	return rejection{Error: e, c: c, uid: uid}
 }
 
 // by expects exactly the blockers in want, in that order. "x a" and "x a shared" denote holds, and
 // "x a waiting" denotes an earlier waiter.
-func (r refusal) by(want ...string) {
+func (r rejection) by(want ...string) {
 	c := r.c
 	c.t.Helper()
 	var got []string
@@ -85,7 +85,7 @@ func (r refusal) by(want ...string) {
 
 // cycle expects the given deadlock cycle, which starts with the rejected owner. For example, "a x",
 // "b y" means that a waits for x, which b holds, and b waits for y, which a holds.
-func (r refusal) cycle(want ...string) {
+func (r rejection) cycle(want ...string) {
 	c := r.c
 	c.t.Helper()
 	var got []string

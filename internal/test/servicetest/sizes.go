@@ -32,7 +32,7 @@ func sizeKeys(c *fixture) {
 	c.lock("a", asks...)
 	equal(c, "keys", c.listed(holdfast.ListRequest{Limit: holdfast.MaxPage}), asks)
 	c.locked(true, asks...)
-	c.refused("b", asks[255], "other").by(asks[255] + " a")
+	c.rejected("b", asks[255], "other").by(asks[255] + " a")
 	b := c.waits("b", asks...)
 	equal(c, "extended", c.extend("a").Tokens, c.newest("a", asks...))
 	equal(c, "extended", c.extend("a", c.newest("a", asks...)...).Tokens, c.newest("a", asks...))
@@ -51,7 +51,7 @@ func sizeNames(c *fixture) {
 	key := c.padded("x", holdfast.MaxKey)
 	uid, other := c.padded("a", holdfast.MaxUID), c.padded("b", holdfast.MaxUID)
 	c.note(strings.Repeat("n", holdfast.MaxNote)).lock(uid, key)
-	c.refused(other, key).by(key + " " + uid)
+	c.rejected(other, key).by(key + " " + uid)
 	if got := c.holder(key, uid).Note; got != strings.Repeat("n", holdfast.MaxNote) {
 		c.t.Fatalf("of a note of %d bytes %d were kept", holdfast.MaxNote, len(got))
 	}
@@ -122,7 +122,7 @@ func sizeBlockers(c *fixture) {
 		c.lock(uid, "x shared")
 		want = append(want, "x "+uid+" shared")
 	}
-	c.refused("w", "x").by(want[:holdfast.MaxBlockers]...)
+	c.rejected("w", "x").by(want[:holdfast.MaxBlockers]...)
 	w := c.waits("w", "x")
 	c.wait(shortly).start("v", "x").timesOut().by(want[:holdfast.MaxBlockers]...)
 	w.stillWaits()
@@ -200,7 +200,7 @@ func (c *fixture) useKey(key string) {
 		wrong("get", state, err)
 	}
 	_, err = lock("b", 0)
-	if refusal := c.refusal("b", []string{key}, err, holdfast.CodeLocked); len(refusal.Blockers) != 1 || refusal.Blockers[0].Key != key {
+	if refusal := c.rejection("b", []string{key}, err, holdfast.CodeLocked); len(refusal.Blockers) != 1 || refusal.Blockers[0].Key != key {
 		wrong("refused", refusal)
 	}
 	page, err := c.service().List(ctx, holdfast.ListRequest{Prefix: key, UID: c.name("a"), Limit: 1})

@@ -24,7 +24,7 @@ var waiting = []testCase{
 func noWait(c *fixture) {
 	c.lock("a", "x")
 	sent := time.Now()
-	c.refused("b", "x").by("x a")
+	c.rejected("b", "x").by("x a")
 	if took := time.Since(sent); took > lateness {
 		c.t.Fatalf("a request without a wait was answered after %v", took)
 	}
@@ -67,7 +67,7 @@ func grantedInTime(c *fixture) {
 	b := c.wait(10*shortly).start("b", "x")
 	c.eventually("b waits or was refused", func() bool { return b.returned() || len(c.waiters("x")) > 0 })
 	c.unlock("a", "x")
-	if _, err := b.answer(); err != nil {
+	if _, err := b.result(); err != nil {
 		// Only on a machine so busy that the wait was over before the unlock.
 		b.timesOut()
 		return
@@ -99,14 +99,14 @@ func blockersInOrder(c *fixture) {
 	c.lock("d", "p")
 	w := c.waits("w", "x", "y")
 	v := c.waits("v", "y shared")
-	c.refused("r", "y", "q", "x", "p shared").by(
+	c.rejected("r", "y", "q", "x", "p shared").by(
 		"y z", "y w waiting", "y v shared waiting",
 		"x a shared", "x b shared", "x w waiting",
 		"p d")
 	c.wait(shortly).start("r", "x", "y", "q").timesOut().by(
 		"x a shared", "x b shared", "x w waiting",
 		"y z", "y w waiting", "y v shared waiting")
-	c.refused("r", "x shared", "y shared").by("x w waiting", "y z", "y w waiting")
+	c.rejected("r", "x shared", "y shared").by("x w waiting", "y z", "y w waiting")
 	w.stillWaits()
 	v.stillWaits()
 }
@@ -115,7 +115,7 @@ func blockerNotes(c *fixture) {
 	c.note("nightly run").lock("a", "x")
 	c.note("").lock("a", "y")
 	c.note("me next: \"ü\"\n😀").waits("b", "x", "y")
-	r := c.refused("d", "x", "y")
+	r := c.rejected("d", "x", "y")
 	r.by("x a", "x b waiting", "y a", "y b waiting")
 	var notes []string
 	for _, b := range r.Blockers {
@@ -127,7 +127,7 @@ func blockerNotes(c *fixture) {
 func refusedNoTrace(c *fixture) {
 	c.lock("a", "x")
 	for range 3 {
-		c.refused("b", "y", "x")
+		c.rejected("b", "y", "x")
 	}
 	c.queue("x")
 	c.free("y")

@@ -137,7 +137,7 @@ func watchUpgrade(c *fixture) {
 func watchNothing(c *fixture) {
 	w := c.watch()
 	c.lock("a", "x")
-	c.refused("b", "x")
+	c.rejected("b", "x")
 	c.unlockTokens("b", c.token("a", "x"))
 	c.extend("b", c.token("a", "x"))
 	c.extend("b")
