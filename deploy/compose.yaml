@@ -3,9 +3,15 @@
 #   docker compose -f deploy/compose.yaml up --build
 #   curl localhost:3001/cluster
 #
+# The profile "redis" adds HAProxy, which gives Redis clients one address for all nodes:
+#
+#   docker compose -f deploy/compose.yaml --profile redis up --build
+#   redis-cli -p 6380 SET job:import my-token NX PX 30000
+#
 # For three machines, run one service on each; each machine needs the image.
 x-environment: &environment
   PEER_LISTEN: 0.0.0.0:7000
+  REDIS_LISTEN: 0.0.0.0:6380 # published only through the service "redis"
   JOIN: http://a:3000,http://b:3000,http://c:3000
   FIRST_NODE: a # it begins the cluster once all three run, and none of them is in one
   # Only this machine can reach the ports. Otherwise see docs/security.md.
@@ -49,6 +55,15 @@ services:
       PEER_ADDR: c:7000
     ports: ["127.0.0.1:3003:3000"]
     volumes: ["c:/data"]
+  redis:
+    profiles: [redis]
+    image: haproxy:3.2-alpine
+    restart: unless-stopped
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    ports: ["127.0.0.1:6380:6380"]
+    volumes: ["./compose-haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
 volumes:
   a:
   b:

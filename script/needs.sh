@@ -59,6 +59,7 @@ look() {
 	need postgresql postgres_server # fencing with SQL
 	need mariadb-server command -v mariadb-install-db # fencing with SQL
 	need nginx sh -c 'PATH=$PATH:/usr/sbin command -v nginx' # clients behind a proxy
+	need libnginx-mod-stream test -e /usr/lib/nginx/modules/ngx_stream_module.so # nginx in front of the Redis port
 	need haproxy sh -c 'PATH=$PATH:/usr/sbin command -v haproxy' # clients behind a proxy
 	need caddy command -v caddy # clients behind a proxy
 	need varnish sh -c 'PATH=$PATH:/usr/sbin command -v varnishd' # clients behind a cache

@@ -25,7 +25,8 @@ files() {
 		mv "$1/page" "$page"
 	done
 	mkdir "$1/deploy"
-	cp -R deploy/kubernetes deploy/compose.yaml deploy/nginx.conf deploy/haproxy.cfg deploy/Dockerfile.dockerignore "$1/deploy"
+	cp -R deploy/kubernetes deploy/compose.yaml deploy/compose-haproxy.cfg deploy/nginx.conf deploy/nginx-stream.conf deploy/haproxy.cfg \
+		deploy/Dockerfile.dockerignore "$1/deploy"
 	for service in holdfast.service holdfast.openrc; do
 		sed 's|bin/holdfast /usr|holdfast /usr|' "deploy/$service" >"$1/deploy/$service"
 	done

@@ -45,7 +45,7 @@ func newContainers(t *testing.T, hosts map[string]string) *containers {
 	c := &containers{t: t, dir: t.TempDir(), names: slices.Sorted(maps.Keys(hosts)), ports: map[string]string{}}
 	var servers []string
 	for _, name := range c.names {
-		for _, port := range []string{":3000", ":7000"} {
+		for _, port := range []string{":3000", ":6380", ":7000"} {
 			c.ports[hosts[name]+port] = freeport.Address(t)
 		}
 		servers = append(servers, "http://"+c.ports[hosts[name]+":3000"])
@@ -79,6 +79,9 @@ func (c *containers) start(args []string, environment func(name string) map[stri
 			}
 		}
 		settings["HOST"], settings["PEER_LISTEN"] = "127.0.0.1", peer
+		if settings["REDIS_LISTEN"] == "0.0.0.0:6380" {
+			settings["REDIS_LISTEN"] = c.ports[strings.TrimSuffix(settings["PEER_ADDR"], ":7000")+":6380"]
+		}
 		running := &container{name: name, Cmd: exec.Command("holdfast", args...)}
 		running.Dir, running.Stderr = c.t.TempDir(), &running.log
 		running.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -261,9 +264,9 @@ func TestKubernetesClusterIsRestored(t *testing.T) {
 	}
 }
 
-func TestComposeClusterStarts(t *testing.T) {
-	needs.Long(t)
-	t.Parallel()
+// startCompose starts the nodes of deploy/compose.yaml and waits until they form a cluster.
+func startCompose(t *testing.T) *containers {
+	t.Helper()
 	var compose struct {
 		Services map[string]struct {
 			Command     []string
@@ -281,7 +284,14 @@ func TestComposeClusterStarts(t *testing.T) {
 		return environment
 	})
 	c.awaitCluster()
-	_, health, _ := strings.Cut(image.health, "CMD ")
+	return c
+}
+
+func TestComposeClusterStarts(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	c := startCompose(t)
+	_, health, _ := strings.Cut(readDockerfile(t).health, "CMD ")
 	check := exec.Command("holdfast", execForm(t, health)[1:]...)
 	check.Env = c.running[1].Env
 	if out, err := check.CombinedOutput(); err != nil {

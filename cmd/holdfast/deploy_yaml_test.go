@@ -37,6 +37,7 @@ func TestCompose(t *testing.T) {
 	if err := yaml.Unmarshal([]byte(deployFile(t, "compose.yaml")), &compose); err != nil {
 		t.Fatal(err)
 	}
+	delete(compose.Services, "redis") // the load balancer; see TestComposeRedisProfile
 	image := readDockerfile(t)
 	var ids, published []string
 	starters, builds := 0, 0

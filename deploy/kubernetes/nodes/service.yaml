@@ -24,3 +24,5 @@ spec:
   selector: {app: holdfast}
   ports:
     - {name: http, port: 3000, targetPort: http}
+    # Accepts connections only if REDIS_LISTEN is set in statefulset.yaml.
+    - {name: redis, port: 6380, targetPort: redis}

@@ -62,11 +62,14 @@ spec:
             - {name: JOIN, value: "$(SCHEME)://$(SET)-0.$(SERVICE):3000,$(SCHEME)://$(SET)-1.$(SERVICE):3000,$(SCHEME)://$(SET)-2.$(SERVICE):3000"}
             # It begins the cluster once all nodes in JOIN run, and none of them is in one.
             - {name: FIRST_NODE, value: "$(SET)-0"}
+            # Uncomment the next line to serve Redis clients through the Service, on port 6380.
+            # - {name: REDIS_LISTEN, value: "0.0.0.0:6380"}
             - {name: DATA_DIR, value: /data}
             - {name: LOG_FORMAT, value: json}
           ports:
             - {name: http, containerPort: 3000}
             - {name: peer, containerPort: 7000}
+            - {name: redis, containerPort: 6380}
           # A stopping node accepts no connections, so traffic must stop before the
           # signal. Needs Kubernetes 1.30.
           lifecycle:
