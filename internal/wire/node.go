@@ -45,7 +45,8 @@ func DecodeNode(body []byte, op Op, form bool) (Request, error) {
 
 // readNodeExp parses the exp field of a form. An empty value is treated as absent.
 func (r *Request) readNodeExp(text string) error {
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return nil
 	}
 	const longest = uint64(holdfast.MaxExp / time.Millisecond)

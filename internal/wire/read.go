@@ -139,7 +139,8 @@ func (d *reader) integer(what string, low, high uint64) (uint64, error) {
 	}
 	text := string(raw)
 	if d.node && raw.Kind() == jsontext.KindString {
-		if text = strings.TrimSpace(string(unquote(raw))); text == "" {
+		text = strings.TrimSpace(string(unquote(raw)))
+		if text == "" {
 			return 0, nil // treated as absent
 		}
 	}

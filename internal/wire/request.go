@@ -102,14 +102,16 @@ type Request struct {
 func Decode(body []byte, allowed Fields) (Request, error) {
 	var fast Request
 	c := cursor{input: body}
-	if c.request(&fast, allowed); c.end() {
+	c.request(&fast, allowed)
+	if c.end() {
 		return fast, nil
 	}
 	return decodeSlow(body, allowed)
 }
 
 func decodeSlow(body []byte, allowed Fields) (r Request, err error) {
-	if err = checkUTF8(body); err == nil {
+	err = checkUTF8(body)
+	if err == nil {
 		err = r.decode(body, allowed, false)
 	}
 	return r, err
@@ -171,7 +173,8 @@ func (r *Request) read(d *reader, allowed Fields) error {
 			r.Bind, err = d.boolean()
 		case FieldRequest:
 			var id string
-			if id, err = d.text(); err == nil {
+			id, err = d.text()
+			if err == nil {
 				r.RequestID, err = ReadRequestID("request", id)
 			}
 		case FieldTrace:

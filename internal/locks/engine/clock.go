@@ -45,7 +45,8 @@ func (e *Engine) RunClock(ctx context.Context, log Log) {
 			runtime.Gosched() // yield to requests that wait for the mutex
 		}
 		e.mu.Lock()
-		if e.wakeAt = e.clock.NextDeadline(); !e.wakeAt.IsZero() {
+		e.wakeAt = e.clock.NextDeadline()
+		if !e.wakeAt.IsZero() {
 			timer.Reset(time.Until(e.wakeAt))
 		}
 		e.mu.Unlock()

@@ -174,7 +174,8 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 			// The request was queued earlier and may still be granted.
 			return holdfast.Grant{}, holdfast.Unknown(err)
 		}
-		if grant, q, err = s.interpret(ctx, req, r, nil); q == nil {
+		grant, q, err = s.interpret(ctx, req, r, nil)
+		if q == nil {
 			return grant, err
 		}
 	}
@@ -449,14 +450,15 @@ func (s *Service) propose(ctx context.Context, cmd table.Command) (Result, error
 
 // read performs a linearizable read: it waits for Log.Verify and then returns the result of get. If
 // invalid is not nil, it returns that validation error instead.
-func read[T any](ctx context.Context, s *Service, invalid error, get func() T) (result T, err error) {
-	if err = invalid; err == nil {
-		err = s.verify(ctx)
+func read[T any](ctx context.Context, s *Service, invalid error, get func() T) (T, error) {
+	var zero T
+	if invalid != nil {
+		return zero, invalid
 	}
-	if err == nil {
-		result = get()
+	if err := s.verify(ctx); err != nil {
+		return zero, err
 	}
-	return result, err
+	return get(), nil
 }
 
 // Check implements [holdfast.Service].

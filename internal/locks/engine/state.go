@@ -48,7 +48,8 @@ func (e *Engine) state(key string, limit, budget int) (lock holdfast.Lock, fits 
 	}
 	fits = true
 	e.table.EachHoldOn(key, func(h *holdfast.Hold) bool {
-		if fits = queued+len(lock.Holders) < budget; fits {
+		fits = queued+len(lock.Holders) < budget
+		if fits {
 			lock.Holders = append(lock.Holders, e.holder(h))
 		}
 		return fits
@@ -149,7 +150,8 @@ func (e *Engine) waiter(w *table.Waiter, now time.Time) holdfast.Waiter {
 	}
 	if w.Position <= e.inherited.position {
 		since := e.table.QueuedAt(w.Position)
-		if waiter.Age = e.age(since, waiter.Waited); since == 0 {
+		waiter.Age = e.age(since, waiter.Waited)
+		if since == 0 {
 			waiter.Waited = 0 // it was queued earlier, at an unknown time
 		}
 	}

@@ -41,7 +41,8 @@ func (s *groups) join(f filter) *group {
 
 // leave removes a watcher that stopped waiting before g was woken.
 func (s *groups) leave(g *group) {
-	if g.size--; g.size == 0 && s.byFilter[g.filter] == g {
+	g.size--
+	if g.size == 0 && s.byFilter[g.filter] == g {
 		s.remove(g)
 	}
 }
@@ -49,7 +50,8 @@ func (s *groups) leave(g *group) {
 func (s *groups) remove(g *group) {
 	delete(s.byFilter, g.filter)
 	shape := shapeOf(g.filter)
-	if s.shapes[shape]--; s.shapes[shape] == 0 {
+	s.shapes[shape]--
+	if s.shapes[shape] == 0 {
 		delete(s.shapes, shape)
 	}
 }

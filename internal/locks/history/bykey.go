@@ -53,7 +53,8 @@ func (m *Memory) ReadByKey(
 		for i := range part.logs {
 			appendLog(&h, &part.logs[i], current)
 		}
-		if h.Next = ""; more {
+		h.Next = ""
+		if more {
 			h.Next = strconv.Itoa(from)
 		}
 	}
@@ -69,7 +70,8 @@ func appendLog(h *holdfast.History, l *logCopy, current func(key string, yield f
 			break // unreachable: records are validated when a file is loaded
 		}
 		records = rest
-		if r.past.Key = l.key; r.past.End == "" {
+		r.past.Key = l.key
+		if r.past.End == "" {
 			h.Abandoned = append(h.Abandoned, pastWait(&r.past, r.end))
 		} else {
 			h.Holds = append(h.Holds, pastHold(&r.past, r.end))

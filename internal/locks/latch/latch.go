@@ -102,7 +102,8 @@ func (g *Guard) Acquire(ctx context.Context, timeout time.Duration) error {
 	if !g.queued {
 		m.insert(g)
 	}
-	if g.acquired = g.acquired || m.isFirst(g); g.acquired {
+	g.acquired = g.acquired || m.isFirst(g)
+	if g.acquired {
 		m.mu.Unlock()
 		return nil
 	}
@@ -202,11 +203,13 @@ func (m *Manager) remove(g *Guard) (next []*Guard) {
 	for _, name := range g.names {
 		queue := m.queues[name]
 		i := slices.Index(queue, g)
-		if queue = slices.Delete(queue, i, i+1); len(queue) == 0 {
+		queue = slices.Delete(queue, i, i+1)
+		if len(queue) == 0 {
 			delete(m.queues, name)
 			continue
 		}
-		if m.queues[name] = queue; i == 0 {
+		m.queues[name] = queue
+		if i == 0 {
 			next = append(next, queue[0])
 		}
 	}

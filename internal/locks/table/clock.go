@@ -23,7 +23,8 @@ func (c *clock) follow(cmd *Command) (step int64) {
 	}
 	c.steps = cmd.ClockSteps
 	last := c.now
-	if c.now = cmd.Time; cmd.Time != 0 {
+	c.now = cmd.Time
+	if cmd.Time != 0 {
 		c.now -= c.offset
 		if cmd.Process != c.process && c.now <= last {
 			c.now = last + 1

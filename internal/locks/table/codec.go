@@ -130,7 +130,8 @@ func (h *hold) fields(m *message) {
 			prior = *h.prior
 		}
 		m.embedded(9, func() {
-			if m.hold(&prior); m.next.number == 9 {
+			m.hold(&prior)
+			if m.next.number == 9 {
 				m.fail(errField) // prior holds do not nest
 			}
 		})
@@ -194,7 +195,8 @@ func (m *message) read(b []byte, fields func()) {
 	m.advance()
 	for m.next.number != 0 {
 		left := len(m.b)
-		if fields(); len(m.b) == left {
+		fields()
+		if len(m.b) == left {
 			m.advance()
 		}
 	}
@@ -307,7 +309,8 @@ func (m *message) embedded(n protowire.Number, fields func()) {
 	switch {
 	case m.reading && m.next.number == n:
 		rest := m.b
-		if m.read(m.next.bytes, fields); m.err == nil {
+		m.read(m.next.bytes, fields)
+		if m.err == nil {
 			m.b = rest
 			m.advance()
 		}

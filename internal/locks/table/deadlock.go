@@ -56,7 +56,8 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 	found := s.step(v, &walk)
 	for i := 0; i < len(walk) && !found; i++ {
 		for _, w := range s.t.stalling(walk[i]) {
-			if found = w.request != s.r && s.step(w, &walk); found {
+			found = w.request != s.r && s.step(w, &walk)
+			if found {
 				break
 			}
 		}

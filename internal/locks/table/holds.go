@@ -136,7 +136,8 @@ func (s *holdSet) put(h *hold) (before *hold) {
 		return nil
 	}
 	if *first == *recent {
-		if before = *first; before.UID == h.UID {
+		before = *first
+		if before.UID == h.UID {
 			*first, *recent = h, h
 			return before
 		}

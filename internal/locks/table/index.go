@@ -66,7 +66,8 @@ func (s *segment) find(hash uint64, key string) int {
 		if next < 0 {
 			return -1
 		}
-		if i += next; s.holds[i].Key == key {
+		i += next
+		if s.holds[i].Key == key {
 			return i
 		}
 	}

@@ -92,7 +92,8 @@ func (t *Table) addToUID(uid string, delta int) {
 	if t.holdsOfUID == nil {
 		return
 	}
-	if t.holdsOfUID[uid] += delta; t.holdsOfUID[uid] == 0 {
+	t.holdsOfUID[uid] += delta
+	if t.holdsOfUID[uid] == 0 {
 		delete(t.holdsOfUID, uid)
 	}
 }

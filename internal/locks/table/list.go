@@ -135,7 +135,8 @@ func (t *Table) EachPosition(yield func(position uint64) bool) {
 // others follow.
 func (t *Table) List(prefix, uid, after string, waited bool, limit int) (page []KeyState, more bool) {
 	t.EachKey(prefix, uid, after, waited, func(key string) bool {
-		if more = len(page) == limit; !more {
+		more = len(page) == limit
+		if !more {
 			page = append(page, t.Key(key))
 		}
 		return !more

@@ -39,7 +39,8 @@ func (s *holdSet) replay(h *hold) (before *hold) {
 		s.byUID.Delete(before)
 		s.byKey.DeleteHint(before, &s.hint)
 	default:
-		if before = s.get(h.UID, h.Key); before == nil {
+		before = s.get(h.UID, h.Key)
+		if before == nil {
 			s.n++
 		}
 		if h.UID <= (*first).UID {

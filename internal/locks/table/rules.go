@@ -109,7 +109,8 @@ func (t *Table) updateShared(h *hold, delta int) {
 		return
 	}
 	n, kept := t.sharedHolds[h.Key]
-	switch n += delta; {
+	n += delta
+	switch {
 	case !kept:
 	case n == 0:
 		delete(t.sharedHolds, h.Key)

@@ -294,7 +294,8 @@ func (in *checkedReader) record(fields func(*message)) {
 	}
 	if b := in.read(int(length)); in.err == nil {
 		m := message{reading: true}
-		if m.read(b, func() { fields(&m) }); m.err != nil {
+		m.read(b, func() { fields(&m) })
+		if m.err != nil {
 			in.err = fmt.Errorf("%w: %w", ErrDamaged, m.err)
 		}
 	}

@@ -144,7 +144,8 @@ func (o *Outcome) reset() {
 // truncate empties a slice for reuse. It frees a large one, because an owner may extend a million
 // holds at once.
 func truncate[T any](list *[]T) {
-	if *list = (*list)[:0]; cap(*list) > 4096 {
+	*list = (*list)[:0]
+	if cap(*list) > 4096 {
 		*list = nil
 	}
 }
@@ -152,7 +153,8 @@ func truncate[T any](list *[]T) {
 func (t *Table) lock(cmd *Command) {
 	r := t.requestOf(cmd)
 	if t.grantable(r) {
-		if t.out.OverLimit = t.exceededLimit(r, &cmd.Limits, false); t.out.OverLimit != "" {
+		t.out.OverLimit = t.exceededLimit(r, &cmd.Limits, false)
+		if t.out.OverLimit != "" {
 			t.out.Status = Limited
 			return
 		}
@@ -177,7 +179,8 @@ func (t *Table) lock(cmd *Command) {
 		t.out.Status, t.out.Cycle = Deadlock, cycle
 		return
 	}
-	if t.out.OverLimit = t.exceededLimit(r, &cmd.Limits, true); t.out.OverLimit != "" {
+	t.out.OverLimit = t.exceededLimit(r, &cmd.Limits, true)
+	if t.out.OverLimit != "" {
 		t.out.Status = Limited
 		return
 	}

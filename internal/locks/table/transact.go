@@ -42,7 +42,8 @@ func (t *Table) transact(cmd *Command) {
 		t.addBlockers(r)
 		return
 	}
-	if t.out.OverLimit = t.exceededLimit(r, &cmd.Limits, false); t.out.OverLimit != "" {
+	t.out.OverLimit = t.exceededLimit(r, &cmd.Limits, false)
+	if t.out.OverLimit != "" {
 		t.out.Status = Limited
 		return
 	}
@@ -56,7 +57,8 @@ func (t *Table) transact(cmd *Command) {
 			t.renewHold(t.exactHold(c.UID, c.Token), c)
 		}
 	}
-	if t.out.Status = Done; len(asks) > 0 {
+	t.out.Status = Done
+	if len(asks) > 0 {
 		t.out.Status = Granted
 		t.createHolds(cmd)
 	}

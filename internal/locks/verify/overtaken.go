@@ -42,7 +42,8 @@ func (q *queues) add(holds []holdfast.PastHold, waits []holdfast.PastWait) {
 	if len(past.overtaken(func(string) bool { return true })) == 0 {
 		return
 	}
-	if q.size += len(holds) + len(waits); q.size > maxSuspicious {
+	q.size += len(holds) + len(waits)
+	if q.size > maxSuspicious {
 		q.more++
 		return
 	}

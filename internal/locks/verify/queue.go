@@ -75,7 +75,8 @@ func (q *queue) leave(uid string) {
 	if r == nil {
 		return
 	}
-	if r.count--; r.count == 0 {
+	r.count--
+	if r.count == 0 {
 		q.requests.Remove(q.byUID[uid])
 		delete(q.byUID, uid)
 		q.size -= itemSize + len(uid)

@@ -184,7 +184,8 @@ func (r *reader) unreadable(line []byte) {
 		if r.formatErr == nil {
 			r.formatErr = formatError(r.line, line)
 		}
-		if r.cut++; r.cut > maxCut {
+		r.cut++
+		if r.cut > maxCut {
 			r.err = r.formatErr
 		}
 		return
