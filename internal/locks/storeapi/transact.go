@@ -41,10 +41,10 @@ type Transaction struct {
 	// tokens is finite, so the caller must check that Floor is plausible.
 	Floor uint64 `json:"floor,omitempty"`
 
-	// Keep prevents the new holds from being revoked if the response is lost. It is for holds that
-	// only signal the transaction's releases to others. The releases are then applied even after a
-	// period without a leader, unless the transaction also compares a key or changes a hold that it
-	// does not release.
+	// Keep allows the new holds to stay if the response is lost. It is for holds that only signal
+	// the transaction's releases to others. The releases are then applied even after a period
+	// without a leader, unless the transaction also compares a key or changes a hold that it does
+	// not release.
 	Keep bool `json:"keep,omitempty"`
 }
 

@@ -45,21 +45,25 @@ type Command struct {
 	// UID is the owner for Lock, Unlock, Extend, Shorten and Revoke. For Transact it is the owner
 	// of the new holds, and must have no other holds.
 	UID string
+
 	// Keys lists what a Lock command asks for, each key at most once. The table retains the slice,
 	// so the caller must not modify it afterwards.
 	Keys []holdfast.Ask
 	Exp  time.Duration // Lock, Extend, Shorten: the TTL of the holds
 	Note string        // Lock
 	Wait bool          // Lock: queue the request if it cannot be granted immediately
+
 	// Within lists the outer owners of a Lock command; see holdfast.LockRequest. It requires
 	// Level1. The table retains the slice.
 	Within []string
 	Limits Limits // Lock, Transact
+
 	// Tokens selects the holds for Unlock, Revoke, Shorten and Extend. For Extend, nil selects all
 	// holds of UID.
 	Tokens  []holdfast.Token
 	Ended   []OwnedToken // Expire: the expired holds
 	Changes []Change     // Transact: one per key
+
 	// AsOf is the value of Table.Applied when the caller decided on an Expire, Cancel or Revoke
 	// command. The command spares holds that were renewed, and requests that were retried, after
 	// that point.
@@ -68,6 +72,7 @@ type Command struct {
 	Key      string // Force
 	Reason   string // Force, Expire with Forced
 	By       string // Force, Expire with Forced: the operator, if known; used only for Past
+
 	// Forced marks an Expire command as an operator's forced release. It affects only the outcome,
 	// never the table's state.
 	Forced bool
@@ -120,6 +125,7 @@ type Outcome struct {
 	// request that was already queued. If Status is Rejected, it is the position of an identical
 	// queued request, or 0.
 	Position uint64
+
 	// Blockers is set if Status is Rejected, and by a Cancel command that found its request. Exp is
 	// always zero, because the table does not track deadlines.
 	Blockers []holdfast.Blocker

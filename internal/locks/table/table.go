@@ -15,7 +15,8 @@ import (
 // Table is the lock table, which decides whether each request is granted, queued or rejected. It is
 // not safe for concurrent use.
 //
-// Invariant: when Apply returns, no queued request is grantable.
+// Invariant: when Apply returns, no queued request is grantable. See nearestConflicts for an
+// exception below Level3.
 type Table struct {
 	Service string // the service name, if the table was read from a backup
 
@@ -23,11 +24,14 @@ type Table struct {
 	// no hold has a higher version (rule 5).
 	version uint64
 	clock   clock
+
 	// position is the last queue position assigned. Positions start at 1 and are never reused.
 	position uint64
+
 	// applied is the number of commands applied, including the current one. It is the logical clock
 	// for Command.AsOf.
 	applied uint64
+
 	// level never decreases.
 	level Level
 
@@ -38,12 +42,16 @@ type Table struct {
 	// requests indexes the queued requests by position. Together with holds, it is the state that a
 	// snapshot saves; all indexes and counts below are derived from these two.
 	requests *btree.BTreeG[*request]
+
 	// queues has an entry for a key exactly while a queued request asks for that key.
 	queues btree.Map[string, *queue]
+
 	// owners has an entry for a uid while it has a queued request or a contended hold.
 	owners map[string]*owner
+
 	// nested maps a uid to the waiters that name it as an outer owner. No entry is empty.
 	nested map[string][]*waiter
+
 	// waitingHolders contains exactly the owners that have a contended hold and are stalled by a
 	// queued request.
 	waitingHolders map[*owner]struct{}
