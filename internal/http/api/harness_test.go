@@ -15,23 +15,23 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// Limits of the server by default.
+// The server's default limits.
 const (
 	maxHeader   = 64 << 10
 	readTimeout = 10 * time.Second
-	maxAhead    = 16 << 10 // bytes that a connection reads ahead while its request runs
+	maxAhead    = 16 << 10 // bytes that a connection buffers while its request is running
 )
 
-// ownHeader is in every refusal that net/http writes by itself.
+// ownHeader is the header block of net/http's built-in error responses.
 const ownHeader = "\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n"
 
-// testServer is a running server of this package.
+// testServer is a running server with a Handler of this package.
 type testServer struct {
 	*apitest.Server
 	handler *Handler
 }
 
-// open starts a server over a memory store.
+// open starts a server with an in-memory store.
 func open(t testing.TB) *testServer {
 	t.Helper()
 	return openOver(t, openStore(t), Options{})
@@ -47,13 +47,13 @@ func openStore(t testing.TB) *memory.Store {
 	return store
 }
 
-// openOver starts a server over a service.
+// openOver starts a server for service.
 func openOver(t testing.TB, service storeapi.Store, options Options) *testServer {
 	t.Helper()
 	return openWith(t, service, options, (*httpserver.Server).Serve)
 }
 
-// openWith is openOver for another way to serve a listener.
+// openWith is like openOver, but calls run to serve the listener.
 func openWith(t testing.TB, service storeapi.Store, options Options, run func(*httpserver.Server, net.Listener) error) *testServer {
 	t.Helper()
 	if options.Logger == nil {
@@ -65,7 +65,8 @@ func openWith(t testing.TB, service storeapi.Store, options Options, run func(*h
 	return s
 }
 
-// inMemory runs a test with a server over a memory store, in virtual time.
+// inMemory runs test in virtual time, against a server with an in-memory store and in-memory
+// connections.
 func inMemory(t *testing.T, options Options, test func(t *testing.T, service storeapi.Store, m *apitest.MemoryServer)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
@@ -83,14 +84,14 @@ func serveInMemory(t *testing.T, service storeapi.Store, options Options) (*Hand
 	return handler, apitest.ServeInMemory(t, NewServer(handler))
 }
 
-// lockRequest asks for a key with a long time to live.
+// lockRequest returns a request for key with a long TTL.
 func lockRequest(uid, key string, wait time.Duration) holdfast.LockRequest {
 	return holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(key), Exp: time.Hour, Wait: wait}
 }
 
 func forceRequest(key string) holdfast.ForceRequest { return holdfast.ForceRequest{Key: key} }
 
-// rawPost is a request as raw bytes.
+// rawPost returns the raw text of a POST request.
 func rawPost(path, body string) string {
 	return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", path, len(body), body)
 }

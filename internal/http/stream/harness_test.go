@@ -13,13 +13,13 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// testServer is a running server with the stream and all routes.
+// testServer is a running server with the full API, including /stream.
 type testServer struct {
 	*apitest.Server
 	handler *api.Handler
 }
 
-// open starts a server over a memory store.
+// open starts a server with an in-memory store.
 func open(t testing.TB) *testServer {
 	t.Helper()
 	return openOver(t, openStore(t), api.Options{})
@@ -35,7 +35,7 @@ func openStore(t testing.TB) *memory.Store {
 	return store
 }
 
-// openOver starts a server over a service.
+// openOver starts a server for service.
 func openOver(t testing.TB, service storeapi.Store, options api.Options) *testServer {
 	t.Helper()
 	options.Logger = slog.New(slog.DiscardHandler)
@@ -43,7 +43,7 @@ func openOver(t testing.TB, service storeapi.Store, options api.Options) *testSe
 	return &testServer{apitest.Serve(t, service, api.NewServer(handler), (*httpserver.Server).Serve), handler}
 }
 
-// eachWay runs a test with a service that answers at once, one that accepts calls in order, and one that does neither.
+// eachWay runs test once for each of servicetest.CallStyles.
 func eachWay(t *testing.T, test func(t *testing.T, s *testServer), change ...func(*api.Options)) {
 	for name, wrap := range servicetest.CallStyles {
 		options := api.Options{NonBlocking: name == "non-blocking"}
@@ -54,7 +54,8 @@ func eachWay(t *testing.T, test func(t *testing.T, s *testServer), change ...fun
 	}
 }
 
-// inMemory runs a test with a server over a memory store, in virtual time.
+// inMemory runs test in virtual time, against a server with an in-memory store and in-memory
+// connections.
 func inMemory(t *testing.T, options api.Options, test func(t *testing.T, service storeapi.Store, m *apitest.MemoryServer)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {

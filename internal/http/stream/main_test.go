@@ -17,8 +17,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// connect starts a server with one connection in memory, and returns the client's
-// side of it.
+// connect starts a server with a single in-memory connection, and returns the server and the
+// client's end.
 func connect(t *testing.T, service storeapi.Store) (*Server, *websocket.Conn) {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
@@ -53,7 +53,7 @@ func connect(t *testing.T, service storeapi.Store) (*Server, *websocket.Conn) {
 	return server, client
 }
 
-// listener returns connections that a test has made.
+// listener is a net.Listener that accepts the connections that a test supplies.
 type listener struct {
 	conns  chan net.Conn
 	closed chan struct{}
