@@ -40,7 +40,8 @@ func (h *histogram) merge(other *histogram) {
 func (h *histogram) quantile(part float64) time.Duration {
 	rank := int(math.Ceil(part * float64(h.count)))
 	for i, n := range h.steps {
-		if rank -= int(n); n > 0 && rank <= 0 {
+		rank -= int(n)
+		if n > 0 && rank <= 0 {
 			return min(middle(i), h.longest)
 		}
 	}

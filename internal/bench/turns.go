@@ -123,7 +123,8 @@ func (r *turns) begin() <-chan struct{} {
 func (r *turns) end(i int, started, unlocked time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.taken++; r.taken > r.Turns.Turns {
+	r.taken++
+	if r.taken > r.Turns.Turns {
 		return true
 	}
 	fmt.Fprintln(r.out, i, started.Nanoseconds(), unlocked.Nanoseconds())

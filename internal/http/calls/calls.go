@@ -128,7 +128,8 @@ func (r *Runner) Begin(ctx context.Context, from *Connection, body *wire.Request
 	var pending Pending
 	if r.NonBlocking || startsWithoutBlocking(body) {
 		var err error
-		if out, pending, err = r.start(ctx, from, body, out); pending.Finish == nil || pending.InOrder {
+		out, pending, err = r.start(ctx, from, body, out)
+		if pending.Finish == nil || pending.InOrder {
 			return out, pending, err
 		}
 	} else {

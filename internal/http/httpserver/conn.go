@@ -137,7 +137,8 @@ func (c *conn) unpinReadAhead() { c.readAheadPin.Swap(nil).Release() }
 // takeReadAhead moves buffered data to p, and returns the number of bytes moved.
 func (c *conn) takeReadAhead(p []byte) int {
 	n := copy(p, c.readAhead)
-	if c.readAhead = c.readAhead[n:]; len(c.readAhead) == 0 {
+	c.readAhead = c.readAhead[n:]
+	if len(c.readAhead) == 0 {
 		c.readAhead = nil
 	}
 	return n

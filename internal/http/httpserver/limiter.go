@@ -50,7 +50,8 @@ func (l *Limiter) Acquire(from string) (release func(), exceeded string) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.total--
-		if l.perAddress[address]--; l.perAddress[address] == 0 {
+		l.perAddress[address]--
+		if l.perAddress[address] == 0 {
 			delete(l.perAddress, address)
 		}
 	}), ""

@@ -260,7 +260,8 @@ func (s *Stream) read() error {
 		if message.Cap() > maxReusedBuffer {
 			message = bytes.Buffer{}
 		}
-		if clear(requests); cap(requests) > maxReusedCalls {
+		clear(requests)
+		if cap(requests) > maxReusedCalls {
 			requests = nil
 		}
 	}

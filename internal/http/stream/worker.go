@@ -94,7 +94,9 @@ func (s *Stream) endIdleWorkers() {
 func (s *Stream) work(jobs *[]job) {
 	for jobs != nil {
 		s.finish(jobs)
-		if jobs = nil; s.idle.Add(1) <= maxIdle {
+		jobs = nil
+		idle := s.idle.Add(1)
+		if idle <= maxIdle {
 			jobs = <-s.jobs
 		}
 		s.idle.Add(-1)
@@ -136,7 +138,8 @@ func (s *Stream) finish(jobs *[]job) {
 		}
 	}
 	s.send(a, done...)
-	if clear(*jobs); 1 < cap(*jobs) && cap(*jobs) <= maxReusedCalls {
+	clear(*jobs)
+	if 1 < cap(*jobs) && cap(*jobs) <= maxReusedCalls {
 		*jobs = (*jobs)[:0]
 		jobListPool.Put(jobs)
 	}

@@ -149,7 +149,8 @@ func (q *Request) End(tokens []holdfast.Token, err error) error {
 			certain = r.revoke(rec.id.UID, tokens) != storeapi.RevokeUnknown
 			r.mu.Lock()
 		}
-		if err = ErrWithdrawn; !certain {
+		err = ErrWithdrawn
+		if !certain {
 			err = holdfast.Unknown(err)
 		}
 		q.end(certain)

@@ -11,7 +11,8 @@ func Eventually(t testing.TB, wrong func() string) {
 	t.Helper()
 	what := ""
 	for end := time.Now().Add(Timeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		if what = wrong(); what == "" {
+		what = wrong()
+		if what == "" {
 			return
 		}
 	}

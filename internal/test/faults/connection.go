@@ -43,7 +43,8 @@ func (c *connection) send(ctx context.Context, request []byte) error {
 		_, err = c.conn.Write(request)
 	}
 	if err == nil {
-		if _, err = c.reader.Peek(1); errors.Is(err, os.ErrDeadlineExceeded) {
+		_, err = c.reader.Peek(1)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
 			err = c.hangUp(err)
 			c.unanswered = err != nil
 		}

@@ -41,7 +41,8 @@ func (d *Deployment) RestartUnderJobs(ctx context.Context, plan Plan) error {
 	}
 	work := func(key string, takes time.Duration) {
 		mu.Lock()
-		if jobs[key].running++; jobs[key].running > 1 {
+		jobs[key].running++
+		if jobs[key].running > 1 {
 			problems = append(problems, fmt.Errorf("two machines do %s at once", key))
 		}
 		mu.Unlock()

@@ -73,7 +73,8 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 			if j > i {
 				s.count(&c.changes[j-1], &c.changes[j])
 			}
-			if s.end = c.changes[j].ahead; c.during(j, ending, ended) {
+			s.end = c.changes[j].ahead
+			if c.during(j, ending, ended) {
 				spans = append(spans, s)
 				if waited && !s.twoClocks {
 					s := s

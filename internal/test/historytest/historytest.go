@@ -134,13 +134,15 @@ func (r *Record) use(ctx context.Context, random *rand.Rand, service func() Serv
 		h.end, h.ending, h.ended = holdfast.EndExpired, h.sent.Add(exp), h.granted.Add(exp+late)
 	case how == 1 && h.mode == holdfast.Exclusive:
 		released, err := service().Force(ctx, holdfast.ForceRequest{Key: key, Reason: "test", MaxVersion: token.Version})
-		if h.end = holdfast.EndForced; err != nil || len(released) != 1 {
+		h.end = holdfast.EndForced
+		if err != nil || len(released) != 1 {
 			lose()
 		}
 	default:
 		request := holdfast.UnlockRequest{UID: uid, Tokens: grant.Tokens}
 		keys, err := service().Unlock(ctx, request)
-		if h.end = holdfast.EndUnlocked; err != nil || len(keys) != 1 {
+		h.end = holdfast.EndUnlocked
+		if err != nil || len(keys) != 1 {
 			lose()
 		}
 		// Retry, or the key would stay locked for a minute if the server is restarting.
@@ -197,7 +199,8 @@ func (r *Record) Check(t testing.TB, services ...Service) {
 	missing := 0
 	for id, h := range r.holds {
 		if !known[id] && !r.lost[id.uid] && h.ended.After(r.Forgotten) {
-			if missing++; missing < 4 {
+			missing++
+			if missing < 4 {
 				t.Errorf("no service knows %+v: %v", id, r.holds[id])
 			}
 		}

@@ -238,7 +238,8 @@ func (s unionFind) root(name string) string {
 }
 
 func (s unionFind) join(a, b string) {
-	if a, b = s.root(a), s.root(b); a != b {
+	a, b = s.root(a), s.root(b)
+	if a != b {
 		s[b] = a
 	}
 }

@@ -56,7 +56,8 @@ func (r *Recorder) Await(client, key string, wait func() (done bool)) {
 	id := r.begin(Op{Client: client, Kind: Await, Keys: []string{key}})
 	done := wait()
 	r.end(id, func(op *Op) {
-		if op.Outcome = Done; !done {
+		op.Outcome = Done
+		if !done {
 			op.Outcome = NoEffect
 		}
 	})

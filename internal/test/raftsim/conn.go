@@ -224,7 +224,8 @@ func (f *flow) readArrived(b []byte) (n int, again time.Time, changed <-chan str
 		return 0, again, nil, io.EOF
 	}
 	n = copy(b, first.bytes)
-	if first.bytes = first.bytes[n:]; len(first.bytes) == 0 {
+	first.bytes = first.bytes[n:]
+	if len(first.bytes) == 0 {
 		f.packets = f.packets[1:]
 	}
 	return n, again, nil, nil

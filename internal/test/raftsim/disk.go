@@ -165,7 +165,8 @@ func (d *Disk) cutsPower(kind writeKind) *PowerCut {
 	if cut == nil || cut.VoteOnly && kind != writeVote {
 		return nil
 	}
-	if cut.After--; cut.After >= 0 {
+	cut.After--
+	if cut.After >= 0 {
 		return nil
 	}
 	d.PowerCut = nil

@@ -329,7 +329,8 @@ func (p *pipeline) collect() {
 			future.err = errLostMessage
 			if !lost {
 				var a any
-				if a, future.err = p.transport.await(future.answers, p.transport.network.Timeout); future.err == nil {
+				a, future.err = p.transport.await(future.answers, p.transport.network.Timeout)
+				if future.err == nil {
 					*future.response = *a.(*raft.AppendEntriesResponse)
 				}
 			}

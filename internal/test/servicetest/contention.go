@@ -109,7 +109,8 @@ func queueOf64(c *fixture) {
 			mu.Lock()
 			order = append(order, i)
 			mu.Unlock()
-			if errs[i] = w.err; w.err == nil {
+			errs[i] = w.err
+			if w.err == nil {
 				errs[i] = c.tryUnlock(w.uid, w.grant)
 			}
 		})

@@ -94,7 +94,8 @@ func (c *fixture) cleanUp() {
 	var left []holdfast.Lock
 	var err error
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
-		if left, err = c.unlockAll(ctx); err == nil && len(left) == 0 {
+		left, err = c.unlockAll(ctx)
+		if err == nil && len(left) == 0 {
 			return
 		}
 		select {

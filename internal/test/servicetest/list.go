@@ -152,7 +152,8 @@ func listWaitedFor(c *fixture) {
 	if len(page.Locks) != 3 || page.Next != "p/z" {
 		c.t.Errorf("a page of %d, next %q", len(page.Locks), page.Next)
 	}
-	if page = c.list(holdfast.ListRequest{Waited: true, Limit: 4}); len(page.Locks) != 4 || page.Next != "" {
+	page = c.list(holdfast.ListRequest{Waited: true, Limit: 4})
+	if len(page.Locks) != 4 || page.Next != "" {
 		c.t.Errorf("the last page has %d, next %q", len(page.Locks), page.Next)
 	}
 	c.unlock("a", "u", "v", "p/x", "p/y", "p/z", "w")
