@@ -51,9 +51,9 @@ func withdraw(server, uid, id string) error {
 	defer cancel()
 	body, _ := json.Marshal(map[string]string{"uid": uid, "request": id}) // cannot fail
 	withdrawn, err := postTo(ctx, server+"/withdraw", "", body, func(text []byte) (bool, error) {
-		var answer struct{ Withdrawn bool }
-		err := json.Unmarshal(text, &answer)
-		return answer.Withdrawn, err
+		var result struct{ Withdrawn bool }
+		err := json.Unmarshal(text, &result)
+		return result.Withdrawn, err
 	})
 	if err != nil || !withdrawn {
 		return errOutcomeUnknown
@@ -73,10 +73,10 @@ func (c *httpCaller) Extend(ctx context.Context, req holdfast.ExtendRequest) (ho
 
 // postTo posts body to url, and decodes the response with read. If id is not empty, it is sent as
 // the withdrawal ID.
-func postTo[T any](ctx context.Context, url, id string, body []byte, read func([]byte) (T, error)) (answer T, err error) {
+func postTo[T any](ctx context.Context, url, id string, body []byte, read func([]byte) (T, error)) (result T, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(string(body)))
 	if err != nil {
-		return answer, err
+		return result, err
 	}
 	request.Header.Set("Content-Type", "application/json")
 	if id != "" {
@@ -84,15 +84,15 @@ func postTo[T any](ctx context.Context, url, id string, body []byte, read func([
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return answer, err
+		return result, err
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	switch {
 	case err != nil:
-		return answer, err
+		return result, err
 	case response.StatusCode != http.StatusOK:
-		return answer, wire.ReadError(text)
+		return result, wire.ReadError(text)
 	}
 	return read(text)
 }
@@ -140,17 +140,17 @@ func (c *streamCaller) connect(ctx context.Context) error {
 	if err != nil {
 		return holdfast.Unavailable(nil, "%v", err)
 	}
-	answers := make(chan []byte, 1)
-	c.socket, c.responses = socket, answers
+	responses := make(chan []byte, 1)
+	c.socket, c.responses = socket, responses
 	c.named = strings.Contains(response.Header.Get("Holdfast-Fields"), "request")
 	go func() {
-		defer close(answers)
+		defer close(responses)
 		for {
 			_, text, err := socket.ReadMessage()
 			if err != nil {
 				return
 			}
-			answers <- text // one request is in flight at a time
+			responses <- text // one request is in flight at a time
 		}
 	}()
 	return nil
@@ -164,15 +164,15 @@ func (c *streamCaller) close() {
 // onStream sends a request and waits for its response. If ctx is done first and undo is nil, it
 // cancels the request and waits for the server's response. If undo is not nil, it closes the stream
 // instead and returns the result of undo.
-func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byte, read func([]byte) (T, error), undo func() error) (answer T, err error) {
+func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byte, read func([]byte) (T, error), undo func() error) (result T, err error) {
 	if err := c.connect(ctx); err != nil {
-		return answer, err
+		return result, err
 	}
 	c.id++
 	request := fmt.Appendf(nil, `{"id":%d,"op":%q,`, c.id, op)
 	if err := c.socket.WriteMessage(websocket.TextMessage, append(request, body[1:]...)); err != nil {
 		c.close()
-		return answer, errOutcomeUnknown
+		return result, errOutcomeUnknown
 	}
 	var text []byte
 	var open bool
@@ -181,7 +181,7 @@ func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byt
 	case <-ctx.Done():
 		if undo != nil {
 			c.close()
-			return answer, undo()
+			return result, undo()
 		}
 		c.socket.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `{"id":%d,"op":"cancel"}`, c.id)) // a failure also closes c.responses
 		select {
@@ -191,14 +191,14 @@ func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byt
 	}
 	if !open {
 		c.close()
-		return answer, errOutcomeUnknown
+		return result, errOutcomeUnknown
 	}
 	var head struct{ Status int }
 	if err := json.Unmarshal(text, &head); err != nil {
-		return answer, errors.Join(err, errors.New(string(text)))
+		return result, errors.Join(err, errors.New(string(text)))
 	}
 	if head.Status != http.StatusOK {
-		return answer, wire.ReadError(text)
+		return result, wire.ReadError(text)
 	}
 	return read(text)
 }

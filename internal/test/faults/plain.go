@@ -37,15 +37,15 @@ func (c *plainClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (h
 	return post(ctx, c, "/extend", wire.AppendExtend(nil, req), wire.ReadExtension)
 }
 
-func post[T any](ctx context.Context, c *plainClient, path string, body []byte, read func([]byte) (T, error)) (answer T, err error) {
+func post[T any](ctx context.Context, c *plainClient, path string, body []byte, read func([]byte) (T, error)) (result T, err error) {
 	request := fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n", path, c.address, len(body))
 	if err := c.send(ctx, append(request, body...)); err != nil {
-		return answer, err
+		return result, err
 	}
 	response, err := http.ReadResponse(c.reader, nil)
 	if err != nil {
 		c.close()
-		return answer, err
+		return result, err
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
@@ -54,9 +54,9 @@ func post[T any](ctx context.Context, c *plainClient, path string, body []byte, 
 	}
 	switch {
 	case err != nil:
-		return answer, err
+		return result, err
 	case response.StatusCode != http.StatusOK:
-		return answer, wire.ReadError(text)
+		return result, wire.ReadError(text)
 	}
 	return read(text)
 }

@@ -83,7 +83,7 @@ type claim struct {
 func (p *program) hold(ctx context.Context, uid string, ask holdfast.Ask, timeout time.Duration, within ...string) *claim {
 	var held *client.Held
 	asks := []holdfast.Ask{ask}
-	p.record.Call(lincheck.Op{Client: p.name, Kind: lincheck.Lock, UID: uid, Asks: asks, Wait: max(1, timeout.Milliseconds()), Within: within}, func() (answer func(*lincheck.Op), err error) {
+	p.record.Call(lincheck.Op{Client: p.name, Kind: lincheck.Lock, UID: uid, Asks: asks, Wait: max(1, timeout.Milliseconds()), Within: within}, func() (result func(*lincheck.Op), err error) {
 		attempt, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		defer cancel()
 		// The hold must outlive the attempt, so it needs a separate context.

@@ -38,51 +38,51 @@ func newRedisClient(address string, seed uint64) *redisClient {
 // also succeeds if the lock already has this value.
 func (c *redisClient) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	key, exp := req.Keys[0].Key, strconv.FormatInt(req.Exp.Milliseconds(), 10)
-	var answer string
+	var result string
 	var err error
 	if c.rng.IntN(2) == 0 {
-		answer, err = c.do(ctx, "SET", key, req.UID, "NX", "PX", exp)
+		result, err = c.do(ctx, "SET", key, req.UID, "NX", "PX", exp)
 	} else {
-		answer, err = c.do(ctx, "EVAL", obtainScript, "1", key, req.UID, exp)
+		result, err = c.do(ctx, "EVAL", obtainScript, "1", key, req.UID, exp)
 	}
 	switch {
 	case err != nil:
 		return holdfast.Grant{}, err
-	case answer == "+OK" || answer == ":1":
+	case result == "+OK" || result == ":1":
 		return holdfast.Grant{Tokens: []holdfast.Token{{Key: key}}, Exp: req.Exp}, nil
-	case answer == "$-1" || answer == ":0":
+	case result == "$-1" || result == ":0":
 		return holdfast.Grant{}, &holdfast.Error{Code: holdfast.CodeLocked, Message: "the lock is held"}
 	}
-	return holdfast.Grant{}, fmt.Errorf("an answer to another command: %s", answer)
+	return holdfast.Grant{}, fmt.Errorf("an answer to another command: %s", result)
 }
 
 // Unlock releases one key.
 func (c *redisClient) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	key := req.Tokens[0].Key
-	answer, err := c.do(ctx, "EVAL", releaseScript, "1", key, req.UID)
+	result, err := c.do(ctx, "EVAL", releaseScript, "1", key, req.UID)
 	switch {
 	case err != nil:
 		return nil, err
-	case answer == ":1":
+	case result == ":1":
 		return []string{key}, nil
-	case answer == ":0":
+	case result == ":0":
 		return nil, nil
 	}
-	return nil, fmt.Errorf("an answer to another command: %s", answer)
+	return nil, fmt.Errorf("an answer to another command: %s", result)
 }
 
 // Extend extends one key.
 func (c *redisClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
-	answer, err := c.do(ctx, "EVAL", extendScript, "1", req.Tokens[0].Key, req.UID, strconv.FormatInt(req.Exp.Milliseconds(), 10))
+	result, err := c.do(ctx, "EVAL", extendScript, "1", req.Tokens[0].Key, req.UID, strconv.FormatInt(req.Exp.Milliseconds(), 10))
 	switch {
 	case err != nil:
 		return holdfast.Extension{}, err
-	case answer == ":1":
+	case result == ":1":
 		return holdfast.Extension{Tokens: req.Tokens}, nil
-	case answer == ":0":
+	case result == ":0":
 		return holdfast.Extension{Lost: req.Tokens}, nil
 	}
-	return holdfast.Extension{}, fmt.Errorf("an answer to another command: %s", answer)
+	return holdfast.Extension{}, fmt.Errorf("an answer to another command: %s", result)
 }
 
 // do sends a command, and returns its single-line reply.
@@ -94,17 +94,17 @@ func (c *redisClient) do(ctx context.Context, words ...string) (string, error) {
 	if err := c.send(ctx, command); err != nil {
 		return "", err
 	}
-	answer, err := c.reader.ReadString('\n')
+	result, err := c.reader.ReadString('\n')
 	if err != nil {
 		c.close()
 		return "", err
 	}
-	answer = strings.TrimSuffix(answer, "\r\n")
-	if refusal, done := strings.CutPrefix(answer, "-TRYAGAIN"); done {
+	result = strings.TrimSuffix(result, "\r\n")
+	if refusal, done := strings.CutPrefix(result, "-TRYAGAIN"); done {
 		return "", holdfast.Unavailable(nil, "%s", refusal) // the command had no effect
 	}
-	if refusal, isError := strings.CutPrefix(answer, "-"); isError {
+	if refusal, isError := strings.CutPrefix(result, "-"); isError {
 		return "", errors.New(refusal)
 	}
-	return answer, nil
+	return result, nil
 }

@@ -137,25 +137,25 @@ func (r *round) holdForever(prefix string) (map[holdfast.Token]holdfast.LockRequ
 		return nil, err
 	}
 	defer via.Close()
-	answered := map[holdfast.Token]holdfast.LockRequest{}
+	granted := map[holdfast.Token]holdfast.LockRequest{}
 	for i := range 3 {
 		ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 		uid := fmt.Sprint(prefix, "/", i)
 		req := holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(uid), Exp: time.Hour}
 		if grant, err := via.Lock(ctx, req); err == nil {
-			answered[grant.Tokens[0]] = req
+			granted[grant.Tokens[0]] = req
 		}
 		cancel()
 	}
-	return answered, nil
+	return granted, nil
 }
 
 // stillHeld repeats each acknowledged lock request, and returns an error if one returns a different
 // token, which means that the hold was lost.
-func (r *round) stillHeld(answered map[holdfast.Token]holdfast.LockRequest) error {
+func (r *round) stillHeld(granted map[holdfast.Token]holdfast.LockRequest) error {
 	via := r.d.Client()
 	defer via.Close()
-	for token, req := range answered {
+	for token, req := range granted {
 		grant, err := via.Lock(r.ctx, req)
 		if err != nil {
 			return err

@@ -139,14 +139,14 @@ func (r *Recorder) begin(op Op) int {
 	return op.ID
 }
 
-// end records that the call with the given id has returned. answer fills in the response.
-func (r *Recorder) end(id int, answer func(*Op)) {
+// end records that the call with the given id has returned. It calls fill to add the response.
+func (r *Recorder) end(id int, fill func(*Op)) {
 	at := r.clock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	op := &r.ops[id]
 	op.Return = at
-	answer(op)
+	fill(op)
 	r.write(*op)
 }
 
@@ -158,12 +158,12 @@ func (r *Recorder) write(op Op) {
 
 // Call records op around a call of do. do makes the actual call, and returns its error together
 // with a function that fills in the response.
-func (r *Recorder) Call(op Op, do func() (answer func(*Op), err error)) {
+func (r *Recorder) Call(op Op, do func() (fill func(*Op), err error)) {
 	id := r.begin(op)
-	answer, err := do()
+	fill, err := do()
 	r.end(id, func(op *Op) {
 		op.setOutcome(err)
-		answer(op)
+		fill(op)
 	})
 }
 

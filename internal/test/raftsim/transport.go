@@ -65,7 +65,7 @@ func (t *Transport) isClosed() bool {
 // send sends a message, and returns the channel on which its response will arrive, if it is not
 // lost.
 func (t *Transport) send(target raft.ServerAddress, command any, data []byte) <-chan raft.RPCResponse {
-	answers := make(chan raft.RPCResponse, 2)
+	responses := make(chan raft.RPCResponse, 2)
 	t.network.AwaitRunning(t.node)
 	t.network.mu.Lock()
 	to := t.network.rafts[string(target)]
@@ -73,11 +73,11 @@ func (t *Transport) send(target raft.ServerAddress, command any, data []byte) <-
 	t.network.mu.Unlock()
 	if refused && !t.isClosed() {
 		time.Sleep(DefaultDelay)
-		answers <- raft.RPCResponse{Error: errLostMessage}
-		return answers
+		responses <- raft.RPCResponse{Error: errLostMessage}
+		return responses
 	}
 	if to == nil || t.isClosed() {
-		return answers
+		return responses
 	}
 	command = copied(command)
 	var taken atomic.Bool
@@ -85,30 +85,30 @@ func (t *Transport) send(target raft.ServerAddress, command any, data []byte) <-
 		if taken.Swap(true) && data != nil {
 			return
 		}
-		answer, ok := to.Deliver(copied(command), data)
+		response, ok := to.Deliver(copied(command), data)
 		if !ok {
 			return
 		}
 		t.network.send(to.node, t.node, false, func() {
 			select {
-			case answers <- answer:
+			case responses <- response:
 			default:
 			}
 		})
 	})
-	return answers
+	return responses
 }
 
 // Deliver passes a message to the local raft instance, and returns its response. It returns false
 // if the transport is closed first.
 func (t *Transport) Deliver(command any, data []byte) (raft.RPCResponse, bool) {
 	t.network.AwaitRunning(t.node)
-	answer := make(chan raft.RPCResponse, 1)
+	response := make(chan raft.RPCResponse, 1)
 	if m, ok := command.(*raft.AppendEntriesRequest); ok {
-		t.noteCommit(answer, m.LeaderCommitIndex)
-		defer t.forgetCommit(answer)
+		t.noteCommit(response, m.LeaderCommitIndex)
+		defer t.forgetCommit(response)
 	}
-	rpc := raft.RPC{Command: command, RespChan: answer}
+	rpc := raft.RPC{Command: command, RespChan: response}
 	if data != nil {
 		rpc.Reader = bytes.NewReader(data)
 	}
@@ -133,7 +133,7 @@ func (t *Transport) Deliver(command any, data []byte) (raft.RPCResponse, bool) {
 		}
 	}
 	select {
-	case a := <-answer:
+	case a := <-response:
 		t.network.AwaitRunning(t.node)
 		return a, !t.isClosed()
 	case <-t.closed:
@@ -155,24 +155,24 @@ func (t *Transport) Receive(rpc raft.RPC) { t.consumer <- rpc }
 // Closed returns a channel that is closed by Close.
 func (t *Transport) Closed() <-chan struct{} { return t.closed }
 
-func (t *Transport) noteCommit(answer chan<- raft.RPCResponse, index uint64) {
+func (t *Transport) noteCommit(response chan<- raft.RPCResponse, index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.commits[answer] = index
+	t.commits[response] = index
 }
 
-func (t *Transport) forgetCommit(answer chan<- raft.RPCResponse) {
+func (t *Transport) forgetCommit(response chan<- raft.RPCResponse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.commits, answer)
+	delete(t.commits, response)
 }
 
 // SentCommit returns the leader's commit index from the in-progress AppendEntries request with the
 // given response channel.
-func (t *Transport) SentCommit(answer chan<- raft.RPCResponse) uint64 {
+func (t *Transport) SentCommit(response chan<- raft.RPCResponse) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.commits[answer]
+	return t.commits[response]
 }
 
 // hasPayload reports whether a message carries log entries or a snapshot.
@@ -220,9 +220,9 @@ func copied(command any) any {
 	panic("a message that the simulation does not know")
 }
 
-func (t *Transport) await(answers <-chan raft.RPCResponse, limit time.Duration) (any, error) {
+func (t *Transport) await(responses <-chan raft.RPCResponse, limit time.Duration) (any, error) {
 	select {
-	case a := <-answers:
+	case a := <-responses:
 		return a.Response, a.Error
 	case <-time.After(limit):
 		return nil, errLostMessage
@@ -232,10 +232,10 @@ func (t *Transport) await(answers <-chan raft.RPCResponse, limit time.Duration) 
 }
 
 // exchange sends a message and waits for its response.
-func exchange[T any](t *Transport, target raft.ServerAddress, command any, data []byte, answer *T) error {
+func exchange[T any](t *Transport, target raft.ServerAddress, command any, data []byte, response *T) error {
 	a, err := t.await(t.send(target, command, data), t.network.Timeout)
 	if err == nil {
-		*answer = *a.(*T)
+		*response = *a.(*T)
 	}
 	return err
 }
@@ -288,7 +288,7 @@ func (t *Transport) SetHeartbeatHandler(heartbeat func(raft.RPC)) {
 // responses.
 func (t *Transport) AppendEntriesPipeline(_ raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	p := &pipeline{
-		transport: t, target: target, closed: make(chan struct{}), sent: make(chan *appendFuture, 16), answered: make(chan raft.AppendFuture, 16),
+		transport: t, target: target, closed: make(chan struct{}), sent: make(chan *appendFuture, 16), completed: make(chan raft.AppendFuture, 16),
 	}
 	go p.collect()
 	return p, nil
@@ -298,7 +298,7 @@ type pipeline struct {
 	transport *Transport
 	target    raft.ServerAddress
 	sent      chan *appendFuture
-	answered  chan raft.AppendFuture
+	completed chan raft.AppendFuture
 	once      sync.Once
 	closed    chan struct{}
 }
@@ -310,7 +310,7 @@ func (p *pipeline) AppendEntries(m *raft.AppendEntriesRequest, a *raft.AppendEnt
 	default:
 	}
 	future := &appendFuture{began: time.Now(), request: m, response: a, done: make(chan struct{})}
-	future.answers = p.transport.send(p.target, m, nil)
+	future.responses = p.transport.send(p.target, m, nil)
 	select {
 	case p.sent <- future:
 		return future, nil
@@ -329,7 +329,7 @@ func (p *pipeline) collect() {
 			future.err = errLostMessage
 			if !lost {
 				var a any
-				a, future.err = p.transport.await(future.answers, p.transport.network.Timeout)
+				a, future.err = p.transport.await(future.responses, p.transport.network.Timeout)
 				if future.err == nil {
 					*future.response = *a.(*raft.AppendEntriesResponse)
 				}
@@ -337,7 +337,7 @@ func (p *pipeline) collect() {
 			lost = future.err != nil
 			close(future.done)
 			select {
-			case p.answered <- future:
+			case p.completed <- future:
 			case <-p.closed:
 				return
 			case <-p.transport.closed:
@@ -351,7 +351,7 @@ func (p *pipeline) collect() {
 	}
 }
 
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answered }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.completed }
 
 func (p *pipeline) Close() error {
 	p.once.Do(func() { close(p.closed) })
@@ -360,12 +360,12 @@ func (p *pipeline) Close() error {
 
 // appendFuture is a pipelined request and its eventual response.
 type appendFuture struct {
-	began    time.Time
-	request  *raft.AppendEntriesRequest
-	response *raft.AppendEntriesResponse
-	answers  <-chan raft.RPCResponse
-	done     chan struct{}
-	err      error
+	began     time.Time
+	request   *raft.AppendEntriesRequest
+	response  *raft.AppendEntriesResponse
+	responses <-chan raft.RPCResponse
+	done      chan struct{}
+	err       error
 }
 
 func (a *appendFuture) Error() error                          { <-a.done; return a.err }

@@ -90,20 +90,20 @@ func (p *Proxy) Silence() {
 // Stall holds back the requests, the replies, or both on the existing connections. deliver releases
 // the held data, even if the client has closed its connection in the meantime, as TCP does after a
 // network outage.
-func (p *Proxy) Stall(requests, answers bool) (deliver func()) {
+func (p *Proxy) Stall(requests, replies bool) (deliver func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	goesOn := make(chan struct{})
+	resumed := make(chan struct{})
 	for i, conn := range p.conns { // conns alternates between client and server sides
-		if toServer := i%2 == 1; toServer && requests || !toServer && answers {
-			p.stalled[conn] = goesOn
+		if toServer := i%2 == 1; toServer && requests || !toServer && replies {
+			p.stalled[conn] = resumed
 		}
 	}
 	return func() {
 		p.mu.Lock()
 		clear(p.stalled)
 		p.mu.Unlock()
-		close(goesOn)
+		close(resumed)
 		p.writes.Wait()
 	}
 }

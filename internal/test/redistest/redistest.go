@@ -174,11 +174,11 @@ func (s *Server) Resume() { s.process.Process.Signal(syscall.SIGCONT) }
 // that it is independent of the client library under test.
 func (s *Server) Do(args ...string) string {
 	s.t.Helper()
-	answer, err := s.Try(args...)
+	reply, err := s.Try(args...)
 	if err != nil {
 		s.t.Fatalf("%v: %v", args, err)
 	}
-	return answer
+	return reply
 }
 
 // Try is like Do, but returns the error.
@@ -189,11 +189,11 @@ func (s *Server) Try(args ...string) (string, error) {
 // TryAt is like Try, but connects to the given port.
 func (s *Server) TryAt(port string, args ...string) (string, error) {
 	out, err := exec.Command("redis-cli", append([]string{"-e", "-h", s.Host, "-p", port}, args...)...).CombinedOutput()
-	answer := strings.TrimRight(string(out), "\n")
+	reply := strings.TrimRight(string(out), "\n")
 	if err != nil {
-		return "", fmt.Errorf("%w: %s", err, answer)
+		return "", fmt.Errorf("%w: %s", err, reply)
 	}
-	return answer, nil
+	return reply, nil
 }
 
 // Eventually polls is until it returns true. After a timeout, it fails the test with the
