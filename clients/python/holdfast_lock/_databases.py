@@ -1,4 +1,4 @@
-"""What the fence has to know of databases and their drivers."""
+"""Database-specific parts of `fence`, for SQLite and PostgreSQL."""
 
 import contextlib
 import re
@@ -9,36 +9,37 @@ from ._errors import Error
 from ._types import Token, milliseconds
 
 
-# The SQLSTATEs with which PostgreSQL refuses to commit. The others, such as
-# the end of the server, may follow a commit.
+# Matches the SQLSTATEs that mean that PostgreSQL did not commit. Others, such
+# as a server shutdown, can be reported after a successful commit.
 _REFUSAL = re.compile("(?!08|40003)([0-4].|55|P0)...$|57014$")
 
 
 class OutcomeUnknown(Error):
-    """The connection ended during the commit, or the block has ended the
-    transaction itself: it may have been written, or not."""
+    """The transaction may or may not have been committed. Either the
+    connection was lost during the commit, or the block committed or rolled
+    back by itself."""
 
     code = "outcome_unknown"
 
 
 class RolledBack(Error):
-    """Nothing was written, although the block has succeeded: a statement had
-    failed before, or the database has ended the transaction."""
+    """The block succeeded, but nothing was written. Either a statement had
+    failed earlier, or the database aborted the transaction."""
 
     code = "rolled_back"
 
 
-# Changes no row if the version is older than the newest seen. Otherwise it
-# locks the row until the transaction ends, even with the same version.
+# Changes no row if the version is older than the stored one. Otherwise it
+# locks the row until the transaction ends, even if the version is unchanged.
 _SHOW = """INSERT INTO holdfast_fence (key, version) VALUES ({0}, {0})
 ON CONFLICT (key) DO UPDATE SET version = excluded.version
 WHERE holdfast_fence.version <= excluded.version"""
 
 
 class Database:
-    """One connection, as its driver knows it."""
+    """Wraps a DB-API connection. There is one subclass per database."""
 
-    _mark = "%s"  # the place of a value in a statement
+    _mark = "%s"  # the driver's parameter marker
 
     def __init__(self, db: Any) -> None:
         self.db = db
@@ -49,12 +50,13 @@ class Database:
         raise NotImplementedError
 
     def begin(self, idle: float) -> None:
-        """Begins a transaction, which may stand still for `idle`."""
+        """Starts a transaction that is aborted after `idle` seconds without a
+        statement, if the database supports that."""
         raise NotImplementedError
 
     def show(self, token: Token) -> bool:
-        """Stores the version of a key, unless it is older than the newest
-        seen. Later owners wait until the transaction ends."""
+        """Stores the token's version and returns True, unless a newer version
+        is stored. Later owners then wait until the transaction ends."""
         with contextlib.closing(self.db.cursor()) as cursor:
             values = token.key, token.version
             cursor.execute(_SHOW.format(self._mark), values)
@@ -65,11 +67,12 @@ class Database:
         raise NotImplementedError
 
     def is_refusal(self, error: BaseException) -> bool:
-        """Returns whether nothing was written if a commit raises an error."""
+        """Returns whether `error`, raised by a commit, proves that nothing was
+        written."""
         raise NotImplementedError
 
     def restore(self) -> None:
-        """Undoes what `begin` has changed for longer than the transaction."""
+        """Restores the session settings that `begin` changed."""
 
     def _execute(self, statement: str) -> None:
         with contextlib.closing(self.db.cursor()) as cursor:
@@ -102,10 +105,10 @@ class SQLite(Database):
         return bool(self.db.in_transaction)
 
     def begin(self, idle: float) -> None:
-        """Takes the lock for writers before anything is read: later, it could
-        be refused."""
+        """Takes the write lock before anything is read, because upgrading a
+        read lock later could fail."""
         self._refuse_autocommit(getattr(self.db, "autocommit", None))
-        if not self.busy:  # SQLAlchemy may have begun
+        if not self.busy:  # SQLAlchemy may have started it already
             self.db.execute("BEGIN IMMEDIATE")
 
     def before_commit(self) -> None:
@@ -116,10 +119,10 @@ class SQLite(Database):
 
 
 class Postgres(Database):
-    """PostgreSQL with psycopg2 or psycopg 3, which begin a transaction before
-    its first statement."""
+    """PostgreSQL with psycopg2 or psycopg 3. Both start a transaction
+    implicitly before its first statement."""
 
-    # States of a connection in libpq.
+    # libpq's transaction statuses.
     _IDLE, _FAILED = 0, 3
 
     @property
@@ -127,8 +130,8 @@ class Postgres(Database):
         return bool(self.db.info.transaction_status != self._IDLE)
 
     def begin(self, idle: float) -> None:
-        """Without the limit, an owner that is paused in its transaction would
-        keep the next one out."""
+        """Sets an idle timeout, so that an owner that is paused inside its
+        transaction cannot block the next owner."""
         self._refuse_autocommit(self.db.autocommit)
         limit = "idle_in_transaction_session_timeout"
         self._execute(f"SET LOCAL {limit} = {milliseconds(idle)}")
@@ -156,8 +159,8 @@ class Postgres(Database):
         return isinstance(code, str) and bool(_REFUSAL.match(code))
 
     def _has_news(self) -> bool:
-        """Returns whether the server has sent something unasked, such as why
-        it has closed the connection."""
+        """Returns whether the server has sent an unsolicited message, such as
+        its reason for closing the connection."""
         with selectors.DefaultSelector() as selector:
             selector.register(self.db.fileno(), selectors.EVENT_READ)
             return bool(selector.select(0))

@@ -1,7 +1,8 @@
 """Passes the arguments of a decorated function to its key function.
 
-A key is shared with other processes, which may run another version of this
-client. A change of these rules must not change a key that is correct.
+Other processes compute the same keys, possibly with another version of this
+client. Any change to these rules must preserve the keys that they produce
+correctly today.
 """
 
 import inspect

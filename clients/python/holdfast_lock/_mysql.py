@@ -1,4 +1,4 @@
-"""What the fence has to know of MySQL and MariaDB."""
+"""Database-specific parts of `fence`, for MySQL and MariaDB."""
 
 import contextlib
 import math
@@ -11,11 +11,11 @@ from ._types import Token
 _SHOW = """INSERT INTO holdfast_fence (`key`, version) VALUES (%s, %s)
 ON DUPLICATE KEY UPDATE version = GREATEST(version, VALUES(version))"""
 
-# Reads it as it is, not as it was when the transaction began.
+# FOR UPDATE reads the current row instead of the transaction's snapshot.
 _IS_NEWEST = """SELECT 1 FROM holdfast_fence
 WHERE `key` = %s AND version = %s FOR UPDATE"""
 
-# Errors of the server.
+# MySQL error numbers.
 _IN_TRANSACTION, _NO_SAVEPOINT, _SHUTDOWN, _KILLED = 1568, 1305, 1053, 1927
 
 
@@ -25,7 +25,7 @@ class MySQL(Database):
     @property
     def busy(self) -> bool:
         try:
-            # It is refused in a transaction, and otherwise changes nothing.
+            # This fails inside a transaction, and is harmless outside one.
             self._execute("SET TRANSACTION READ WRITE")
             return False
         except Exception as error:
@@ -34,7 +34,8 @@ class MySQL(Database):
             return True
 
     def begin(self, idle: float) -> None:
-        """These servers only know a limit for the whole session."""
+        """Sets the idle timeout for the whole session, because these servers
+        have none per transaction. `restore` resets it."""
         self._refuse_autocommit(bool(self.db.get_autocommit()))
         self._execute(
             "SET @holdfast_wait = @@SESSION.wait_timeout, "
@@ -51,7 +52,8 @@ class MySQL(Database):
             return cursor.fetchone() is not None
 
     def before_commit(self) -> None:
-        """Some errors, such as that of a deadlock, end the transaction."""
+        """Checks that the savepoint still exists. Some errors, such as a
+        deadlock, roll back the whole transaction."""
         try:
             self._execute("RELEASE SAVEPOINT holdfast")
         except Exception as error:
@@ -71,6 +73,6 @@ class MySQL(Database):
 
 
 def _code(error: Any) -> int:
-    """Returns the number of an error, or 0."""
+    """Returns the MySQL error number of `error`, or 0."""
     code = error.args[0] if error.args else 0
     return code if isinstance(code, int) else 0

@@ -1,4 +1,4 @@
-"""Files and directories of a tree as keys."""
+"""Maps files and directories in a tree to keys."""
 
 import os
 from collections.abc import Iterator
@@ -7,17 +7,20 @@ from pathlib import PurePath
 from ._arguments import text as read_text
 from ._types import Key
 
-_MAX_NAMED = 256  # characters of the paths in a note, after the first one
+_MAX_NAMED = 256  # characters of paths in a note; the first is always shown
 
 
 class Path:
-    """Files or directories in a tree, as keys for `hold` and `lock`. A lock on
-    a directory excludes locks on everything in it.
+    """Files or directories in a tree, to pass as the keys of `hold` or `lock`.
 
-    The paths are relative to the root, whose key is that of the tree, such as
-    `repo-7/`. A path with a `*` stands for the directory before it, and `.`
-    for the whole tree. To rename a file, lock both names. The paths are locked
-    as exclusive, and all directories above them as shared.
+    A lock on a directory conflicts with locks on everything below it: the
+    paths are locked in exclusive mode, and their parent directories in shared
+    mode.
+
+    `root` is the key that identifies the tree, such as `repo-7/`, and the
+    paths are relative to it. A path that contains a `*` locks the directory
+    before the `*`, and `.` locks the whole tree. To rename a file, lock both
+    names.
     """
 
     def __init__(self, root: str, *paths: str | os.PathLike[str]) -> None:
@@ -44,7 +47,7 @@ class Path:
         return iter(self.keys)
 
     def note(self, purpose: str = "") -> str:
-        """Returns the note of the hold: the paths, then its purpose."""
+        """Returns the note for the lock: the paths, followed by `purpose`."""
         note = self._paths[0] or "."
         for i, path in enumerate(self._paths[1:], 1):
             if len(note) + len(path) > _MAX_NAMED:
@@ -55,8 +58,9 @@ class Path:
 
 
 def _clean(path: str | os.PathLike[str]) -> str:
-    """Returns a path without empty parts, "." and "..", up to the first part
-    with a `*`. The root is the empty path."""
+    """Normalizes a path: it resolves empty, "." and ".." components, and cuts
+    the path before the first component that contains a `*`. The root becomes
+    the empty string."""
     text = path if isinstance(path, str) else PurePath(path).as_posix()
     if not text:
         raise ValueError('path: must not be empty; "." is the whole tree')
@@ -81,8 +85,8 @@ def _clean(path: str | os.PathLike[str]) -> str:
 
 
 def _above(path: str) -> Iterator[str]:
-    """Returns the directories that contain a path, the innermost first and the
-    root last."""
+    """Yields the parent directories of a path, from the innermost to the
+    root."""
     while path:
         path = path.rpartition("/")[0]
         yield path

@@ -13,14 +13,15 @@ from ._service import Service, Settings
 from ._sockets import EXIT_PATIENCE, Threads
 from ._types import json_tokens
 
-# A program may have a client for each request: they do not pile up.
+# The references are weak, so that services do not accumulate in a program that
+# creates a client per request.
 _services: weakref.WeakValueDictionary[Settings, Service]
 _services = weakref.WeakValueDictionary()
 _inherited: list[Service] = []  # kept, so that their destructors do not run
 
 
 def service_of(settings: Settings) -> Service:
-    """Returns the service of this process for some settings."""
+    """Returns this process's service for `settings`, creating it if needed."""
     service: Service | None = settings.__dict__.get("service")
     if service is None or service.pid != os.getpid():
         leave_parent()
@@ -34,14 +35,14 @@ def service_of(settings: Settings) -> Service:
 
 
 def services() -> list[Service]:
-    """Returns those of this process."""
+    """Returns the services that belong to this process."""
     return [s for s in _services.values() if s.pid == os.getpid()]
 
 
 def leave_parent() -> None:
-    """Closes the connections of the parent in a child process. Only the file
-    descriptors: anything that is sent would reach the server as a message of
-    the parent."""
+    """Closes the connections that a child process inherited from its parent.
+    It only closes the file descriptors, because anything that it sent would
+    appear to come from the parent."""
     for settings, service in list(_services.items()):
         if service.pid != os.getpid():
             _inherited.append(_services.pop(settings))
@@ -49,15 +50,15 @@ def leave_parent() -> None:
 
 
 if hasattr(os, "register_at_fork"):
-    # Nothing relies on it: it closes the connections of the parent at once,
-    # and not only before the first call.
+    # This only closes the inherited connections sooner. Without it, they are
+    # closed before the child's first call.
     os.register_at_fork(after_in_child=leave_parent)
 
 
 @atexit.register
 def _release_rest() -> None:
-    """Releases what the program has left open at its end. Daemon threads may
-    still work under their holds."""
+    """Releases the locks that are still held at exit. Those of daemon threads
+    are left to expire, because the threads may still be working."""
     daemons = {t.ident for t in threading.enumerate() if t.daemon}
     for service in services():
         found = [reference() for reference in list(service.leases.values())]
@@ -72,7 +73,7 @@ def _release_rest() -> None:
             try:
                 Threads(service, priority=True).run(flow)
             except Error:
-                break  # the next one would wait as long
+                break  # the next unlock would time out too
         service.close_links()
 
 

@@ -10,12 +10,13 @@ _OUT_OF_FILES = errno.EMFILE, errno.ENFILE
 
 
 class Reserve:
-    """Unconnected sockets for when the process has reached its limit on open
-    files. Every waiting thread has its own connection, so waiters could
-    otherwise keep an owner from renewing the lock that they wait for.
+    """A pool of unconnected sockets for use when the process has run out of
+    file descriptors. Every waiting thread has its own connection, so waiters
+    could otherwise prevent the renewal of the very lock that they wait for.
 
-    It has no mutex, which a signal could leave locked. Threads that fill it at
-    the same time may add a socket too many."""
+    The pool has no mutex, because a signal could leave one locked. Threads
+    that fill it concurrently may add one socket too many.
+    """
 
     def __init__(self) -> None:
         self._spares: list[socket.socket] = []
@@ -33,8 +34,7 @@ class Reserve:
         return self.refill()
 
     def refill(self) -> bool:
-        """Is `fill` for a reserve that is in use, and otherwise does
-        nothing."""
+        """Like `fill`, but does nothing unless the reserve is in use."""
         while self.is_short:
             try:
                 self._spares.append(socket.socket(socket.AF_INET))

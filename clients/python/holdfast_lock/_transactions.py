@@ -1,4 +1,4 @@
-"""Transactions, as the drivers of databases and SQLAlchemy have them."""
+"""Adapters for the transactions of DB-API drivers, SQLAlchemy and Django."""
 
 import contextlib
 import inspect
@@ -18,7 +18,7 @@ _DRIVERS = {
 
 
 def database_of(db: Any) -> Database:
-    """Returns what is known of a connection of a driver."""
+    """Returns the `Database` wrapper for a DB-API connection."""
     _refuse_async(db)
     for kind in type(db).__mro__:
         package = kind.__module__.partition(".")[0]
@@ -31,10 +31,11 @@ def database_of(db: Any) -> Database:
 
 
 class Transaction:
-    """A transaction on a connection of a driver."""
+    """A transaction on a DB-API connection."""
 
     def __init__(self, db: Any) -> None:
-        """Refuses a connection that is in a transaction already."""
+        """Raises RuntimeError if the connection is already in a
+        transaction."""
         self.db = db
         self.database = self._find()
 
@@ -51,13 +52,14 @@ class Transaction:
         return self.db.cursor()
 
     def commit(self) -> None:
-        """Writes everything, or raises an error that says what is known."""
+        """Commits. Raises OutcomeUnknown if the commit fails in a way that
+        does not prove a rollback."""
         self.database.before_commit()
         self.database.restore()
         try:
             self._commit()
         except Exception as error:
-            # SQLAlchemy and Django have errors of their own.
+            # SQLAlchemy and Django wrap the driver's exception.
             cause = getattr(error, "orig", error.__cause__) or error
             if self.database.is_refusal(cause):
                 raise
@@ -70,7 +72,7 @@ class Transaction:
         self.db.commit()
 
     def roll_back(self) -> None:
-        """Does it if the connection still exists."""
+        """Rolls back, ignoring errors because the connection may be closed."""
         with contextlib.suppress(Exception):
             self.database.restore()
         with contextlib.suppress(Exception):
@@ -81,7 +83,7 @@ class Transaction:
 
 
 class Mapped(Transaction):
-    """A transaction of a Connection or Session of SQLAlchemy."""
+    """A transaction on a SQLAlchemy Connection or Session."""
 
     def _find(self) -> Database:
         _refuse_busy(self.db.in_transaction())
@@ -110,8 +112,8 @@ class Mapped(Transaction):
 
 
 class Django(Transaction):
-    """A transaction of a connection of Django, which is in autocommit between
-    two transactions."""
+    """A transaction on a Django connection, which is in autocommit mode
+    between transactions."""
 
     def _find(self) -> Database:
         self.db.ensure_connection()
@@ -124,7 +126,7 @@ class Django(Transaction):
 
     def commit(self) -> None:
         super().commit()
-        self.db.set_autocommit(True)  # and calls the functions of on_commit
+        self.db.set_autocommit(True)  # also runs the on_commit callbacks
 
     def _roll_back(self) -> None:
         super()._roll_back()
@@ -133,10 +135,11 @@ class Django(Transaction):
 
 @contextlib.contextmanager
 def opened(db: Any) -> Iterator[Transaction]:
-    """Returns what is to begin on one connection. An Engine opens one."""
+    """Yields the `Transaction` adapter for `db`. For a SQLAlchemy Engine, it
+    opens a connection first."""
     _refuse_async(db)
     if hasattr(db, "session_factory"):
-        db = db()  # the scoped_session of this thread
+        db = db()  # this thread's session from a scoped_session
     if hasattr(db, "dialect") and not hasattr(db, "in_transaction"):
         with db.connect() as connection:
             yield Mapped(connection)

@@ -1,4 +1,4 @@
-"""What is asked for, and what servers answer. Times are in seconds."""
+"""The data types of requests and responses. Durations are in seconds."""
 
 import json
 import math
@@ -12,7 +12,8 @@ Sort = Literal["key", "held", "exp", "queue"]
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """A key with its own mode. `limit` owners may share it."""
+    """A key with its own mode. In shared mode, `limit` is the maximum number
+    of holders."""
 
     key: str
     mode: Mode = "exclusive"
@@ -24,8 +25,8 @@ Keys = str | Key | Iterable[str | Key]
 
 @dataclass(frozen=True, slots=True)
 class Token:
-    """A key and the version of its hold. Versions only grow: a resource that
-    compares them can refuse an owner whose hold has ended."""
+    """A key and the fencing token (`version`) of a lock on it. Versions only
+    increase, so a resource that compares them can reject a former owner."""
 
     key: str
     version: int
@@ -33,7 +34,7 @@ class Token:
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """Holds that nothing extends in the background: see `Client.lock`."""
+    """Locks that are not renewed automatically; see `Client.lock`."""
 
     uid: str
     tokens: tuple[Token, ...]
@@ -45,7 +46,7 @@ class Grant:
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), (self.uid, self.tokens, self.exp)
 
-    if not TYPE_CHECKING:  # which finds the mistake itself
+    if not TYPE_CHECKING:  # type checkers should reject `with` on a Grant
 
         def __enter__(self):
             if self._unlock is not None:
@@ -58,20 +59,24 @@ class Grant:
         __aenter__ = __enter__
 
         def __exit__(self, *_):
-            """Python looks for it before it calls __enter__."""
+            """Never called, but `with` looks it up before __enter__."""
 
         __aexit__ = __exit__
 
     @property
     def version(self) -> int:
-        """The newest version of the keys."""
+        """The fencing token: the highest version among the keys."""
         return max(token.version for token in self.tokens)
 
 
 @dataclass(frozen=True, slots=True)
 class Holder:
-    """An owner that holds a key, since `held` and for another `exp`. If the
-    leader has changed or was restarted, `age` is the time since the grant."""
+    """An owner that holds a key.
+
+    `exp` is the remaining TTL. `held` is the time since the grant, or since
+    the current leader took over. If the leader has changed or restarted, `age`
+    is the full time since the grant.
+    """
 
     uid: str
     version: int
@@ -85,9 +90,11 @@ class Holder:
 
 @dataclass(frozen=True, slots=True)
 class Waiter:
-    """A request that has waited for a key for `waited`, or 0 if that is not
-    known. If the leader has changed or was restarted, `age` is the time since
-    the request."""
+    """A request that is waiting for a key.
+
+    `waited` is the time in the queue, or 0 if that is unknown. If the leader
+    has changed or restarted, `age` is the full time since the request.
+    """
 
     uid: str
     mode: Mode
@@ -103,8 +110,8 @@ def _age(shown: dict[str, Any]) -> float | None:
 
 @dataclass(frozen=True, slots=True)
 class Lock:
-    """The state of one key. The waiters are in the order of the queue. `as_of`
-    is for `force`; a free key has none."""
+    """The state of one key, with its waiters in queue order. `as_of` can be
+    passed to `Client.force`, and is None if the key is free."""
 
     key: str
     holders: tuple[Holder, ...]
@@ -145,8 +152,8 @@ class Lock:
 
 @dataclass(frozen=True, slots=True)
 class Blocker:
-    """Why a request was refused: a holder, or an earlier request that waits,
-    which has neither version nor exp."""
+    """A holder, or an earlier waiter, that blocks a request. For a waiter,
+    `version` and `exp` are None."""
 
     key: str
     uid: str
@@ -172,7 +179,7 @@ class Blocker:
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """An owner in a cycle, and the key that it waits for."""
+    """One step of a deadlock cycle: an owner and the key that it waits for."""
 
     uid: str
     key: str
@@ -180,8 +187,9 @@ class Link:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """A change of a key. `type` is granted, extended, released, expired,
-    forced, waiting or cancelled; or gap, if events may be missing."""
+    """A change to a key. `type` is "granted", "extended", "released",
+    "expired", "forced", "waiting" or "cancelled". The type "gap" means that
+    events may be missing."""
 
     type: str
     key: str = ""
@@ -203,7 +211,7 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class Released:
-    """A hold that was released by force."""
+    """A lock that was released by force."""
 
     key: str
     uid: str
@@ -211,14 +219,14 @@ class Released:
 
 
 def query_of(**fields: Any) -> dict[str, Any]:
-    """Returns the fields that have a value."""
+    """Returns the fields that are not None."""
     return {name: v for name, v in fields.items() if v is not None}
 
 
 def tokens_of(
     answer: dict[str, Any], field: str = "tokens"
 ) -> tuple[Token, ...]:
-    """Reads the tokens in a field of an answer."""
+    """Decodes the tokens in one field of a reply."""
     found = answer.get(field, ())
     return tuple([Token(token["key"], token["version"]) for token in found])
 
@@ -228,5 +236,5 @@ def json_tokens(tokens: Iterable[Token]) -> list[dict[str, Any]]:
 
 
 def milliseconds(seconds: float) -> int:
-    """Converts a duration; one that is not zero does not become zero."""
+    """Converts seconds to milliseconds, rounding up."""
     return math.ceil(seconds * 1000)

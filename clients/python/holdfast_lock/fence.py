@@ -1,13 +1,13 @@
-"""Lets a database refuse an owner whose hold has ended.
+"""Fencing for SQL databases: rejects transactions of a former lock owner.
 
     with locks.hold("seat/12A") as held:
         with fence.transaction(db, held) as cursor:
             cursor.execute("SELECT who FROM seat WHERE id = '12A'")
 
-A process may be paused between any two steps, and the next owner be at work
-when it goes on. So the versions of the keys are kept in the database, and a
-transaction shows its own before it reads. The clients for Go and TypeScript
-use the same table.
+A process can be paused at any point, and resume after the next owner has
+started. To detect that, the database stores the newest fencing token (version)
+of each key, and every transaction checks its own token before it reads. The Go
+and TypeScript clients use the same table.
 """
 
 from collections.abc import Iterable, Iterator
@@ -31,14 +31,14 @@ __all__ = [
     "transaction",
 ]
 
-# Creates the table of the versions, which belongs in the database of the data.
-# Never delete a row: an old owner would pass again.
+# Creates the table of fencing tokens, which belongs in the same database as
+# the data. Never delete a row, because a former owner would be accepted again.
 SCHEMA = """CREATE TABLE IF NOT EXISTS holdfast_fence (
     key text PRIMARY KEY,
     version bigint NOT NULL
 )"""
 
-# Is SCHEMA for MySQL and MariaDB.
+# The equivalent of SCHEMA for MySQL and MariaDB.
 MYSQL_SCHEMA = """CREATE TABLE IF NOT EXISTS holdfast_fence (
     `key` varbinary(512) PRIMARY KEY,
     version bigint NOT NULL
@@ -46,13 +46,13 @@ MYSQL_SCHEMA = """CREATE TABLE IF NOT EXISTS holdfast_fence (
 
 _VERSION_END = 1 << 53  # greater than every version
 
-# The default of `idle` for tokens, as that of `exp`.
+# The default `idle` for bare tokens. It equals the default TTL.
 _IDLE = 10.0
 
 
 class Stale(Lost):
-    """A later owner has used the database, so the hold has ended. The
-    transaction has written nothing, and another try writes nothing either."""
+    """A later owner has already used the database, so this lock has ended. The
+    transaction wrote nothing, and a retry would fail too."""
 
     code = "stale"
 
@@ -64,15 +64,17 @@ def transaction(
     *,
     idle: Seconds | None = None,
 ) -> Iterator[Any]:
-    """Runs a block as a transaction, unless a later owner has had one: then it
-    raises Stale. The block must read the data that it changes.
+    """Runs a block in a fenced transaction, or raises Stale if a later owner
+    has already run one. Read the data that you change inside the block.
 
-    `db` is a connection of sqlite3, psycopg2, psycopg, PyMySQL or mysqlclient,
-    or `connection` of Django, and the block receives a cursor; or it is a
-    Session, Connection or Engine of SQLAlchemy. `owner` is what `hold` or
-    `lock` has returned, or the tokens of exclusive keys. Servers end the
-    transaction when it stands still for `idle`, by default the `exp` of the
-    hold, because the next owner waits.
+    `db` is a sqlite3, psycopg2, psycopg, PyMySQL, mysqlclient or Django
+    connection, in which case the block receives a cursor. It can also be a
+    SQLAlchemy Session, Connection or Engine. `owner` is the result of `hold`
+    or `lock`, or the tokens of exclusive locks.
+
+    The next owner has to wait for the transaction, so database servers abort
+    it after `idle` seconds without a statement. The default is the lock's TTL
+    (`exp`).
     """
     tokens, exp = _shown(owner)
     limit = exp if idle is None else read_idle(idle)
@@ -95,7 +97,7 @@ def transaction(
 def _shown(
     owner: Held | Grant | Token | Iterable[Token],
 ) -> tuple[list[Token], float]:
-    """Returns the tokens of an owner, and its time to live."""
+    """Returns an owner's tokens and its TTL."""
     if isinstance(owner, Held):
         owner.check()
         _refuse_shared(owner)
@@ -116,9 +118,9 @@ def _refuse_shared(held: Held) -> None:
 
 
 def _normal(tokens: Iterable[Any]) -> list[Token]:
-    """Returns valid tokens without duplicates, in the order of the bytes of
-    their keys. Programs in all languages have this order, so that they do not
-    wait for each other in a cycle."""
+    """Validates tokens and returns them without duplicates, sorted by the
+    bytes of their keys. The clients for all languages use this order, so their
+    transactions cannot deadlock."""
     versions: dict[str, int] = {}
     for token in tokens:
         if not isinstance(token, Token):
