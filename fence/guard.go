@@ -18,9 +18,9 @@ import (
 // outlives the process, store the versions with the data, or load them into the Guard with
 // [Guard.Check] at startup.
 type Guard struct {
-	mu     sync.Mutex
-	newest map[string]uint64 // the newest accepted version of each key
-	turns  latch.Manager     // serializes the calls for each key in arrival order
+	mu      sync.Mutex
+	newest  map[string]uint64 // the newest accepted version of each key
+	latches latch.Manager     // serializes the calls for each key in arrival order
 }
 
 var _ Gate = (*Guard)(nil)
@@ -55,9 +55,9 @@ func (g *Guard) Do(ctx context.Context, tokens []holdfast.Token, fn func() error
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		turn := g.turns.Enqueue(time.Now(), latch.NameOf(token.Key))
-		defer turn.Release()
-		if err := turn.Acquire(ctx, math.MaxInt64); err != nil {
+		keyLatch := g.latches.Enqueue(time.Now(), latch.NameOf(token.Key))
+		defer keyLatch.Release()
+		if err := keyLatch.Acquire(ctx, math.MaxInt64); err != nil {
 			return err
 		}
 	}
