@@ -45,7 +45,8 @@ func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, toke
 		if !mayCampaignAgain(err) || e.last() == nil && rpc.IsPermanent(err) {
 			return err
 		}
-		if backoff = rpc.NextBackoff(backoff); began.Elapsed() > rpc.MaxBackoff {
+		backoff = rpc.NextBackoff(backoff)
+		if began.Elapsed() > rpc.MaxBackoff {
 			backoff = rpc.NextBackoff(0)
 		}
 		if !timing.Sleep(ctx, backoff/2+rand.N(backoff/2)) {

@@ -92,7 +92,8 @@ func (h *Held) report(what EventType, err error) {
 func (h *Held) reportUnlock(ctx context.Context, err error) {
 	h.mu.Lock()
 	reported, e := h.reported, Event{}
-	if h.reported = false; reported {
+	h.reported = false
+	if reported {
 		e = h.event(Released, err)
 		if errors.Is(h.err, ErrLost) { // the unlock detected the loss
 			e.Type, e.Err = Lost, h.err

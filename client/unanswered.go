@@ -136,7 +136,8 @@ func (c *Client) outageAges() (first, last time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := monotonic.Now()
-	if last = now.Sub(o.last); last > maxOutageGap {
+	last = now.Sub(o.last)
+	if last > maxOutageGap {
 		return 0, 0
 	}
 	return now.Sub(o.began), last

@@ -64,7 +64,8 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (late c
 	} else if deadline, ok := ctx.Deadline(); ok {
 		until(time.Until(deadline) + deadlineGrace)
 	}
-	if late = context.WithoutCancel(ctx); limit == noLimit {
+	late = context.WithoutCancel(ctx)
+	if limit == noLimit {
 		late, cancel = context.WithCancel(late)
 	} else {
 		late, cancel = context.WithTimeoutCause(late, c.unlockTime(limit), cause)

@@ -49,8 +49,11 @@ func (c *Client) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq
 			w.close()
 			if active.Elapsed() > rpc.MaxBackoff {
 				backoff = 0
-			} else if backoff = rpc.NextBackoff(backoff); !timing.Sleep(ctx, backoff/2+rand.N(backoff/2)) {
-				return
+			} else {
+				backoff = rpc.NextBackoff(backoff)
+				if !timing.Sleep(ctx, backoff/2+rand.N(backoff/2)) {
+					return
+				}
 			}
 			active = clock.Now()
 			if err := w.open(ctx); err != nil {

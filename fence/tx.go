@@ -79,7 +79,8 @@ func checkTx(ctx context.Context, tx *sql.Tx, tokens []holdfast.Token) (isPostgr
 		return false, err
 	}
 	_, err = tx.ExecContext(ctx, limitIdle)
-	if isPostgres = err == nil; err != nil && !strings.Contains(err.Error(), "no such function") { // SQLite's message for set_config
+	isPostgres = err == nil
+	if err != nil && !strings.Contains(err.Error(), "no such function") { // SQLite's message for set_config
 		return false, withCause(ctx, fmt.Errorf("fence: %w", err))
 	}
 	for _, token := range tokens {

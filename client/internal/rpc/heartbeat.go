@@ -105,7 +105,8 @@ func (s *stream) beat() {
 	silent := h.quiet > maxQuiet || h.quiet > 1 && h.relaxed
 	idle := unused && h.relaxed && (s.closeIdle || h.used.Elapsed() >= maxIdle && s.endpoint.caller.Holds.Load() == 0)
 	s.draining = s.draining || idle
-	if h.relaxed = len(s.pending) == 0; h.relaxed {
+	h.relaxed = len(s.pending) == 0
+	if h.relaxed {
 		h.timer.Reset(s.interval)
 	} else {
 		h.timer.Reset(min(watchEvery, s.interval))

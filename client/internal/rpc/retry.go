@@ -171,7 +171,9 @@ func (r *retries) add(failed *failure, began time.Time) {
 		r.began, r.backoff = monotonic.Now(), 0
 	}
 	r.failures++
-	if r.permanentStreak++; !failed.permanent {
+	if failed.permanent {
+		r.permanentStreak++
+	} else {
 		r.permanentStreak = 0
 	}
 	r.outcomeUnknown = r.outcomeUnknown || failed.OutcomeUnknown

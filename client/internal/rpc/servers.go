@@ -141,13 +141,15 @@ func (s *servers) find(result *search) {
 		next, compare := s.next()
 		roundOver := next[0] == s.all[0]
 		s.mu.Unlock()
-		if result.found, result.failed = next[0], nil; compare {
+		result.found, result.failed = next[0], nil
+		if compare {
 			result.found, result.failed = fastest(next)
 		}
 		more = (!compare && roundOver || result.failed != nil) && s.lookUpNames()
 	}
 	s.mu.Lock()
-	if s.search = nil; result.failed == nil {
+	s.search = nil
+	if result.failed == nil {
 		s.current.Store(result.found)
 	}
 	s.mu.Unlock()
@@ -212,7 +214,8 @@ func fastest(servers []*endpoint) (*endpoint, *failure) {
 			if a.failed == nil {
 				return a.from, nil
 			}
-			if allPermanent = allPermanent && a.failed.permanent; ended == 0 || a.failed.rank() > mostInformative.failed.rank() {
+			allPermanent = allPermanent && a.failed.permanent
+			if ended == 0 || a.failed.rank() > mostInformative.failed.rank() {
 				mostInformative = a
 			}
 			ended++

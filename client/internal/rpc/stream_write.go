@@ -35,7 +35,8 @@ func (s *stream) send(call *Call) (*pendingCall, error) {
 	}
 	now := monotonic.Now()
 	body, wait := call.appendBody(s.body[:0], now)
-	if s.body = body; cap(body) > maxKeptBuffer {
+	s.body = body
+	if cap(body) > maxKeptBuffer {
 		s.body = nil
 	}
 	if s.outbox.maxMessage > 0 && len(body)+callOverhead > s.outbox.maxMessage {
@@ -132,7 +133,8 @@ func (s *stream) awaitBatch() {
 // flush writes the outbox. The caller must hold mu, which flush releases during the write. Requests
 // that arrive in the meantime are left to a new writer.
 func (s *stream) flush() {
-	if s.writing = s.err == nil; !s.writing {
+	s.writing = s.err == nil
+	if !s.writing {
 		return // the callers have already been told that nothing was sent
 	}
 	messages := s.outbox.take()
