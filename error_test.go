@@ -38,8 +38,7 @@ func TestRefusalsSayWhy(t *testing.T) {
 	}
 }
 
-// Unknown changes a copy of the refusal, not the original. It returns all other
-// errors unchanged.
+// Unknown modifies a copy of the *Error, not the original. It returns all other errors unchanged.
 func TestUnknownMarksACopy(t *testing.T) {
 	rejection := holdfast.Unavailable(io.EOF, "gone")
 	unknown := holdfast.Unknown(fmt.Errorf("wrapped: %w", rejection))

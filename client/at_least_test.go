@@ -78,7 +78,7 @@ func TestKeyIsFreeWhenItsTimeHasPassed(t *testing.T) {
 	})
 }
 
-// The server stands still when the job ends. The extension goes on in the background.
+// The server is stalled when the job finishes, so the final renewal is retried in the background.
 func TestAtLeastOutlastsAStandstill(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		held := w.hold(client.AtLeast(time.Minute), client.Exp(10*time.Second))
@@ -97,7 +97,8 @@ func TestAtLeastOutlastsAStandstill(t *testing.T) {
 	})
 }
 
-// An owner with a name that asks again before the time has passed is granted the same version.
+// An owner with an explicit uid that locks the key again within the AtLeast period is granted the
+// same version.
 func TestNextHoldOfAnOwnerOutlastsTheTimeOfTheFirst(t *testing.T) {
 	const atLeast = 5 * time.Second
 	nothing := func(context.Context, []holdfast.Token) error { return nil }
@@ -223,7 +224,7 @@ func TestNextHoldOfAnOwnerOutlastsTheTimeOfTheFirst(t *testing.T) {
 	})
 }
 
-// The first Unlock of an owner ends its other holds, also if the keys stay locked for a while.
+// An owner's first Unlock ends its other holds, even if AtLeast keeps the keys locked.
 func TestAtLeastOfOneHoldCountsForAllOfItsOwner(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		const atLeast = 5 * time.Second
@@ -244,7 +245,7 @@ func TestAtLeastOfOneHoldCountsForAllOfItsOwner(t *testing.T) {
 	})
 }
 
-// The server stands still when the job ends, but only for a moment.
+// The server stalls briefly when the job finishes.
 func TestKeyIsFreeInTimeAfterAnUnlockWithoutAnAnswer(t *testing.T) {
 	for name, options := range map[string][]client.Option{"long exp": nil, "bound hold": {client.Bind()}} {
 		t.Run(name, func(t *testing.T) {
@@ -262,7 +263,7 @@ func TestKeyIsFreeInTimeAfterAnUnlockWithoutAnAnswer(t *testing.T) {
 	}
 }
 
-// unlockUnanswered unlocks a hold while the server stands still for a moment.
+// unlockUnanswered unlocks held while the server is briefly stalled.
 func (w *world) unlockUnanswered(held *client.Held) {
 	w.network.standStill("one")
 	ctx, cancel := context.WithTimeout(w.t.Context(), 0)

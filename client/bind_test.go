@@ -46,7 +46,7 @@ func TestBoundHoldEndsWhenItsProcessDies(t *testing.T) {
 	})
 }
 
-// refusesStream refuses streams to one host, as a proxy may.
+// refusesStream is a transport that rejects WebSocket upgrades to one host, as a proxy may.
 type refusesStream struct {
 	http.RoundTripper
 	host string
@@ -59,9 +59,9 @@ func (s refusesStream) RoundTrip(r *http.Request) (*http.Response, error) {
 	return s.RoundTripper.RoundTrip(r)
 }
 
-// The server to which a hold was bound may notice late that its connection is lost. It
-// releases the hold unless an extension arrives within the grace, so the client must go on
-// extending as often, also without a stream.
+// The server to which a hold was bound may be slow to notice the lost connection. It releases the
+// hold unless a renewal arrives within the grace period, so the client must keep renewing at the
+// same rate even without a stream.
 func TestBoundHoldIsExtendedWithoutStream(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		w.network.serve(t, "two", w.store)
@@ -76,7 +76,7 @@ func TestBoundHoldIsExtendedWithoutStream(t *testing.T) {
 	})
 }
 
-// mayRefuseStream refuses streams, as a proxy may, while refuse is set.
+// mayRefuseStream is a transport that rejects WebSocket upgrades while its flag is set.
 type mayRefuseStream struct {
 	http.RoundTripper
 	refuse atomic.Bool
@@ -101,8 +101,8 @@ func (w *world) wantNoStaleHold(held *client.Held, d time.Duration) {
 	}
 }
 
-// A client relies on the exp of a hold that was granted without a stream. An extension that
-// bound the hold, and whose answer is lost, would let it end much sooner.
+// A client relies on the full TTL of a hold that was granted without a stream. If a renewal bound
+// the hold and its response was lost, the hold could end much sooner.
 func TestExtensionDoesNotBindHold(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		proxy := &mayRefuseStream{RoundTripper: w.network.transport(t)}
@@ -111,7 +111,7 @@ func TestExtensionDoesNotBindHold(t *testing.T) {
 		held := w.hold(client.Bind(), client.Exp(time.Hour))
 		proxy.refuse.Store(false)
 		w.network.slow(time.Second)
-		time.Sleep(20*time.Minute + 1500*time.Millisecond) // the stream is open, and the extension not answered
+		time.Sleep(20*time.Minute + 1500*time.Millisecond) // the stream is open, and the renewal has no response yet
 		w.network.setCut(true)
 		w.wantNoStaleHold(held, time.Hour)
 		if held.Err() == nil {
@@ -126,8 +126,8 @@ type hidesClose struct{ net.Conn }
 
 func (hidesClose) Close() error { return nil }
 
-// The first request may have bound the hold to a connection that was lost before the answer.
-// The client cannot rely on its exp, and asks for another one.
+// The first request may have bound the hold to a connection that was lost before the response. The
+// client cannot rely on that hold's TTL, so it requests a new hold.
 func TestHoldBoundByLostRequestIsReplaced(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		w.network.serve(t, "two", w.store)

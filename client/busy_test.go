@@ -17,7 +17,7 @@ import (
 	"holdfast/internal/test/memnet"
 )
 
-// isFull is the refusal of a server with too many connections.
+// isFull is the error response of a server with too many connections.
 var isFull = line{status: 429, body: `{"error":"limit","message":"connections: 4 are open","busy":true}`, retryAfter: "1"}
 
 func TestBusyServerIsAskedAgain(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"holdfast/client"
 )
 
-// The client refuses a reason that the server could not write to its log.
+// The client rejects a reason that the server could not write to its log.
 func TestReasonsAreSent(t *testing.T) {
 	for want, ask := range map[string]func(context.Context, *client.Client, string) error{
 		"DELETE /cluster/nodes/n%2F1": func(ctx context.Context, c *client.Client, reason string) error {

@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// TestConformance runs the cases for every store through a client.
+// TestConformance runs the stores' conformance suite through a client.
 func TestConformance(t *testing.T) {
 	needs.Integration(t)
 	servicetest.Run(t, func(t *testing.T) servicetest.Target {

@@ -13,7 +13,8 @@ import (
 
 var errTooSlow = errors.New("the report takes too long")
 
-// A caller that has a deadline does not wait for a server that stands still. What is left to do goes on in the background.
+// A call with a deadline does not wait for a stalled server. Its cleanup continues in the
+// background.
 func TestCallsReturnAtTheirDeadline(t *testing.T) {
 	const deadline = time.Second
 	nothing := func(context.Context, []holdfast.Token) error { return nil }

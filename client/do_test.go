@@ -99,7 +99,7 @@ func TestDoReturnsErrLostWhenTheUnlockShowsIt(t *testing.T) {
 	})
 }
 
-// The answer does not tell whether the first attempt released the keys.
+// The retry's response does not show whether the first attempt released the keys.
 func TestLostAnswerToUnlockIsNotALostHold(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		isEmpty := line{status: 200, body: `{"unlocked":[]}`}

@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// A program ends with many holds while no server answers. Together they take no longer than one.
+// A program unlocks many holds during an outage. Together, the unlocks take no longer than one.
 func TestProgramEndsInTimeWithoutAServer(t *testing.T) {
 	needs.Integration(t)
 	const holds, exp = 20, 10 * time.Second
@@ -226,7 +226,8 @@ func TestUnlockWaitsForItsAnswerAfterACancellation(t *testing.T) {
 	}
 }
 
-// An unlock without an answer shortens the next ones only while the program makes them in a row, and no server answers.
+// An unlock that gets no response shortens later ones only if they follow immediately and no server
+// has responded in between.
 func TestUnlockHasItsTimeAfterAnOutage(t *testing.T) {
 	for name, release := range releases {
 		for back, test := range map[string]struct{ outage, later time.Duration }{

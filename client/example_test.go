@@ -18,8 +18,8 @@ import (
 	"holdfast/internal/stores/memory"
 )
 
-// start starts a server and returns a client of it. In a real program that is
-// client.New("http://locks-1:3000", "http://locks-2:3000").
+// start starts a server and returns a client for it. A real program would call
+// client.New("http://locks-1:3000", "http://locks-2:3000") instead.
 func start() (locks *client.Client, stop func()) {
 	store := memory.New()
 	server := httptest.NewServer(api.New(store, api.Options{}))
@@ -34,7 +34,7 @@ func start() (locks *client.Client, stop func()) {
 	}
 }
 
-// Servers with access control need a token, which is sent over TLS.
+// A server with access control requires an access token, which should be sent over TLS.
 func ExampleOptions_New() {
 	store := memory.New()
 	defer store.Close()
@@ -42,7 +42,7 @@ func ExampleOptions_New() {
 	defer server.Close()
 
 	roots := x509.NewCertPool()
-	roots.AddCert(server.Certificate()) // in a real program AppendCertsFromPEM, of their ca.pem
+	roots.AddCert(server.Certificate()) // a real program calls AppendCertsFromPEM with the servers' ca.pem
 	options := client.Options{
 		Token:    os.Getenv("HOLDFAST_TOKEN"),
 		TLS:      &tls.Config{RootCAs: roots},
@@ -83,7 +83,7 @@ func ExampleClient_Do() {
 	// Output: 8
 }
 
-// Without a wait the refusal names the holder and its note.
+// With Wait(0), a conflict fails immediately, and the error names the holder and its note.
 func ExampleWait() {
 	locks, stop := start()
 	defer stop()
@@ -113,7 +113,7 @@ func ExampleClient_Hold() {
 	}
 	defer held.Unlock(ctx)
 
-	// An operator releases the key by force. The next extension shows it.
+	// An operator releases the key by force. The client notices at its next renewal.
 	if _, err := locks.Force(ctx, holdfast.ForceRequest{Key: "shard/7", Reason: "stuck"}); err != nil {
 		log.Fatal(err)
 	}
@@ -202,7 +202,7 @@ func ExampleElection_Observe() {
 	// machine 1 leads
 }
 
-// The calls of the HTTP interface, for programs that keep tokens themselves.
+// Lock and Unlock map directly to the HTTP API, for programs that manage tokens themselves.
 func ExampleClient_Lock() {
 	locks, stop := start()
 	defer stop()

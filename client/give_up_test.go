@@ -14,8 +14,8 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// grantsToLeaving is a service whose clients disconnect at the moment of a grant: the server
-// notices that before it answers.
+// grantsToLeaving is a service whose clients disconnect at the moment of a grant, so that the
+// server notices before it responds.
 type grantsToLeaving struct {
 	storeapi.Store
 	goAway context.CancelCauseFunc

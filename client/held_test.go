@@ -130,8 +130,8 @@ func TestHoldIsExtendedAfterAThirdOfItsExp(t *testing.T) {
 	})
 }
 
-// Without answers the context ends while the key is still locked on the server, and not much
-// sooner than it must.
+// If renewals get no response, the context is canceled while the key is still locked on the server,
+// but not much sooner than necessary.
 func TestContextEndsBeforeTheHold(t *testing.T) {
 	for _, exp := range []time.Duration{100 * time.Millisecond, time.Second, 10 * time.Second, time.Hour} {
 		inVirtualTime(t, func(t *testing.T, w *world) {
@@ -162,7 +162,7 @@ func TestContextEndsBeforeTheHold(t *testing.T) {
 	}
 }
 
-// The time to live begins before the client receives the answer.
+// The TTL starts before the client receives the response.
 func TestContextEndsBeforeTheHoldWithSlowAnswers(t *testing.T) {
 	for _, held := range []time.Duration{0, 100 * time.Millisecond, 5 * time.Second, time.Minute, time.Minute + time.Second} {
 		inVirtualTime(t, func(t *testing.T, w *world) {
@@ -268,7 +268,7 @@ func TestErrNotExtendedContainsTheReason(t *testing.T) {
 	})
 }
 
-// mayLoseLeader answers as a node without a leader while lost is set.
+// mayLoseLeader responds like a node without a leader while lost is set.
 type mayLoseLeader struct {
 	http.RoundTripper
 	lost atomic.Bool
@@ -282,7 +282,7 @@ func (l *mayLoseLeader) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: 503, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body))}, nil
 }
 
-// While the machine is suspended, the monotonic clock stands still, and no timer fires.
+// While the machine is suspended, the monotonic clock stops and no timer fires.
 func TestHoldEndsWhileTheMachineIsSuspended(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		held := w.hold(client.Exp(10 * time.Second))
@@ -350,8 +350,8 @@ func TestForcedReleaseOfOneKeyEndsTheHold(t *testing.T) {
 	})
 }
 
-// A request that has waited does not know when it was granted. Its time to live counts from an
-// extension.
+// The client cannot tell when a waiting request was granted, so it counts the TTL from a later
+// renewal.
 func TestWaitDoesNotReduceTheExp(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		first := w.hold(client.Exp(6 * time.Second))
@@ -535,7 +535,7 @@ func TestInvalidHoldIsRefusedWithoutAServer(t *testing.T) {
 	}
 }
 
-// The answer does not tell whether the first attempt released the keys.
+// The retry's response does not show whether the first attempt released the keys.
 func TestRepeatedUnlockIsNotALostHold(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := &script{lines: []line{isGranted, isReset, {status: 200, body: `{"unlocked":[]}`}}}

@@ -10,8 +10,8 @@ import (
 	"holdfast/client"
 )
 
-// answering returns a client of a server that answers each request with this status and body, and the last URL that was
-// asked for.
+// answering returns a client for a server that responds to every request with status and body. It
+// also returns the URL of the latest request.
 func answering(t *testing.T, status int, body string) (*client.Client, *string) {
 	t.Helper()
 	var pending string

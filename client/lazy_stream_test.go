@@ -16,7 +16,7 @@ import (
 	"holdfast/client"
 )
 
-// ignoresUpgrades never answers an upgrade, as some proxies do.
+// ignoresUpgrades is a transport that never responds to an upgrade, like some proxies.
 type ignoresUpgrades struct{ http.RoundTripper }
 
 func (m ignoresUpgrades) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -48,8 +48,8 @@ func TestHoldSurvivesAProxyThatIgnoresUpgrades(t *testing.T) {
 	}
 }
 
-// ignoresNextUpgrade never answers one upgrade: a load balancer has sent that connection to a
-// dead server.
+// ignoresNextUpgrade leaves one upgrade hanging, as if a load balancer had sent that connection to
+// a dead server.
 type ignoresNextUpgrade struct {
 	http.RoundTripper
 	next atomic.Bool
@@ -62,8 +62,8 @@ func (s *ignoresNextUpgrade) RoundTrip(r *http.Request) (*http.Response, error) 
 	return s.RoundTripper.RoundTrip(r)
 }
 
-// withStuckUpgrade runs a test with a hold whose client has lost its connections, and gets no
-// answer to its next upgrade.
+// withStuckUpgrade runs a test with a hold whose client has lost its connections, and whose next
+// upgrade gets no response.
 func withStuckUpgrade(t *testing.T, exp time.Duration, run func(w *world, held *client.Held)) {
 	t.Helper()
 	inVirtualTime(t, func(t *testing.T, w *world) {

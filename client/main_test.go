@@ -18,17 +18,17 @@ import (
 	"holdfast/internal/test/apitest"
 )
 
-// timeout is how long a test waits for something that must happen. Only a failing
-// test spends it.
+// timeout is how long a test waits for something that must happen. Only a failing test waits that
+// long.
 const timeout = 30 * time.Second
 
-// defaultPatience is that of a client without options.
+// defaultPatience is the default of Options.Patience.
 const defaultPatience = 15 * time.Second
 
 // suspended is how long the machine was suspended, for the virtual clock.
 var suspended atomic.Int64
 
-// suspend simulates that the machine was suspended.
+// suspend simulates suspending the machine for d.
 func suspend(d time.Duration) { suspended.Add(int64(d)) }
 
 var sinceBoot = clock.SinceBoot
@@ -49,7 +49,7 @@ func TestMain(m *testing.M) {
 	apitest.Main(m)
 }
 
-// serve starts a server in front of a service.
+// serve starts an HTTP server for service and returns its URL.
 func serve(t testing.TB, service storeapi.Store) (url string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -100,7 +100,7 @@ func store(t testing.TB) *memory.Store {
 	return store
 }
 
-// connect returns a client of servers.
+// connect returns a client for the servers at urls.
 func connect(t testing.TB, urls ...string) *client.Client {
 	t.Helper()
 	return connectWith(t, client.Options{}, urls...)

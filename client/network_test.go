@@ -16,19 +16,19 @@ import (
 	"holdfast/internal/test/memnet"
 )
 
-// network connects clients and servers in one process, so that they run in virtual time. It
-// can lose what is written, and be slow.
+// network is an in-process network, which lets clients and servers run in virtual time. It can drop
+// and delay writes.
 type network struct {
 	mu        sync.Mutex
 	listeners map[string]*memnet.Listener
 	cut       bool
-	held      chan struct{} // writes of clients wait until it is closed; nil if they do not wait
-	delay     time.Duration // of answers
-	severed   int           // the first connections, which lose what is written
-	lost      int           // the first connections, which hide a close as well
-	still     string        // a server that stands still, by its address
-	count     int           // connections made
-	closed    int           // by their clients
+	held      chan struct{} // if not nil, clients' writes block until it is closed
+	delay     time.Duration // added to each response
+	severed   int           // connections up to this number drop all writes
+	lost      int           // connections up to this number also hide a close
+	still     string        // the address of a stalled server
+	count     int           // number of connections opened
+	closed    int           // number of connections closed by their clients
 }
 
 // connections returns the number of connections so far.
@@ -55,7 +55,7 @@ func (n *network) client(t *testing.T, hosts ...string) *client.Client {
 	return connectWith(t, client.Options{Transport: n.transport(t)}, hosts...)
 }
 
-// transport makes connections in the network.
+// transport returns a transport that dials servers in the network.
 func (n *network) transport(t *testing.T) *http.Transport {
 	transport := &http.Transport{DialContext: n.dial}
 	t.Cleanup(transport.CloseIdleConnections)
@@ -80,29 +80,29 @@ func (n *network) dial(ctx context.Context, _, address string) (net.Conn, error)
 	return &wire{Conn: atClient, network: n, server: address, count: count}, nil
 }
 
-// setCut decides whether the network loses everything that is written, without an error.
+// setCut sets whether the network silently drops all writes.
 func (n *network) setCut(cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cut = cut
 }
 
-// sever loses everything that is written to the current connections, without an error. New
-// ones work.
+// sever makes the existing connections silently drop all writes. New connections still work.
 func (n *network) sever() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.severed = n.count
 }
 
-// lose is sever, and neither side notices when the other one closes.
+// lose is like sever, but neither side notices when the other closes the connection.
 func (n *network) lose() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.severed, n.lost = n.count, n.count
 }
 
-// standStill lets a server stand still, as a virtual machine that is paused: it accepts connections, and never answers.
+// standStill stalls a server like a paused virtual machine: it accepts connections but never
+// responds.
 func (n *network) standStill(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -123,7 +123,7 @@ func (n *network) hold() (release func()) {
 	}
 }
 
-// waitHeld blocks while hold does.
+// waitHeld blocks until the current hold, if any, is released.
 func (n *network) waitHeld() {
 	n.mu.Lock()
 	held := n.held
@@ -133,7 +133,7 @@ func (n *network) waitHeld() {
 	}
 }
 
-// slow delays every answer.
+// slow delays every response.
 func (n *network) slow(delay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -151,7 +151,7 @@ type wire struct {
 	*memnet.Conn
 	network *network
 	server  string
-	count   int  // which connection of the network it is
+	count   int  // the connection's sequence number in the network
 	answers bool // the server writes to this end
 	closed  bool // network.mu guards it
 

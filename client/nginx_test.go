@@ -54,7 +54,7 @@ func serveNginx(t *testing.T, extra string, servers ...string) string {
 	return startProxy(t, nginx, address)
 }
 
-// startProxy starts a proxy that listens on an address, and returns its URL when it answers.
+// startProxy starts a proxy that listens on address, and returns its URL once it is ready.
 func startProxy(t *testing.T, proxy *exec.Cmd, address string) string {
 	t.Helper()
 	var output bytes.Buffer
@@ -81,7 +81,7 @@ func startProxy(t *testing.T, proxy *exec.Cmd, address string) string {
 	}
 }
 
-// By default nginx cuts off a request without an answer after 60 s; here after 1.1 s.
+// By default nginx times out a request after 60 s. This test lowers that to 1.1 s.
 func TestHoldWaitsLongerThanTheTimeoutOfNginx(t *testing.T) {
 	url := serve(t, store(t))
 	direct := connect(t, url)

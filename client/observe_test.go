@@ -151,7 +151,8 @@ func TestObserverDelaysNoExtension(t *testing.T) {
 	})
 }
 
-// A server for HTTP recovers from panics, so the process goes on, and nothing would ever unlock the key.
+// An HTTP server recovers from panics, so the process would keep running and renew the lock
+// forever.
 func TestPanicOfTheObserverLeavesNoHold(t *testing.T) {
 	for name, call := range map[string]func(*client.Client, context.Context) (*client.Held, error){
 		"Hold": func(c *client.Client, ctx context.Context) (*client.Held, error) {

@@ -104,7 +104,7 @@ func TestHoldWithinAHoldOfItsOwnerLeavesTheKeyLocked(t *testing.T) {
 	})
 }
 
-// The server stands still for longer than a caller waits after the end of its ctx.
+// The server stalls for longer than a call waits after its context is done.
 func TestGrantThatComesTooLateIsReleased(t *testing.T) {
 	lock := func(ctx context.Context, c *client.Client) error {
 		_, err := c.Lock(ctx, holdfast.LockRequest{UID: "me", Keys: holdfast.Keys("x"), Exp: time.Hour})
@@ -144,7 +144,7 @@ func TestGrantThatComesTooLateIsReleased(t *testing.T) {
 	}
 }
 
-// A stream that is silent for long is replaced, but the server may still answer on it.
+// A stream that stays silent is replaced, but the server may still respond on the old one.
 func TestGrantOnAReplacedStreamIsReleased(t *testing.T) {
 	for name, givesUp := range map[string]bool{"": true, "me": false} {
 		inVirtualTime(t, func(t *testing.T, w *world) {
@@ -191,7 +191,7 @@ type forwards struct{ http.RoundTripper }
 
 func (forwards) OutcomeUnknown(context.Context) {}
 
-// The owner may have asked again through another server, and hold the key.
+// The owner may have retried through another server, and may hold the key.
 func TestServerThatForwardsLeavesALateGrant(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		c := connectWith(t, client.Options{Transport: forwards{w.network.transport(t)}}, "one")

@@ -11,7 +11,7 @@ import (
 	"holdfast/client"
 )
 
-// path locks paths until the end of the test. Without a wait, it returns the refusal.
+// path locks paths until the end of the test. If wait is zero, it returns the error for a conflict.
 func (w *world) path(wait time.Duration, paths ...string) (*client.Held, error) {
 	held, err := w.client.Hold(w.t.Context(), nil, client.Path("repo-7/", paths...), client.Wait(wait), client.Note("editing"))
 	if held != nil {

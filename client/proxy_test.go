@@ -15,8 +15,8 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// losesAnswer loses the answer to the first lock request: the ctx of the call ends when the
-// server has granted it.
+// losesAnswer drops the response to the first lock request, by canceling the call's context once
+// the server has granted it.
 type losesAnswer struct {
 	http.RoundTripper
 	cancel context.CancelCauseFunc
@@ -61,8 +61,7 @@ func TestGrantWhoseAnswerAProxyDroppedIsNotLeftBehind(t *testing.T) {
 	})
 }
 
-// cutsOff is a proxy that ends each request without an answer after a while, as
-// nginx does after 60 s.
+// cutsOff is a proxy that times out requests that get no response, as nginx does after 60 s.
 type cutsOff struct {
 	http.RoundTripper
 	after time.Duration
@@ -151,8 +150,8 @@ func TestWaitContinuesWhenTheServerEndsItEarly(t *testing.T) {
 	})
 }
 
-// A node that loses the leader refuses the requests that wait, and still answers
-// pings: the next one is asked.
+// A node that loses its leader rejects waiting requests but still responds to pings. The client
+// must fail over to the next node.
 func TestWaitGoesToTheNextServerWhenOneRefusesIt(t *testing.T) {
 	rejected := isUnclear
 	rejected.after = 10 * time.Second
@@ -235,7 +234,7 @@ func TestUnlockContinuesAfterItsContextEnded(t *testing.T) {
 			if err := held.Unlock(ctx); !errors.Is(err, test.err) || time.Since(began) > test.within {
 				t.Errorf("%s: %v after %v", name, err, time.Since(began))
 			}
-			time.Sleep(5 * time.Second) // it goes on in the background
+			time.Sleep(5 * time.Second) // the call continues in the background
 			if w.holder() != "" {
 				t.Errorf("%s: the key is held by %q", name, w.holder())
 			}
@@ -244,7 +243,7 @@ func TestUnlockContinuesAfterItsContextEnded(t *testing.T) {
 	})
 }
 
-// repeatsUnlock is a proxy that sends each unlock request twice, and returns the second answer.
+// repeatsUnlock is a proxy that sends each unlock request twice and returns the second response.
 type repeatsUnlock struct{ http.RoundTripper }
 
 func (r repeatsUnlock) RoundTrip(request *http.Request) (*http.Response, error) {

@@ -15,7 +15,7 @@ func TestLostGrantIsReleasedOnceAServerAnswers(t *testing.T) {
 		if _, err := w.client.Check(t.Context(), []string{"x"}); err != nil { // opens the stream
 			t.Fatal(err)
 		}
-		w.network.slow(100 * time.Millisecond) // until the answer is lost
+		w.network.slow(100 * time.Millisecond) // leaves time to drop the response
 		time.AfterFunc(50*time.Millisecond, func() { w.network.setCut(true) })
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()

@@ -17,16 +17,16 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// script is a transport that answers each request with the next line, and all later ones with
-// the last line.
+// script is a transport that responds to each request with its next line, and repeats the last line
+// once it runs out.
 type script struct {
 	mu    sync.Mutex
 	lines []line
 	sent  []sent
-	alive bool // pings are answered; they use no line
+	alive bool // pings succeed without consuming a line
 }
 
-// line is an answer, or an error, after a delay.
+// line is one scripted response or error, with its delay.
 type line struct {
 	status     int
 	body       string
@@ -113,8 +113,7 @@ func (s *script) hostsOf(request string) string {
 	return strings.Join(hosts, " ")
 }
 
-// withScript runs a test in virtual time, with a client of servers that answer with these
-// lines.
+// withScript runs a test in virtual time, with a client whose servers respond with lines.
 func withScript(t *testing.T, servers string, lines []line, run func(t *testing.T, c *client.Client, s *script)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
@@ -428,7 +427,7 @@ func TestWaitingLockLeavesASilentServer(t *testing.T) {
 	})
 }
 
-// The silent server is asked again because the other one cannot be reached.
+// The silent server is retried because the other one is unreachable.
 func TestRetriedLockLeavesASilentServer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -451,7 +450,7 @@ func TestRetriedLockLeavesASilentServer(t *testing.T) {
 	})
 }
 
-// The server answers everything but the upgrade.
+// The server responds to everything except the upgrade.
 func TestLockWaitsBehindAProxyThatIgnoresUpgrades(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		transport := roundTrip(func(r *http.Request) (*http.Response, error) {
@@ -535,8 +534,8 @@ func TestForceSendsTheNewestVersion(t *testing.T) {
 	})
 }
 
-// Another service may answer every call with status 200 and its own JSON. That must not look
-// like free keys, or a grant.
+// Another service may respond to every call with status 200 and its own JSON. The client must not
+// mistake that for free keys or a grant.
 func TestJSONOfAnotherServiceIsNoAnswer(t *testing.T) {
 	for name, call := range map[string]func(context.Context, *client.Client) error{
 		"lock": func(ctx context.Context, c *client.Client) error {
@@ -617,7 +616,7 @@ func TestNextCallLeavesASilentServer(t *testing.T) {
 	})
 }
 
-// The server does not answer the withdrawal.
+// The server does not respond to the withdrawal.
 func TestCanceledLockDoesNotWaitForASilentServer(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		w.hold(client.Exp(5 * time.Hour))

@@ -32,7 +32,8 @@ func holdAsMe(t *testing.T) func(context.Context, *client.Client) error {
 	return holding(t, client.UID("me"), client.Exp(time.Hour))
 }
 
-// Two calls with the same uid are granted the same hold. One of them is given up while the answers are in flight.
+// Two calls with the same uid are granted the same hold. One is abandoned while the responses are
+// in flight.
 func TestCallThatIsGivenUpLeavesTheHoldOfAnotherCall(t *testing.T) {
 	calls := map[string]func(*testing.T) func(context.Context, *client.Client) error{"Lock": lockAsMe, "Hold": holdAsMe}
 	for name, goes := range calls {
@@ -133,7 +134,7 @@ func TestGrantOfAServerThatHasDiedIsFound(t *testing.T) {
 	})
 }
 
-// A server that stands still, as a virtual machine that is paused, keeps its connections.
+// A stalled server, such as a paused virtual machine, keeps its connections open.
 func TestWaitingCallLeavesAServerThatStandsStill(t *testing.T) {
 	for name, plain := range waysToWait {
 		t.Run(name, func(t *testing.T) {

@@ -168,7 +168,7 @@ func TestReleaseTellsThatTheTimeWasOver(t *testing.T) {
 			}
 		}
 	})
-	bubble.Test(t, func(t *testing.T) { // the first answer is lost
+	bubble.Test(t, func(t *testing.T) { // the first response is lost
 		s := &script{lines: []line{isReset, {status: 200, body: `{"unlocked":[],"returned":[{"key":"x","version":1}]}`}}}
 		c := connectWith(t, client.Options{Transport: s, Plain: true}, "a")
 		if err := c.Release(t.Context(), "me", holdfast.Token{Key: "x", Version: 1}); err != nil {
@@ -188,7 +188,7 @@ func TestNoteIsCut(t *testing.T) {
 	})
 }
 
-// A corporate proxy answers for the server.
+// A corporate proxy responds instead of the server.
 func TestErrorNamesTheProxy(t *testing.T) {
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
 	defer proxy.Close()

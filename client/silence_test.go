@@ -50,7 +50,7 @@ func TestHoldSurvivesASilentMinority(t *testing.T) {
 	}
 }
 
-// A large answer over a slow link may take longer than the timeout for silence.
+// Reading a large response over a slow link may take longer than the response timeout.
 func TestSlowAnswerIsReadToItsEnd(t *testing.T) {
 	for name, test := range map[string]struct {
 		pause time.Duration // behind each byte

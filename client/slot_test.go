@@ -48,7 +48,7 @@ func TestSlotsAreDifferentForOwnersThatStartAtOnce(t *testing.T) {
 	})
 }
 
-// An hour is longer than the time to live of the seat and of the number.
+// An hour is longer than the TTL of the seat and of the number.
 func TestReleasedSlotGoesToTheNextOwnerAtOnce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		first, _ := w.slot(2)
@@ -153,7 +153,7 @@ func TestSlotsMustBePositive(t *testing.T) {
 	}
 }
 
-// The machine stands still while its owner waits for a number. The server has kept the seat.
+// The client's machine is suspended while it waits for a number. The server still has its seat.
 func TestLostSeatIsNotExtended(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		w.lockDirectly(2*time.Minute, holdfast.Ask{Key: "gpu/0"})

@@ -31,7 +31,8 @@ func TestFirstLockAfterAStandstillIsFast(t *testing.T) {
 	})
 }
 
-// The last answers came before the standstill, but a timer of the client runs first after it.
+// The last responses arrived before the pause, but the client's heartbeat first notices them after
+// it.
 func TestAnswersBeforeAStandstillAreNoSignOfLife(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		if err := w.client.Do(t.Context(), holdfast.Keys("x"), nothing); err != nil {
@@ -50,7 +51,7 @@ func TestAnswersBeforeAStandstillAreNoSignOfLife(t *testing.T) {
 	})
 }
 
-// A connection that works stays after a standstill.
+// A working connection is kept after a pause.
 func TestWorkingConnectionOutlastsAStandstill(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		lock := func() {

@@ -15,7 +15,7 @@ import (
 // stoppedServer is the environment variable with the URL of the server, for the helper process.
 const stoppedServer = "HOLDFAST_TEST_STOPPED_SERVER"
 
-// stoppedExp is the time to live of its hold. It is stopped for as long at least.
+// stoppedExp is the TTL of the helper's hold. The helper is stopped for at least that long.
 const stoppedExp = 600 * time.Millisecond
 
 // runStopped is the helper process, which is stopped for a while. It reads its context at once

@@ -162,7 +162,7 @@ func TestCallsBeyondTheLimitOpenAnotherStream(t *testing.T) {
 	wantWaiters(0)
 }
 
-// blocksCheck is a service that answers checks only after answer is closed.
+// blocksCheck is a service whose Check blocks until its channel is closed.
 type blocksCheck struct {
 	storeapi.Store
 	answer chan struct{}
@@ -262,7 +262,7 @@ func TestLongOutboxIsWrittenInSeveralMessages(t *testing.T) {
 // proxy stands between a client and a server.
 type proxy struct {
 	*httputil.ReverseProxy
-	refuse   atomic.Int64 // answer upgrades with this status
+	refuse   atomic.Int64 // respond to upgrades with this status
 	upgrades atomic.Int64
 }
 
@@ -391,7 +391,7 @@ func TestCallsSurviveALostConnection(t *testing.T) {
 	defer between.cut()
 	defer listener.Close()
 	c := connect(t, "http://"+listener.Addr().String())
-	// After a lost answer the next unlock names no keys, so the keys are not compared.
+	// If a response is lost, the retried unlock returns no keys, so the keys are not compared.
 	together(t, 50, func(i int) error {
 		uid, key := fmt.Sprintf("u%d", i), fmt.Sprintf("k%d", i)
 		last := uint64(0)
@@ -418,8 +418,8 @@ func TestCallsSurviveALostConnection(t *testing.T) {
 	}
 }
 
-// The first call without an answer shows that the connection is dead. The other calls do not
-// wait for their own timeouts.
+// The first call that times out shows that the connection is dead. The other calls do not wait for
+// their own timeouts.
 func TestSilentStreamIsClosed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newNetwork()
@@ -467,7 +467,7 @@ func TestLockWithoutAnswerIsWithdrawn(t *testing.T) {
 			rejected <- err
 		}()
 		for range 7 {
-			check(t, c) // it answers others
+			check(t, c) // other calls still succeed
 			time.Sleep(time.Second)
 		}
 		if err := <-rejected; holdfast.ErrorCode(err) != holdfast.CodeUnavailable {

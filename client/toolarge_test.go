@@ -17,8 +17,9 @@ import (
 	"holdfast/client"
 )
 
-// serveSmallMessages answers checks. It refuses messages and bodies of more than max bytes, and
-// then closes a stream with code 1009. With says it announces the limit when a stream is opened.
+// serveSmallMessages starts a server that responds to checks. It rejects messages and bodies larger
+// than max bytes, closing a stream with code 1009. If says is true, it announces the limit in the
+// handshake.
 func serveSmallMessages(t *testing.T, max int, says bool, closed *atomic.Int64) string {
 	header := http.Header{}
 	if says {

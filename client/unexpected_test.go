@@ -58,7 +58,7 @@ func TestCallGoesOnAfterTheAnswerOfAnotherService(t *testing.T) {
 	}
 }
 
-// traefik answers 404 for two seconds at each deployment.
+// Traefik returns 404 for two seconds during each deployment.
 func TestHoldOutlastsTheAnswersOfAProxy(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		var foreignUntil atomic.Int64
@@ -137,7 +137,8 @@ func TestServerBehindAProxyAtApi(t *testing.T) {
 	c.Close()
 }
 
-// The other servers only do not answer. The one that does knows why it cannot serve.
+// The server that responds knows why it is unavailable, so its error is more useful than the
+// others' silence.
 func TestErrorIsThatOfAServerThatAnswers(t *testing.T) {
 	for _, lines := range [][]line{{isBusy, isRefused}, {isRefused, isBusy}} {
 		bubble.Test(t, func(t *testing.T) {

@@ -107,7 +107,7 @@ func TestWatchLeavesNothingRegisteredWithItsContext(t *testing.T) {
 	}
 }
 
-// The server has a page for every path.
+// The server returns an HTML page for every path.
 func TestWatchRefusesOtherServices(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "<!doctype html>\n")
@@ -122,7 +122,7 @@ func TestWatchRefusesOtherServices(t *testing.T) {
 	}
 }
 
-// A proxy that has lost its server answers like that.
+// A proxy that has lost its server ends each stream immediately.
 func TestWatchPausesWhenStreamsEndAtOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		pending := 0

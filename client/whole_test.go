@@ -13,8 +13,8 @@ import (
 	"holdfast/internal/test/filled"
 )
 
-// A request reaches the server with all its fields. It does so again after its answer was lost, when the client repeats it
-// within the call or, as the unlock here, in the background.
+// A request reaches the server with all its fields. That also holds when it is retried after a lost
+// response, either within the call or, like the unlock here, in the background.
 func TestRequestsArriveWhole(t *testing.T) {
 	lock, unlock, extend := filled.Value[holdfast.LockRequest](), filled.Value[holdfast.UnlockRequest](), filled.Value[holdfast.ExtendRequest]()
 	lock.Within, lock.Wait = []string{"outer"}, time.Hour
@@ -58,7 +58,7 @@ func TestRequestsArriveWhole(t *testing.T) {
 	}
 }
 
-// recorder passes on the requests that arrive, and loses the first answer.
+// recorder reports the requests that arrive, and drops the first response.
 type recorder struct {
 	storeapi.Store
 	requests chan any

@@ -16,13 +16,13 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// deafProxy is a transport on which lock requests stay without an answer, and that records
-// which requests are withdrawn.
+// deafProxy is a transport that never responds to lock requests, and records which requests are
+// withdrawn.
 type deafProxy struct {
 	mu        sync.Mutex
 	sent      []string // the ids of lock requests
 	withdrawn []string // those that a withdrawal has named
-	silent    bool     // withdrawals have no answer either
+	silent    bool     // withdrawals get no response either
 }
 
 func (p *deafProxy) RoundTrip(r *http.Request) (*http.Response, error) {

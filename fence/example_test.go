@@ -23,7 +23,7 @@ func Example() {
 		})
 	}
 
-	// The service has granted these holds, one after the other.
+	// The service has granted these holds in this order.
 	first := holdfast.Token{Key: "report.txt", Version: 17}
 	second := holdfast.Token{Key: "report.txt", Version: 18}
 
@@ -39,14 +39,14 @@ func Example() {
 	// file:   written by the second
 }
 
-// Middleware in front of a handler that writes, and the client's side of it.
+// Handler protects a handler that writes, and SetTokens adds the tokens to the client's requests.
 func ExampleHandler() {
 	mux := http.NewServeMux()
 	mux.Handle("PUT /invoice/{id}", &fence.Handler{
 		Gate: new(fence.Guard),
 		Keys: func(r *http.Request) []string { return []string{"invoice/" + r.PathValue("id")} },
 		Next: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			// Write here: until this returns, no newer owner is let through.
+			// Write here. Newer owners are blocked until this handler returns.
 		}),
 	})
 	server := httptest.NewServer(mux)

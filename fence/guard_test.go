@@ -93,8 +93,9 @@ func TestMalformedTokensAreRefused(t *testing.T) {
 	want(t, "the same twice", guard.Check(t.Context(), token("a", 1), token("a", 1)), nil)
 }
 
-// If an old owner has passed, its write ends before a newer owner passes. An old owner that waits
-// behind the newer one is refused, although its token was valid when it began to wait.
+// Once an old owner has been admitted, its write finishes before a newer owner is admitted. An old
+// owner that waits behind the newer one is rejected, even though its token was valid when it
+// started waiting.
 func TestNoOtherTokenPassesWhileAFunctionRuns(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var guard fence.Guard

@@ -40,7 +40,7 @@ func serve(h http.Handler, r *http.Request) *http.Response {
 	return w.Result()
 }
 
-// wantRefused fails the test unless the answer is a refusal in the format of the lock service.
+// wantRefused fails the test unless the response is an error in the lock service's format.
 func wantRefused(t *testing.T, what string, answer *http.Response, status int, code holdfast.Code, message string) {
 	t.Helper()
 	var body map[string]string

@@ -11,7 +11,7 @@ import (
 	"holdfast/fence"
 )
 
-// Proxies refuse a header field that is too long.
+// Proxies reject a header field that is too long.
 func TestManyTokensAreSentInSeveralFields(t *testing.T) {
 	var tokens []holdfast.Token
 	for i := range holdfast.MaxKeys {

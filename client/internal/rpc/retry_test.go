@@ -32,7 +32,7 @@ func TestWhatFollowsOnAFailedAttempt(t *testing.T) {
 	for name, test := range map[string]struct {
 		failed       failures // of one call to two servers
 		once, served bool
-		last         string // the message of the failure with which the call ends; empty if it goes on
+		last         string // the message of the call's final failure; empty if it is retried
 		roundOver    bool
 	}{
 		"the next server is asked at once":             {failed: failures{silent}},

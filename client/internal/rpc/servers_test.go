@@ -31,7 +31,8 @@ type cluster struct {
 	asked     []string // the servers that got a call, in order; others only got pings
 }
 
-// serve starts a server that answers pings and calls with a handler; nil means one that is well.
+// serve starts a server that passes pings and calls to handler. A nil handler acts as a healthy
+// server.
 func (c *cluster) serve(address string, handler http.HandlerFunc) (stop func()) {
 	l := memnet.Listen(address)
 	c.mu.Lock()
@@ -88,7 +89,7 @@ func (c *cluster) caller(timeout time.Duration) *Caller {
 	return caller
 }
 
-// check sends a call, and returns the server that has answered it.
+// check sends a call and returns the server that responded.
 func (c *cluster) check(caller *Caller) (string, error) {
 	_, err := caller.Do(c.t.Context(), &Call{
 		Op: wire.OpCheck, Method: http.MethodPost, Path: "check", ResponseField: "locked", Body: func(dst []byte) []byte { return append(dst, `{"keys":"x"}`...) },
@@ -179,7 +180,7 @@ func TestWorkingConnectionStaysWhenTheNameChanges(t *testing.T) {
 	})
 }
 
-// A hold would be lost if its extensions went on waiting for a server that stands still.
+// A hold would be lost if its renewals kept waiting for a stalled server.
 func TestCallAfterATimeoutGoesToAnotherAddress(t *testing.T) {
 	withAddresses(t, "10.0.0.1 10.0.0.2", func(t *testing.T, c *cluster) {
 		c.serve("10.0.0.1", func(w http.ResponseWriter, r *http.Request) {
@@ -246,7 +247,7 @@ func TestPatienceIsForAllAddressesTogether(t *testing.T) {
 	}
 }
 
-// A full server still answers calls that keep or release a lock.
+// A server at its connection limit still accepts renewals and unlocks.
 func TestUnlockReachesFullServers(t *testing.T) {
 	withAddresses(t, "10.0.0.1 10.0.0.2", func(t *testing.T, c *cluster) {
 		c.serve("10.0.0.1", full)

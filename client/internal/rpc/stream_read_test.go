@@ -15,7 +15,8 @@ import (
 	"holdfast/internal/wire"
 )
 
-// A caller reads the answer to its only call itself. What arrives in its place must not keep it once its ctx has ended.
+// A caller reads its own response inline. If something else arrives instead, the caller must still
+// return when its context is done.
 func TestCallerStopsReadingWhenItsContextEnds(t *testing.T) {
 	for name, before := range map[string]func(*websocket.Conn){
 		"nothing arrives": func(*websocket.Conn) {},
@@ -59,7 +60,7 @@ func TestCallerStopsReadingWhenItsContextEnds(t *testing.T) {
 			if _, err := caller.Do(t.Context(), unlockCall(0)); err != nil {
 				t.Errorf("the next call: %v", err)
 			}
-			if connections != 1 { // a caller that goes on reading ends when the connection does
+			if connections != 1 { // a caller stuck reading would return only when the connection closes
 				t.Errorf("%d connections", connections)
 			}
 		})

@@ -21,7 +21,7 @@ func disconnected() *stream {
 	}
 }
 
-// unlockCall returns a call that the server answers after `wait` at the latest.
+// unlockCall returns a call to which the server responds within wait.
 func unlockCall(wait time.Duration) *Call {
 	return &Call{Op: wire.OpUnlock, waitUntil: time.Now().Add(wait)}
 }
@@ -101,7 +101,7 @@ func TestEachCallTimesOutAtItsOwnDeadline(t *testing.T) {
 	})
 }
 
-// Otherwise a stream that goes silent after an answer would not count as silent for the next call.
+// Otherwise the next call could not detect that the stream went silent after this response.
 func TestMessageIsCountedBeforeItsAnswersAreDelivered(t *testing.T) {
 	s := disconnected()
 	waiting := &pendingCall{response: make(chan wire.Response)}
@@ -113,7 +113,7 @@ func TestMessageIsCountedBeforeItsAnswersAreDelivered(t *testing.T) {
 	}
 }
 
-// An answer without an id is about the message as a whole.
+// A response without an ID reports an error in the message as a whole.
 func TestAnswerWithoutIDEndsTheStream(t *testing.T) {
 	s := disconnected()
 	one, two := &pendingCall{response: make(chan wire.Response, 1)}, &pendingCall{response: make(chan wire.Response, 1)}
@@ -127,8 +127,7 @@ func TestAnswerWithoutIDEndsTheStream(t *testing.T) {
 	}
 }
 
-// In a wire.Response a Status of zero or less stands for the end of the stream and for a
-// timeout.
+// A Status of zero or less is reserved for a closed stream and for a timeout.
 func TestAnswerWithoutStatusEndsTheStream(t *testing.T) {
 	for _, status := range []int{0, statusTimeout} {
 		s := disconnected()
