@@ -11,7 +11,7 @@ from ._types import Token, milliseconds
 
 # Matches the SQLSTATEs that mean that PostgreSQL did not commit. Others, such
 # as a server shutdown, can be reported after a successful commit.
-_REFUSAL = re.compile("(?!08|40003)([0-4].|55|P0)...$|57014$")
+_COMMIT_REJECTED = re.compile("(?!08|40003)([0-4].|55|P0)...$|57014$")
 
 
 class OutcomeUnknown(Error):
@@ -31,7 +31,7 @@ class RolledBack(Error):
 
 # Changes no row if the version is older than the stored one. Otherwise it
 # locks the row until the transaction ends, even if the version is unchanged.
-_SHOW = """INSERT INTO holdfast_fence (key, version) VALUES ({0}, {0})
+_UPSERT = """INSERT INTO holdfast_fence (key, version) VALUES ({0}, {0})
 ON CONFLICT (key) DO UPDATE SET version = excluded.version
 WHERE holdfast_fence.version <= excluded.version"""
 
@@ -39,7 +39,7 @@ WHERE holdfast_fence.version <= excluded.version"""
 class Database:
     """Wraps a DB-API connection. There is one subclass per database."""
 
-    _mark = "%s"  # the driver's parameter marker
+    _placeholder = "%s"  # the driver's parameter marker
 
     def __init__(self, db: Any) -> None:
         self.db = db
@@ -54,19 +54,19 @@ class Database:
         statement, if the database supports that."""
         raise NotImplementedError
 
-    def show(self, token: Token) -> bool:
+    def store_version(self, token: Token) -> bool:
         """Stores the token's version and returns True, unless a newer version
         is stored. Later owners then wait until the transaction ends."""
         with contextlib.closing(self.db.cursor()) as cursor:
             values = token.key, token.version
-            cursor.execute(_SHOW.format(self._mark), values)
+            cursor.execute(_UPSERT.format(self._placeholder), values)
             return bool(cursor.rowcount == 1)
 
     def before_commit(self) -> None:
         """Raises an error if a commit would write nothing."""
         raise NotImplementedError
 
-    def is_refusal(self, error: BaseException) -> bool:
+    def is_commit_rejected(self, error: BaseException) -> bool:
         """Returns whether `error`, raised by a commit, proves that nothing was
         written."""
         raise NotImplementedError
@@ -78,14 +78,14 @@ class Database:
         with contextlib.closing(self.db.cursor()) as cursor:
             cursor.execute(statement)
 
-    def _refuse_autocommit(self, autocommit: object) -> None:
+    def _reject_autocommit(self, autocommit: object) -> None:
         if autocommit is True:
             raise RuntimeError(
                 "the connection is in autocommit, where a later owner can "
                 "come between the check and a write: set autocommit to False"
             )
 
-    def _refuse_ended(self) -> None:
+    def _require_transaction(self) -> None:
         if not self.busy:
             raise ended()
 
@@ -98,7 +98,7 @@ def ended() -> OutcomeUnknown:
 
 
 class SQLite(Database):
-    _mark = "?"
+    _placeholder = "?"
 
     @property
     def busy(self) -> bool:
@@ -107,14 +107,14 @@ class SQLite(Database):
     def begin(self, idle: float) -> None:
         """Takes the write lock before anything is read, because upgrading a
         read lock later could fail."""
-        self._refuse_autocommit(getattr(self.db, "autocommit", None))
+        self._reject_autocommit(getattr(self.db, "autocommit", None))
         if not self.busy:  # SQLAlchemy may have started it already
             self.db.execute("BEGIN IMMEDIATE")
 
     def before_commit(self) -> None:
-        self._refuse_ended()
+        self._require_transaction()
 
-    def is_refusal(self, error: BaseException) -> bool:
+    def is_commit_rejected(self, error: BaseException) -> bool:
         return type(error).__module__ == "sqlite3"
 
 
@@ -132,12 +132,12 @@ class Postgres(Database):
     def begin(self, idle: float) -> None:
         """Sets an idle timeout, so that an owner that is paused inside its
         transaction cannot block the next owner."""
-        self._refuse_autocommit(self.db.autocommit)
+        self._reject_autocommit(self.db.autocommit)
         limit = "idle_in_transaction_session_timeout"
         self._execute(f"SET LOCAL {limit} = {milliseconds(idle)}")
 
     def before_commit(self) -> None:
-        if self._has_news():
+        if self._has_unread_data():
             try:
                 self._execute("SELECT 1")
             except Exception as error:
@@ -150,15 +150,15 @@ class Postgres(Database):
                 "transaction: let the exception leave the block, or put the "
                 "statement into a SAVEPOINT"
             )
-        self._refuse_ended()
+        self._require_transaction()
 
-    def is_refusal(self, error: BaseException) -> bool:
+    def is_commit_rejected(self, error: BaseException) -> bool:
         code = getattr(error, "sqlstate", None) or getattr(
             error, "pgcode", None
         )
-        return isinstance(code, str) and bool(_REFUSAL.match(code))
+        return isinstance(code, str) and bool(_COMMIT_REJECTED.match(code))
 
-    def _has_news(self) -> bool:
+    def _has_unread_data(self) -> bool:
         """Returns whether the server has sent an unsolicited message, such as
         its reason for closing the connection."""
         with selectors.DefaultSelector() as selector:

@@ -8,7 +8,7 @@ from ._databases import Database, RolledBack, ended
 from ._types import Token
 
 # Keeps the newest version, and locks the row until the transaction ends.
-_SHOW = """INSERT INTO holdfast_fence (`key`, version) VALUES (%s, %s)
+_UPSERT = """INSERT INTO holdfast_fence (`key`, version) VALUES (%s, %s)
 ON DUPLICATE KEY UPDATE version = GREATEST(version, VALUES(version))"""
 
 # FOR UPDATE reads the current row instead of the transaction's snapshot.
@@ -36,7 +36,7 @@ class MySQL(Database):
     def begin(self, idle: float) -> None:
         """Sets the idle timeout for the whole session, because these servers
         have none per transaction. `restore` resets it."""
-        self._refuse_autocommit(bool(self.db.get_autocommit()))
+        self._reject_autocommit(bool(self.db.get_autocommit()))
         self._execute(
             "SET @holdfast_wait = @@SESSION.wait_timeout, "
             f"SESSION wait_timeout = {math.ceil(idle)}"
@@ -44,10 +44,10 @@ class MySQL(Database):
         self._execute("START TRANSACTION")
         self._execute("SAVEPOINT holdfast")
 
-    def show(self, token: Token) -> bool:
+    def store_version(self, token: Token) -> bool:
         values = token.key.encode(), token.version
         with contextlib.closing(self.db.cursor()) as cursor:
-            cursor.execute(_SHOW, values)
+            cursor.execute(_UPSERT, values)
             cursor.execute(_IS_NEWEST, values)
             return cursor.fetchone() is not None
 
@@ -66,7 +66,7 @@ class MySQL(Database):
     def restore(self) -> None:
         self._execute("SET SESSION wait_timeout = @holdfast_wait")
 
-    def is_refusal(self, error: BaseException) -> bool:
+    def is_commit_rejected(self, error: BaseException) -> bool:
         code = _code(error)
         at_the_server = 1000 <= code < 2000 or code >= 3000
         return at_the_server and code not in (_SHUTDOWN, _KILLED)

@@ -24,7 +24,7 @@ def service_of(settings: Settings) -> Service:
     """Returns this process's service for `settings`, creating it if needed."""
     service: Service | None = settings.__dict__.get("service")
     if service is None or service.pid != os.getpid():
-        leave_parent()
+        close_inherited()
         service = _services.get(settings)
         if service is None:
             new = Service(settings)
@@ -39,7 +39,7 @@ def services() -> list[Service]:
     return [s for s in _services.values() if s.pid == os.getpid()]
 
 
-def leave_parent() -> None:
+def close_inherited() -> None:
     """Closes the connections that a child process inherited from its parent.
     It only closes the file descriptors, because anything that it sent would
     appear to come from the parent."""
@@ -52,11 +52,11 @@ def leave_parent() -> None:
 if hasattr(os, "register_at_fork"):
     # This only closes the inherited connections sooner. Without it, they are
     # closed before the child's first call.
-    os.register_at_fork(after_in_child=leave_parent)
+    os.register_at_fork(after_in_child=close_inherited)
 
 
 @atexit.register
-def _release_rest() -> None:
+def _release_at_exit() -> None:
     """Releases the locks that are still held at exit. Those of daemon threads
     are left to expire, because the threads may still be working."""
     daemons = {t.ident for t in threading.enumerate() if t.daemon}

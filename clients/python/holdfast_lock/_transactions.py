@@ -19,7 +19,7 @@ _DRIVERS = {
 
 def database_of(db: Any) -> Database:
     """Returns the `Database` wrapper for a DB-API connection."""
-    _refuse_async(db)
+    _reject_async(db)
     for kind in type(db).__mro__:
         package = kind.__module__.partition(".")[0]
         if package in _DRIVERS:
@@ -41,7 +41,7 @@ class Transaction:
 
     def _find(self) -> Database:
         database = database_of(self.db)
-        _refuse_busy(database.busy)
+        _reject_busy(database.busy)
         return database
 
     def begin(self, idle: float) -> None:
@@ -61,7 +61,7 @@ class Transaction:
         except Exception as error:
             # SQLAlchemy and Django wrap the driver's exception.
             cause = getattr(error, "orig", error.__cause__) or error
-            if self.database.is_refusal(cause):
+            if self.database.is_commit_rejected(cause):
                 raise
             raise OutcomeUnknown(
                 "the connection ended during the commit, so the transaction "
@@ -82,11 +82,11 @@ class Transaction:
         self.db.rollback()
 
 
-class Mapped(Transaction):
+class SQLAlchemy(Transaction):
     """A transaction on a SQLAlchemy Connection or Session."""
 
     def _find(self) -> Database:
-        _refuse_busy(self.db.in_transaction())
+        _reject_busy(self.db.in_transaction())
         self._transaction = self.db.begin()
         try:
             is_session = hasattr(self.db, "flush")
@@ -117,7 +117,7 @@ class Django(Transaction):
 
     def _find(self) -> Database:
         self.db.ensure_connection()
-        _refuse_busy(self.db.in_atomic_block)
+        _reject_busy(self.db.in_atomic_block)
         return database_of(self.db.connection)
 
     def begin(self, idle: float) -> None:
@@ -137,21 +137,21 @@ class Django(Transaction):
 def opened(db: Any) -> Iterator[Transaction]:
     """Yields the `Transaction` adapter for `db`. For a SQLAlchemy Engine, it
     opens a connection first."""
-    _refuse_async(db)
+    _reject_async(db)
     if hasattr(db, "session_factory"):
         db = db()  # this thread's session from a scoped_session
     if hasattr(db, "dialect") and not hasattr(db, "in_transaction"):
         with db.connect() as connection:
-            yield Mapped(connection)
+            yield SQLAlchemy(connection)
     elif callable(getattr(db, "in_transaction", None)):
-        yield Mapped(db)
+        yield SQLAlchemy(db)
     elif hasattr(db, "ensure_connection"):
         yield Django(db)
     else:
         yield Transaction(db)
 
 
-def _refuse_async(db: Any) -> None:
+def _reject_async(db: Any) -> None:
     commit = getattr(db, "commit", None)
     if inspect.iscoroutinefunction(commit) or hasattr(db, "run_sync"):
         raise TypeError(
@@ -160,7 +160,7 @@ def _refuse_async(db: Any) -> None:
         )
 
 
-def _refuse_busy(busy: bool) -> None:
+def _reject_busy(busy: bool) -> None:
     if busy:
         raise RuntimeError(
             "the connection is in a transaction: commit it or roll it back "

@@ -76,13 +76,13 @@ def transaction(
     it after `idle` seconds without a statement. The default is the lock's TTL
     (`exp`).
     """
-    tokens, exp = _shown(owner)
+    tokens, exp = _tokens_and_ttl(owner)
     limit = exp if idle is None else read_idle(idle)
     with opened(db) as transaction:
         try:
             transaction.begin(limit)
             for token in tokens:
-                if not transaction.database.show(token):
+                if not transaction.database.store_version(token):
                     raise Stale(
                         f'key "{token.key}": version {token.version} is older '
                         "than the newest seen"
@@ -94,21 +94,21 @@ def transaction(
             raise
 
 
-def _shown(
+def _tokens_and_ttl(
     owner: Held | Grant | Token | Iterable[Token],
 ) -> tuple[list[Token], float]:
     """Returns an owner's tokens and its TTL."""
     if isinstance(owner, Held):
         owner.check()
-        _refuse_shared(owner)
-        return _normal(owner.tokens), owner._lease.exp
+        _reject_shared(owner)
+        return _normalize(owner.tokens), owner._lease.exp
     if isinstance(owner, Grant):
-        return _normal(owner.tokens), owner.exp
+        return _normalize(owner.tokens), owner.exp
     tokens = owner if isinstance(owner, Iterable) else [owner]
-    return _normal(tokens), _IDLE
+    return _normalize(tokens), _IDLE
 
 
-def _refuse_shared(held: Held) -> None:
+def _reject_shared(held: Held) -> None:
     for key in held._lease.keys:
         if key["mode"] != "exclusive":
             raise Invalid(
@@ -117,7 +117,7 @@ def _refuse_shared(held: Held) -> None:
             )
 
 
-def _normal(tokens: Iterable[Any]) -> list[Token]:
+def _normalize(tokens: Iterable[Any]) -> list[Token]:
     """Validates tokens and returns them without duplicates, sorted by the
     bytes of their keys. The clients for all languages use this order, so their
     transactions cannot deadlock."""

@@ -98,7 +98,7 @@ class BusyQueueTest(unittest.TestCase):
         self.check(lambda locks: asyncio.run(wait(locks)))
 
     def check(self, wait):
-        self.enterContext(mock.patch.object(_flows, "RENEWAL", 3))
+        self.enterContext(mock.patch.object(_flows, "RESEND_INTERVAL", 3))
         pool = self.enterContext(ThreadPoolExecutor())
         server = Server("-N", "--max-under-way", "4")
         self.addCleanup(server.remove)
