@@ -25,7 +25,7 @@ const (
 	lateness = 5 * time.Second
 )
 
-// errCaseEnded is the cause with which a fixture cancels the calls that are still running when its case ends.
+// errCaseEnded is the cause with which a fixture cancels its running calls when the case ends.
 var errCaseEnded = errors.New("the case has ended")
 
 // fixture is the environment of one test case. It gives the case its own namespace of keys and
@@ -77,7 +77,8 @@ func (c *fixture) execute(run func(c *fixture)) {
 	run(c)
 }
 
-// cleanUp cancels running calls, releases all holds, and fails the case if anything is left under its prefix.
+// cleanUp cancels running calls, releases all holds, and fails the case if anything is left under
+// its prefix.
 func (c *fixture) cleanUp() {
 	c.t.Helper()
 	c.end(errCaseEnded)
