@@ -32,7 +32,7 @@ type counted struct {
 }
 
 // RunInBackground is called by the client. Its withdrawals must end before the server of the test does.
-func (c *counted) RunInBackground(errands func()) { c.background.Go(errands) }
+func (c *counted) RunInBackground(tasks func()) { c.background.Go(tasks) }
 
 func (c *counted) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Path == "/stream" {

@@ -15,7 +15,7 @@ const closedLimit = time.Minute
 
 // backgroundRunner is implemented by test transports that need to wait for the Caller's background
 // tasks.
-type backgroundRunner interface{ RunInBackground(errands func()) }
+type backgroundRunner interface{ RunInBackground(tasks func()) }
 
 // forwarder is implemented by the transport of a server that forwards its clients' requests. Those
 // clients may have retried through another server, so a forwarding Caller must not clean up in the
