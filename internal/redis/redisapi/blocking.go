@@ -111,7 +111,8 @@ func (b *broker) queueFor(lists []string, client wakeUp) (leave func()) {
 		for _, name := range lists {
 			queue := b.waiting[name]
 			i := slices.Index(queue, client)
-			if b.waiting[name] = slices.Delete(queue, i, i+1); len(queue) == 1 {
+			b.waiting[name] = slices.Delete(queue, i, i+1)
+			if len(queue) == 1 {
 				delete(b.waiting, name)
 			}
 			if i == 0 {

@@ -56,7 +56,8 @@ func (c *connection) serve() {
 	var err error
 	for !c.quit && err == nil {
 		var batch []*job
-		if batch, err = c.readBatch(); len(batch) > 0 {
+		batch, err = c.readBatch()
+		if len(batch) > 0 {
 			c.runBatch(batch)
 		}
 	}
@@ -115,7 +116,8 @@ func (c *connection) readBatch() ([]*job, error) {
 				c.runBatch(batch)
 				batch = nil
 			}
-			if batch = append(batch, j); j.barrier {
+			batch = append(batch, j)
+			if j.barrier {
 				return batch, nil
 			}
 		case len(batch) > 0:
@@ -263,7 +265,8 @@ func (c *connection) reply(protocol int, r reply) {
 // dropped and no command of this connection acquires a lock.
 func (c *connection) write() {
 	if c.writeErr == nil && len(c.out) > 0 {
-		if _, c.writeErr = c.conn.Write(c.out); c.writeErr != nil && c.session != nil {
+		_, c.writeErr = c.conn.Write(c.out)
+		if c.writeErr != nil && c.session != nil {
 			c.hangUp(errDisconnected)
 		}
 	}

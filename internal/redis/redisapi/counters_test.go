@@ -138,7 +138,8 @@ func TestFencingTokensOfSeveralServers(t *testing.T) {
 		granted := 0
 		for _, result := range results {
 			if token, err := strconv.ParseUint(result, 10, 64); err == nil {
-				if granted++; token <= last {
+				granted++
+				if token <= last {
 					t.Fatalf("round %d: the token %d after %d", round, token, last)
 				}
 				last = token

@@ -118,7 +118,8 @@ func mayFollowKeys(caller *auth.Caller, to subscription) error {
 	}
 	var rejected error
 	for _, lock := range locks {
-		if rejected = mayUse(caller, auth.Lock, lock); rejected == nil {
+		rejected = mayUse(caller, auth.Lock, lock)
+		if rejected == nil {
 			return nil
 		}
 	}
@@ -144,7 +145,8 @@ const watchTimeout = 5 * time.Second
 // begin registers a subscription, starts the watch if necessary, and waits until it is established.
 func (k *keyspace) begin(ctx context.Context) error {
 	k.mu.Lock()
-	if k.subscriptions++; k.subscriptions == 1 {
+	k.subscriptions++
+	if k.subscriptions == 1 {
 		var following context.Context
 		following, k.stop = context.WithCancel(context.Background())
 		k.established = make(chan struct{})
@@ -166,7 +168,8 @@ func (k *keyspace) begin(ctx context.Context) error {
 func (k *keyspace) end() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.subscriptions--; k.subscriptions == 0 {
+	k.subscriptions--
+	if k.subscriptions == 0 {
 		k.stop()
 		k.stop = nil
 	}
@@ -189,7 +192,8 @@ func (k *keyspace) follow(ctx context.Context, established chan struct{}) {
 				if failed != nil {
 					break
 				}
-				if last = e.ID; e.Type == holdfast.EventGap {
+				last = e.ID
+				if e.Type == holdfast.EventGap {
 					k.catchUp(ctx)
 					continue
 				}

@@ -22,7 +22,8 @@ import (
 func (c *testClient) receiveAll(want string) {
 	c.t.Helper()
 	for line := range strings.Lines(want) {
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		if got := c.receive(); got != line {

@@ -73,7 +73,8 @@ func (b *broker) subscribe(r *subscriber, to subscription) {
 
 func (b *broker) unsubscribe(r *subscriber, from subscription) {
 	table := b.table(from.pattern)
-	if delete(table[from.name], r); len(table[from.name]) == 0 {
+	delete(table[from.name], r)
+	if len(table[from.name]) == 0 {
 		delete(table, from.name)
 	}
 }

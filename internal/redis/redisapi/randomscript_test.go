@@ -68,7 +68,8 @@ func (w *writer) expressions() string {
 }
 
 func (w *writer) expression() string {
-	if w.depth++; w.depth > 5 {
+	w.depth++
+	if w.depth > 5 {
 		w.depth--
 		return w.pick("1", "2", "'s'", w.variable())
 	}

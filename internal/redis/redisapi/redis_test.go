@@ -172,7 +172,8 @@ func TestAnswersAreThoseOfRedis(t *testing.T) {
 		KEYS *
 		RESET
 		EXISTS x y`) {
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		if want, got := redis.do(line), ours.do(line); got != want {

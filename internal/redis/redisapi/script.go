@@ -61,8 +61,11 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 		if read, err = s.server.scripts.Load(args[0]); err != nil {
 			return step{}, err
 		}
-	} else if read = s.server.scripts.Get(args[0]); read == nil && s.queued == nil {
-		return step{}, errNoScript
+	} else {
+		read = s.server.scripts.Get(args[0])
+		if read == nil && s.queued == nil {
+			return step{}, errNoScript
+		}
 	}
 	one := step{keys: s.names(keys), effect: changes, values: rest}
 	switch {

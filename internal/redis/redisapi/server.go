@@ -179,7 +179,8 @@ func (s *Server) serveConn(accepted net.Conn) {
 	leave := func() {}
 	if s.options.Enter != nil {
 		var tooMany string
-		if leave, tooMany = s.options.Enter(accepted.RemoteAddr().String()); tooMany != "" {
+		leave, tooMany = s.options.Enter(accepted.RemoteAddr().String())
+		if tooMany != "" {
 			if s.options.TLS == nil {
 				accepted.SetWriteDeadline(time.Now().Add(time.Second))
 				accepted.Write(appendReply(nil, 2, errorReply("ERR max number of clients reached: "+tooMany)))

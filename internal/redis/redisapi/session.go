@@ -56,7 +56,8 @@ func (s *session) begin() {
 	s.queued, s.watched = nil, nil
 	var caller *auth.Caller
 	if keyring := s.server.options.Keyring; keyring != nil && s.certificate != "" {
-		if caller = keyring.Certificate(s.certificate); caller == nil {
+		caller = keyring.Certificate(s.certificate)
+		if caller == nil {
 			s.errNoAuth = errorReply("NOAUTH Authentication required. " + auth.UnknownCertificate(s.certificate).Message)
 		}
 	}
@@ -204,7 +205,8 @@ func (s *session) withRetries(j *job, one step) func() (reply, holdfast.UnlockRe
 			if holdfast.ErrorCode(err) != holdfast.CodeUnavailable { // other errors matter only if the key is used
 				result, err = one.run(tx)
 			}
-			switch err = tx.finish(err, &ticket); err {
+			err = tx.finish(err, &ticket)
+			switch err {
 			case nil:
 				return result, tx.granted
 			case errChanged:

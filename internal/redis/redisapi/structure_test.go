@@ -166,7 +166,8 @@ func TestStructuresAnswerLikeRedis(t *testing.T) {
 		command = fmt.Sprintf(command, key)
 		if want, got := theirs.do(command), ours.do(command); got != want {
 			t.Errorf("command %d, %s: got %s, Redis answers %s", i, command, got, want)
-			if different++; different > 10 {
+			different++
+			if different > 10 {
 				break
 			}
 		}

@@ -147,28 +147,32 @@ func (e *evaluator) exceeds(format string, limit int) Error {
 
 // step charges one step against maxSteps.
 func (e *evaluator) step() {
-	if e.steps++; e.steps > maxSteps {
+	e.steps++
+	if e.steps > maxSteps {
 		panic(e.exceeds("it takes more than %d steps", maxSteps))
 	}
 }
 
 // scan charges for examining a string, at one step per 64 bytes.
 func (e *evaluator) scan(bytes int) {
-	if e.steps += bytes / 64; bytes >= 64 {
+	e.steps += bytes / 64
+	if bytes >= 64 {
 		e.step()
 	}
 }
 
 // allocate charges bytes against maxMemory.
 func (e *evaluator) allocate(bytes int) {
-	if e.memory += bytes; e.memory > maxMemory {
+	e.memory += bytes
+	if e.memory > maxMemory {
 		panic(e.exceeds("it takes more than %d bytes of memory", maxMemory))
 	}
 }
 
 // enter charges one step and one level of nesting. It must be paired with leave.
 func (e *evaluator) enter() {
-	if e.depth++; e.depth > maxDepth {
+	e.depth++
+	if e.depth > maxDepth {
 		panic(e.exceeds("it is nested more than %d deep", maxDepth))
 	}
 	e.step()
@@ -269,7 +273,8 @@ func (e *evaluator) numericFor(st *ast.NumberForStmt, s *scope) completion {
 	i, last, by := bounds[0], bounds[1], bounds[2]
 	i -= by
 	return e.loop(st.Stmts, func() *scope {
-		if i += by; !(by > 0 && i <= last || by < 0 && i >= last) {
+		i += by
+		if !(by > 0 && i <= last || by < 0 && i >= last) {
 			return nil
 		}
 		inner := &scope{outer: s}

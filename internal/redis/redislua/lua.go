@@ -153,7 +153,8 @@ func pairs(e *evaluator, args []value) value {
 	return &iterator{func() (key, value value) {
 		for len(keys) > 0 {
 			key, keys = keys[0], keys[1:]
-			if value = t.get(key); value != nil {
+			value = t.get(key)
+			if value != nil {
 				return key, value
 			}
 		}

@@ -31,7 +31,8 @@ func (m *matcher) find(start int) (begin, end int) {
 	}
 	for begin = start; begin <= len(m.text); begin++ {
 		m.captures = m.captures[:0]
-		if end = m.match(begin, from); end >= 0 || anchored {
+		end = m.match(begin, from)
+		if end >= 0 || anchored {
 			return begin, end
 		}
 	}
@@ -68,7 +69,8 @@ func (m *matcher) match(s, p int) int {
 		if !m.matchesAt(s, p, end) {
 			return -1
 		}
-		if s, p = s+1, end; s%64 == 0 {
+		s, p = s+1, end
+		if s%64 == 0 {
 			m.e.step()
 		}
 	}
@@ -186,7 +188,8 @@ func balanced(text string, open, close byte) int {
 	for i := 1; i < len(text); i++ {
 		switch text[i] {
 		case close:
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i + 1
 			}
 		case open:
@@ -208,12 +211,14 @@ func (m *matcher) elementEnd(p int) int {
 		return p + 1
 	}
 	begin := p
-	if p++; p < len(m.pattern) && m.pattern[p] == '^' {
+	p++
+	if p < len(m.pattern) && m.pattern[p] == '^' {
 		p++
 	}
 	for first := true; p < len(m.pattern); first = false {
 		c := m.pattern[p]
-		if p++; c == '%' {
+		p++
+		if c == '%' {
 			p++
 		} else if c == ']' && !first {
 			m.e.scan(p - begin)
@@ -248,7 +253,8 @@ func inSet(set string, c byte) bool {
 	for i := 0; i < len(set); i++ {
 		switch {
 		case set[i] == '%' && i+1 < len(set):
-			if i++; inClass(set[i], c) {
+			i++
+			if inClass(set[i], c) {
 				return !excluded
 			}
 		case i+2 < len(set) && set[i+1] == '-':

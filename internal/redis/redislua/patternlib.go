@@ -100,7 +100,8 @@ func (m *matcher) all() iter.Seq[match] {
 			if end < 0 || !yield(match{begin, end, m.values(begin, end)}) {
 				return
 			}
-			if at = end; begin == end {
+			at = end
+			if begin == end {
 				at++
 			}
 		}
@@ -150,7 +151,8 @@ func replaceMatches(e *evaluator, args []value) value {
 			b.WriteString(m.text[copied:found.begin] + m.replacement(with, found))
 			copied = found.end
 			e.checkLength(b.Len())
-			if n++; n >= limit || strings.HasPrefix(m.pattern, "^") {
+			n++
+			if n >= limit || strings.HasPrefix(m.pattern, "^") {
 				break
 			}
 		}

@@ -125,7 +125,8 @@ func dial(option rueidis.ClientOption) (rueidis.Client, error) {
 // replace installs new clients and returns the previous ones that are no longer in use.
 func (c *Conn) replace(calls, subscriptions rueidis.Client) (old []rueidis.Client) {
 	for slot, client := range map[*atomic.Pointer[rueidis.Client]]rueidis.Client{&c.calls: calls, &c.subscriptions: subscriptions} {
-		if before := slot.Swap(&client); before != nil && *before != nil && *before != client {
+		before := slot.Swap(&client)
+		if before != nil && *before != nil && *before != client {
 			old = append(old, *before)
 		}
 	}

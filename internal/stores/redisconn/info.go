@@ -72,7 +72,8 @@ func readEvictionPolicies(ctx context.Context, client rueidis.Client, log *slog.
 		if err != nil || policy == "" || policy == warned[node] {
 			continue
 		}
-		if warned[node] = policy; strings.HasPrefix(policy, "allkeys-") {
+		warned[node] = policy
+		if strings.HasPrefix(policy, "allkeys-") {
 			log.Warn("Redis may evict holds when it is full: set maxmemory-policy to noeviction", "policy", policy, "node", node)
 		}
 	}

@@ -36,7 +36,8 @@ func verify(chain []*x509.Certificate, roots *x509.CertPool, hosts []string) (er
 	for _, certificate := range chain[1:] {
 		options.Intermediates.AddCert(certificate)
 	}
-	for _, options.DNSName = range hosts {
+	for _, host := range hosts {
+		options.DNSName = host
 		if _, err = chain[0].Verify(options); err == nil {
 			return nil
 		}

@@ -141,7 +141,8 @@ func addresses(hosts, form string) ([]string, error) {
 func readPath(option *rueidis.ClientOption, text, form string) (err error) {
 	path := strings.Split(strings.Trim(text, "/"), "/")
 	if form == "sentinel" {
-		if option.Sentinel.MasterSet, path = path[0], path[1:]; option.Sentinel.MasterSet == "" {
+		option.Sentinel.MasterSet, path = path[0], path[1:]
+		if option.Sentinel.MasterSet == "" {
 			return errors.New("the Redis URL does not say the name under which the sentinels know the primary: redis+sentinel://host/name")
 		}
 		// Poll the sentinels, because a demoted primary does not close its connections.
@@ -153,7 +154,8 @@ func readPath(option *rueidis.ClientOption, text, form string) (err error) {
 	if len(path) == 0 || path[0] == "" {
 		return nil
 	}
-	if option.SelectDB, err = strconv.Atoi(path[0]); err != nil || option.SelectDB < 0 {
+	option.SelectDB, err = strconv.Atoi(path[0])
+	if err != nil || option.SelectDB < 0 {
 		return errors.New("the database in the Redis URL is not a number")
 	}
 	if form == "cluster" && option.SelectDB != 0 {

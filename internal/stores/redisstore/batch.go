@@ -97,7 +97,8 @@ func (s *Store) sendBatches() {
 			counter, err = reply[len(batch)].AsInt64()
 		}
 		for i, r := range batch {
-			if r.err = err; err == nil {
+			r.err = err
+			if err == nil {
 				r.reply, r.err = readFast(reply[i])
 			}
 			if r.lock {

@@ -539,7 +539,8 @@ func (p *pair) checkRecord(out *table.Outcome, uid, key, record string) {
 	for i := range out.Past {
 		want := out.Past[i].Hold
 		if want.UID == uid && want.Key == key && want.Version != 0 {
-			if want.Version = p.versions[want.Version]; want.Version == 0 && ok {
+			want.Version = p.versions[want.Version]
+			if want.Version == 0 && ok {
 				want.Version = got.Version // it was not recorded
 			}
 			if !ok || got.Hold != want {
@@ -657,7 +658,8 @@ func (p *pair) leave() {
 		cmd = table.Command{Op: table.Revoke, UID: w.grant.UID}
 	case w.grant != nil:
 		var ok bool
-		if cmd, ok = p.revocationOf(w); !ok {
+		cmd, ok = p.revocationOf(w)
+		if !ok {
 			return
 		}
 		p.giveUp(w.grant.UID, w.fresh, true)

@@ -117,7 +117,8 @@ func wantNothingLeft(t *testing.T, server *redistest.Server) {
 	t.Helper()
 	var left string
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if left = leftBehind(server); left == "" {
+		left = leftBehind(server)
+		if left == "" {
 			return
 		}
 	}

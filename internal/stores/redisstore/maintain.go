@@ -65,7 +65,8 @@ func (s *Store) refresh(ctx context.Context) error {
 // setFull records Redis's out-of-memory error, or nil, and logs transitions. The server stays ready
 // while Redis is full, because owners still need to renew and release their holds.
 func (s *Store) setFull(full error) {
-	switch before := s.full.Swap(full != nil); {
+	before := s.full.Swap(full != nil)
+	switch {
 	case full != nil && !before:
 		s.options.Log.Error("Redis is full: new holds are refused until it has room; holds can be extended and unlocked", "reason", full)
 	case full == nil && before:

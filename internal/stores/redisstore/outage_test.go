@@ -329,7 +329,8 @@ func TestEventsLostInFailover(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if seen = append(seen, e); e.Key == key {
+			seen = append(seen, e)
+			if e.Key == key {
 				break
 			}
 		}

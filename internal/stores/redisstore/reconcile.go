@@ -107,7 +107,8 @@ func (q *waiters) compare(ctx context.Context) (found []orphan, missing []waiter
 		_, reserved := q.reserved[strings.TrimPrefix(o.ticket, "-")]
 		switch {
 		case reserved:
-			if o.reserved = !strings.HasPrefix(o.ticket, "-"); o.reserved {
+			o.reserved = !strings.HasPrefix(o.ticket, "-")
+			if o.reserved {
 				found = append(found, o)
 			}
 		case !known || w.position != "" && w.position != o.position:

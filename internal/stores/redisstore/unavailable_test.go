@@ -432,7 +432,8 @@ func TestWaitersOfLongDeadServerAreRemoved(t *testing.T) {
 	redistest.Eventually(t, "b waits", func() bool { return isQueued(t, dead, "b", "x") })
 	dead.kill()
 	for key := range strings.Lines(server.Do("KEYS", "*")) {
-		if key = strings.TrimSpace(key); server.Do("PTTL", key) != "-1" {
+		key = strings.TrimSpace(key)
+		if server.Do("PTTL", key) != "-1" {
 			server.Do("DEL", key)
 		}
 	}
