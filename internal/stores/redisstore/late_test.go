@@ -336,5 +336,3 @@ func (s *Store) wakeAll() {
 		w.wake()
 	}
 }
-
-func (f *retryQueue) any() bool { return f.count.Load() > 0 }

@@ -2,7 +2,6 @@ package redisstore
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -12,44 +11,103 @@ import (
 
 const (
 	// maxRetryAge is how long a task is retried. tick.lua keeps saved replies for equally long.
-	maxRetryAge   = 10 * time.Minute
+	maxRetryAge = 10 * time.Minute
+
+	// retryInterval is the delay before each attempt of a task, including the first.
 	retryInterval = 250 * time.Millisecond
+
 	// maxRetryTasks limits the unfinished tasks; further ones are dropped. In an outage, only the
 	// earliest scripts are likely to have reached Redis.
 	maxRetryTasks = 10_000
 )
 
-// retryQueue tracks the tasks that have not succeeded yet. Each has a goroutine, and they run
-// serially.
+// retryQueue holds the tasks that have not succeeded yet. One worker goroutine runs them serially,
+// and exists only while the queue is not empty.
 type retryQueue struct {
-	count atomic.Int64
-	mu    sync.Mutex
-	over  bool // a task has failed since the store was stopped, so the others would fail too
+	mu sync.Mutex
+
+	// tasks is sorted by due time, because every task is appended with the same delay. The task that
+	// is running stays at the front until it has returned.
+	tasks []retryTask
 }
 
-// retryInBackground calls run in the background until it returns nil. An error means that Redis did
-// not reply. When the store stops, run gets one last attempt.
+type retryTask struct {
+	run     func() error
+	due     time.Time // when to make the next attempt
+	expires time.Time // a failure at or after this time is final
+}
+
+// retryInBackground calls run in the background until it returns nil or maxRetryAge has passed. An
+// error means that Redis did not reply. The task is dropped if the queue is full or the store has
+// stopped.
 func (s *Store) retryInBackground(run func() error) {
-	f := &s.retries
-	if f.count.Load() >= maxRetryTasks || !s.addTask() {
+	q := &s.retries
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.tasks) >= maxRetryTasks || s.stopping() {
 		return
 	}
-	f.count.Add(1)
-	go func() {
-		defer s.tasks.Done()
-		defer f.count.Add(-1)
-		for began, done := time.Now(), false; !done && time.Since(began) < maxRetryAge; {
+	if len(q.tasks) == 0 {
+		if !s.addTask() {
+			return
+		}
+		go s.runRetries()
+	}
+	now := time.Now()
+	q.tasks = append(q.tasks, retryTask{run: run, due: now.Add(retryInterval), expires: now.Add(maxRetryAge)})
+}
+
+// runRetries is the worker of s.retries. It returns when the queue is empty.
+//
+// Once the store has stopped, each task gets one last attempt without delay. The first failure
+// discards the remaining tasks, because they would fail too and Close would wait for each timeout.
+func (s *Store) runRetries() {
+	defer s.tasks.Done()
+	for more := true; more; {
+		task := s.retries.front()
+		if delay := time.Until(task.due); delay > 0 {
 			select {
-			case <-s.after(retryInterval):
+			case <-s.after(delay):
 			case <-s.closing:
 			}
-			f.mu.Lock()
-			if !f.over {
-				done = run() == nil
-				f.over = !done && s.stopping()
-			}
-			done = done || f.over
-			f.mu.Unlock()
 		}
-	}()
+		err := task.run()
+		if err != nil && s.stopping() {
+			s.retries.clear()
+			return
+		}
+		more = s.retries.finishAttempt(err)
+	}
+}
+
+// front returns the first task. The queue must not be empty.
+func (q *retryQueue) front() retryTask {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.tasks[0]
+}
+
+// finishAttempt removes the first task, whose attempt has returned err. If the task has to be
+// retried, it goes to the back so that it cannot block the others. finishAttempt reports whether any
+// tasks remain. If none does, the worker must exit, because the next task starts a new one.
+func (q *retryQueue) finishAttempt(err error) (more bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	task := q.tasks[0]
+	q.tasks[0] = retryTask{} // release the closure
+	q.tasks = q.tasks[1:]
+	if now := time.Now(); err != nil && now.Before(task.expires) {
+		task.due = now.Add(retryInterval)
+		q.tasks = append(q.tasks, task)
+	}
+	if len(q.tasks) == 0 {
+		q.tasks = nil // release the array
+	}
+	return len(q.tasks) > 0
+}
+
+func (q *retryQueue) clear() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.tasks = nil
 }
