@@ -170,12 +170,17 @@ func parseTTL(text string, unit time.Duration, absolute bool) (time.Duration, er
 	if err != nil {
 		return 0, err
 	}
+	return toTTL(n, unit, absolute), nil
+}
+
+// toTTL is like parseTTL for a number. It saturates instead of overflowing.
+func toTTL(n int64, unit time.Duration, absolute bool) time.Duration {
 	maxUnits := math.MaxInt64 / int64(unit)
 	d := time.Duration(max(-maxUnits, min(n, maxUnits))) * unit
 	if absolute {
 		d = max(0, d) - time.Duration(time.Now().UnixMilli())*time.Millisecond
 	}
-	return d, nil
+	return d
 }
 
 // options is the set of flags given to a command, such as NX, in upper case.
@@ -196,21 +201,27 @@ func readOptions(words []string, known ...string) (options, []string) {
 }
 
 func del(tx *txn, keys []string) (reply, error) {
-	for _, key := range keys { // validate first, so that DEL deletes all keys or none
+	// Validate first, so that DEL deletes all keys or none.
+	entries := make([]*entry, 0, 4) // usually stays on the stack
+	for _, key := range keys {
 		e, err := tx.load(key)
-		if err == nil {
-			err = e.checkWritable()
-		}
 		if err != nil {
 			return nil, err
 		}
+		if err := e.checkWritable(); err != nil {
+			return nil, err
+		}
+		entries = append(entries, e)
 	}
 	n := 0
-	for _, key := range keys {
-		if e, _ := tx.load(key); e.exists { // neither at nor remove fails after the first loop
-			_ = e.remove()
-			n++
+	for _, e := range entries {
+		if !e.exists {
+			continue
 		}
+		if err := e.remove(); err != nil {
+			return nil, err
+		}
+		n++
 	}
 	return count(n), nil
 }

@@ -38,7 +38,10 @@ func increment(tx *txn, args []string) (reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	e, _ := tx.load(args[0]) // which count has read
+	e, err := tx.load(args[0])
+	if err != nil {
+		return nil, err
+	}
 	if tx.token != 0 && e.noTTL && !e.incremented {
 		if result.(int64) > int64(tx.token) {
 			return nil, errChanged // another client has since received a higher token
@@ -139,7 +142,10 @@ func (tx *txn) newToken() (token uint64, floorKey string, err error) {
 	if err != nil {
 		return 0, "", err
 	}
-	_, _ = tx.server.trusted.Unlock(tx.ctx, holdfast.UnlockRequest{UID: uid, Tokens: grant.Tokens}) // or it ends by itself
+	if _, err := tx.server.trusted.Unlock(tx.ctx, holdfast.UnlockRequest{UID: uid, Tokens: grant.Tokens}); err != nil {
+		// The token is still valid. The key is unique, and expires after versionLockTTL.
+		tx.server.options.Logger.Debug("cannot release the temporary lock for a fencing token", "error", err)
+	}
 	token = grant.Tokens[0].Version
 	clock, _ := engine.FirstVersion()
 	limit := max(token, clock) + maxTokenLead
@@ -147,9 +153,7 @@ func (tx *txn) newToken() (token uint64, floorKey string, err error) {
 		if !e.incremented {
 			continue
 		}
-		before, _ := parseInteger(e.before) // zero for a new counter
-		after, _ := parseInteger(e.value)
-		if next := max(before+1, after); next > 0 && uint64(next) > token {
+		if next := max(counterValue(e.before)+1, counterValue(e.value)); next > 0 && uint64(next) > token {
 			token, floorKey = uint64(next), e.key
 		}
 	}
@@ -157,6 +161,16 @@ func (tx *txn) newToken() (token uint64, floorKey string, err error) {
 		return 0, "", tokenTooHigh(floorKey)
 	}
 	return token, floorKey, nil
+}
+
+// counterValue returns the integer in value, or 0 if there is none. A key has no integer before its
+// first increment, or if the script has also deleted or overwritten it.
+func counterValue(value string) int64 {
+	n, err := parseInteger(value)
+	if err != nil {
+		return 0
+	}
+	return n
 }
 
 func tokenTooHigh(key string) error {

@@ -63,14 +63,15 @@ func parseTTLOption(command, option, text string) (time.Duration, error) {
 	if option[0] == 'P' {
 		unit = time.Millisecond
 	}
-	exp, err := parseTTL(text, unit, absolute)
+	n, err := parseInteger(text)
 	if err != nil {
 		return 0, err
 	}
-	if n, _ := parseInteger(text); n <= 0 {
+	if n <= 0 {
 		return 0, errorf("invalid expire time in '%s' command", command)
 	}
-	return max(exp, time.Millisecond), nil // a deadline in the past expires as soon as possible
+	// A key whose deadline is in the past expires as soon as possible.
+	return max(toTTL(n, unit, absolute), time.Millisecond), nil
 }
 
 const errOverwrite = errorReply("ERR the key is locked with another value, and SET without NX, XX, IFEQ or GET would take the lock away " +
@@ -158,7 +159,9 @@ func setAll(command string, ifAbsent bool) func(*txn, []string) (reply, error) {
 		if len(args)%2 != 0 {
 			return nil, wrongArity(command)
 		}
-		for pair := range slices.Chunk(args, 2) { // validate first, so that all keys are set or none
+		// Validate first, so that all keys are set or none.
+		entries := make([]*entry, 0, len(args)/2)
+		for pair := range slices.Chunk(args, 2) {
 			e, err := tx.load(pair[0])
 			if err = cmp.Or(err, checkValue(pair[1])); err != nil {
 				return nil, err
@@ -172,11 +175,13 @@ func setAll(command string, ifAbsent bool) func(*txn, []string) (reply, error) {
 			if err := e.checkWritable(); err != nil {
 				return nil, err
 			}
+			entries = append(entries, e)
 		}
-		for pair := range slices.Chunk(args, 2) { // neither at nor set fails after the first loop
-			e, _ := tx.load(pair[0])
+		for i, e := range entries {
 			e.claimed = e.claimed || ifAbsent
-			_ = tx.set(e, pair[1], 0)
+			if err := tx.set(e, args[2*i+1], 0); err != nil {
+				return nil, err
+			}
 		}
 		if ifAbsent {
 			return boolReply(true), nil
@@ -211,7 +216,10 @@ func getEX(tx *txn, args []string) (reply, error) {
 	if err != nil || value == nil || len(options) == 0 {
 		return value, err
 	}
-	e, _ := tx.load(args[0]) // which get has read
+	e, err := tx.load(args[0])
+	if err != nil {
+		return nil, err
+	}
 	if persist {
 		return value, tx.removeTTL(e)
 	}

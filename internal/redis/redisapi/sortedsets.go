@@ -1,6 +1,7 @@
 package redisapi
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -13,8 +14,13 @@ import (
 // This file implements the sorted set commands. Lock libraries use a sorted set for the owners of a
 // lock, with each owner's expiry time as its score.
 
+// score returns the score of m. A malformed score, which only SET with a forged value can store,
+// counts as 0, and one that is out of range as infinite.
 func (m *member) score() float64 {
-	score, _ := strconv.ParseFloat(m.value, 64)
+	score, err := strconv.ParseFloat(m.value, 64)
+	if errors.Is(err, strconv.ErrSyntax) {
+		return 0
+	}
 	return score
 }
 
