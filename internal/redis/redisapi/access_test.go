@@ -25,7 +25,7 @@ func fileWith(entries ...auth.Entry) *auth.File {
 	return &auth.File{Entries: entries}
 }
 
-// command sends words that have blanks in them.
+// command sends a command whose words may contain spaces, and checks the reply.
 func (c *testClient) command(want string, words ...string) {
 	c.t.Helper()
 	c.send(words)
@@ -171,7 +171,7 @@ func TestAPromisedKeyIsRefused(t *testing.T) {
 	c.expect("SET y 1 PX 30000", "-ERR the key is locked…")
 }
 
-// busy is a store in which another client has a key just when the first lock request for it arrives.
+// busy is a store in which another client acquires a key just before the first lock request for it.
 type busy struct {
 	*memory.Store
 	once *sync.Once

@@ -15,7 +15,7 @@ import (
 // readMany is the beginning of a script that reads as many keys as a lock request may have.
 const readMany = `for i = 1, 256 do redis.call("exists", "other" .. i) end `
 
-// slow is a store whose changes take a while, as those on a disk do.
+// slow is a store whose writes take a while, as they do on a disk.
 type slow struct{ storeapi.Store }
 
 func (s slow) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
@@ -33,7 +33,8 @@ func (s slow) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.Tr
 	return s.Store.Transact(ctx, t)
 }
 
-// together sends one command from each of several clients at the same time, and returns their answers.
+// together sends one command from each of several clients at the same time, and returns their
+// replies.
 func together(clients []*testClient, command func(i int) []string) []string {
 	results := make([]string, len(clients))
 	var all sync.WaitGroup

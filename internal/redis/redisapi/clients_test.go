@@ -63,7 +63,7 @@ func nodeModules(t *testing.T, name string) string {
 	return dir
 }
 
-// run runs a program that is installed.
+// run runs an installed program.
 func run(t *testing.T, dir, name string, args ...string) {
 	t.Helper()
 	needs.Program(t, name, name)

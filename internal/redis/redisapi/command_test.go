@@ -16,8 +16,8 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// exchange sends commands, one a line, each with the answer that must come behind
-// "→". "b:" before a command sends it over a second connection.
+// exchange runs a transcript with one command per line, followed by "→" and the expected reply. The
+// prefix "b:" sends a command over a second connection.
 func exchange(t *testing.T, address, text string) {
 	t.Helper()
 	a, b := dial(t, address), dial(t, address)

@@ -8,7 +8,8 @@ import (
 	"holdfast"
 )
 
-// fencedLock is how Redisson's RFencedLock takes a lock: a counter without an end has the fencing tokens.
+// fencedLock is the script with which Redisson's RFencedLock acquires a lock. A counter without a
+// TTL supplies the fencing tokens.
 const fencedLock = `if redis.call("exists", KEYS[1]) == 0 or redis.call("hexists", KEYS[1], ARGV[1]) == 1 then
 		local token = redis.call("incr", KEYS[2])
 		redis.call("hincrby", KEYS[1], ARGV[1], 1)

@@ -16,7 +16,8 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// stopped is a service that stands still until it is resumed, and Lock longer than that, if there is no leader.
+// stopped is a service that blocks until it is resumed. If it has no leader, Lock blocks even after
+// that.
 type stopped struct {
 	*memory.Store
 	asked   chan struct{} // receives a value for each call

@@ -26,7 +26,7 @@ func FuzzReader(f *testing.F) {
 	})
 }
 
-// readAll reads commands up to the end, or up to an error of the protocol.
+// readAll reads commands until the end of the input or a protocol error.
 func readAll(from io.Reader) (commands [][]string, _ error) {
 	r := newReader(from)
 	for {

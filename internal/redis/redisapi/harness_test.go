@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/stores/memory"
 )
 
-// serve starts a server of a service, and returns its address.
+// serve starts a server for service, and returns its address.
 func serve(t testing.TB, service storeapi.Store, options Options) string {
 	t.Helper()
 	return listen(t, New(service, options))
@@ -61,7 +61,7 @@ func newMemory(t testing.TB) *memory.Store {
 	return store
 }
 
-// client sends commands as redis-cli writes them, and reads the answers as lines.
+// testClient is a minimal Redis client that returns each reply as a string.
 type testClient struct {
 	t     testing.TB
 	conn  net.Conn
@@ -78,7 +78,7 @@ func dial(t testing.TB, address string) *testClient {
 	return &testClient{t, conn, bufio.NewReader(conn)}
 }
 
-// send sends commands in one go, each a list of words.
+// send sends commands in a single write. Each command is a list of words.
 func (c *testClient) send(commands ...[]string) {
 	c.t.Helper()
 	var b strings.Builder
@@ -93,7 +93,7 @@ func (c *testClient) send(commands ...[]string) {
 	}
 }
 
-// receive reads one answer. A list is written in brackets, and a set of version 3 of the protocol in braces.
+// receive reads one reply. It formats an array in brackets, and a RESP3 set in braces.
 func (c *testClient) receive() string {
 	c.t.Helper()
 	c.conn.SetReadDeadline(time.Now().Add(10 * time.Second))
@@ -137,14 +137,15 @@ func (c *testClient) receive() string {
 	return line // a status or an error
 }
 
-// do sends a command, and returns the answer. Blanks separate its words.
+// do splits command at white space, sends it, and returns the reply.
 func (c *testClient) do(command string) string {
 	c.t.Helper()
 	c.send(strings.Fields(command))
 	return c.receive()
 }
 
-// expect is do with an answer that must come; one that ends in "…" only begins so.
+// expect sends command and checks the reply. If want ends in "…", only the part before it must
+// match.
 func (c *testClient) expect(command, want string) {
 	c.t.Helper()
 	got := c.do(command)
@@ -154,7 +155,7 @@ func (c *testClient) expect(command, want string) {
 	}
 }
 
-// lockRequest is what a client over HTTP asks for.
+// lockRequest returns a request such as an HTTP client would send.
 func lockRequest(uid, key, note string) holdfast.LockRequest {
 	return holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(key), Exp: time.Minute, Note: note}
 }

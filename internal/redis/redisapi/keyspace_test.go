@@ -69,7 +69,7 @@ func TestKeyspaceEventsAreThoseOfRedis(t *testing.T) {
 	}
 }
 
-// eventsOf maps the events of Redis that differ here: every new value is "set".
+// eventsOf maps the Redis events that differ here: every change of a value is reported as "set".
 var eventsOf = map[string]string{
 	"hset": "set", "hincrby": "set", "zadd": "set", "zincr": "set", "sadd": "set", "rpush": "set", "lpush": "set", "incrby": "set", "decrby": "set",
 	"hdel": "set", "zrem": "set", "srem": "set", "lrem": "set", "lpop": "set", "rpop": "set", "zremrangebyscore": "set", "persist": "",
@@ -283,7 +283,7 @@ func TestPatternsOfKeyspaceEvents(t *testing.T) {
 	}
 }
 
-// leaderless is a service whose streams of events can be broken. It sends no events that were missed.
+// leaderless is a service whose event streams can be interrupted. It does not resend missed events.
 type leaderless struct {
 	storeapi.Store
 	watched atomic.Int32

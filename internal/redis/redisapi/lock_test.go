@@ -35,7 +35,7 @@ func inQueue(t *testing.T, run func(q *queue)) {
 
 func (q *queue) client() *session { return newSession(q.server, 1, &net.TCPAddr{}, "") }
 
-// do carries out a command on its own connection.
+// do runs a command on a new connection.
 func (q *queue) do(format string, args ...any) reply {
 	return send(q.client(), fmt.Sprintf(format, args...))
 }
@@ -48,7 +48,7 @@ func send(s *session, command string) reply {
 	return j.reply
 }
 
-// later starts a command. The function that it returns waits for the answer.
+// later starts a command, and returns a function that waits for its reply.
 func (q *queue) later(format string, args ...any) func() reply {
 	result := make(chan reply, 1)
 	go func() { result <- q.do(format, args...) }()

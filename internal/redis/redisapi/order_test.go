@@ -71,7 +71,7 @@ func TestLateReleaseEndsNoLockTakenSince(t *testing.T) {
 	}
 }
 
-// takings are the ways in which a program takes its lock again after a release.
+// takings lists the ways in which a program reacquires its lock after a release.
 var takings = map[string]struct {
 	held    bool // before the release
 	command []string
@@ -256,7 +256,8 @@ func TestReleaseThatTLSHasBufferedIsNotSettled(t *testing.T) {
 	second.expect("GET x", "program")
 }
 
-// corked is a connection that sends what was written while holding was set with the next write.
+// corked is a connection that buffers writes while holding is set, and sends them with the next
+// write.
 type corked struct {
 	net.Conn
 	holding bool

@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// readFirst is a service whose Lock lets a Get overtake it, if one comes.
+// readFirst is a service whose Lock lets a concurrent Get overtake it.
 type readFirst struct {
 	storeapi.Store
 	once sync.Once

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// showResults is the beginning of a script that returns all results of an expression as a text, or that it has failed. The expression
-// and showEnd follow.
+// showResults is the start of a script that returns all results of an expression as a string, or
+// reports that it failed. It must be followed by the expression and showEnd.
 const showResults = `local function show(ok, ...)
 	if not ok then return string.find(tostring((...)), "UNSUPPORTED", 1, true) and "unsupported" or "error" end
 	local s = ""

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// writer writes random scripts. Variables have few names, so that many are hidden by others.
+// writer generates random scripts. It uses few variable names, so that many variables are shadowed.
 type writer struct {
 	*rand.Rand
 	depth int
@@ -106,7 +106,7 @@ func (w *writer) expression() string {
 	return w.pick("1", "2", "3")
 }
 
-// pattern writes a random pattern of Lua. Some are not valid.
+// pattern generates a random Lua pattern, which may be invalid.
 func (w *writer) pattern() string {
 	var b strings.Builder
 	b.WriteString(w.pick("", "", "", "^"))

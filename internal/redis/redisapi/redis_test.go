@@ -225,8 +225,9 @@ func TestRandomCommandsAreAnsweredAsByRedis(t *testing.T) {
 	}
 }
 
-// sameTTL reports whether two answers to TTL mean the same. Redis answers -1 for a key without an end, which is one of a day here, and a busy
-// machine may round the others differently.
+// sameTTL reports whether two replies to TTL are equivalent. Redis returns -1 for a key without a
+// TTL, whereas such a key lasts a day here. On a busy machine, other values may be rounded
+// differently.
 func sameTTL(got, want string) bool {
 	ours, notOurs := strconv.Atoi(got)
 	redis, notRedis := strconv.Atoi(want)

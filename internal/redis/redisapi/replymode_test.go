@@ -49,7 +49,7 @@ func TestClientReply(t *testing.T) {
 	}
 }
 
-// output sends commands in one go, and returns all that comes back.
+// output sends commands in a single write, and returns all the output.
 func output(t *testing.T, address, commands string) string {
 	t.Helper()
 	c := dial(t, address)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// eval runs a script with these keys and arguments, which a "|" parts.
+// eval runs script. words are its keys, then "|", then its arguments.
 func (c *testClient) eval(script string, words ...string) string {
 	c.t.Helper()
 	keys := 0

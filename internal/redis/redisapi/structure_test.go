@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// What Symfony's RedisStore does with its scripts.
+// These scripts do what Symfony's RedisStore does.
 const (
 	symfonyNow = `if redis.call("TYPE", KEYS[1]).ok == "string" then return false end
 		local now = redis.call("TIME") now = now[1] * 1000 + math.floor(now[2] / 1000) `

@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/stores/memory"
 )
 
-// lossy is a service that loses the answers to changes.
+// lossy is a service that loses the responses to writes.
 type lossy struct{ *memory.Store }
 
 var errLost = holdfast.Unknown(holdfast.Unavailable(nil, "the leader does not answer: read tcp 10.1.2.3:4567: EOF"))

@@ -16,7 +16,8 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// bareDelete deletes a key if it still has this value: the minimum of an unlock.
+// bareDelete deletes a key if it still has the given value. It is the cheapest possible unlock, and
+// serves as the baseline.
 var bareDelete = rueidis.NewLuaScript(`if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0`)
 
 // BenchmarkPairs measures lock and unlock, by owners with a key each, through the store and, for comparison, as the bare minimum
@@ -63,7 +64,8 @@ func BenchmarkPairs(b *testing.B) {
 	}
 }
 
-// inParallel calls do b.N times in all, from several goroutines with a key each. It also reports the processor time of Redis.
+// inParallel calls do a total of b.N times from several goroutines, each with its own key. It also
+// reports the CPU time of Redis.
 func inParallel(b *testing.B, server *redistest.Server, goroutines int, do func(key string) error) {
 	before := processorTime(b, server)
 	var left atomic.Int64
@@ -92,7 +94,7 @@ func inParallel(b *testing.B, server *redistest.Server, goroutines int, do func(
 	b.ReportMetric(float64((processorTime(b, server)-before).Nanoseconds())/float64(b.N), "redis-cpu-ns")
 }
 
-// processorTime is the processor time that the main thread of Redis has used.
+// processorTime returns the CPU time that the main thread of Redis has used.
 func processorTime(b *testing.B, server *redistest.Server) (used time.Duration) {
 	for line := range strings.Lines(server.Do("INFO", "cpu")) {
 		name, seconds, _ := strings.Cut(strings.TrimSpace(line), ":")

@@ -10,7 +10,8 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// breakable returns a store without background goroutines. While broken is set, the scripts with this file fail.
+// breakable returns a store without background goroutines. While broken is set, the scripts that
+// include file fail.
 func breakable(t *testing.T, file string) (s *Store, broken func(bool)) {
 	t.Helper()
 	server := redistest.Start(t)

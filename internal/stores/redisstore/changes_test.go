@@ -8,7 +8,8 @@ import (
 	"holdfast"
 )
 
-// addOne adds a change of a key that was asked for and answered at these times, and reports whether it was accepted.
+// addOne logs a change of key with the given request and reply times, and reports whether the log
+// accepted it.
 func (c *changeLog) addOne(kind changeKind, key string, version uint64, asked, answered int64) bool {
 	return c.add(asked, answered, change{kind: kind, requestedAt: asked, hold: holdfast.Hold{Key: key, Version: version}})
 }
@@ -47,7 +48,7 @@ func TestOldChangesAreForgotten(t *testing.T) {
 	}
 }
 
-// beatUntil sends a heartbeat each second from one time to another, both in seconds.
+// beatUntil records one heartbeat per second between the times from and to, which are in seconds.
 func (c *changeLog) beatUntil(from, to int64) {
 	for second := from; second <= to; second++ {
 		c.expire(heartbeat{sent: second * 1e6, clock: 1000 + second})

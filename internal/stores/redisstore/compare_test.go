@@ -32,7 +32,8 @@ func TestScriptsMatchTableInSmallSteps(t *testing.T) { compare(t, true, false) }
 // TestMixedVersionsMatchTable sends each command to the scripts of this version or of the release before.
 func TestMixedVersionsMatchTable(t *testing.T) { compare(t, true, true) }
 
-// setChecks sets the number of histories that rapid tries, unless the command line does.
+// setChecks sets the number of histories that rapid generates, unless it is set on the command
+// line.
 func setChecks(t *testing.T, checks int) {
 	f := flag.Lookup("rapid.checks")
 	if before := f.Value.String(); before == f.DefValue {
@@ -88,7 +89,7 @@ func compare(t *testing.T, smallSteps, mixed bool) {
 	})
 }
 
-// pair has the scripts and the table, which get the same commands.
+// pair runs the same commands against the scripts and the table, and compares the results.
 type pair struct {
 	t     *rapid.T
 	redis *Store
@@ -223,7 +224,7 @@ func (p *pair) apply(cmd table.Command) *table.Outcome {
 	return out
 }
 
-// restores reports whether an event is about the shared hold from before an upgrade that the command revokes.
+// restores reports whether e is about a shared hold that cmd restores by revoking its upgrade.
 func restores(cmd *table.Command, e *holdfast.Event) bool {
 	return cmd.Op == table.Revoke && cmd.UID == e.UID &&
 		slices.ContainsFunc(cmd.Tokens, func(token holdfast.Token) bool { return token.Key == e.Key && token.Version > e.Version })
@@ -503,8 +504,8 @@ func (p *pair) unlock() {
 	p.compareEvents(out.Events)
 }
 
-// fastReleased returns the holds that the fast path of unlock has released, according to its answer. Earlier versions answer 1
-// for a released hold.
+// fastReleased returns the holds that the reply of a fast-path unlock reports as released. The
+// scripts of earlier releases reply with 1 for a released hold.
 func (p *pair) fastReleased(uid string, token holdfast.Token, reply fastReply, out *table.Outcome) []holdfast.Token {
 	switch reply.number {
 	case 0:
@@ -523,8 +524,8 @@ func (p *pair) fastReleased(uid string, token holdfast.Token, reply fastReply, o
 	return []holdfast.Token{token}
 }
 
-// checkCounter checks the version counter in the answer of a script that has ended holds: no earlier grant may have a higher
-// version.
+// checkCounter checks the version counter in the reply of a script that has ended holds: no earlier
+// grant may have a higher version.
 func (p *pair) checkCounter(counter int64) {
 	for _, version := range p.versions {
 		if version > uint64(counter) {
@@ -552,7 +553,7 @@ func (p *pair) checkRecord(out *table.Outcome, uid, key, record string) {
 	p.t.Fatalf("the table has not ended the hold of %s on %s", uid, key)
 }
 
-// checkReturned checks a token that was unlocked before, according to a script.
+// checkReturned checks a token that a script reports as already released.
 func (p *pair) checkReturned(uid string, token holdfast.Token) {
 	if !p.returned[owned{uid, token}] {
 		p.t.Fatalf("%s has not unlocked %v before", uid, token)
@@ -697,7 +698,7 @@ func (p *pair) claim() {
 	}
 }
 
-// compareClaim compares the answer to a claim with the grant of the table.
+// compareClaim compares the reply to a claim with the table's grant.
 func (p *pair) compareClaim(w *comparedWaiter, server string, reply []rueidis.RedisMessage) {
 	delete(w.tickets, server)
 	w.claimed = true

@@ -62,8 +62,8 @@ func (p *pair) transact() {
 	p.compareEvents(out.Events)
 }
 
-// setsDeadline reports whether an event is about a hold whose remaining time a transaction sets, which may become shorter. Later
-// events of the same command come from grants, which only make it longer.
+// setsDeadline reports whether e is about a hold whose TTL the transaction cmd sets, and so may
+// shorten. Later events of the same command come from grants, which can only lengthen it.
 func setsDeadline(cmd *table.Command, e *holdfast.Event) bool {
 	for i := range cmd.Changes {
 		if c := &cmd.Changes[i]; c.UID == e.UID && c.Token.Key == e.Key && c.Exp > 0 {

@@ -5,8 +5,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// comparedHold has what only the scripts know of a hold: whether its owner has given up the shared hold from before an upgrade.
-// In other stores, the lease clock knows that, and not the table.
+// comparedHold tracks state that the scripts keep but the table does not: whether the owner of an
+// upgraded hold has released the shared hold that preceded it. The other stores keep that state in
+// the lease clock.
 type comparedHold struct {
 	version  uint64        // of the table
 	extended bool          // or asked for again

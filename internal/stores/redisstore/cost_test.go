@@ -17,8 +17,8 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// crowd is a number of holds or waiters. A script that needs one of them must not read them all: while it runs, Redis serves no
-// other client.
+// crowd is a large number of holds or waiters. A script that needs one of them must not read them
+// all, because Redis serves no other client while it runs.
 const crowd = 500
 
 // counting returns a store without background goroutines, whose scripts count the calls of one of their functions. work returns
@@ -41,7 +41,7 @@ func counting(t *testing.T, function string) (_ *Store, work func() int) {
 	}
 }
 
-// put runs the script lock, and checks the status.
+// put runs the lock script and checks the status of its reply.
 func put(t testing.TB, s *Store, uid, want string, keys ...holdfast.Ask) {
 	t.Helper()
 	args := lockArgs(&holdfast.LockRequest{UID: uid, Keys: keys, Exp: time.Minute}, "")

@@ -23,7 +23,7 @@ type claiming struct {
 
 var errDisconnected = errors.New("the client has disconnected")
 
-// startClaim grants x to b. The same request also waits `more` times.
+// startClaim grants x to b, while `more` duplicates of the request are waiting too.
 func startClaim(t *testing.T, more int, before func(*Store)) *claiming {
 	t.Helper()
 	server := redistest.Start(t)
@@ -66,7 +66,7 @@ func sharing(uid string) holdfast.LockRequest {
 	return holdfast.LockRequest{UID: uid, Keys: []holdfast.Ask{{Key: "x", Mode: holdfast.Shared}}, Exp: time.Minute}
 }
 
-// leave disconnects the client, and checks its answer.
+// leave disconnects the client, and checks its response.
 func (c *claiming) leave(t *testing.T) {
 	t.Helper()
 	c.disconnect(errDisconnected)

@@ -14,14 +14,14 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// sections records who works under which key.
+// sections records which owners are in the critical section of each key.
 type sections struct {
 	mu     sync.Mutex
 	owners map[string]map[string]bool // by key and uid: whether the owner shares the key
 	newest map[string]uint64          // the version of the last exclusive hold, by key
 }
 
-// enter returns what is wrong with a grant.
+// enter records a grant, and describes the violation if the grant is not allowed.
 func (s *sections) enter(key, uid string, shared bool, version uint64) (wrong string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,7 +49,7 @@ func (s *sections) leave(key, uid string) {
 	delete(s.owners[key], uid)
 }
 
-// failovers is three servers over a Redis with a replica, and clients.
+// failovers is a deployment of three servers and their clients, on a Redis with a replica.
 type failovers struct {
 	t                *testing.T
 	primary, replica *redistest.Server
@@ -62,7 +62,7 @@ type failovers struct {
 	granted, refused atomic.Int64
 }
 
-// calledStore is a store, and the calls in flight.
+// calledStore is a store together with its calls in flight.
 type calledStore struct {
 	*Store
 	calls sync.WaitGroup
@@ -78,7 +78,8 @@ func (f *failovers) anyServer(call func(*Store) error) error {
 	return call(s.Store)
 }
 
-// lockOnce locks a key, works, and unlocks it, each through any server. Some clients go away while they wait.
+// lockOnce locks a key, does some work and unlocks it, each time through an arbitrary server. Some
+// clients disconnect while they wait.
 func (f *failovers) lockOnce(uid string) {
 	t := f.t
 	key, shared := fmt.Sprint("key", rand.IntN(40)), rand.IntN(4) == 0
@@ -157,7 +158,8 @@ func (f *failovers) failOver() {
 	})
 }
 
-// replaceServer stops a server when it has answered its calls, and starts another one, which must become ready.
+// replaceServer stops a server once its calls have returned, and starts a new one, which must
+// become ready.
 func (f *failovers) replaceServer() {
 	i := rand.IntN(len(f.servers))
 	next := &calledStore{Store: openKillable(f.t, f.proxies[i].URL())}

@@ -35,7 +35,7 @@ func TestLostHoldUnblocksWaitersBehind(t *testing.T) {
 	unlock(t, s, "a", held)
 }
 
-// asks starts a request that has to wait, and ignores its answer.
+// asks starts a request that has to wait, and ignores its result.
 func asks(t testing.TB, s *Store, uid string, what ...holdfast.Ask) {
 	t.Helper()
 	go s.Lock(t.Context(), holdfast.LockRequest{UID: uid, Keys: what, Exp: time.Minute, Wait: time.Minute})

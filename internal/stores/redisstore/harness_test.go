@@ -65,7 +65,7 @@ func connect(t testing.TB, server *redistest.Server) *redisconn.Conn {
 	return conn
 }
 
-// runLock runs the script lock with these arguments.
+// runLock runs the lock script with args.
 func runLock(s *Store, args []string) ([]rueidis.RedisMessage, error) {
 	message, err := s.runAny(context.Background(), s.scripts.lock, args)
 	if err != nil {
@@ -83,7 +83,7 @@ func lock(t testing.TB, s *Store, uid, key string, exp time.Duration) holdfast.T
 	return grant.Tokens[0]
 }
 
-// startWaiting starts a request that has to wait, and returns the channel for its answer.
+// startWaiting starts a request that has to wait, and returns a channel that receives its result.
 func startWaiting(t testing.TB, s *Store, uid, key string) <-chan error {
 	t.Helper()
 	reply := make(chan error, 1)
@@ -128,7 +128,7 @@ func unlock(t testing.TB, s *Store, uid string, token holdfast.Token) {
 	}
 }
 
-// wantGrant waits for the answer to a request.
+// wantGrant waits for the result of a request, and fails the test unless it is a grant.
 func wantGrant(t testing.TB, what string, reply <-chan error) {
 	t.Helper()
 	select {
@@ -156,7 +156,8 @@ func wantUnavailable(t testing.TB, s *Store) *holdfast.Error {
 	return e
 }
 
-// kill ends the store as SIGKILL does: it sends nothing to Redis, and its waiters get no answer.
+// kill stops the store as SIGKILL would: it sends nothing more to Redis, and its waiters get no
+// response.
 func (s *Store) kill() {
 	s.stop()
 	s.background.Wait()
@@ -166,7 +167,7 @@ func (s *Store) kill() {
 	s.unavailable = redisconn.ErrNotReached
 }
 
-// slowProxy forwards connections to a server, and delays requests and answers.
+// slowProxy forwards connections to a server, and delays both commands and replies.
 func slowProxy(t testing.TB, to string, requests, answers time.Duration) (addr string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -23,7 +23,7 @@ func behindProxy(t *testing.T) (s, other *Store, proxy *redistest.Proxy) {
 	return s, other, proxy
 }
 
-// lockEventually repeats a lock request until it gets an answer.
+// lockEventually retries a lock request until Redis replies.
 func lockEventually(t *testing.T, s *Store, uid, key string) (token holdfast.Token) {
 	t.Helper()
 	redistest.Eventually(t, uid+" locks "+key, func() bool {
@@ -45,7 +45,7 @@ func holders(t *testing.T, s *Store, key string) []holdfast.Holder {
 	return state.Holders
 }
 
-// wantUnknown checks that the error says that Redis has not answered, and that the outcome is unknown.
+// wantUnknown checks that err reports a Redis timeout with an unknown outcome.
 func wantUnknown(t *testing.T, what string, err error) {
 	t.Helper()
 	if !outcomeUnknown(err) {

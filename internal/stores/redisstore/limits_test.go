@@ -25,7 +25,7 @@ func TestLimitsOfThreeStores(t *testing.T) {
 	})
 }
 
-// limited opens n stores over one new Redis.
+// limited opens n stores with the given limits on one new Redis.
 func limited(t *testing.T, limits table.Limits, n int) (services []holdfast.Service) {
 	t.Helper()
 	server := redistest.Start(t)

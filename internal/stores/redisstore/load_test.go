@@ -22,7 +22,8 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// serverVariable is an environment variable with the URL of a Redis, and turns the test binary into a server.
+// serverVariable names an environment variable. If it is set to a Redis URL, the test binary runs
+// as a server.
 const serverVariable = "HOLDFAST_TEST_SERVER"
 
 func TestMain(m *testing.M) {
@@ -250,10 +251,11 @@ func (p *process) call(method string, args, reply any) error {
 	return client.Call(method, args, reply)
 }
 
-// Remote has the methods of a server process.
+// Remote exposes the methods of a server process over RPC.
 type Remote struct{ store *Store }
 
-// Reply is an answer of Remote. Refused is an error of the store other than unavailable.
+// Reply is the result of a Remote method. Refused is set for any store error other than
+// unavailable.
 type Reply struct {
 	Tokens  []holdfast.Token
 	Refused string

@@ -29,7 +29,7 @@ var clocked = newScripts(func(source string) string {
 	return strings.ReplaceAll(source, "call('TIME')", "{call('GET', P .. 'clock'), 0}")
 })
 
-// setClock sets the clock of bare stores, in seconds, and the lease clock.
+// setClock sets the clock of bare stores, and the lease clock, to at seconds.
 func setClock(server *redistest.Server, at int) {
 	server.Do("SET", "{holdfast}:clock", strconv.Itoa(at))
 	server.Do("SET", "{holdfast}:lease", strconv.Itoa(at)+"000000 0 0 -")
@@ -41,7 +41,7 @@ func (s *Store) enqueue(t testing.TB, uid, key, ticket string) string {
 	return s.enqueueFor(t, uid, key, ticket, time.Minute)
 }
 
-// enqueueFor is enqueue with the exp of the hold.
+// enqueueFor is like enqueue, but sets the TTL of the hold.
 func (s *Store) enqueueFor(t testing.TB, uid, key, ticket string, exp time.Duration) string {
 	t.Helper()
 	reply, err := runLock(s, []string{uid, millis(exp), "", s.id + " " + ticket + " 60000", "", "x", key})

@@ -117,7 +117,7 @@ func skipWaiting(server *redistest.Server) {
 	server.Do("HSET", "{holdfast}:term", "began", "1", "earliest", "1")
 }
 
-// pauseOfTerm returns for how long the current term had to stay closed after the last replay step.
+// pauseOfTerm returns how long the current term had to stay closed after the last replay step.
 func pauseOfTerm(t *testing.T, server *redistest.Server) time.Duration {
 	t.Helper()
 	read := func(field string) int64 {

@@ -11,7 +11,8 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// reservation is a store at which b has waited for x, which a holds, until its request ended with storeapi.ErrMayReconnect.
+// reservation is a store in which a holds x, and b waited for x until its request was canceled with
+// storeapi.ErrMayReconnect.
 type reservation struct {
 	*testing.T
 	redis    *redistest.Server
@@ -70,7 +71,7 @@ func (r *reservation) wantHolder(uid string) holdfast.Holder {
 	return state.Holders[0]
 }
 
-// repeat sends the request of b again, without a wait.
+// repeat retries the request of b, without waiting.
 func (r *reservation) repeat() (holdfast.Grant, error) {
 	return r.other.Lock(r.Context(), holdfast.LockRequest{UID: "b", Keys: holdfast.Keys("x"), Exp: time.Minute})
 }

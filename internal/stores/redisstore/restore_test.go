@@ -22,7 +22,8 @@ func staleReplica(t *testing.T, of *redistest.Server) *redistest.Server {
 	return replica
 }
 
-// wantHeld checks that no other owner gets these keys. It repeats each request until Redis has answered.
+// wantHeld checks that no other owner can acquire keys. It retries each request until Redis
+// replies.
 func wantHeld(t *testing.T, s *Store, keys ...string) {
 	t.Helper()
 	var free []string

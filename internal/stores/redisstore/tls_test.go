@@ -13,8 +13,8 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// tlsFor returns the arguments for a Redis that also listens on a port with TLS, with a certificate for localhost, and the file
-// of the authority.
+// tlsFor returns the arguments that make Redis also listen on a TLS port with a certificate for
+// localhost, and the path of the CA certificate.
 func tlsFor(t *testing.T) (args []string, authority string) {
 	t.Helper()
 	issuer, err := certs.NewCA("test", time.Now(), time.Hour)

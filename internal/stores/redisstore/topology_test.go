@@ -133,7 +133,7 @@ func TestTLSWithClientCertificates(t *testing.T) {
 	}
 }
 
-// certificate writes a certificate of a private authority, and its key.
+// certificate writes a certificate from a private CA and its key, and returns their paths.
 func certificate(t *testing.T) (cert, key string) {
 	t.Helper()
 	authority, err := certs.NewCA("test", time.Now(), time.Hour)

@@ -251,7 +251,7 @@ func TestOldRedisIsRecognised(t *testing.T) {
 	wantMessage(t, "redis://"+listener.Addr().String(), "too old: it is 6.2.7")
 }
 
-// oldRedis answers the first commands on a connection as Redis 6.2.7 does.
+// oldRedis replies to the first commands on conn as Redis 6.2.7 would.
 func oldRedis(conn net.Conn) {
 	defer conn.Close()
 	for r := bufio.NewReader(conn); ; {
