@@ -26,7 +26,7 @@ INTERRUPTS = 200
 
 
 def lose(lock, release):
-    """Ends a hold from outside, and returns what its block learns."""
+    """Releases a lock externally, and returns what its block observes."""
     went_on = False
     try:
         with lock("lost"):
@@ -79,7 +79,7 @@ def crowd(lock):
 def main(url, port):
     locks = Client(url)
     server = redis.Redis(port=int(port))
-    observer = redis.Redis(port=int(port))  # without interrupted answers
+    observer = redis.Redis(port=int(port))  # its calls are never interrupted
 
     clients = [
         (

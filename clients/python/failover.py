@@ -37,7 +37,7 @@ def free_port():
 
 
 def await_answer(ask):
-    """Repeats a call until it succeeds."""
+    """Retries a call until it succeeds."""
     end = time.monotonic() + 60
     while True:
         try:
@@ -51,7 +51,7 @@ def await_answer(ask):
 
 
 class Cluster:
-    """Three nodes of Holdfast."""
+    """A three-node Holdfast cluster."""
 
     def __init__(self, program, directory):
         ports = [free_port() for _ in range(6)]
@@ -75,7 +75,8 @@ class Cluster:
         )
 
     def state(self):
-        """Returns what the first node answers that knows the leader."""
+        """Returns the cluster state from the first node that knows the
+        leader."""
         for url in self.urls:
             try:
                 with urllib.request.urlopen(f"{url}/cluster", timeout=5) as f:
@@ -168,7 +169,8 @@ def python_redis_lock(server):
 
 
 def redis_trial(directory, lock):
-    """Is Cluster.trial for Redis, whose replica is promoted at once."""
+    """Like Cluster.trial, for a Redis whose replica is promoted
+    immediately."""
     ports = free_port(), free_port()
     link = Link(ports[0])
     servers = [

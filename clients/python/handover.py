@@ -22,7 +22,7 @@ from holdfast_lock import Client
 
 Lock = Callable[[], Any]  # returns a context manager
 
-# The last owner does not unlock, so each process has another key.
+# The last owner does not unlock, so each process uses a different key.
 KEY = f"handover/{os.getpid()}"
 
 
@@ -61,7 +61,7 @@ class Turns:
                 self.left -= 1
                 if self.left == 0:
                     self.ended.set()
-                    threading.Event().wait()  # for the end of the process
+                    threading.Event().wait()  # block until the process exits
             following.wait()
             time.sleep(random.uniform(0, self.spread))
 

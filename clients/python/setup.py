@@ -1,4 +1,5 @@
-"""Counts the commits for the version, so that `pip install -U` updates it."""
+"""Derives the version from the commit count, so that `pip install -U` upgrades
+the package."""
 
 import subprocess
 

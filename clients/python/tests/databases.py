@@ -12,7 +12,8 @@ from pathlib import Path
 
 
 def _somebody_else():
-    """Root runs PostgreSQL, which refuses that, as another user."""
+    """Selects another user if the tests run as root, because PostgreSQL
+    refuses to start as root."""
     if os.getuid():
         return {}
     for name in "postgres", "nobody":
@@ -25,7 +26,8 @@ def _somebody_else():
 
 
 class Postgres:
-    """A PostgreSQL that listens on a socket in its directory alone."""
+    """A PostgreSQL server that listens only on a Unix socket in its own
+    directory."""
 
     def __init__(self):
         self.directory = tempfile.mkdtemp(prefix="fence")
@@ -82,7 +84,8 @@ def _programs():
 
 
 class MariaDB:
-    """A MariaDB that listens on a socket in its directory alone."""
+    """A MariaDB server that listens only on a Unix socket in its own
+    directory."""
 
     def __init__(self):
         self.directory = tempfile.mkdtemp(prefix="fence")

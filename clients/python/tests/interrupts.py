@@ -1,9 +1,9 @@
-"""Interrupts calls of the client at random moments: interrupts.py URL COUNT
+"""Interrupts the client's calls at random moments: interrupts.py URL COUNT
 
-An alarm raises an exception, as Celery's soft time limit does. After each one,
-the next call must work at once, in this thread and in another one: a hold that
-stays would last longer than the next call waits for it. A signal whose
-exception does not arrive is an error, too: the program would miss it.
+An alarm raises an exception, like Celery's soft time limit. After each one,
+the next call must succeed promptly, both in this thread and in another. A
+leaked lock would outlast that call's wait. It is also an error if the client
+swallows the exception, because the program would miss the signal.
 """
 
 import collections
@@ -63,7 +63,7 @@ def main(url, count):
         pass
 
     def other():
-        """Holds a key all the time, and makes calls."""
+        """Holds one key continuously while it makes other calls."""
         while True:
             try:
                 with locks.hold(f"other/{os.getpid()}", exp=5) as held:

@@ -18,7 +18,7 @@ from holdfast_lock import AsyncClient, Client, Key
 
 from .harness import SOURCE, TestCase
 
-# Arguments of hold(), and what the refusal has to say.
+# Arguments of hold(), and the expected error message.
 REFUSED = [
     ({"exp": "10s"}, "exp: must be a number of seconds.*'10s'"),
     ({"exp": None}, "exp: must be a number of seconds.*None"),
