@@ -10,7 +10,7 @@ import (
 	"holdfast/client"
 )
 
-// A machine needs about a minute to start again. These are the flags of the first crontab in docs/jobs.md,
+// A machine needs about a minute to start again. These are the flags of the first crontab in docs/cron-jobs.md,
 // --exp 5m and --patience 2m. The hold is due to be extended just after the server has stopped.
 func TestJobsSurviveAServerThatIsAwayForAMinute(t *testing.T) {
 	const exp, patience = 5 * time.Minute, 2 * time.Minute

@@ -14,7 +14,7 @@ x-environment: &environment
   REDIS_LISTEN: 0.0.0.0:6380 # published only through the service "redis"
   JOIN: http://a:3000,http://b:3000,http://c:3000
   FIRST_NODE: a # it begins the cluster once all three run, and none of them is in one
-  # Only this machine can reach the ports. Otherwise see docs/security.md.
+  # Only this machine can reach the ports. Otherwise see docs/tls-and-authentication.md.
   INSECURE: "true"
   PEER_INSECURE: "true"
 x-node: &node

@@ -16,7 +16,7 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// These tests follow docs/migrate-from-redis.md and the Redis section of docs/security.md, with the
+// These tests follow docs/migrate-from-redis.md and the Redis section of docs/tls-and-authentication.md, with the
 // code on those pages.
 //
 // A worker is a program that repeatedly takes a lock and increments the Redis key "counter" with a
@@ -290,7 +290,7 @@ func TestRedisClientsKeepRunningWhileTokensAndTLSAreEnabled(t *testing.T) {
 	credentials := "default:" + strings.TrimSpace(string(token))
 
 	// The guide adds these lines in two reloads. Having them from the start gives the same routing.
-	lines, tlsAddress := exampleFiles(t, "docs/security.md"), freeport.Address(t)
+	lines, tlsAddress := exampleFiles(t, "docs/tls-and-authentication.md"), freeport.Address(t)
 	h := c.startHAProxy(t, strings.NewReplacer(":6381", tlsAddress, "/etc/haproxy/", c.dir+"/").Replace(strings.NewReplacer(
 		"frontend redis_locks\n", "frontend redis_locks\n"+lines["haproxy-bind.cfg"],
 		".endif", lines["haproxy-servers.cfg"]+".endif",

@@ -126,7 +126,7 @@ func TestAMessageMayHave4096Requests(t *testing.T) {
 	}
 }
 
-// The exact bytes of a message, as docs/stream.md shows them.
+// The exact bytes of a message, as docs/websocket-protocol.md shows them.
 func TestTheStreamLooksAsDocumented(t *testing.T) {
 	const body = `{"uid":"u"}`
 	refusal := &holdfast.Error{Code: holdfast.CodeUnavailable, Message: "m", RetryAfter: 1500 * time.Millisecond}

@@ -1,5 +1,5 @@
 """Programs that use gevent, uvloop, Celery, Django or FastAPI, and the
-examples of docs/python.md and docs/jobs.md."""
+examples of docs/python.md and docs/cron-jobs.md."""
 
 import os
 import re
@@ -13,7 +13,7 @@ from pathlib import Path
 
 from .harness import SOURCE, TestCase, eventually, needs
 
-PAGES = ("python.md", "jobs.md")
+PAGES = ("python.md", "cron-jobs.md")
 
 # The examples, each with what it prints, if that is known.
 EXAMPLES = re.findall(

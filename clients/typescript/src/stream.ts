@@ -48,7 +48,7 @@ interface Pending {
   late: boolean; // its caller does not wait any more
 }
 
-/** One connection to a server, which carries any number of calls: see docs/stream.md. */
+/** One connection to a server, which carries any number of calls: see docs/websocket-protocol.md. */
 export class Stream {
   /** It takes no more calls: it has ended, or may have been forgotten on the way to the server. */
   left = false;

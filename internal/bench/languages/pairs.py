@@ -59,7 +59,7 @@ async def in_coroutines(
 
 
 class Bare:
-    """A minimal stream client (docs/stream.md) for one call at a time."""
+    """A minimal stream client (docs/websocket-protocol.md) for one call at a time."""
 
     def __init__(self, url: str) -> None:
         address = url.removeprefix("http://")

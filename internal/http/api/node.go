@@ -9,7 +9,7 @@ import (
 
 // nodePath is the path prefix of the compatibility routes for clients of the Node.js service that
 // Holdfast replaces. The routes behave like /lock, /unlock and /check, but use the body formats
-// described in docs/node.md and implemented in package wire.
+// described in docs/legacy-api.md and implemented in package wire.
 const nodePath = "/api/"
 
 // nodeRoute returns the handler function of the compatibility route for op.

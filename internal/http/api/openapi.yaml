@@ -33,7 +33,7 @@ info:
     - 505 (`invalid`): another version of HTTP.
 
     A program that calls these operations by itself, or with a client made from this document, has four more things to do. The
-    clients for Go, TypeScript and Python and `holdfast run` do them; "What a client has to do" in docs/http.md has the details:
+    clients for Go, TypeScript and Python and `holdfast run` do them; "What a client has to do" in docs/http-tutorial.md has the details:
 
     - **Renew.** [Extend](#/locks/extend) after each third of `exp`, for as long as the work lasts.
     - **Repeat safely.** If no answer comes, or a 503, send the same [lock](#/locks/lock) again, with the same `uid`. Each piece of work has
@@ -56,7 +56,7 @@ tags:
   - name: locks
     description: Lock, check, extend and unlock keys, and follow events.
   - name: node
-    description: The calls of the Node service that Holdfast replaces, on the same locks. docs/node.md explains the migration.
+    description: The calls of the Node service that Holdfast replaces, on the same locks. docs/legacy-api.md explains the migration.
   - name: looking
     description: List holders and waiters, and release holds by force.
   - name: cluster
@@ -675,7 +675,7 @@ paths:
         result came first.
 
         With `"bind":true`, a lock or extend binds its holds to the connection. When the connection has ended, they are released
-        after `grace` ms, a field of the answer, unless they were locked or extended in the meantime. docs/stream.md has more.
+        after `grace` ms, a field of the answer, unless they were locked or extended in the meantime. docs/websocket-protocol.md has more.
 
         A lock can have an id in the field `request`, by which `/withdraw` withdraws it, if the header `Holdfast-Fields` of the
         answer contains `request`. Servers of older versions refuse the field. `traceparent`, of W3C Trace Context, is such a field of

@@ -1,5 +1,5 @@
 // Package stream serves GET /stream, a WebSocket that multiplexes any number of calls over one
-// connection. docs/stream.md describes the protocol.
+// connection. docs/websocket-protocol.md describes the protocol.
 package stream
 
 import (

@@ -1,5 +1,5 @@
 // Package ui has the files of the web page that shows the locks of a server;
-// docs/page.md describes it.
+// docs/web-ui.md describes it.
 //
 // The directory page has plain HTML, CSS and JavaScript modules, which are embedded
 // without a build step. The page uses only the API in openapi.yaml, so this package

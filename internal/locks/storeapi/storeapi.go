@@ -92,7 +92,7 @@ const (
 
 // DefaultGracePeriod is the default of --keep-places: how long a queue position stays reserved for
 // a client that may reconnect. The Redis store ignores the flag and always uses this value, which
-// docs/guarantees.md, proxies.md, redis.md and security.md quote.
+// docs/guarantees.md, load-balancers.md, redis-backend.md and tls-and-authentication.md quote.
 const DefaultGracePeriod = 5 * time.Second
 
 // ErrMayReconnect is the cause for cancelling the context of a Lock whose client may retry the

@@ -398,7 +398,7 @@ func TestMissingCommandsAreMissing(t *testing.T) {
 }
 
 func TestCommandsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/redis-clients.md")
+	page, err := os.ReadFile("../../../docs/redis-compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -407,7 +407,7 @@ func TestCommandsAreDocumented(t *testing.T) {
 	names := slices.Concat(slices.Collect(maps.Keys(commands)), slices.Collect(maps.Keys(handlers)), scriptCommands)
 	for _, name := range names {
 		if !strings.Contains(rows, "`"+name+"`") && !strings.Contains(rows, "`"+name+" ") {
-			t.Errorf("the commands in docs/redis-clients.md lack %s", name)
+			t.Errorf("the commands in docs/redis-compatibility.md lack %s", name)
 		}
 	}
 }

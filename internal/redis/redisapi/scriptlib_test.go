@@ -20,7 +20,7 @@ const allNames = `local all = {}
 // Scripts have all functions of Redis, but for those that the manual names.
 func TestFunctionsOfScriptsAreThoseOfRedis(t *testing.T) {
 	redis, ours := dialRedis(t), dial(t, serve(t, newMemory(t), Options{}))
-	page, err := os.ReadFile("../../../docs/redis-clients.md")
+	page, err := os.ReadFile("../../../docs/redis-compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	grantPermissions = "give the Redis user the ACL permissions that docs/redis.md lists"
+	grantPermissions = "give the Redis user the ACL permissions that docs/redis-backend.md lists"
 	presentCert      = "add cert=FILE&key=FILE to the Redis URL, with a client certificate that Redis trusts"
 )
 

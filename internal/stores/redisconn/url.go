@@ -26,7 +26,7 @@ const sentinelRefresh = 2 * time.Second
 
 var errUnescaped = errors.New("the Redis URL cannot be read; write special characters in user name and password as %XX")
 
-// parseURL parses a Redis URL in one of the forms that docs/redis.md lists:
+// parseURL parses a Redis URL in one of the forms that docs/redis-backend.md lists:
 //
 //	redis://[user:password@]host[:port][/database]
 //	redis+sentinel://[user:password@]host[:port][,host[:port]…]/name[/database][?sentinel_user=…&sentinel_password=…]

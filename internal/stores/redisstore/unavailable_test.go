@@ -300,11 +300,11 @@ func TestServesWithoutInfo(t *testing.T) {
 	lock(t, s, "a", "x", time.Minute)
 }
 
-// The permissions in docs/redis.md are sufficient.
+// The permissions in docs/redis-backend.md are sufficient.
 func TestLeastPermissions(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/redis.md")
+	page, err := os.ReadFile("../../../docs/redis-backend.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ event: granted a/b#c?d% ben
 event: forced a/b#c?d% ben
 `
 
-// clients are the folders of testdata. Their commands begin with those of the generators, as docs/languages.md has them.
+// clients are the folders of testdata. Their commands begin with those of the generators, as docs/other-languages.md has them.
 var clients = []struct {
 	folder   string
 	generate []string
@@ -46,7 +46,7 @@ var clients = []struct {
 }
 
 func TestGeneratedClients(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/languages.md")
+	page, err := os.ReadFile("../../../docs/other-languages.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestGeneratedClients(t *testing.T) {
 			dir := prepare(t, client.folder)
 			for _, command := range client.generate {
 				if !strings.Contains(string(page), command+"\n") {
-					t.Errorf("docs/languages.md does not have the command %q", command)
+					t.Errorf("docs/other-languages.md does not have the command %q", command)
 				}
 				run(t, dir, server, command)
 			}

@@ -74,7 +74,7 @@ type Command struct {
 	NoRedis     bool                `group:"store" short:"N" help:"Same as --store memory, unless --store is set: all locks are lost when the process ends."`
 	RedisHost   settings.Host       `group:"store" usedby:"redis" short:"R" placeholder:"HOST" variable:"REDIS_HOST" help:"Host of Redis. (default localhost)"`
 	RedisPort   settings.RemotePort `group:"store" usedby:"redis" short:"P" placeholder:"PORT" variable:"REDIS_PORT" help:"Port of Redis. (default 6379)"`
-	RedisURL    settings.NonEmpty   `group:"store" usedby:"redis" name:"redis-url" placeholder:"URL" variable:"REDIS_URL" help:"URL of Redis, instead of host and port: redis://user:password@host:port/database, or rediss:// for TLS. See docs/redis.md for +sentinel and +cluster."`
+	RedisURL    settings.NonEmpty   `group:"store" usedby:"redis" name:"redis-url" placeholder:"URL" variable:"REDIS_URL" help:"URL of Redis, instead of host and port: redis://user:password@host:port/database, or rediss:// for TLS. See docs/redis-backend.md for +sentinel and +cluster."`
 	RedisPrefix settings.KeyPrefix  `group:"store" usedby:"redis" exact:"" placeholder:"TEXT" variable:"REDIS_PREFIX" help:"Prefix of all keys in Redis. Servers with the same prefix share their locks. (default holdfast)"`
 	DataDir     settings.NonEmpty   `group:"store" usedby:"disk" exact:"" default:"holdfast-data" placeholder:"DIR" variable:"DATA_DIR" help:"Data directory of the store on disk. (default ${default})"`
 	GracePeriod time.Duration       `group:"store" name:"keep-places" usedby:"disk" default:"5s" placeholder:"DURATION" variable:"KEEP_PLACES" help:"On disk only: how long the queue position of a client that has lost its server is reserved, so that it can reconnect. (default ${default})"`

@@ -1,4 +1,4 @@
-// Command wait is the example of LOCK in docs/redis-clients.md.
+// Command wait is the example of LOCK in docs/redis-compatibility.md.
 package main
 
 import (

@@ -278,7 +278,7 @@ func wantInOrder(t *testing.T, db *sql.DB) {
 
 // Programs in other languages use the statements of the documentation, with the same table.
 func TestStatementsOfTheDocumentation(t *testing.T) {
-	text, err := os.ReadFile("../../../../docs/late-writers.md")
+	text, err := os.ReadFile("../../../../docs/fencing-tokens.md")
 	if err != nil {
 		t.Fatal(err)
 	}
