@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -19,14 +20,19 @@ type block struct {
 	info     string // the language after the fence: go, ts, text, or empty
 	text     []string
 	hidden   bool   // it is a comment with commands
+	script   string // the file below scriptDir that holds the hidden commands, or empty
 	terminal bool   // its commands run in the background
 	usage    bool   // it has the syntax of commands
 	file     string // the name of the file whose content it is, or empty
 	shorter  string // "B for A": replace A by B; or empty
 }
 
+// scriptDir holds the hidden commands that are too long for a comment in a page. A page runs them
+// with <!-- script: PATH -->.
+const scriptDir = "testdata/manual"
+
 var (
-	wholeComment = regexp.MustCompile(`(?s)<!--\s*(run|in another terminal|file|shorter|usage)\b:?\s*(.*?)\s*-->`)
+	wholeComment = regexp.MustCompile(`(?s)<!--\s*(run|script|in another terminal|file|shorter|usage)\b:?\s*(.*?)\s*-->`)
 	fence        = regexp.MustCompile("^ {0,3}```+ *([a-z]*)")
 )
 
@@ -72,6 +78,13 @@ func parsePage(text string) (*page, error) {
 			switch said[1] {
 			case "run":
 				p.blocks = append(p.blocks, &block{line: begin + 1, hidden: true, text: strings.Split(said[2], "\n")})
+			case "script":
+				commands, err := os.ReadFile(filepath.Join(scriptDir, said[2]))
+				if err != nil {
+					return nil, fmt.Errorf("%d: %w", begin+1, err)
+				}
+				text := strings.Split(strings.TrimSpace(string(commands)), "\n")
+				p.blocks = append(p.blocks, &block{line: begin + 1, hidden: true, script: said[2], text: text})
 			case "in another terminal":
 				about = block{line: begin + 1, terminal: true}
 			case "file":

@@ -134,3 +134,25 @@ func containsLines(source string, lines []string) bool {
 	}
 	return false
 }
+
+// Hidden commands that take several lines belong in scriptDir, where they do not clutter the page.
+func TestScaffoldingIsInScripts(t *testing.T) {
+	used := map[string]bool{}
+	for _, p := range docsPages(t) {
+		for _, b := range p.blocks {
+			used[filepath.Join(scriptDir, b.script)] = true
+			if b.hidden && b.script == "" && len(b.text) > 1 {
+				t.Errorf("%s:%d: the comment has %d lines of commands; move them to %s", p.path, b.line, len(b.text), scriptDir)
+			}
+		}
+	}
+	scripts, err := filepath.Glob(filepath.Join(scriptDir, "*", "*"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, script := range scripts {
+		if !used[script] {
+			t.Errorf("no page runs %s", script)
+		}
+	}
+}

@@ -1,0 +1,9 @@
+broken_links() {
+	for page in *.md docs/*.md; do
+		grep -oE '(^|[^]a-zA-Z0-9_])\[[^]]+\]\([^)#: ]+' "$page" | sed 's/.*](//' | while read -r to; do
+			[ "$to" = https ] || [ -e "$(dirname "$page")/$to" ] || echo "$page: $to"
+		done
+	done
+}
+PATH=$PWD:$path
+take_a_lock "$PWD/holdfast" && holdfast version | grep '^holdfast v1.0.0 ' && [ -z "$(broken_links)" ]
