@@ -1,17 +1,15 @@
-// Package dotenv parses .env files like version 16 of Node's dotenv, so that
-// Holdfast and Node services can share a file.
+// Package dotenv parses .env files like version 16 of Node's dotenv package, so that Holdfast and
+// Node services can share a file. It differs from that package in these ways:
 //
-// The differences:
+//   - An unquoted value ends at a # that follows whitespace, not at every #. A # directly after the
+//     = starts a comment only if whitespace or the end of the line follows it.
+//   - Backslashes are never escape sequences, even in double quotes.
+//   - References are expanded, except in single quotes. $NAME must be uppercase and set on an
+//     earlier line. ${NAME} may also come from the environment.
+//   - "NAME:" at the end of a line is a heading, which gives NAME an empty value. Node's dotenv
+//     takes the next line as its value, even if that line is an assignment.
 //
-//   - An unquoted value ends at a # that follows a space, not at any #.
-//     A # directly after the = begins a comment if a space follows it.
-//   - Backslashes are kept in double quotes, too.
-//   - References are replaced, except in single quotes: $NAME, in capitals, if a
-//     line above sets NAME; ${NAME} also if the environment does.
-//   - "NAME:" at the end of a line is a heading. For dotenv the next line is its
-//     value, even if that line sets a variable.
-//
-// Lines that set nothing are ignored; [File] lists those that may be mistakes.
+// Lines that are not assignments are ignored, and [File] lists those that may be mistakes.
 package dotenv
 
 import (
@@ -19,28 +17,34 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 )
 
+// File is a parsed .env file.
 type File struct {
-	Values map[string]Value
+	Values map[string]Value // by variable name
 
-	// Ignored has the numbers of the lines that set nothing, from 1, without blank lines, comments and headings.
+	// Ignored holds the 1-based numbers of the lines that are neither assignments nor blank lines,
+	// comments or headings.
 	Ignored []int
 }
 
+// Value is the value of one variable.
 type Value struct {
 	Text string
-	Line int   // the line of the name, from 1
-	Err  error // why the value is invalid; then Text is empty. It contains names, but no other part of the value
+	Line int // 1-based number of the line on which the assignment starts
+
+	// Err says why the value is invalid, in which case Text is empty. The message may contain
+	// variable names but no other part of the value, which may be a secret.
+	Err error
 }
 
-// maxExpanded limits the total bytes that replace references. Without it, a short file could double a value with each line.
+// maxExpanded limits the total size of all expanded references, in bytes. Without it, a short file
+// could double a value on every line.
 const maxExpanded = 1 << 20
 
-// commentOrHeading matches the text of a line that is meant to set nothing. A comment may follow a heading.
-var commentOrHeading = regexp.MustCompile(`^([#;]|(\[.*\]|.*:)(\s+#.*)?$)`)
+// heading matches "[section]" or "text:", optionally followed by a comment.
+var heading = regexp.MustCompile(`^(\[.*\]|.*:)(\s+#.*)?$`)
 
 var (
 	errEncoding = errors.New("the value is not valid UTF-8: save the file as UTF-8")
@@ -48,36 +52,23 @@ var (
 	errColon    = errors.New("the line sets nothing: write NAME=value, or a space after the colon")
 )
 
-// These are \s of JavaScript, which includes the byte-order mark, and the same without line breaks.
-var spaces = strings.NewReplacer(`\s`, `[\s\v\pZ\x{feff}]`, `\h`, `[\t\v\f\r\pZ\x{feff}]`)
-
-// statement matches a name and its value, which is in one of three kinds of quotes, or goes to the end of the line. Only a comment may
-// follow a closing quote. A quote after a backslash closes the value only if no other one does.
-var statement = regexp.MustCompile(spaces.Replace(`(?m)\A(?:export\s+)?([\w.-]+)(?::\n|(?:\s*=|:(\s))(?:\s*(?:` +
-	`'((?:\\'|[^'])*)'|"((?:\\"|[^"])*)"|` + "`((?:\\\\`|[^`])*)`" + `)\h*(?:#.*)?$|(.*)))`))
-
-// comment matches a comment after a value, even without a value before it.
-var comment = regexp.MustCompile(spaces.Replace(`\s+#.*$|^#(\s.*)?$`))
-
-// wholeName matches the name of a variable.
-var wholeName = regexp.MustCompile(`^[\w.-]+$`)
-
-// reference matches ${NAME}, the beginning of one with a default, and $NAME in capitals.
+// reference matches ${NAME}, the start of a shell expansion such as ${NAME:-default}, and an
+// uppercase $NAME.
 var reference = regexp.MustCompile(`\$(\{[A-Za-z_]\w*[}:?=+-]|[A-Z0-9_]+)`)
 
 type parser struct {
 	environment func(string) string
 	file        File
-	expanded    int // bytes that have replaced references so far
+	expanded    int // total size of the references expanded so far
 }
 
-// Parse parses the text of a file. The last line for a variable counts.
-// environment returns a variable of the environment; an empty one counts as not set.
+// Parse parses the text of a .env file. If a variable is assigned more than once, the last
+// assignment wins. environment looks up variables for ${NAME}, and returns "" for unset ones.
 func Parse(text string, environment func(name string) string) File {
 	p := parser{environment: environment, file: File{Values: map[string]Value{}}}
 	text = normalLines(text)
 	for line := 1; ; {
-		rest := strings.TrimLeftFunc(text, isSpace)
+		rest := trimLeftSpace(text)
 		line += strings.Count(text[:len(text)-len(rest)], "\n")
 		if rest == "" {
 			return p.file
@@ -92,60 +83,44 @@ func normalLines(text string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
 }
 
-// read reads what begins in a line, and returns its length.
+// read processes the statement at the start of text, which is on the given line, and returns its
+// length in bytes.
 func (p *parser) read(text string, line int) int {
-	found := statement.FindStringSubmatch(text)
-	if found == nil {
-		text, _, _ = strings.Cut(text, "\n")
-		p.ignore(strings.TrimRightFunc(text, isSpace), line)
-		return len(text)
+	a, rest, ok := scanAssignment(text)
+	if !ok {
+		ignored, _ := splitLine(text)
+		p.ignore(strings.TrimRightFunc(ignored, isSpace), line)
+		return len(ignored)
 	}
-	literal := found[3] // in single quotes
-	raw := literal + found[4] + found[5] + unquoted(found[2]+found[6])
-	value := Value{Text: raw}
-	if !utf8.ValidString(raw) {
-		value = Value{Err: errEncoding}
-	} else if literal == "" {
-		value = p.expand(raw)
+	var value Value
+	switch {
+	case !utf8.ValidString(a.value):
+		value.Err = errEncoding
+	case a.literal:
+		value.Text = a.value
+	default:
+		value = p.expand(a.value)
 	}
 	value.Line = line
-	p.file.Values[found[1]] = value
-	return len(found[0])
+	p.file.Values[a.name] = value
+	return len(text) - len(rest)
 }
 
-// ignore records a line that sets nothing.
+// ignore records a line that is not an assignment. "NAME:value" was probably meant as one, so it
+// gives NAME an error unless the variable is already set.
 func (p *parser) ignore(text string, line int) {
-	if name, _, colon := strings.Cut(text, ":"); colon && wholeName.MatchString(name) {
+	if name, rest := scanName(text); name != "" && strings.HasPrefix(rest, ":") {
 		if _, set := p.file.Values[name]; !set {
 			p.file.Values[name] = Value{Line: line, Err: errColon}
 		}
 	}
-	if !commentOrHeading.MatchString(text) {
+	isComment := strings.HasPrefix(text, "#") || strings.HasPrefix(text, ";")
+	if !isComment && !heading.MatchString(text) {
 		p.file.Ignored = append(p.file.Ignored, line)
 	}
 }
 
-// WithoutComment returns an unquoted value without the comment at its end, and reports whether there is one.
-func WithoutComment(value string) (plain string, commented bool) {
-	plain = comment.ReplaceAllString(value, "")
-	return plain, plain != value
-}
-
-// unquoted returns a value without the comment and the spaces around it.
-func unquoted(text string) string {
-	text, _ = WithoutComment(text)
-	text = strings.TrimFunc(text, isSpace)
-	if last := len(text) - 1; last > 0 && isQuote(text[0]) && text[0] == text[last] {
-		return text[1:last] // such as 'a' 'b'
-	}
-	return text
-}
-
-func isQuote(c byte) bool { return c == '\'' || c == '"' || c == '`' }
-
-func isSpace(r rune) bool { return r == '\ufeff' || r != '\u0085' && unicode.IsSpace(r) }
-
-// expand replaces the references in a value.
+// expand replaces the references in raw with their values.
 func (p *parser) expand(raw string) Value {
 	var out strings.Builder
 	written, lastBrace := 0, strings.LastIndexByte(raw, '}')
@@ -156,15 +131,17 @@ func (p *parser) expand(raw string) Value {
 		braces, closed := found[1] == '{', strings.HasSuffix(found, "}")
 		switch {
 		case !braces && (!set || v.Err == errColon), braces && !closed && at[0] > lastBrace:
-			continue // a $ in a password
+			continue // not a reference, but a literal $ as in a password
 		case braces && !closed:
 			v.Err = fmt.Errorf("only ${%s} can be replaced, without a default; in single quotes a $ stays as it is", name)
 		case braces && v.Text == "" && v.Err == nil:
-			if v.Text = p.environment(name); v.Text == "" {
+			v.Text = p.environment(name)
+			if v.Text == "" {
 				v.Err = fmt.Errorf("${%s} has no value, neither from a line above nor from the environment; in single quotes a $ stays as it is", name)
 			}
 		}
-		if p.expanded += len(v.Text); p.expanded > maxExpanded {
+		p.expanded += len(v.Text)
+		if p.expanded > maxExpanded {
 			v.Err = errExpanded
 		}
 		if v.Err != nil {

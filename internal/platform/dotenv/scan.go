@@ -1,0 +1,153 @@
+package dotenv
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// An assignment has the form
+//
+//	[export] NAME = VALUE [# comment]
+//	[export] NAME: VALUE [# comment]
+//
+// As in Node's dotenv, whitespace after "export", before "=" and before an opening quote may include
+// newlines. A quoted value may span lines. An unquoted value ends with its line.
+type assignment struct {
+	name    string
+	value   string // without quotes or comment, and with references not yet expanded
+	literal bool   // the value was in single quotes, so references must not be expanded
+}
+
+// scanAssignment scans the assignment at the start of text and returns the text after it. It
+// reports false if text does not start with an assignment.
+func scanAssignment(text string) (a assignment, rest string, ok bool) {
+	if afterExport, found := strings.CutPrefix(text, "export"); found && startsWithSpace(afterExport) {
+		if a, rest, ok := scanNameAndValue(trimLeftSpace(afterExport)); ok {
+			return a, rest, true
+		}
+	}
+	return scanNameAndValue(text) // "export" may be the name itself
+}
+
+// scanNameAndValue is scanAssignment without the optional "export".
+func scanNameAndValue(text string) (a assignment, rest string, ok bool) {
+	name, rest := scanName(text)
+	if name == "" {
+		return assignment{}, "", false
+	}
+	if afterHeading, found := strings.CutPrefix(rest, ":\n"); found {
+		return assignment{name: name}, afterHeading, true // the next line is not its value
+	}
+	rest, ok = scanSeparator(rest)
+	if !ok {
+		return assignment{}, "", false
+	}
+	quoted := trimLeftSpace(rest)
+	if value, after, ok := scanQuoted(quoted); ok {
+		_, after = splitLine(after) // skip a comment
+		return assignment{name: name, value: value, literal: quoted[0] == '\''}, after, true
+	}
+	line, rest := splitLine(rest)
+	return assignment{name: name, value: unquotedValue(line)}, rest, true
+}
+
+// scanName splits text after its leading variable name, which may be empty.
+func scanName(text string) (name, rest string) {
+	rest = strings.TrimLeftFunc(text, isNameChar)
+	return text[:len(text)-len(rest)], rest
+}
+
+// scanSeparator skips the "=" or ":" that follows a name. A colon counts only if whitespace follows
+// it. That whitespace stays in rest, so that a "#" after it starts a comment.
+func scanSeparator(text string) (rest string, ok bool) {
+	if rest, found := strings.CutPrefix(text, ":"); found {
+		return rest, startsWithSpace(rest)
+	}
+	return strings.CutPrefix(trimLeftSpace(text), "=")
+}
+
+// scanQuoted scans a quoted value at the start of text and returns the text after the closing
+// quote. Backslashes stay in the value.
+//
+// A quote can close the value only if nothing but a comment follows it on its line. The first
+// unescaped quote closes the value if it can. Otherwise the last escaped quote before it that can
+// close the value does so, which allows a value such as "C:\data\".
+func scanQuoted(text string) (value, rest string, ok bool) {
+	if text == "" || !isQuote(text[0]) {
+		return "", "", false
+	}
+	for i := 1; i < len(text); i++ {
+		if text[i] != text[0] {
+			continue
+		}
+		if atEndOfStatement(text[i+1:]) {
+			value, rest, ok = text[1:i], text[i+1:], true
+		}
+		if escaped := text[i-1] == '\\'; !escaped {
+			break
+		}
+	}
+	return value, rest, ok
+}
+
+// atEndOfStatement reports whether the first line of text has only whitespace and a comment, if any.
+func atEndOfStatement(text string) bool {
+	text = strings.TrimLeftFunc(text, func(r rune) bool { return r != '\n' && isSpace(r) })
+	return text == "" || text[0] == '\n' || text[0] == '#'
+}
+
+// unquotedValue returns the value in line, the text after a separator that scanQuoted did not
+// accept. Like Node's dotenv, it still strips matching outer quotes, as in 'a' 'b'.
+func unquotedValue(line string) string {
+	value, _ := WithoutComment(line)
+	value = strings.TrimFunc(value, isSpace)
+	if last := len(value) - 1; last > 0 && isQuote(value[0]) && value[0] == value[last] {
+		return value[1:last]
+	}
+	return value
+}
+
+// WithoutComment returns an unquoted value without its trailing comment, and reports whether it had
+// one. A comment starts at a "#" that follows whitespace, or at a leading "#" that stands alone as a
+// word. It must extend to the end of value.
+func WithoutComment(value string) (plain string, commented bool) {
+	if rest, found := strings.CutPrefix(value, "#"); found {
+		// rest[1:] allows the whitespace that follows the "#" to be a newline.
+		if rest == "" || startsWithSpace(rest) && !strings.Contains(rest[1:], "\n") {
+			return "", true
+		}
+	}
+	lastLine := strings.LastIndexByte(value, '\n') + 1
+	for i := lastLine; i < len(value); i++ {
+		if value[i] != '#' {
+			continue
+		}
+		if before := strings.TrimRightFunc(value[:i], isSpace); len(before) < i {
+			return before, true
+		}
+	}
+	return value, false
+}
+
+// splitLine splits text before its first newline.
+func splitLine(text string) (line, rest string) {
+	line, _, _ = strings.Cut(text, "\n")
+	return line, text[len(line):]
+}
+
+func trimLeftSpace(text string) string { return strings.TrimLeftFunc(text, isSpace) }
+
+func startsWithSpace(text string) bool {
+	first, _ := utf8.DecodeRuneInString(text)
+	return isSpace(first)
+}
+
+// isSpace reports whether r matches \s in JavaScript, which includes the byte order mark.
+func isSpace(r rune) bool { return r == '\ufeff' || r != '\u0085' && unicode.IsSpace(r) }
+
+func isQuote(c byte) bool { return c == '\'' || c == '"' || c == '`' }
+
+func isNameChar(r rune) bool {
+	return r == '_' || r == '.' || r == '-' || '0' <= r && r <= '9' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+}
