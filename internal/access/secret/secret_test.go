@@ -39,7 +39,7 @@ func TestNamesAreNotRedacted(t *testing.T) {
 		strings.Repeat("0123456789ABCDEF", 4),
 		"https://locks.internal:3000/prefix",
 		"s3://bucket/object@1700000000",
-		"a part of a block whose line -----BEGIN …----- or -----END …----- is missing",
+		"damaged marker; expected -----BEGIN …----- or -----END …-----",
 	} {
 		if got := secret.Redact(name); got != name || secret.Is(name) || secret.HasPassword(name) {
 			t.Errorf("%q: got %q, Is %t, HasPassword %t; want it unchanged", name, got, secret.Is(name), secret.HasPassword(name))
