@@ -1,45 +1,43 @@
 package serve
 
 import (
-	"bytes"
 	"io"
+	"log/slog"
 	"os"
+
+	"holdfast/internal/platform/logs"
 )
 
-// journalOr returns a writer for whole log lines to a file. If that is the journal of systemd, the lines begin with their
-// priorities, which systemd removes: see sd-daemon(3).
-func journalOr(file *os.File) io.Writer {
-	if stream := os.Getenv("JOURNAL_STREAM"); stream != "" && stream == fileID(file) {
-		return journal{file}
-	}
-	return file
+// isJournal reports whether file is connected to the systemd journal.
+func isJournal(file *os.File) bool {
+	stream := os.Getenv("JOURNAL_STREAM")
+	return stream != "" && stream == fileID(file)
 }
 
-type journal struct{ io.Writer }
+// journalWriter prefixes each line with the syslog priority for its level. The journal removes the
+// prefix and records the priority; see sd-daemon(3). Each Write must be one whole line.
+type journalWriter struct {
+	out   io.Writer
+	level slog.Level
+}
 
-func (j journal) Write(lines []byte) (int, error) {
-	var out []byte
-	for line := range bytes.Lines(lines) {
-		out = append(append(out, priority(line)...), line...)
-	}
-	if _, err := j.Writer.Write(out); err != nil {
+func (w journalWriter) Write(line []byte) (int, error) {
+	if _, err := w.out.Write(append([]byte(journalPrefix(w.level)), line...)); err != nil {
 		return 0, err
 	}
-	return len(lines), nil
+	return len(line), nil
 }
 
-// priority returns the prefix for a line, in which the time is followed by level=WARN or "level":"WARN".
-func priority(line []byte) string {
-	_, rest, _ := bytes.Cut(line, []byte("level"))
-	switch level := bytes.TrimLeft(rest, `":=`); {
-	case bytes.HasPrefix(line, []byte("holdfast: ")), bytes.HasPrefix(level, []byte("ERROR")): // the first is why the service ends
-		return "<3>"
-	case bytes.HasPrefix(level, []byte("WARN")):
-		return "<4>"
-	case bytes.HasPrefix(level, []byte("AUDIT")):
-		return "<5>"
-	case bytes.HasPrefix(level, []byte("DEBUG")):
-		return "<7>"
+func journalPrefix(level slog.Level) string {
+	switch level {
+	case slog.LevelError:
+		return "<3>" // LOG_ERR
+	case slog.LevelWarn:
+		return "<4>" // LOG_WARNING
+	case logs.LevelAudit:
+		return "<5>" // LOG_NOTICE
+	case slog.LevelDebug:
+		return "<7>" // LOG_DEBUG
 	}
-	return "<6>"
+	return "<6>" // LOG_INFO
 }

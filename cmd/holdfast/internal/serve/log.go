@@ -32,7 +32,7 @@ func (l *logLevel) UnmarshalText(text []byte) error {
 	return (*slog.Level)(l).UnmarshalText(text)
 }
 
-// logFormat is the format of log lines; empty for the default.
+// logFormat is the format of log lines. Empty selects the default.
 type logFormat string
 
 const (
@@ -42,44 +42,61 @@ const (
 
 func (f *logFormat) UnmarshalText(text []byte) error { return readWord(f, text, "text", "json") }
 
-// openLog returns a logger that writes to out in the background. By default it writes text to a terminal and JSON to
-// anything else.
-func (l *logging) openLog(out *os.File) (*slog.Logger, *logs.Queue) {
+// logOutput is the queue through which the server writes its log.
+type logOutput struct {
+	*logs.Queue
+	journal bool // the queue writes to the systemd journal
+}
+
+// openLog returns a logger that writes to out in the background. The default format is text for a
+// terminal and JSON for anything else.
+func (l *logging) openLog(out *os.File) (*slog.Logger, *logOutput) {
 	format := l.LogFormat
 	if format == "" && output.IsTerminal(out) {
 		format = textLog
 	}
-	level := slog.Level(l.LogLevel)
-	lines := logs.NewQueue(journalOr(out), func(report io.Writer, lines uint64) {
-		log := slog.New(logHandler(report, format, level))
-		log.Warn("log lines were dropped, because what reads the log had stopped", "lines", lines)
+	minLevel := slog.Level(l.LogLevel)
+	lines := &logOutput{journal: isJournal(out)}
+	lines.Queue = logs.NewQueue(out, func(report io.Writer, dropped uint64) {
+		log := slog.New(logHandler(lines.withPriority(report, slog.LevelWarn), format, minLevel))
+		log.Warn("log lines were dropped, because what reads the log had stopped", "lines", dropped)
 	})
-	return slog.New(logHandler(auditLast{lines}, format, level)), lines
+	handler := logs.ByLevel(func(level slog.Level) slog.Handler {
+		return logHandler(lines.writer(level), format, minLevel)
+	})
+	return slog.New(handler), lines
 }
 
-// auditLast is a queue that drops audit lines last.
-type auditLast struct{ *logs.Queue }
-
-func (q auditLast) Write(line []byte) (int, error) {
-	if priority(line) == "<5>" {
-		return q.Important().Write(line)
+// writer returns the writer for lines at level. A full queue drops audit lines last.
+func (o *logOutput) writer(level slog.Level) io.Writer {
+	if level == logs.LevelAudit {
+		return o.withPriority(o.Important(), level)
 	}
-	return q.Queue.Write(line)
+	return o.withPriority(o.Queue, level)
 }
 
-// flushTime is how long the end of the process waits for the reader of the log.
+// withPriority wraps w to add the priority for level to each line, if the log goes to the journal.
+func (o *logOutput) withPriority(w io.Writer, level slog.Level) io.Writer {
+	if o.journal {
+		return journalWriter{w, level}
+	}
+	return w
+}
+
+// flushTime limits how long an exiting server waits for its log to be read.
 const flushTime = time.Second
 
-// end writes the reason why the service ends, after all other lines. The returned error has the
-// exit status of err, but no message: main would block forever if the reader of stderr has stopped.
-func end(lines *logs.Queue, err error) error {
+// end logs err as the reason for exiting, after all other lines, and flushes the log. The returned
+// error has the exit status of err but no message, because printing one would block main forever
+// if stderr is not being read.
+func end(lines *logOutput, err error) error {
 	lines.BeginShutdown()
 	defer lines.Flush(flushTime)
 	if err == nil {
 		return nil
 	}
 	if message := exit.OneLine(err); message != "" {
-		fmt.Fprintf(lines, "holdfast: %s\n", message)
+		fmt.Fprintf(lines.writer(slog.LevelError), "holdfast: %s\n", message)
 	}
 	return exit.With(exit.Status(err), "")
 }
@@ -92,7 +109,7 @@ func logHandler(out io.Writer, format logFormat, level slog.Level) slog.Handler 
 	return slog.NewJSONHandler(out, options)
 }
 
-// nameAudit replaces the level of audit lines by AUDIT.
+// nameAudit prints the level of audit lines as AUDIT instead of ERROR+4.
 func nameAudit(groups []string, a slog.Attr) slog.Attr {
 	if level, ok := a.Value.Any().(slog.Level); ok && len(groups) == 0 && a.Key == slog.LevelKey && level == logs.LevelAudit {
 		a.Value = slog.StringValue("AUDIT")

@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -115,6 +116,43 @@ func TestLinesInTheJournalHaveTheirPriorities(t *testing.T) {
 		if got != want {
 			t.Errorf("format %q, journal %t: got the beginnings %q, want %q", format, journal, got, want)
 		}
+	}
+}
+
+// While the log is not being read, audit lines outlast other lines. The report of the dropped lines
+// is a warning in the journal.
+func TestFullLogKeepsAuditLines(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has systemd")
+	}
+	read, write, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer read.Close()
+	defer write.Close()
+	t.Setenv("JOURNAL_STREAM", fileID(write))
+	log, lines := (&logging{LogFormat: textLog}).openLog(write)
+	// The queue's writer blocks on this line, because it is longer than the pipe's buffer.
+	log.Info(strings.Repeat("x", 768<<10))
+	if _, err := read.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	for lines.Dropped() == 0 {
+		log.Info("request")
+	}
+	logs.Audit(log, "force", slog.String("reason", "longer than the line that was dropped"))
+	go func() {
+		lines.Flush(time.Minute)
+		write.Close()
+	}()
+	text, err := io.ReadAll(read)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := regexp.MustCompile(`\n<5>time=\S+ level=AUDIT .*\n<4>time=\S+ level=WARN .* lines=1\n$`)
+	if tail := text[len(text)-400:]; !want.Match(tail) {
+		t.Errorf("the log ends with %q, want a match for %s", tail, want)
 	}
 }
 

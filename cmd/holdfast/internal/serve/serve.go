@@ -29,7 +29,6 @@ import (
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/platform/busypoll"
 	"holdfast/internal/platform/listen"
-	"holdfast/internal/platform/logs"
 	"holdfast/internal/redis/redisapi"
 	"holdfast/internal/stores/raftstore"
 	"holdfast/internal/stores/redisstore"
@@ -115,7 +114,7 @@ func (c *Command) Run(line *kong.Context, version Version) error {
 	return end(lines, c.serve(line, version, log, lines))
 }
 
-func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, lines *logs.Queue) (err error) {
+func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, lines *logOutput) (err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	ctx = onHangup(ctx, log)
