@@ -10,6 +10,7 @@ import (
 
 	"holdfast"
 	"holdfast/client"
+	wireformat "holdfast/internal/wire"
 )
 
 // onEachTransport runs a test in virtual time over the stream, and with requests of their own.
@@ -189,7 +190,7 @@ func giveUp(t *testing.T, c *client.Client, ask func(context.Context, *client.Cl
 // forwards is the transport of a server that passes on requests of its clients.
 type forwards struct{ http.RoundTripper }
 
-func (forwards) OutcomeUnknown(context.Context) {}
+func (forwards) ForwardsRequests() {}
 
 // The owner may have retried through another server, and may hold the key.
 func TestServerThatForwardsLeavesALateGrant(t *testing.T) {
@@ -199,6 +200,9 @@ func TestServerThatForwardsLeavesALateGrant(t *testing.T) {
 		w.network.slow(4 * time.Second)
 		giveUp(t, c, func(ctx context.Context, c *client.Client) error {
 			_, err := c.Lock(ctx, holdfast.LockRequest{UID: "me", Keys: holdfast.Keys("x"), Exp: time.Hour})
+			if _, unknown := err.(*wireformat.OutcomeUnknownError); !unknown {
+				t.Errorf("got %#v, want an OutcomeUnknownError", err)
+			}
 			return err
 		})
 		w.network.slow(0)

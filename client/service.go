@@ -44,7 +44,10 @@ func (c *Client) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.G
 	if c.owners.retainedCount.Load() > 0 {
 		c.owners.granted(req.UID, grant.Tokens)
 	}
-	if outcome.Abandoned {
+	switch {
+	case outcome.Abandoned && c.caller.Forwards():
+		err = &wire.OutcomeUnknownError{Err: err}
+	case outcome.Abandoned:
 		c.revoke(ctx, named, nil)
 	}
 	if c.observer != nil {
@@ -162,7 +165,7 @@ func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, callerR
 	began := monotonic.Now()
 	call := &rpc.Call{Op: wire.OpUnlock, Unlock: req}
 	body, err := c.send(ctx, call)
-	if willRetry := callerRetries && ctx.Err() != nil; !willRetry && !rpc.Responded(ctx, err) && !c.caller.LeftToServer(ctx) {
+	if willRetry := callerRetries && ctx.Err() != nil; !willRetry && !rpc.Responded(ctx, err) && !c.caller.Forwards() {
 		c.recordOutage(began)
 		c.unlockLater(req)
 	}

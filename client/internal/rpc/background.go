@@ -17,29 +17,16 @@ const closedLimit = time.Minute
 // tasks.
 type backgroundRunner interface{ RunInBackground(tasks func()) }
 
-// forwarder is implemented by the transport of a server that forwards its clients' requests. Those
-// clients may have retried through another server, so a forwarding Caller must not clean up in the
-// background. It only notifies the transport that a call's outcome is unknown.
-type forwarder interface{ OutcomeUnknown(ctx context.Context) }
-
-// Forwards reports whether the client belongs to a server that forwards the requests of its own clients.
-func (c *Caller) Forwards() bool { return c.forwarder != nil }
-
-// LeftToServer reports whether cleanup is left to a forwarding server. If so, it notifies the
-// server that the outcome of the call with ctx is unknown.
-func (c *Caller) LeftToServer(ctx context.Context) bool {
-	if c.forwarder != nil {
-		c.forwarder.OutcomeUnknown(ctx)
-	}
-	return c.forwarder != nil
-}
+// Forwards reports whether the client belongs to a server that forwards the requests of its own
+// clients. Its transport is then a wire.ForwardingTransport, and it must not clean up after calls.
+func (c *Caller) Forwards() bool { return c.forwards }
 
 // CleanUp runs a task that cleans up after an abandoned call. The task returns false if it must be
 // retried. If ctx is done, the process may be about to exit, so CleanUp first tries the task
 // synchronously for a short grace period. Otherwise, or if that attempt fails, it queues the task
 // with Background.
 func (c *Caller) CleanUp(ctx context.Context, run func(ctx context.Context) (done bool)) {
-	if c.LeftToServer(ctx) {
+	if c.forwards {
 		return
 	}
 	if ctx.Err() != nil {

@@ -16,6 +16,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"holdfast/internal/wire"
 	"net"
 	"net/http"
 	"net/url"
@@ -45,7 +46,7 @@ type Caller struct {
 	header        http.Header // sent with every request
 	transport     http.RoundTripper
 	transports    []*http.Transport // used to dial the individual addresses of host names
-	forwarder     forwarder         // the transport, if it implements forwarder; otherwise nil
+	forwards      bool              // see Forwards
 	invalid       error             // if not nil, the error that every call returns
 	served        atomic.Bool       // a server has responded, so the configuration has worked at least once
 	InOutage      atomic.Bool       // set by the client after a call got no response; cleared by any response
@@ -82,7 +83,7 @@ func New(servers []*url.URL, options Options) *Caller {
 	if options.Token != "" {
 		c.header.Set("Authorization", "Bearer "+options.Token)
 	}
-	c.forwarder, _ = c.transport.(forwarder)
+	_, c.forwards = c.transport.(wire.ForwardingTransport)
 	var hosts []*host
 	for _, server := range servers {
 		h := &host{byName: newEndpoint(c, server, c.transport)}

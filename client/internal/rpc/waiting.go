@@ -112,7 +112,7 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 	defer close(w.returned)
 	all, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	if c.forwarder == nil { // a forwarding server limits its connections itself
+	if !c.forwards { // a forwarding server limits its connections itself
 		remove := httpWaiters.add(end)
 		defer remove()
 	}

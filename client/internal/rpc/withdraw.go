@@ -64,7 +64,7 @@ const (
 // grace returns how long each cleanup step may take after ctx is done.
 func (c *Caller) grace(ctx context.Context) time.Duration {
 	switch {
-	case c.forwarder != nil:
+	case c.forwards:
 		return serverGrace
 	case ctx.Err() == context.DeadlineExceeded:
 		return deadlineGrace

@@ -5,56 +5,54 @@ import (
 	"net/http"
 
 	"holdfast"
+	"holdfast/internal/wire"
 )
 
-// A nodeClient is an ordinary client, but what it sends are requests of others: an owner may repeat one through another node, and then
-// hold the keys. So the client does nothing in the background, and the store learns which outcomes are unknown. If a request has left
-// something at the leader, that ends there: the leader notices the end of the connection, or the hold expires.
+// A nodeClient sends requests on behalf of other owners. An owner may retry through another node
+// and then hold the keys, so the client must not withdraw or release anything in the background.
+// Instead it tells the store which outcomes are unknown. The leader cleans up an abandoned request
+// when it notices the closed connection, or else the hold expires.
 
-// forwarding is the transport of a nodeClient.
+// forwardingTransport is the transport of a nodeClient. It disables the client's own cleanup.
 type forwardingTransport struct{ *http.Transport }
 
-// unknownKey is the key under which the ctx of a lock request has a pointer to a bool: whether its outcome is unknown.
-type unknownKey struct{}
+var _ wire.ForwardingTransport = forwardingTransport{}
 
-// OutcomeUnknown is called by the client.
-func (forwardingTransport) OutcomeUnknown(ctx context.Context) {
-	if unknown, ok := ctx.Value(unknownKey{}).(*bool); ok {
-		*unknown = true
-	}
-}
+func (forwardingTransport) ForwardsRequests() {}
 
-// lock sends a lock request. If ctx ends, it returns a grant that has just arrived, or the cause, which says whether the outcome is
-// known.
+// lock forwards a lock request. If ctx is done, it still returns a grant that has just arrived.
 func (l *nodeClient) lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
-	unknown := false
-	grant, err := l.Client.Lock(context.WithValue(ctx, unknownKey{}, &unknown), req)
-	return grant, cancellationError(ctx, err, unknown)
+	grant, err := l.Client.Lock(ctx, req)
+	if unknown, ok := err.(*wire.OutcomeUnknownError); ok {
+		return grant, cancellationError(ctx, unknown.Err, true)
+	}
+	return grant, cancellationError(ctx, err, false)
 }
 
-// Unlock is that of the client. The store repeats it, in turn with later requests for the same hold.
+// Unlock forwards an unlock. The store retries it, in order with other requests for the same holds.
 func (l *nodeClient) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	keys, err := l.Client.Unlock(ctx, req)
 	return keys, cancellationError(ctx, err, true)
 }
 
-// Extend is that of the client.
+// Extend forwards an extension.
 func (l *nodeClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	extension, err := l.Client.Extend(ctx, req)
 	return extension, cancellationError(ctx, err, true)
 }
 
-// gaveUp returns the error of a request. If its ctx has ended with an error of ours, that is returned, with OutcomeUnknown in a copy
-// if the request may have had an effect.
+// cancellationError returns the error to report for a forwarded call that returned err. If the call
+// failed and ctx was canceled with a *holdfast.Error as its cause, the result is that cause, or a
+// copy with OutcomeUnknown set if unknown is true. In every other case the result is err.
 func cancellationError(ctx context.Context, err error, unknown bool) error {
-	refusal, ours := context.Cause(ctx).(*holdfast.Error)
+	cause, ok := context.Cause(ctx).(*holdfast.Error)
 	switch {
-	case err == nil || !ours:
+	case err == nil || !ok:
 		return err
 	case !unknown:
-		return refusal
+		return cause
 	}
-	given := *refusal
-	given.OutcomeUnknown, given.Cause = true, refusal
-	return &given
+	marked := *cause
+	marked.OutcomeUnknown, marked.Cause = true, cause
+	return &marked
 }
