@@ -8,32 +8,33 @@ import (
 )
 
 const (
-	// attemptsWindow is how long failed attempts are counted. After that, the count begins again.
+	// attemptsWindow is the period over which failed attempts are counted. All counts reset after
+	// it.
 	attemptsWindow = time.Minute
 
-	// freeAttempts is how many attempts from one address may fail in that time without a
-	// delay.
+	// freeAttempts is the number of failed attempts per address and window that are not delayed.
 	freeAttempts = 10
 
-	// attemptDelay is the delay of the answer to each further one.
+	// attemptDelay is how long the response to each further failed attempt is delayed.
 	attemptDelay = time.Second
 
-	// maxAddresses limits the addresses that are counted. All others share one counter.
+	// maxAddresses limits the number of counters. Further addresses share a single one.
 	maxAddresses = 4096
 )
 
-// Attempts counts invalid credentials by address. After many, further refusals are delayed.
-// A token of 256 bits cannot be guessed; the delay limits the load from those who try. Valid
-// tokens from the same address are not delayed. Attempts is safe for concurrent use, and its
-// memory is bounded.
+// Attempts counts failed authentication attempts per client address and delays the error responses
+// to repeat offenders. A 256-bit token cannot be guessed anyway, so the delay serves only to limit
+// load. Requests with valid credentials are never delayed.
+//
+// The zero value is ready for use. Attempts is safe for concurrent use and uses bounded memory.
 type Attempts struct {
 	mu          sync.Mutex
-	windowStart time.Time // of the window
+	windowStart time.Time
 	failures    map[netip.Prefix]int
 }
 
-// Failed counts a failed attempt, and returns the delay of its answer. first says that it is the
-// first one from its address with a delay.
+// Failed records a failed attempt from an address and returns how long to delay the response. first
+// reports whether this is the address's first delayed attempt in the current window.
 func (a *Attempts) Failed(from netip.Addr, now time.Time) (delay time.Duration, first bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -51,7 +52,8 @@ func (a *Attempts) Failed(from netip.Addr, now time.Time) (delay time.Duration, 
 	return attemptDelay, a.failures[client] == freeAttempts+1
 }
 
-// Delay counts a failed attempt from an address with a port, and returns after the delay of its answer, or when gone or stopping is closed.
+// Delay records a failed attempt from the ip:port address from and sleeps for the resulting delay.
+// It returns early if disconnected or stopping is closed.
 func (a *Attempts) Delay(from string, log *slog.Logger, disconnected, stopping <-chan struct{}) {
 	address, _ := netip.ParseAddrPort(from)
 	delay, first := a.Failed(address.Addr(), time.Now())
@@ -68,9 +70,9 @@ func (a *Attempts) Delay(from string, log *slog.Logger, disconnected, stopping <
 	}
 }
 
-// ClientNetwork returns the network that limits per address treat as one client. With IPv6 that
-// is a network of 64 bits: providers assign at least that much to a customer, who could use
-// another address for each connection.
+// ClientNetwork returns the prefix used as the key for per-address limits: the address itself for
+// IPv4, and its /64 network for IPv6. Providers assign at least a /64 to each customer, who could
+// otherwise use a new address for every connection.
 func ClientNetwork(a netip.Addr) netip.Prefix {
 	a = a.Unmap().WithZone("")
 	bits := a.BitLen()

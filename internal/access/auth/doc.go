@@ -1,22 +1,20 @@
-/*
-Package auth is the access control of the service. It does not depend on HTTP.
-
-A [File] has entries. Each has a name, a credential (the SHA-256 of a bearer token, or the
-common name in a client certificate), and rights: verbs on keys with a prefix, where the
-longest prefix decides, and a prefix of the uids that the caller may use. What no right
-allows is denied.
-
-A [Keyring] has the entries of such a file, which can be replaced at any time. It turns a
-token or a certificate into a [Caller], which the ctx of a call carries. [Guard] wraps a
-service in a [storeapi.Store] that checks the rights for each call, whether it comes as a
-request or on a stream. So a revoked token loses its rights at once; calls that take long are
-ended. A call without a caller is refused.
-
-# What refusals reveal
-
-A caller that may lock a key is told the blockers on that key: uid, version, time left and
-note. A deadlock can involve other keys. Of those the caller sees only the keys that it may
-lock or list, and the owners next to them. A list never names a key that the caller may not
-list, not even as the position of the next page.
-*/
+// Package auth implements authentication and authorization, independently of any protocol.
+//
+// A [File] lists entries. Each entry has a name, a credential (the SHA-256 hash of an access token,
+// or the name in a client certificate), and permissions. The permissions consist of grants, which
+// allow verbs on the keys under a prefix, and a prefix for the uids that the caller may use. The
+// grant with the longest matching prefix applies, and anything not granted is denied.
+//
+// A [Keyring] holds the entries of a file and can replace them at any time. It maps a credential to
+// a [Caller], which is attached to the context of each call. [Guard] wraps a [storeapi.Store] and
+// checks the caller's current permissions on every call, including each call on a stream. Revoking
+// a token therefore takes effect immediately, and also cancels its long-running calls. Calls
+// without a caller are rejected.
+//
+// # What errors reveal
+//
+// A caller that may lock a key sees who blocks it: their uid, fencing token, remaining TTL and
+// note. A deadlock cycle can involve other keys. Of those, the caller sees only the keys that it
+// may lock or list, and the owners that hold or wait for them. A listing never reveals a key that
+// the caller may not list, not even as the cursor for the next page.
 package auth

@@ -21,42 +21,42 @@ import (
 	"holdfast/internal/platform/textfile"
 )
 
-// Limits on a file, so that it stays cheap to find a right.
+// Limits on the auth file. They keep permission lookups cheap.
 const (
-	MaxName   = 128 // bytes in the name of an entry, or in that of a certificate
-	MaxGrants = 256 // rights of one entry
+	MaxName   = 128 // maximum length of an entry name or certificate name, in bytes
+	MaxGrants = 256 // maximum number of grants per entry
 )
 
-// File is what the JSON file has.
+// File is the content of the JSON auth file.
 type File struct {
 	Entries []Entry `json:"tokens"`
 }
 
-// Entry is a caller with its rights. Either SHA256 or Certificate is set.
+// Entry describes one caller and its permissions. Exactly one of SHA256 and Certificate is set.
 type Entry struct {
-	Name        string  `json:"name"`                 // unique in the file; for logs, and to revoke the entry
-	SHA256      Hash    `json:"sha256,omitzero"`      // of the bearer token
-	Certificate string  `json:"certificate,omitzero"` // the common name in a client certificate
-	UID         string  `json:"uid,omitzero"`         // the prefix of the uids that the caller may use; empty allows all
+	Name        string  `json:"name"`                 // unique; used in logs and to revoke the entry
+	SHA256      Hash    `json:"sha256,omitzero"`      // hash of the access token
+	Certificate string  `json:"certificate,omitzero"` // name in the client certificate; see certs.NameOf
+	UID         string  `json:"uid,omitzero"`         // required prefix of the caller's uids; empty allows any
 	Grants      []Grant `json:"grants"`
 }
 
-// Hash is a SHA-256.
+// Hash is a SHA-256 digest. It is encoded as hexadecimal text.
 type Hash [sha256.Size]byte
 
 func (h Hash) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, h[:]), nil }
 
 func (h *Hash) UnmarshalText(text []byte) error {
 	hash, err := hex.DecodeString(strings.TrimSpace(string(text)))
-	if err != nil || len(hash) != sha256.Size && len(hash) > 0 { // with a certificate, it may be empty
+	if err != nil || len(hash) != sha256.Size && len(hash) > 0 { // an entry with a certificate may leave it empty
 		return fmt.Errorf("must be %d hexadecimal digits", 2*sha256.Size)
 	}
 	copy(h[:], hash)
 	return nil
 }
 
-// NewToken makes a bearer token of 256 random bits, and its hash for the file. The token
-// itself is not stored.
+// NewToken generates an access token from 256 random bits and returns it with its hash. Only the
+// hash belongs in the auth file.
 func NewToken() (token string, hash [sha256.Size]byte) {
 	var secret [32]byte
 	rand.Read(secret[:])
@@ -64,8 +64,8 @@ func NewToken() (token string, hash [sha256.Size]byte) {
 	return token, sha256.Sum256([]byte(token))
 }
 
-// ParseFile reads a file. It refuses unknown fields. Since people edit such files by hand, it
-// accepts byte-order marks, UTF-16, and names and verbs in any letter case.
+// ParseFile parses and validates an auth file. It rejects unknown fields. Because the file is
+// edited by hand, it accepts byte order marks, UTF-16, and field names and verbs in any case.
 func ParseFile(text []byte) (*File, error) {
 	text, err := textfile.Decode(text)
 	if err != nil {
@@ -78,7 +78,7 @@ func ParseFile(text []byte) (*File, error) {
 	return file, file.valid()
 }
 
-// locate adds the line number to an error of the JSON parser.
+// withLineNumber prefixes a JSON decoding error with the number of its line in text.
 func withLineNumber(text []byte, err error) error {
 	var offset int64
 	if syntactic, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
@@ -100,7 +100,7 @@ func withLineNumber(text []byte, err error) error {
 	return fmt.Errorf("line %d: %w", line, err)
 }
 
-// Add adds an entry if the file stays valid.
+// Add appends e. If that would make the file invalid, it returns an error and leaves f unchanged.
 func (f *File) Add(e Entry) error {
 	if slices.ContainsFunc(f.Entries, func(other Entry) bool { return other.Name == e.Name }) {
 		return fmt.Errorf("%q is there already: revoke it first, or choose another name", e.Name)
@@ -113,23 +113,23 @@ func (f *File) Add(e Entry) error {
 	return nil
 }
 
-// Remove removes the entry with a name, and reports whether there was one.
+// Remove deletes the entry with the given name and reports whether it existed.
 func (f *File) Remove(name string) bool {
 	was := len(f.Entries)
 	f.Entries = slices.DeleteFunc(f.Entries, func(e Entry) bool { return e.Name == name })
 	return len(f.Entries) < was
 }
 
-// Text returns the file in JSON.
+// Text returns the file as indented JSON.
 func (f *File) Text() []byte {
 	text, err := json.Marshal(f, jsontext.WithIndent("  "))
 	if err != nil {
-		panic(err) // a valid file can be written
+		panic(err) // encoding a File cannot fail
 	}
 	return append(text, '\n')
 }
 
-// valid returns an error if the entries are not valid together.
+// valid checks each entry, and that names and credentials are unique.
 func (f *File) valid() error {
 	names := map[string]bool{}
 	knownBy := map[any]string{}

@@ -7,15 +7,15 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Grant allows verbs on the keys with a prefix. If several rights of an entry match a key, only
-// the one with the longest prefix counts; so a right without verbs is an exception from a
-// shorter one. The verbs about the service belong to the empty prefix.
+// Grant permits Verbs on the keys that start with Prefix. If several grants of an entry match a
+// key, only the one with the longest prefix applies, so a grant without verbs carves an exception
+// out of a broader one. Service-wide verbs can be granted only on the empty prefix.
 type Grant struct {
 	Prefix string `json:"prefix"`
 	Verbs  Verbs  `json:"verbs"`
 }
 
-// grants are the rights of one entry, the longest prefix first.
+// grants holds the grants of one entry, sorted by descending prefix length.
 type grants []Grant
 
 func newGrants(list []Grant) grants {
@@ -24,7 +24,7 @@ func newGrants(list []Grant) grants {
 	return g
 }
 
-// on returns the right that counts for a key; the zero Grant if there is none.
+// match returns the grant that applies to key, or the zero Grant if none does.
 func (g grants) match(key string) Grant {
 	for _, grant := range g {
 		if strings.HasPrefix(key, grant.Prefix) {
@@ -36,7 +36,7 @@ func (g grants) match(key string) Grant {
 
 func (g grants) allow(verb Verbs, key string) bool { return g.match(key).Verbs&verb != 0 }
 
-// everywhere reports whether a verb is allowed on every key with a prefix.
+// allowAll reports whether verb is allowed on every key that starts with prefix.
 func (g grants) allowAll(verb Verbs, prefix string) bool {
 	if !g.allow(verb, prefix) {
 		return false
@@ -46,8 +46,8 @@ func (g grants) allowAll(verb Verbs, prefix string) bool {
 	})
 }
 
-// within returns prefixes that cover all keys with the given prefix on which the verb is allowed.
-// They are in order, and none contains another. They may cover other keys, too.
+// allowedRoots returns sorted, non-overlapping prefixes that cover every key under prefix on which
+// verb is allowed. They may also cover keys on which it is denied.
 func (g grants) allowedRoots(verb Verbs, prefix string) []string { return g.scope(verb).Roots(prefix) }
 
 // scope returns the set of keys on which verb is allowed.

@@ -12,20 +12,20 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Guard returns a store that checks the rights of the caller before each call. The ctx must carry
-// the caller, see [With]. Calls fail with CodeUnauthenticated if it does not, or if the entry of
-// the caller has been removed, and with CodeForbidden if the caller lacks the right.
+// Guard wraps store to check the caller's permissions before each call. The context must carry the
+// caller; see [WithCaller]. A call fails with CodeUnauthenticated if there is no caller or its
+// entry has been removed, and with CodeForbidden if the caller lacks permission.
 func Guard(store storeapi.Store) storeapi.Store { return &guard{store} }
 
-// guard does not embed the store, so that no call passes without a decision about its rights.
+// guard deliberately does not embed the store, so that no new method can bypass authorization.
 type guard struct{ store storeapi.Store }
 
-// Lock needs the verb lock on all keys.
+// Lock requires the lock permission on every key.
 func (g *guard) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	return storeapi.Do(ctx, g.StartLock, req)
 }
 
-// StartLock needs the same.
+// StartLock requires the lock permission on every key.
 func (g *guard) StartLock(ctx context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
 	e, err := mayLock(ctx, req)
 	if err != nil {
@@ -36,7 +36,7 @@ func (g *guard) StartLock(ctx context.Context, req holdfast.LockRequest) (storea
 	return e.wrapLockCall(ctx, req, lock, err)
 }
 
-// mayLock returns the entry of the caller, or an error if it may not make the request.
+// mayLock returns the caller's entry, or an error if req is invalid or not permitted.
 func mayLock(ctx context.Context, req holdfast.LockRequest) (*entry, error) {
 	_, invalid := req.Normal()
 	e, err := authorize(ctx, invalid, Lock)
@@ -54,8 +54,8 @@ func mayLock(ctx context.Context, req holdfast.LockRequest) (*entry, error) {
 	return e, nil
 }
 
-// lockStarted wraps a step of a Lock. It hides in refusals what the caller may not know, and ends the wait when the caller
-// loses the right to the lock.
+// wrapLockCall wraps the remaining steps of a lock call. It redacts their errors, and cancels the
+// wait if the caller loses permission for the request.
 func (e *entry) wrapLockCall(
 	ctx context.Context, req holdfast.LockRequest, lock storeapi.Call[holdfast.Grant], err error,
 ) (storeapi.Call[holdfast.Grant], error) {
@@ -86,8 +86,8 @@ func (e *entry) wrapLockCall(
 	return lock, nil
 }
 
-// authorize returns the entry of the caller in ctx. It fails if there is none, if the request is invalid, which invalid says, or if the
-// caller lacks the verb on one of the keys.
+// authorize returns the entry of the caller in ctx. It fails, in this order, if there is no entry,
+// if invalid (the request's validation error) is not nil, or if verb is denied on any of keys.
 func authorize(ctx context.Context, invalid error, verb Verbs, keys ...string) (*entry, error) {
 	e, err := currentEntry(ctx)
 	if err = cmp.Or(err, invalid); err != nil {
@@ -101,12 +101,12 @@ func authorize(ctx context.Context, invalid error, verb Verbs, keys ...string) (
 	return e, nil
 }
 
-// Unlock needs the verb lock on all keys.
+// Unlock requires the lock permission on every key.
 func (g *guard) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	return storeapi.Do(ctx, g.StartUnlock, req)
 }
 
-// StartUnlock needs the same.
+// StartUnlock requires the lock permission on every key.
 func (g *guard) StartUnlock(ctx context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
 	_, invalid := req.Normal()
 	e, err := authorize(ctx, invalid, Lock)
@@ -119,9 +119,9 @@ func (g *guard) StartUnlock(ctx context.Context, req holdfast.UnlockRequest) (st
 	return g.store.StartUnlock(ctx, req)
 }
 
-// Extend needs the verb lock on all keys. Without tokens it extends only the holds of the uid on
-// keys that the caller may lock. If it may not lock every key, the answer is marked as
-// restricted.
+// Extend requires the lock permission on every key. A request without tokens extends only those of
+// the owner's holds whose keys the caller may lock. Unless the caller may lock all keys, the
+// response to such a request is marked as restricted.
 func (g *guard) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	_, invalid := req.Normal()
 	e, err := authorize(ctx, invalid, Lock)
@@ -137,9 +137,9 @@ func (g *guard) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfas
 	return g.store.Extend(ctx, req)
 }
 
-// extendAllowed extends the holds of the uid on keys that the caller may lock. It names the
-// others as skipped if the caller may list them. The answer is marked as restricted even if there
-// are no others: that would reveal whether there are.
+// extendAllowed extends the holds of req.UID on keys that the caller may lock. It reports other
+// holds as skipped if the caller may list their keys. The response is always marked as restricted,
+// because the mark would otherwise reveal whether hidden holds exist.
 func (g *guard) extendAllowed(ctx context.Context, e *entry, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	if len(e.grants.allowedRoots(Lock, "")) == 0 {
 		return holdfast.Extension{}, e.errNoKeysAllowed(Lock, "")
@@ -174,17 +174,17 @@ func (g *guard) extendAllowed(ctx context.Context, e *entry, req holdfast.Extend
 		case err != nil && first:
 			return holdfast.Extension{}, err
 		case err != nil:
-			return holdfast.Extension{}, holdfast.Unknown(err) // earlier ones are extended
+			return holdfast.Extension{}, holdfast.Unknown(err) // earlier batches have taken effect
 		}
 		if len(some.Tokens) > 0 && (len(all.Tokens) == 0 || some.Exp < all.Exp) {
 			all.Exp = some.Exp
 		}
-		all.Tokens = append(all.Tokens, some.Tokens...) // a hold that has just ended is not lost: the caller did not name it
+		all.Tokens = append(all.Tokens, some.Tokens...) // holds that just ended are not reported as lost: the caller named none
 	}
 	return all, nil
 }
 
-// Check needs the verb check on all keys.
+// Check requires the check permission on every key.
 func (g *guard) Check(ctx context.Context, keys []string) (bool, error) {
 	if _, err := authorize(ctx, holdfast.ValidKeys(keys), Check, keys...); err != nil {
 		return false, err
@@ -192,12 +192,12 @@ func (g *guard) Check(ctx context.Context, keys []string) (bool, error) {
 	return g.store.Check(ctx, keys)
 }
 
-// Get needs the verb list on the key.
+// Get requires the list permission on key.
 func (g *guard) Get(ctx context.Context, key string) (holdfast.Lock, error) {
 	return g.GetLimited(ctx, key, 0)
 }
 
-// GetLimited needs the same verb.
+// GetLimited requires the list permission on key.
 func (g *guard) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
 	if _, err := authorize(ctx, holdfast.ValidKey(key), List, key); err != nil {
 		return holdfast.Lock{}, err
@@ -205,7 +205,7 @@ func (g *guard) GetLimited(ctx context.Context, key string, limit int) (holdfast
 	return g.store.GetLimited(ctx, key, limit)
 }
 
-// GetMulti needs the verb list on all keys.
+// GetMulti requires the list permission on every key.
 func (g *guard) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
 	if _, err := authorize(ctx, holdfast.ValidKeys(keys), List, keys...); err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (g *guard) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, e
 	return g.store.GetMulti(ctx, keys)
 }
 
-// Force needs the verb force on the key.
+// Force requires the force permission on the key.
 func (g *guard) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	_, invalid := req.Normal()
 	if _, err := authorize(ctx, invalid, Force, req.Key); err != nil {
@@ -222,7 +222,7 @@ func (g *guard) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfas
 	return g.store.Force(ctx, req)
 }
 
-// The server makes the following calls for itself, and never for a caller.
+// The following methods need no permission, because only the server itself calls them.
 
 func (g *guard) Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func()) {
 	return g.store.Sequence(uid, keys, tokens)
@@ -244,7 +244,7 @@ func forbidden(format string, args ...any) error {
 	return &holdfast.Error{Code: holdfast.CodeForbidden, Message: fmt.Sprintf(format, args...)}
 }
 
-// may fails with CodeForbidden unless one of the verbs is allowed on the key.
+// may returns a CodeForbidden error unless at least one of the verbs in verb is allowed on key.
 func (e *entry) may(verb Verbs, key string) error {
 	if e.grants.allow(verb, key) {
 		return nil
@@ -267,7 +267,7 @@ func (e *entry) usableUIDs(uids []string) []string {
 	return slices.DeleteFunc(slices.Clone(uids), foreign)
 }
 
-// mayChange fails with CodeForbidden unless the caller may unlock and extend these holds.
+// mayChange returns a CodeForbidden error unless the caller may unlock and extend uid's holds.
 func (e *entry) mayChange(uid string, tokens []holdfast.Token) error {
 	if err := e.mayUse(uid); err != nil {
 		return err
@@ -280,12 +280,12 @@ func (e *entry) mayChange(uid string, tokens []holdfast.Token) error {
 	return nil
 }
 
-// hidden replaces the keys and uids in a cycle that the caller may not know.
+// hidden replaces the keys and uids in a deadlock cycle that the caller may not see.
 const hidden = "(hidden)"
 
-// hide replaces in a refusal what the caller may not know. Blockers are on keys that it may lock,
-// but a cycle can contain others. An owner is shown if it waits for a key that is shown, or holds
-// one.
+// redact removes from a deadlock error what the caller may not see. A key is visible if the caller
+// may lock or list it, and an owner is visible if it holds or waits for a visible key. Other errors
+// need no redaction, because blockers are always on keys that the caller may lock.
 func (e *entry) redact(err error) error {
 	deadlock, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || deadlock.Code != holdfast.CodeDeadlock {

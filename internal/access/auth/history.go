@@ -8,7 +8,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// History needs the verb list on the key. Without a key, it returns the history of the
+// History requires the list permission on req.Key. Without a key, it returns the history of all
 // keys that the caller may list.
 func (g *guard) History(ctx context.Context, req holdfast.HistoryRequest, _ storeapi.Scope) (holdfast.History, error) {
 	req, invalid := req.Normal()
@@ -29,7 +29,7 @@ func (g *guard) History(ctx context.Context, req holdfast.HistoryRequest, _ stor
 	return h, err
 }
 
-// Contention returns the prefixes under which the caller may list every key.
+// Contention reports only the prefixes under which the caller may list every key.
 func (g *guard) Contention(ctx context.Context, from time.Time, limit int, _ storeapi.Scope) (holdfast.Contention, error) {
 	e, err := currentEntry(ctx)
 	if err != nil {

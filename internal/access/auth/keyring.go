@@ -10,30 +10,32 @@ import (
 	"holdfast"
 )
 
-// Keyring has the callers and their rights. It is safe for concurrent use.
+// Keyring authenticates callers against the entries of a [File]. It is safe for concurrent use.
 type Keyring struct {
 	current atomic.Pointer[entries]
 	long    longCalls
 }
 
 type entries struct {
-	tokens       map[[sha256.Size]byte]*entry // by hash; the time of a lookup depends on the hash, and does not reveal the token
+	tokens       map[[sha256.Size]byte]*entry // keyed by hash, so lookup timing does not reveal a token
 	certificates map[string]*entry
 }
 
-// entry is an Entry with sorted rights.
+// entry is an Entry whose grants are sorted for lookup.
 type entry struct {
 	Entry
 	grants grants
 }
 
+// NewKeyring returns a keyring with the entries of f.
 func NewKeyring(f *File) *Keyring {
 	k := new(Keyring)
 	k.Replace(f)
 	return k
 }
 
-// Use replaces the entries by those of another file. It ends calls in flight that the new ones do not allow.
+// Replace atomically replaces the entries with those of f. It cancels long-running calls that are
+// no longer permitted.
 func (k *Keyring) Replace(f *File) {
 	next := &entries{tokens: map[[sha256.Size]byte]*entry{}, certificates: map[string]*entry{}}
 	for _, e := range f.Entries {
@@ -48,7 +50,7 @@ func (k *Keyring) Replace(f *File) {
 	k.long.check()
 }
 
-// OnChange calls check at once and after each change of the entries, until stop is called.
+// OnChange calls check immediately and after each call of Replace, until stop is called.
 func (k *Keyring) OnChange(check func()) (stop func()) {
 	_, stop = k.long.begin(context.Background(), func() error {
 		check()
@@ -57,8 +59,8 @@ func (k *Keyring) OnChange(check func()) (stop func()) {
 	return stop
 }
 
-// Caller is the caller of a request or a stream. It has the credential with which that began,
-// not the rights, which may change.
+// Caller is the authenticated client of a request or stream. It stores the credential instead of
+// the permissions, so every check sees the keyring's current entries.
 type Caller struct {
 	ring        *Keyring
 	name        string
@@ -66,13 +68,13 @@ type Caller struct {
 	certificate string
 }
 
-// Token returns the caller with a bearer token; nil if there is none.
+// Token returns the caller with the given access token, or nil if the token is unknown.
 func (k *Keyring) Token(token string) *Caller {
 	return (&Caller{ring: k, hash: sha256.Sum256([]byte(token))}).resolve()
 }
 
-// Certificate returns the caller with a common name in its client certificate, which must have
-// been verified; nil if there is none.
+// Certificate returns the caller whose client certificate has the given name, or nil if the name is
+// unknown. The certificate must already have been verified.
 func (k *Keyring) Certificate(name string) *Caller {
 	if name == "" {
 		return nil
@@ -80,7 +82,7 @@ func (k *Keyring) Certificate(name string) *Caller {
 	return (&Caller{ring: k, certificate: name}).resolve()
 }
 
-// known sets the name of c, and returns c; nil if the keyring has no entry for it.
+// resolve fills in c.name and returns c, or returns nil if the keyring has no entry for c.
 func (c *Caller) resolve() *Caller {
 	e, err := c.entry()
 	if err != nil {
@@ -90,7 +92,7 @@ func (c *Caller) resolve() *Caller {
 	return c
 }
 
-// entry returns the current entry of the caller. It fails if there is none, or no caller.
+// entry returns the caller's current entry. It fails if c is nil or has no entry.
 func (c *Caller) entry() (*entry, error) {
 	var e *entry
 	if c != nil && c.certificate != "" {
@@ -104,12 +106,12 @@ func (c *Caller) entry() (*entry, error) {
 	return e, nil
 }
 
-// Name returns the name that the caller had at the beginning. It stays, for the audit log, when
-// the entry is removed.
+// Name returns the name of the caller's entry at the time of authentication. It remains available
+// for the audit log after the entry is removed.
 func (c *Caller) Name() string { return c.name }
 
-// Service fails with CodeForbidden unless the caller has one of the verbs for the service as a
-// whole. For List that means every key.
+// AuthorizeService returns a CodeForbidden error unless the caller has at least one of verbs for
+// the whole service. For List, that means permission on every key.
 func (c *Caller) AuthorizeService(verbs Verbs) error {
 	e, err := c.entry()
 	if err != nil {
@@ -121,8 +123,7 @@ func (c *Caller) AuthorizeService(verbs Verbs) error {
 	return forbidden("%q needs the right %s", e.Name, strings.Join(verbs.Words(), " or "))
 }
 
-// Key reports whether the caller may do one of the verbs to a key. It answers
-// CodeForbidden if not.
+// AuthorizeKey returns a CodeForbidden error unless the caller has at least one of verbs on key.
 func (c *Caller) AuthorizeKey(verbs Verbs, key string) error {
 	e, err := c.entry()
 	if err != nil {
@@ -131,7 +132,8 @@ func (c *Caller) AuthorizeKey(verbs Verbs, key string) error {
 	return e.may(verbs, key)
 }
 
-// Prefix is like Key for all keys that begin with prefix.
+// AuthorizePrefix returns a CodeForbidden error unless the caller has verb on every key that starts
+// with prefix.
 func (c *Caller) AuthorizePrefix(verb Verbs, prefix string) error {
 	e, err := c.entry()
 	if err == nil && !e.grants.allowAll(verb, prefix) {
@@ -140,7 +142,7 @@ func (c *Caller) AuthorizePrefix(verb Verbs, prefix string) error {
 	return err
 }
 
-// UID returns the prefix of the uids that the caller may use.
+// UID returns the prefix with which the caller's uids must start.
 func (c *Caller) UID() string {
 	if e, err := c.entry(); err == nil {
 		return e.Entry.UID
@@ -150,6 +152,7 @@ func (c *Caller) UID() string {
 
 type callerKey struct{}
 
+// WithCaller returns a copy of ctx that carries c, for use with [Guard].
 func WithCaller(ctx context.Context, c *Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
@@ -161,7 +164,7 @@ func callerOf(ctx context.Context) *Caller {
 
 func currentEntry(ctx context.Context) (*entry, error) { return callerOf(ctx).entry() }
 
-// UnknownCertificate is the refusal of a caller whose client certificate was verified, but whose common name has no entry.
+// UnknownCertificate returns the error for a verified client certificate whose name has no entry.
 func UnknownCertificate(name string) *holdfast.Error {
 	message := "the client certificate has no common name, by which the auth file would know the caller"
 	if name != "" {

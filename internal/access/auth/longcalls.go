@@ -9,27 +9,28 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// longCall is the context of a call that can take long: a lock that waits, or a feed of events.
-// It ends when the caller loses the right to make the call.
+// longCall is the context of a long-running call: a waiting lock request or a watch. It is canceled
+// when the caller loses permission for the call.
 type longCall struct {
 	context.Context
-	allowed func() error // called each time that the keyring changes, and after the end of a call that has failed
+	allowed func() error // rechecks permission; also explains why a call failed
 	end     context.CancelCauseFunc
 }
 
 func (l *longCall) check() {
 	if l.allowed() != nil {
-		l.end(storeapi.ErrMayReconnect) // so that the queue position is reserved: the client may reconnect with a new token
+		l.end(storeapi.ErrMayReconnect) // reserves the queue position for a client that has a new token
 	}
 }
 
+// longCalls is the set of long-running calls in flight.
 type longCalls struct {
 	mu   sync.Mutex
 	open map[*longCall]struct{}
 }
 
-// begin returns a context that ends with ctx, or when allowed returns an error. release must be
-// called.
+// begin registers a call and returns its context, which is canceled when ctx is done or when
+// allowed returns an error after a keyring change. The caller must call release.
 func (all *longCalls) begin(ctx context.Context, allowed func() error) (_ *longCall, release func()) {
 	l := &longCall{allowed: allowed}
 	l.Context, l.end = context.WithCancelCause(ctx)
@@ -39,7 +40,7 @@ func (all *longCalls) begin(ctx context.Context, allowed func() error) (_ *longC
 	}
 	all.open[l] = struct{}{}
 	all.mu.Unlock()
-	l.check() // the keyring may have changed since the call was allowed
+	l.check() // the keyring may have changed since the call was authorized
 	return l, func() {
 		all.mu.Lock()
 		delete(all.open, l)
@@ -48,7 +49,7 @@ func (all *longCalls) begin(ctx context.Context, allowed func() error) (_ *longC
 	}
 }
 
-// check ends the calls that are no longer allowed.
+// check cancels the calls that are no longer permitted.
 func (all *longCalls) check() {
 	all.mu.Lock()
 	open := slices.Collect(maps.Keys(all.open))

@@ -8,8 +8,8 @@ import (
 	"holdfast"
 )
 
-// List leaves out the keys on which the caller does not have the verb list. It is refused if
-// that applies to all keys with the requested prefix.
+// List omits the keys that the caller may not list. It fails with CodeForbidden if the caller may
+// list no key under the requested prefix.
 func (g *guard) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
 	req, invalid := req.Normal()
 	e, err := authorize(ctx, invalid, List)
@@ -29,8 +29,8 @@ func (e *entry) errNoKeysAllowed(verb Verbs, prefix string) error {
 	return forbidden("prefix %q: %q has no right to %v any key that begins so", prefix, e.Name, verb)
 }
 
-// list returns a page of the keys on which verb is allowed. Other keys do not influence whether
-// there is a next page.
+// list returns a page of the keys on which verb is allowed. Hidden keys do not affect whether a
+// next page is reported.
 func (g *guard) list(ctx context.Context, e *entry, verb Verbs, req holdfast.ListRequest) (holdfast.Page, error) {
 	var page holdfast.Page
 	for lock, err := range e.grants.scope(verb).Locks(ctx, g.store, req) {
@@ -46,8 +46,8 @@ func (g *guard) list(ctx context.Context, e *entry, verb Verbs, req holdfast.Lis
 	return page, nil
 }
 
-// Watch returns the events on keys on which the caller has the verb watch at that moment. It is
-// refused if the caller has it on no key with the requested prefix.
+// Watch delivers an event only if the caller may watch its key when the event arrives. It fails
+// with CodeForbidden if the caller may watch no key under the requested prefix.
 func (g *guard) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2[holdfast.Event, error], error) {
 	req, invalid := req.Normal()
 	e, err := authorize(ctx, invalid, Watch)

@@ -2,8 +2,8 @@ package auth
 
 import "holdfast/internal/locks/storeapi"
 
-// LockScope returns which keys the caller may lock in the name of uid, for a server that does not
-// know the caller. It fails with CodeForbidden if there are none.
+// LockScope returns the keys that the caller may lock as uid, in a form that can be sent to a
+// server that has not authenticated the caller. It fails with CodeForbidden if there are none.
 func (c *Caller) LockScope(uid string) (storeapi.Scope, error) {
 	e, err := c.entry()
 	if err != nil {

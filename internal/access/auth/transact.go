@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// Transact needs the verb lock on the keys that change, and lock or list on those that are only
-// compared.
+// Transact requires the lock permission on keys that it changes, and the lock or list permission on
+// keys that it only compares.
 func (g *guard) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	e, err := currentEntry(ctx)
 	for i := range t.Changes {

@@ -9,23 +9,23 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Verbs is a set of things that a caller may do.
+// Verbs is a set of permissions. The auth file calls each permission a verb.
 type Verbs uint8
 
-// The verbs. Admin and Metrics are about the service, the others about keys.
+// Admin and Metrics apply to the whole service. The other verbs apply to keys.
 const (
 	Lock    Verbs = 1 << iota // lock, unlock, extend
-	Check                     // ask whether a key is held
+	Check                     // check whether a key is held
 	List                      // see holders and waiters
-	Watch                     // follow events
-	Force                     // release the holds of others
-	Admin                     // back up, and change the cluster
+	Watch                     // watch events
+	Force                     // force-release other owners' holds
+	Admin                     // take backups and manage the cluster
 	Metrics                   // read the metrics
 
 	serviceVerbs = Admin | Metrics
 )
 
-// verbNames are the names of the verbs, in the order of their bits.
+// verbNames lists the names of the verbs in bit order.
 var verbNames = []string{"lock", "check", "list", "watch", "force", "admin", "metrics"}
 
 // Words returns the names of the verbs in the set, in a fixed order.
@@ -41,10 +41,10 @@ func (v Verbs) Words() []string {
 
 func (v Verbs) String() string { return strings.Join(v.Words(), ",") }
 
-// MarshalJSONTo writes a list of the names.
+// MarshalJSONTo encodes v as an array of verb names.
 func (v Verbs) MarshalJSONTo(out *jsontext.Encoder) error { return json.MarshalEncode(out, v.Words()) }
 
-// UnmarshalJSONFrom reads such a list.
+// UnmarshalJSONFrom decodes an array of verb names.
 func (v *Verbs) UnmarshalJSONFrom(in *jsontext.Decoder) error {
 	var words []string
 	err := json.UnmarshalDecode(in, &words)
@@ -54,7 +54,7 @@ func (v *Verbs) UnmarshalJSONFrom(in *jsontext.Decoder) error {
 	return err
 }
 
-// ParseVerbs reads names of verbs, in any letter case.
+// ParseVerbs parses verb names, ignoring case.
 func ParseVerbs(words []string) (Verbs, error) {
 	var set Verbs
 	for _, word := range words {

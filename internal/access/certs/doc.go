@@ -1,6 +1,5 @@
-// Package certs builds TLS configurations from PEM files, for servers, clients and
-// the nodes of a cluster. It reloads changed files, and makes certificate
-// authorities and certificates.
+// Package certs builds TLS configurations from PEM files for servers, clients and cluster nodes. It
+// can reload the files, and it generates certificate authorities (CAs) and certificates.
 //
-// TLS versions start at 1.2; ciphers and curves are the defaults of crypto/tls.
+// The minimum version is TLS 1.2. Cipher suites and curves are the defaults of crypto/tls.
 package certs

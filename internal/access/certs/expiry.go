@@ -6,15 +6,17 @@ import (
 	"time"
 )
 
-// maxNotice is the longest time between the renewal that is due and the expiry.
+// maxNotice limits how long before its expiry a certificate is due for renewal.
 const maxNotice = 30 * 24 * time.Hour
 
-// Expiry is the time at which the certificates of a file expire, and at which they should have been renewed. That is after
-// three quarters of their life at the earliest, since some are made for a few days.
+// Expiry says when a certificate expires (At) and when it is due for renewal. Renewal is due 30
+// days before expiry, but not before 75% of the lifetime has passed, because some certificates are
+// valid for only a few days.
 type Expiry struct{ At, Renewal time.Time }
 
-// ExpiryOf returns when the own certificate in a file expires or, if it has trusted authorities, when the last one does: while an
-// authority is replaced, the old one may expire first.
+// ExpiryOf returns the expiry of the leaf certificate in file. If authorities is true, the file is
+// a CA bundle and the result is that of the CA that expires last, because an old CA may be left to
+// expire during a rotation.
 func ExpiryOf(file string, authorities bool) (Expiry, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -24,7 +26,7 @@ func ExpiryOf(file string, authorities bool) (Expiry, error) {
 	if err != nil {
 		return Expiry{}, err
 	}
-	expires := certificates[0] // the first is the own certificate, the others are intermediate
+	expires := certificates[0] // the leaf; the others are intermediates
 	if authorities {
 		expires = slices.MaxFunc(certificates, func(a, b certificate) int { return a.NotAfter.Compare(b.NotAfter) })
 	}

@@ -12,15 +12,16 @@ import (
 	"holdfast/internal/access/secret"
 )
 
-// Files are the PEM files of one side of a connection: its certificate with
-// intermediate ones, its private key, and the authorities that it trusts.
+// Files names the PEM files for one side of a connection: its certificate chain, its private key,
+// and the CAs that it trusts. Unused names are empty.
 type Files struct{ Cert, Key, CA string }
 
+// Names returns the file names that are set.
 func (f Files) Names() []string {
 	return slices.DeleteFunc([]string{f.Cert, f.Key, f.CA}, func(name string) bool { return name == "" })
 }
 
-// load returns a configuration with the content of the files. Without a CA it trusts the authorities of the machine.
+// load reads the files into a TLS configuration. Without a CA file, it trusts the system roots.
 func (f Files) load() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if (f.Cert == "") != (f.Key == "") {
@@ -55,8 +56,8 @@ func (f Files) load() (*tls.Config, error) {
 	return config, nil
 }
 
-// Client returns the configuration of a client; nil if there are no files. Without a
-// CA it trusts the authorities of the machine.
+// Client returns the TLS configuration for a client, or nil if f is empty. Without a CA file, the
+// client trusts the system roots.
 func Client(f Files) (*tls.Config, error) {
 	if f == (Files{}) {
 		return nil, nil
@@ -64,23 +65,21 @@ func Client(f Files) (*tls.Config, error) {
 	return f.load()
 }
 
-// Source has the configuration of one side, and can reload its files. It is safe for
-// concurrent use.
+// Source provides a TLS configuration whose files can be reloaded. It is safe for concurrent use.
 type Source struct {
 	files  Files
 	auth   tls.ClientAuthType
 	protos []string
 	peers  bool
 
-	// The configuration of the listening side; between nodes, of both. Each load makes
-	// a new one, so that sessions can be resumed, but not after a change of the trusted
-	// authorities.
+	// current is the server configuration, which nodes also use for dialing. Connections share it
+	// until the next Reload replaces it. TLS sessions can therefore be resumed, but not across a
+	// change of the trusted CAs.
 	current atomic.Pointer[tls.Config]
 }
 
-// OpenServer returns the source for a server with these protocols (ALPN). auth says
-// whether clients need a certificate. The server trusts only the authorities in
-// files.
+// OpenServer loads the configuration for a server that offers the ALPN protocols protos. auth is
+// its policy for client certificates, which are verified against files.CA only.
 func OpenServer(files Files, auth tls.ClientAuthType, protos ...string) (*Source, error) {
 	s := &Source{files: files, auth: auth, protos: protos}
 	if files.Cert == "" {
@@ -92,9 +91,9 @@ func OpenServer(files Files, auth tls.ClientAuthType, protos ...string) (*Source
 	return s, s.Reload()
 }
 
-// OpenPeer returns the source for a node of a cluster, which is server and client to
-// the others. It trusts only the authorities in files, and only certificates for both
-// servers and clients, so that a client certificate is not enough for a node.
+// OpenPeer loads the configuration for a cluster node, which acts as both server and client. The
+// node trusts only files.CA. It accepts only certificates that are valid for both server and client
+// authentication, so that an ordinary client certificate cannot impersonate a node.
 func OpenPeer(files Files) (*Source, error) {
 	s := &Source{files: files, auth: tls.RequireAndVerifyClientCert, peers: true}
 	if files.Cert == "" || files.CA == "" {
@@ -103,8 +102,8 @@ func OpenPeer(files Files) (*Source, error) {
 	return s, s.Reload()
 }
 
-// Reload reads the files. If they are invalid, the previous configuration stays in
-// use. Existing connections do not change.
+// Reload reads the files again. If they are invalid, it returns an error and keeps the previous
+// configuration. Existing connections are unaffected.
 func (s *Source) Reload() error {
 	next, err := s.files.load()
 	if err != nil {
@@ -118,8 +117,8 @@ func (s *Source) Reload() error {
 	return nil
 }
 
-// goodForNodes checks that the certificate of the other side is valid for servers and
-// clients; crypto/tls checks only one of them.
+// verifyPeerUsage checks that the peer's certificate is valid for both server and client
+// authentication. crypto/tls checks only the role that the peer has in this connection.
 func verifyPeerUsage(state tls.ConnectionState, trusted *x509.CertPool) error {
 	intermediates := x509.NewCertPool()
 	for _, certificate := range state.PeerCertificates[1:] {
@@ -138,12 +137,13 @@ func verifyPeerUsage(state tls.ConnectionState, trusted *x509.CertPool) error {
 	return nil
 }
 
-// Server returns a configuration to listen with. It uses the last loaded files.
+// Server returns a configuration for a listener. Each handshake uses the most recently loaded
+// files.
 func (s *Source) Server() *tls.Config {
 	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.current.Load(), nil }}
 }
 
-// Peer returns the configuration for both ends of a connection between nodes. Call it
-// for each connection, since the files may have been reloaded. Do not modify it: set
-// the server name in a copy, as [tls.Dialer] does.
+// Peer returns the configuration for either end of a connection between nodes. Call it for each
+// connection, because the files may have been reloaded. The result is shared and must not be
+// modified; [tls.Dialer] sets the server name in a copy.
 func (s *Source) Peer() *tls.Config { return s.current.Load() }

@@ -13,21 +13,22 @@ import (
 	"time"
 )
 
-// Pair is a certificate and its key, as PEM.
+// Pair is a PEM-encoded certificate and its private key.
 type Pair struct{ Cert, Key []byte }
 
+// Kind selects what a generated certificate may be used for.
 type Kind int
 
 const (
-	ForServer Kind = iota // a server
-	ForClient             // a client
-	ForPeer               // connections between nodes
+	ForServer Kind = iota // server authentication
+	ForClient             // client authentication
+	ForPeer               // both, for connections between nodes
 )
 
-// backdated is how far the start of a certificate's validity lies in the past, for
-// machines whose clocks are behind.
+// backdated is how far in the past a new certificate becomes valid, to tolerate clock skew.
 const backdated = time.Hour
 
+// NewCA generates a self-signed CA with the given common name that expires life after now.
 func NewCA(name string, now time.Time, life time.Duration) (Pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -41,8 +42,8 @@ func NewCA(name string, now time.Time, life time.Duration) (Pair, error) {
 	return sign(template, template, key, key)
 }
 
-// New makes a certificate signed by the authority. name is the common name; hosts are
-// the names and addresses of a server or a node.
+// New generates a certificate signed by authority. name is its common name, and hosts lists the DNS
+// names and IP addresses of a server or node.
 func (authority Pair) New(kind Kind, name string, hosts []string, now time.Time, life time.Duration) (Pair, error) {
 	signer, err := authority.parse()
 	if err != nil {

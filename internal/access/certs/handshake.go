@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// LeftBeforeHandshake reports whether a TLS handshake has failed because the other side has disconnected before it. Health checks of
-// load balancers do so, which is not worth a warning.
+// LeftBeforeHandshake reports whether err means that the peer disconnected without completing the
+// TLS handshake. Load balancer health checks do that routinely, so it does not merit a warning.
 func LeftBeforeHandshake(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 }

@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// Loopback reports whether a host is reachable from this machine only: localhost or a
-// loopback address.
+// IsLoopbackHost reports whether host is "localhost" or a loopback IP address.
 func IsLoopbackHost(host string) bool {
 	if strings.EqualFold(strings.TrimSuffix(host, "."), "localhost") {
 		return true
@@ -16,7 +15,7 @@ func IsLoopbackHost(host string) bool {
 	return err == nil && address.Unmap().IsLoopback()
 }
 
-// OnLoopback reports whether an address is reachable from this machine only.
+// IsLoopbackAddr reports whether at is a TCP address on the loopback interface.
 func IsLoopbackAddr(at net.Addr) bool {
 	tcp, ok := at.(*net.TCPAddr)
 	return ok && tcp.IP.IsLoopback()

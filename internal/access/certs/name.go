@@ -2,8 +2,8 @@ package certs
 
 import "crypto/x509"
 
-// NameOf returns the name by which an auth file knows the owner of a client certificate: the common name or, if there is none, the
-// first URI, as SPIFFE has it, or the first DNS name.
+// NameOf returns the name that identifies a client certificate in the auth file. It is the first of
+// these that exists: the common name, the first URI (as used by SPIFFE), or the first DNS name.
 func NameOf(c *x509.Certificate) string {
 	switch {
 	case c.Subject.CommonName != "":

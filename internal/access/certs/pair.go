@@ -16,9 +16,9 @@ type certificate struct {
 	line int
 }
 
-// parseCertificates returns all certificates of a text, which must have at least one.
-// It ignores keys and parameters, since some tools write everything into one file.
-// Any other block is an error, since its author expects it to have an effect.
+// parseCertificates returns the certificates in text, of which there must be at least one. It skips
+// keys and parameters, because some tools write everything to one file. Any other block, such as a
+// revocation list, is an error, because the user would expect it to have an effect.
 func parseCertificates(text []byte) ([]certificate, error) {
 	blocks, err := readBlocks(text)
 	if err != nil {
@@ -44,9 +44,9 @@ func parseCertificates(text []byte) ([]certificate, error) {
 	return found, checkSignatures(found)
 }
 
-// checkSignatures returns an error for a certificate that was changed after it was
-// signed, if its issuer is in the same file. A changed character often leaves a
-// certificate that can be parsed, but has another key.
+// checkSignatures verifies the signature of each certificate whose issuer is also in all. This
+// detects corruption, since changing one character often yields a certificate that still parses but
+// has a different key.
 func checkSignatures(all []certificate) error {
 	for _, c := range all {
 		signed := true
@@ -67,8 +67,8 @@ func checkSignatures(all []certificate) error {
 	return nil
 }
 
-// issued reports whether c names this certificate as its issuer. Names alone are not
-// enough: an authority keeps its name when it gets a new key.
+// issued reports whether c names issuer as its issuer. It also compares key IDs, because a CA keeps
+// its name when its key is rotated.
 func (issuer certificate) issued(c certificate) bool {
 	if !bytes.Equal(c.RawIssuer, issuer.RawSubject) {
 		return false
@@ -83,7 +83,7 @@ func (b *block) isKey() bool {
 	return b.kind == "PRIVATE KEY" || strings.HasSuffix(b.kind, " PRIVATE KEY")
 }
 
-// parseKeys returns the private keys of a text, each as PEM.
+// parseKeys returns the private keys in text, each encoded as a PEM block.
 func parseKeys(text []byte) ([][]byte, error) {
 	blocks, err := readBlocks(text)
 	if err != nil {
@@ -105,7 +105,7 @@ func parseKeys(text []byte) ([][]byte, error) {
 	return keys, nil
 }
 
-// parse returns the chain of certificates with the key of the first one.
+// parse returns the certificate chain together with the private key of its first certificate.
 func (p Pair) parse() (tls.Certificate, error) {
 	chain, err := parseCertificates(p.Cert)
 	if err != nil {
@@ -134,8 +134,8 @@ func (p Pair) parse() (tls.Certificate, error) {
 	return tls.Certificate{}, mismatch
 }
 
-// inOrder returns a chain with each certificate followed by that of its issuer,
-// as clients of TLS 1.2 may require. Unrelated certificates come last.
+// orderChain orders chain so that each certificate is followed by its issuer, as TLS 1.2 clients
+// may require. Unrelated certificates go last.
 func orderChain(chain []certificate) [][]byte {
 	rest := slices.Clone(chain)
 	var ordered [][]byte

@@ -1,5 +1,5 @@
-// Package clientenv reads the environment variables that tell a client which servers
-// to call, and how. Package client and the command line share it.
+// Package clientenv reads the environment variables that configure a client's servers and
+// credentials. Package client and the command-line tools share it.
 package clientenv
 
 import (
@@ -10,21 +10,23 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// The variables. An empty one counts as not set.
+// Names of the variables. An empty variable counts as unset.
 const (
-	Server     = "HOLDFAST_SERVER" // URLs, separated by commas
+	Server     = "HOLDFAST_SERVER" // comma-separated URLs
 	Token      = "HOLDFAST_TOKEN"
-	CA         = "HOLDFAST_CA" // this and the next two: PEM files
+	CA         = "HOLDFAST_CA" // this and the next two name PEM files
 	ClientCert = "HOLDFAST_CLIENT_CERT"
 	ClientKey  = "HOLDFAST_CLIENT_KEY"
 )
 
+// Settings holds the values of the variables.
 type Settings struct {
-	Servers []string // nil if the variable is not set
+	Servers []string // nil if the variable is unset
 	Token   string
 	Files   certs.Files
 }
 
+// Read returns the settings from the environment.
 func Read() Settings {
 	s := Settings{Token: Get(Token), Files: certs.Files{CA: Get(CA), Cert: Get(ClientCert), Key: Get(ClientKey)}}
 	if servers := Get(Server); servers != "" {
@@ -33,12 +35,11 @@ func Read() Settings {
 	return s
 }
 
-// Get returns the value of a variable without the blanks, line ends and quotes round
-// it.
+// Get returns the value of the environment variable name, cleaned with [Unquote].
 func Get(name string) string { return Unquote(os.Getenv(name)) }
 
-// Unquote removes the blanks, line ends and quotes round a value. They come from files
-// with secrets, from set on Windows and from docker run --env-file.
+// Unquote removes surrounding whitespace and one pair of matching quotes from text. Secret files,
+// the Windows set command and docker run --env-file all leave them in values.
 func Unquote(text string) string {
 	text = strings.TrimSpace(text)
 	if last := len(text) - 1; last > 0 && (text[0] == '"' || text[0] == '\'') && text[0] == text[last] {
@@ -47,6 +48,5 @@ func Unquote(text string) string {
 	return text
 }
 
-// Split returns the elements of a list that is separated by commas, without the blanks
-// round them.
+// Split splits a comma-separated list and trims the whitespace around each element.
 func Split(text string) []string { return lists.Map(strings.Split(text, ","), strings.TrimSpace) }

@@ -18,7 +18,7 @@ const hidden = "[secret]"
 // base64Line matches enough base64 characters to be a line of an encoded key.
 const base64Line = `[A-Za-z0-9+/]{60,}`
 
-// lineBreak matches line breaks, and what quoting or a shell has made of them.
+// lineBreak matches whitespace and line breaks, including escaped ones such as \n.
 const lineBreak = `(?:\s|\\+[nr])+`
 
 var (
@@ -71,11 +71,11 @@ func HasPassword(value string) bool {
 	return urlPassword.MatchString(value) || urlParameter.MatchString(value)
 }
 
-// isToken tells a random token from a long lower-case name that starts with "hf_".
+// isToken distinguishes a random token from a long lowercase name that starts with "hf_".
 func isToken(match string) bool { return match != strings.ToLower(match) }
 
-// isEncoded tells base64 from a long path or a hexadecimal hash, which use the same characters.
-// About 40% of base64 is upper case, and about 40% is lower case.
+// isEncoded distinguishes base64 from a long path or a hexadecimal hash, which use the same
+// characters. About 40% of base64 is uppercase, and about 40% is lowercase.
 func isEncoded(match string) bool {
 	upper, lower := 0, 0
 	for _, c := range match {

@@ -62,8 +62,7 @@ func (c *Conn) Resume() { c.change(func() { c.suspended-- }) }
 // a busy connection delays other requests only if its client has closed the connection.
 func (c *Conn) SetBusy(busy bool) { c.change(func() { c.busy = busy }) }
 
-// HungUp reports whether the client had closed its sending side when a request last looked for
-// earlier input.
+// HungUp reports whether the client had half-closed the connection when the tracker last polled it.
 func (c *Conn) HungUp() bool {
 	if c == nil {
 		return false
@@ -73,8 +72,9 @@ func (c *Conn) HungUp() bool {
 	return c.hungUp
 }
 
-// WaitAll waits until all input that has reached the tracker's sockets is settled, including that
-// of c. So neither the reader of c nor the holder of a pin may call it.
+// WaitAll waits until all input that has reached the tracker's sockets is settled, including the
+// input of c. The reader of c and the holder of a pin must not call it, because they would wait for
+// themselves.
 func (c *Conn) WaitAll() {
 	if c == nil {
 		return
@@ -89,10 +89,11 @@ func (c *Conn) WaitAll() {
 	}
 }
 
-// WaitEarlier is WaitAll for the reader of c. If c has unsettled input itself, it waits only for
-// input that arrived before, so connections never wait for each other. The tracker must be Ordered.
+// WaitEarlier is like WaitAll, but may be called by the reader of c. If c has unsettled input, it
+// waits only for input that arrived earlier, so two connections never wait for each other. The
+// tracker must be Ordered.
 //
-// WaitEarlier calls beforeWait first if it has to wait.
+// If WaitEarlier has to block, it calls beforeWait first.
 func (c *Conn) WaitEarlier(beforeWait func()) {
 	if c == nil {
 		return

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// Track returns a listener with the connections of l, which t tracks from the moment at which they
-// enter the accept queue. Only one goroutine at a time may call its Accept. If l is not a TCP
-// listener, Track returns l itself. After an error, l is still open.
+// Track wraps l so that t tracks its connections from the moment they enter the accept queue. The
+// returned listener's Accept must not be called concurrently. If l is not a TCP listener, Track
+// returns it unchanged. If Track fails, l remains open.
 func (t *Tracker) Track(l net.Listener) (net.Listener, error) {
 	tcp, ok := l.(*net.TCPListener)
 	if !ok {

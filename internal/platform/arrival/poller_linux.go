@@ -49,13 +49,13 @@ func (p *poller) close() {
 	p.events = nil
 }
 
-// hasInput reports whether the buffer of a connection contains data. In doubt it returns true.
+// hasInput reports whether a connection's receive buffer contains data. It returns true on error.
 func hasInput(fd int) bool {
 	n, err := unix.IoctlGetInt(fd, unix.SIOCINQ)
 	return err != nil || n > 0
 }
 
-// isReadable reports whether the accept queue of a listener is not empty. In doubt it returns true.
+// isReadable reports whether a listener's accept queue is not empty. It returns true on error.
 func isReadable(fd int) bool {
 	for {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)

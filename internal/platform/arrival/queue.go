@@ -9,8 +9,8 @@ type entry struct {
 
 	source *source // nil for pins and waiters
 
-	done  chan struct{} // of a waiter; closed when the wait is over
-	since int           // of a waiter; the value of Tracker.ticks when the wait began
+	done  chan struct{} // for a waiter: closed when the wait is over
+	since int           // for a waiter: the value of Tracker.ticks when the wait started
 }
 
 // queue is a heap of entries with the lowest ticket first.

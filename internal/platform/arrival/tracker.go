@@ -35,7 +35,7 @@ type Tracker struct {
 	sources  map[int]*source // by file descriptor
 	last     uint64          // the newest ticket
 	blockers queue           // the tickets that delay waiters
-	waiters  queue           // by the newest ticket that they wait for
+	waiters  queue           // ordered by the newest ticket that each one waits for
 	ticks    int
 	ticking  bool
 

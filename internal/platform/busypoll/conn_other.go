@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// newPollingConn returns c: without poll(2) it cannot know whether there is data to read.
+// newPollingConn returns c unchanged, because busy polling requires poll(2).
 func newPollingConn(c net.Conn, _ time.Duration) net.Conn { return c }

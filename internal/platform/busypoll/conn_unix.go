@@ -22,7 +22,8 @@ type tcpConn interface {
 	CloseWrite() error
 }
 
-// newPollingConn returns c with reads that busy-poll, if it is a TCP connection.
+// newPollingConn wraps a TCP connection so that its reads busy-poll. It returns any other
+// connection unchanged.
 func newPollingConn(c net.Conn, maxPoll time.Duration) net.Conn {
 	tcp, ok := c.(tcpConn)
 	if !ok {
@@ -38,7 +39,7 @@ func newPollingConn(c net.Conn, maxPoll time.Duration) net.Conn {
 type pollingConn struct {
 	tcpConn
 	raw     syscall.RawConn
-	expired atomic.Bool // the read deadline had passed when it was set
+	expired atomic.Bool // the read deadline was already in the past when it was set
 
 	mu     sync.Mutex // held during a read
 	policy pollPolicy
@@ -59,8 +60,8 @@ func (c *pollingConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// poll returns when there is data to read or an error, but no later than maxPoll after the read began. Other goroutines can run
-// in the meantime.
+// poll spins until the socket is readable or has an error, or until maxPoll has passed since began.
+// It yields to other goroutines between checks.
 func (c *pollingConn) poll(began time.Time) {
 	ready := false
 	fds := []unix.PollFd{{Events: unix.POLLIN}}
@@ -77,7 +78,8 @@ func (c *pollingConn) poll(began time.Time) {
 	}
 }
 
-// SetReadDeadline sets the read deadline. A deadline in the past ends a blocked read at once.
+// SetReadDeadline sets the read deadline. A deadline in the past also interrupts a read that is
+// polling.
 func (c *pollingConn) SetReadDeadline(t time.Time) error {
 	c.expired.Store(!t.IsZero() && time.Until(t) <= 0)
 	return c.tcpConn.SetReadDeadline(t)

@@ -1,5 +1,5 @@
-// Package busypoll keeps the reader of a busy connection awake: it often costs more time to wake up a thread than to answer a
-// request for a lock.
+// Package busypoll makes reads on a busy connection spin briefly instead of sleeping, because
+// waking a thread often takes longer than serving a lock request.
 package busypoll
 
 import (
@@ -10,19 +10,20 @@ import (
 )
 
 const (
-	// othersIdle is the time after which a connection counts as idle. A connection polls only while all others are idle:
-	// otherwise the processor has work to do anyway.
+	// othersIdle is how long a connection must have been the only active one before it polls. When
+	// several are active, the CPU has better things to do than spin.
 	othersIdle = 5 * time.Millisecond
 
-	// With one processor, one in sleepEvery reads sleeps: only then does Go's scheduler check the other connections. That
-	// many reads take some 2 ms.
+	// sleepEvery makes every 64th read block when GOMAXPROCS is 1, because the Go scheduler checks
+	// other connections only then. That many reads take about 2 ms.
 	sleepEvery = 64
 
-	// maxFutile limits pollPolicy.futile, and so the number of reads between two attempts to poll to 64.
+	// maxMisses caps pollPolicy.misses, so that at most 64 reads in a row skip polling.
 	maxMisses = 9
 )
 
-// lastActive has the connection that received data last, and the time since which it is the only one, in ns since start.
+// lastActive records the connection that most recently received data, and since when it has been
+// the only one to do so, in nanoseconds since start.
 var lastActive struct {
 	policy atomic.Pointer[pollPolicy]
 	since  atomic.Int64
@@ -30,9 +31,10 @@ var lastActive struct {
 
 var start = time.Now()
 
-// Listener returns a listener whose connections busy-poll for up to maxPoll in a read, if the previous read got its data
-// within that time. To wake a sleeping processor, and then the goroutine, takes some 50 µs on a virtual machine. So a message
-// costs at most maxPoll of processor time, and nothing where messages are further apart.
+// Listener wraps l so that a read busy-polls for up to maxPoll if the previous read on that
+// connection completed within maxPoll. This avoids waking a sleeping CPU and goroutine, which takes
+// about 50 µs on a virtual machine. Polling costs at most maxPoll of CPU time per message, and
+// nothing when messages are further apart. If maxPoll is not positive, Listener returns l.
 func Listener(l net.Listener, maxPoll time.Duration) net.Listener {
 	if maxPoll <= 0 {
 		return l
@@ -57,18 +59,18 @@ func (l pollingListener) Accept() (net.Conn, error) {
 type pollPolicy struct {
 	maxPoll time.Duration
 
-	fast      bool // the last read got its data within maxPoll
-	reads     int  // that could have polled
-	mustSleep bool // the current read sleeps for the sake of other connections
+	fast      bool // the last read completed within maxPoll
+	reads     int  // number of reads that were eligible for polling
+	mustSleep bool // the current read blocks so that other connections are served
 	polling   bool // the current read polls
 
-	// Polling is futile if the sender needs the processor that the reader keeps busy: data then arrives only while the
-	// reader sleeps.
-	misses int // the number of futile polls minus that of useful ones; from 0 to maxFutile
-	skip   int // the number of next reads that do not poll, after futile polls
+	// Polling backs off when it keeps timing out. That happens if the sender needs the CPU on which
+	// the reader is spinning, so that data arrives only while the reader sleeps.
+	misses int // unsuccessful polls minus successful ones, from 0 to maxMisses
+	skip   int // number of upcoming reads that will not poll
 }
 
-// begin reports whether the read that begins now polls.
+// begin reports whether a read that starts at now should poll.
 func (p *pollPolicy) begin(now time.Time) bool {
 	if !p.fast || lastActive.policy.Load() != p || now.Sub(start)-time.Duration(lastActive.since.Load()) < othersIdle {
 		return false
@@ -84,15 +86,15 @@ func (p *pollPolicy) begin(now time.Time) bool {
 }
 
 func (p *pollPolicy) end(began, now time.Time) {
-	if !p.mustSleep { // otherwise it took as long as the processor takes to wake up
+	if !p.mustSleep { // a forced sleep says nothing about the sender's speed
 		p.fast = now.Sub(began) < p.maxPoll
 	}
 	switch {
 	case p.polling && p.fast:
-		p.misses = max(0, p.misses-1) // not 0 at once: the data may have been there before
+		p.misses = max(0, p.misses-1) // decay slowly: the data may have been waiting already
 	case p.polling:
 		p.misses = min(p.misses+1, maxMisses)
-		p.skip = 1 << p.misses >> 3 // none for the first two, which may be chance
+		p.skip = 1 << p.misses >> 3 // zero for the first two misses, which may be random
 	}
 	p.mustSleep, p.polling = false, false
 	if lastActive.policy.Load() != p {

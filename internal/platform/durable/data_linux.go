@@ -9,11 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sync syncs a file, or the names in a directory. Tests replace it.
+// Sync calls fsync on a file or directory. It is a variable so that tests can replace it.
 var Sync = func(file *os.File) error { return control(file, syscall.Fsync) }
 
-// SyncData syncs the content of a file, and its size. Unlike [Sync], it leaves out the time of the last change: where that
-// is in a journal, as on ext4, the journal would take as long as the content. Tests replace it.
+// SyncData calls fdatasync, which flushes a file's content and size but not its modification time.
+// On a journaling file system such as ext4, flushing that time would double the latency. It is a
+// variable so that tests can replace it.
 var SyncData = func(file *os.File) error {
 	return control(file, func(fd int) error {
 		if err := writeOut(fd); err != nil {
@@ -23,9 +24,9 @@ var SyncData = func(file *os.File) error {
 	})
 }
 
-// control calls sync with the descriptor of a file. It repeats no call, unlike [os.File.Sync] after EINTR: a file system may
-// return any error for a write-back that has failed, the kernel reports it once, and the next call succeeds although the data
-// is lost.
+// control calls sync once with the descriptor of file. Unlike [os.File.Sync], it does not retry
+// after EINTR. A file system may report a failed writeback with any error code, and the kernel
+// reports it only once, so a retry would succeed even though the data is lost.
 func control(file *os.File, sync func(fd int) error) error {
 	conn, err := file.SyscallConn()
 	if err != nil {
@@ -39,15 +40,17 @@ func control(file *os.File, sync func(fd int) error) error {
 	return errors.Join(err, failed)
 }
 
-// writeOut writes the dirty pages of a file to the disk, whose volatile cache may still hold them when it returns. Fdatasync
-// starts with the same step. Splitting it off turns one long system call into two short ones: when a call blocks for more than
-// some 100 µs, Go's scheduler hands its P to another thread, and on a fast disk the handover costs more than the rest of the
-// call. Without writeOut, throughput on disk drops by up to a quarter.
+// writeOut sends a file's dirty pages to the disk without flushing the disk's cache. This is also
+// the first step of fdatasync. Doing it separately turns one long system call into two short ones.
+// When a call blocks for more than about 100 µs, the Go scheduler hands its P to another thread,
+// and on a fast disk that costs more than the rest of the call. Without writeOut, throughput drops
+// by up to 25%.
 //
-// Every error counts, also EPERM or EINVAL: it may be that of a failed write-back, which fdatasync does not report again.
+// No error may be ignored, not even EPERM or EINVAL, because it could report a failed writeback
+// that fdatasync will not report again.
 func writeOut(fd int) error {
 	if !hasSyncFileRange() {
-		return nil // fdatasync does all of it
+		return nil // fdatasync does both steps
 	}
 	return syncFileRange(fd, 0, 0, writeAndWait)
 }
@@ -56,6 +59,6 @@ const writeAndWait = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRI
 
 var syncFileRange = unix.SyncFileRange // replaced by tests
 
-// hasSyncFileRange reports whether the system call exists, and whether this container may use it. It asks with a descriptor that
-// is not open, so that the answer cannot be the error of a write-back.
+// hasSyncFileRange reports whether sync_file_range exists and this container may call it. It probes
+// with an invalid descriptor, so that it cannot consume a writeback error.
 var hasSyncFileRange = sync.OnceValue(func() bool { return syncFileRange(-1, 0, 0, writeAndWait) == unix.EBADF })

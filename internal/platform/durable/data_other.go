@@ -4,8 +4,9 @@ package durable
 
 import "os"
 
-// Sync syncs a file, or the names in a directory. Tests replace it.
+// Sync flushes a file or directory to disk. It is a variable so that tests can replace it.
 var Sync = (*os.File).Sync
 
-// SyncData syncs the content of a file, and its size. Tests replace it.
+// SyncData flushes a file's content and size to disk. It is a variable so that tests can replace
+// it.
 var SyncData = (*os.File).Sync

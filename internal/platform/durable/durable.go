@@ -1,4 +1,4 @@
-// Package durable writes files so that they outlast a power cut.
+// Package durable writes files so that they survive a power failure.
 package durable
 
 import (
@@ -14,10 +14,11 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// SyncsDirs reports whether a directory can be synced like a file. On Windows it cannot,
-// "Access is denied", and its file system keeps a journal of names.
+// SyncsDirs reports whether directories can be synced. On Windows the attempt fails with "Access is
+// denied", and the file system journals directory changes instead.
 const SyncsDirs = runtime.GOOS != "windows"
 
+// SyncDir makes the entries of the directory at path durable. It does nothing unless [SyncsDirs].
 func SyncDir(path string) error {
 	if !SyncsDirs {
 		return nil
@@ -29,7 +30,7 @@ func SyncDir(path string) error {
 	return errors.Join(Sync(dir), dir.Close())
 }
 
-// WriteFile replaces a file as [Replace] does.
+// WriteFile atomically replaces the file at path with b; see [Replace].
 func WriteFile(path string, b []byte) error {
 	return Replace(path, func(w io.Writer) error {
 		_, err := w.Write(b)
@@ -37,12 +38,13 @@ func WriteFile(path string, b []byte) error {
 	})
 }
 
-// Replace replaces a file as a whole by what write writes, unless that fails. A power cut leaves the old file or the new one, and
-// the new one once Replace has returned. Two calls for the same file must not run at the same time.
+// Replace atomically replaces the file at path with the output of write. If write fails, the file
+// is unchanged. A power failure leaves either the old or the new file, and always the new one after
+// Replace has succeeded. Calls for the same path must not run concurrently.
 //
-// If the process is killed, the next call removes what it has left.
+// If the process is killed, the next call cleans up its temporary file.
 func Replace(path string, write func(io.Writer) error) error {
-	unfinished, _ := filepath.Glob(path + ".[0-9]*") // versions up to 7561f031 chose a new name each time
+	unfinished, _ := filepath.Glob(path + ".[0-9]*") // temporary names used by releases up to 7561f031
 	for _, name := range unfinished {
 		os.Remove(name)
 	}
@@ -62,8 +64,8 @@ func Replace(path string, write func(io.Writer) error) error {
 
 const retryInterval = 100 * time.Millisecond
 
-// Retry repeats a write until it succeeds, and logs the first failure. When ctx ends, it
-// returns the last error.
+// Retry calls write until it succeeds, and logs the first failure. If ctx is done first, it returns
+// the last error.
 func Retry(ctx context.Context, logger *slog.Logger, write func() error) error {
 	for logged := false; ; logged = true {
 		err := write()

@@ -7,14 +7,15 @@ import (
 	"syscall"
 )
 
-// Counter counts the bytes that were written to a socket. The type of a connection embeds it, and calls Note after each
-// Read and Write. Of several such connections around each other, the innermost counts: TLS adds bytes.
+// Counter counts the bytes written to a socket. A connection type embeds it and calls Record after
+// each Read and Write. If wrappers are nested, the innermost Counter is used, because it includes
+// the TLS overhead.
 type Counter struct {
 	sent  atomic.Uint64
-	reset atomic.Bool // the client has reset the connection, without an end of file before
+	reset atomic.Bool // the client reset the connection without closing it first
 }
 
-// Note notes the result of a Read, with written zero, or of a Write.
+// Record records the result of a Write, or of a Read if written is zero.
 func (c *Counter) Record(written int, err error) {
 	if written > 0 {
 		c.sent.Add(uint64(written))
@@ -26,7 +27,7 @@ func (c *Counter) Record(written int, err error) {
 
 func (c *Counter) counter() *Counter { return c }
 
-// Sent returns how many bytes were written to the socket of a connection with a [Counter].
+// Sent returns the number of bytes written to the socket of c, or zero if c has no [Counter].
 func Sent(c net.Conn) uint64 {
 	if counter := counterOf(c); counter != nil {
 		return counter.sent.Load()

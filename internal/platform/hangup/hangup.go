@@ -1,12 +1,12 @@
-// Package hangup tells whether a client that has closed its sending side still reads.
+// Package hangup determines whether a client that has stopped sending still received its response.
 //
-// An end of file does not tell. A client may have closed its sending side alone, as "nc -N" does, and wait for
-// the answer; or it has closed the connection. The difference shows once there is an answer: the client's system
-// acknowledges it, or resets the connection.
+// EOF alone is ambiguous. The client may have closed the connection, or it may have half-closed it,
+// as "nc -N" does, and be waiting for the response. The difference shows only after the response is
+// written: the client's kernel either acknowledges it or resets the connection.
 //
-// A server therefore goes on after an end of file, writes the answer, and then calls [Received], which does not read from
-// the connection. When in doubt, it assumes that the client still reads: where the system does not say what has become of
-// the answer, or a proxy has received it.
+// A server therefore carries on after EOF, writes the response, and then calls [Received], which
+// does not read from the connection. If the operating system cannot tell, or a proxy has
+// acknowledged the data, the response counts as received.
 package hangup
 
 import (
@@ -18,22 +18,24 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// Ended reports whether the client has closed its sending side, or the connection has failed. It does not wait, and
-// finds out even if the client has sent data that is not read yet; outside Linux, only if there is none.
+// Ended reports, without blocking, whether the client has half-closed c or the connection has
+// failed. On Linux this works even if unread data is buffered. On other systems it works only if
+// there is none.
 func Ended(c net.Conn) bool {
 	s := socketOf(c)
 	return s != nil && ended(s)
 }
 
-// ReceiptTime is how long [Received] waits at most.
+// ReceiptTime is the longest time that [Received] waits.
 const ReceiptTime = 10 * time.Second
 
-// Received returns how many bytes have reached the client of a connection with a [Counter], or [Sent] in doubt. It waits
-// until all are acknowledged, or the connection is reset. It must be called after an end of file or an error, and before
-// the server closes its own side.
+// Received returns how many bytes have reached the client of c, which must have a [Counter]. It
+// waits until all data is acknowledged or the connection is reset, and returns [Sent] if it cannot
+// tell. It must be called after reading EOF or an error, and before the server closes its side.
 //
-// With an end of file, the client's system acknowledges everything that it has received. With a reset that comes without
-// one it does not: proxies such as HAProxy end connections so soon after an answer. Then all that was written counts.
+// A client that closes normally acknowledges everything that it received. A client that resets the
+// connection without closing it may not, and proxies such as HAProxy do that right after reading a
+// response. In that case all written data counts as received.
 func Received(c net.Conn) uint64 {
 	ctx, cancel := context.WithTimeout(context.Background(), ReceiptTime)
 	defer cancel()
@@ -59,8 +61,8 @@ func received(ctx context.Context, c net.Conn) uint64 {
 	}
 }
 
-// Acknowledged returns how many bytes have reached the client since the connection began, without a wait. Only Linux
-// knows.
+// Acknowledged returns the total number of bytes that the client of c has acknowledged so far. It
+// does not block. known is false on systems other than Linux.
 func Acknowledged(c net.Conn) (bytes uint64, known bool) {
 	s := socketOf(c)
 	if s == nil {
@@ -70,14 +72,14 @@ func Acknowledged(c net.Conn) (bytes uint64, known bool) {
 	return d.bytes, known
 }
 
-// delivery is what the system knows of the data that was written to a socket.
+// delivery is the kernel's view of the data written to a socket.
 type delivery struct {
-	acknowledged bool   // all of it has reached the client
-	reset        bool   // the rest never will
-	bytes        uint64 // how much has reached the client
+	acknowledged bool   // all data has reached the client
+	reset        bool   // the connection was reset, so the remaining data is lost
+	bytes        uint64 // number of bytes that have reached the client
 }
 
-// Between two looks at a socket.
+// Bounds of the backoff between two checks of a socket.
 const (
 	shortPause = time.Millisecond
 	longPause  = 50 * time.Millisecond

@@ -11,7 +11,8 @@ func ended(s syscall.RawConn) bool {
 	return known && info.State != unix.BPF_TCP_ESTABLISHED && info.State != unix.BPF_TCP_SYN_RECV
 }
 
-// look returns what TCP_INFO says of the data, unless all its counters are zero: old versions of Linux do not count.
+// deliveryOf reads the delivery state from TCP_INFO. It reports false if all counters are zero, as
+// they are on old kernels.
 func deliveryOf(s syscall.RawConn) (delivery, bool) {
 	info, known := tcpInfo(s)
 	if !known {
@@ -25,14 +26,15 @@ func deliveryOf(s syscall.RawConn) (delivery, bool) {
 		d.acknowledged = info.Unacked == 0 && info.Notsent_bytes == 0
 		return d, true
 	}
-	// A reset empties the queue, which Unacked counts. But a connection ends in this state, too, once the client has
-	// received everything and both sides are closed.
+	// A reset empties the send queue, so Unacked is useless here. A connection also reaches this
+	// state after a complete, orderly close, so compare the byte counts instead.
 	d.acknowledged = info.Notsent_bytes == 0 && info.Bytes_acked >= info.Bytes_sent-info.Bytes_retrans
 	d.reset = !d.acknowledged
 	return d, true
 }
 
-// tcpInfo returns false if the socket is not TCP. Multipath TCP does not count as TCP: it reports the data of one path.
+// tcpInfo returns the TCP_INFO of s, or false if s is not a plain TCP socket. Multipath TCP is
+// excluded, because it reports only one of its paths.
 func tcpInfo(s syscall.RawConn) (*unix.TCPInfo, bool) {
 	var info *unix.TCPInfo
 	var err error

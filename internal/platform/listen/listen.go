@@ -1,5 +1,6 @@
-// Package listen listens at a name as its clients understand it. They try each address of localhost, 127.0.0.1 and ::1, in any order,
-// while Go listens at one of them. Another program could then take the port at the other one, and get a part of the requests.
+// Package listen opens TCP listeners that cover both addresses of localhost. Clients try 127.0.0.1
+// and ::1 in any order, but net.Listen binds only one of them. Another program could bind the same
+// port on the other address and receive some of the requests.
 package listen
 
 import (
@@ -13,7 +14,7 @@ import (
 	"holdfast/internal/platform/arrival"
 )
 
-// Listener accepts connections at one or two addresses.
+// Listener is a net.Listener that accepts connections from one or two sockets.
 type Listener struct {
 	sockets  []net.Listener
 	accepted chan result
@@ -27,10 +28,11 @@ type result struct {
 	err  error
 }
 
-// freePorts is how many ports are tried if any free one will do: it may be taken at the second address.
+// maxPortAttempts limits how many ephemeral ports are tried for port 0. A port that is free on the
+// first address may be in use on the second.
 const maxPortAttempts = 100
 
-// HalfTakenError means that another process has the port at one of the addresses of localhost.
+// HalfTakenError means that the port is free on one address of localhost but in use on the other.
 type HalfTakenError struct {
 	Address string
 	err     error
@@ -43,7 +45,8 @@ func (e *HalfTakenError) Error() string {
 
 func (e *HalfTakenError) Unwrap() error { return e.err }
 
-// TCP listens at an address. If its host is localhost, it listens at both 127.0.0.1 and ::1, or at the one that the machine has.
+// TCP listens on address. If the host is localhost, it listens on each of 127.0.0.1 and ::1 that
+// the machine has.
 func TCP(config net.ListenConfig, address string) (*Listener, error) {
 	sockets, err := open(config, address)
 	if err != nil {
@@ -52,7 +55,7 @@ func TCP(config net.ListenConfig, address string) (*Listener, error) {
 	return newListener(sockets...), nil
 }
 
-// Tracked is TCP for connections whose input tracker tracks.
+// Tracked is like [TCP], but registers the sockets with tracker.
 func Tracked(config net.ListenConfig, address string, tracker *arrival.Tracker) (*Listener, error) {
 	sockets, err := open(config, address)
 	if err != nil {
@@ -71,7 +74,7 @@ func Tracked(config net.ListenConfig, address string, tracker *arrival.Tracker) 
 	return newListener(sockets...), nil
 }
 
-// open returns the sockets of a Listener.
+// open opens the sockets for address.
 func open(config net.ListenConfig, address string) ([]net.Listener, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || !strings.EqualFold(strings.TrimSuffix(host, "."), "localhost") {
@@ -92,13 +95,13 @@ func open(config net.ListenConfig, address string) ([]net.Listener, error) {
 	}
 }
 
-// both listens at the addresses of localhost that the machine has.
+// listenLocalhost listens on port at each loopback address that the machine has.
 func listenLocalhost(config net.ListenConfig, port string) (sockets []net.Listener, err error) {
 	var missing error
 	for _, host := range []string{"127.0.0.1", "::1"} {
 		socket, err := config.Listen(context.Background(), "tcp", net.JoinHostPort(host, port))
 		if err != nil {
-			// Each system has its own errors for an address that it lacks.
+			// The error for a missing address varies by system, so probe it with an ephemeral port.
 			probe, failed := config.Listen(context.Background(), "tcp", net.JoinHostPort(host, "0"))
 			if failed != nil {
 				missing = err
@@ -132,7 +135,7 @@ func newListener(sockets ...net.Listener) *Listener {
 	return l
 }
 
-// accept passes connections on until Close.
+// accept passes the connections of socket to Accept until Close is called.
 func (l *Listener) accept(socket net.Listener) {
 	for {
 		conn, err := socket.Accept()
@@ -166,7 +169,7 @@ func (l *Listener) acceptUntil(end <-chan struct{}) (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// Close closes all sockets. It may be called twice.
+// Close closes all sockets. Calling it again has no effect.
 func (l *Listener) Close() (err error) {
 	l.once.Do(func() {
 		close(l.closed)
@@ -180,7 +183,7 @@ func (l *Listener) Close() (err error) {
 
 func (l *Listener) Addr() net.Addr { return l.sockets[0].Addr() }
 
-// Lend returns a listener with the same connections, whose Close leaves l open.
+// Lend returns a listener that shares the connections of l. Closing it leaves l open.
 func (l *Listener) Lend() net.Listener {
 	return &borrowedListener{Listener: l, ended: make(chan struct{})}
 }

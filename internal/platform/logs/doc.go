@@ -1,3 +1,4 @@
-// Package logs has what log/slog lacks for a server: a [Queue] that does not wait for the reader of the log, a [Throttle] for
-// lines that clients can cause at will, and [Audit] lines, which no log level hides.
+// Package logs extends log/slog for servers. [Queue] keeps a stalled log reader from blocking the
+// server. [Throttle] rate-limits lines that clients can trigger. [Audit] writes lines that no log
+// level filters out. [ByLevel] routes lines to a different writer for each level.
 package logs

@@ -13,17 +13,18 @@ const (
 	// maxQueued limits the size of the queue, in bytes.
 	maxQueued = 1 << 20
 
-	// reserve is additional space for lines that must be dropped last.
+	// reserve is the extra queue space for important lines, in bytes.
 	reserve = 1 << 18
 
-	// maxWrite limits the size of a write, unless a line is longer. Writes of this size to a pipe are atomic, so lines of other
-	// processes do not end up in the middle of a line.
+	// maxWrite limits the size of one write, unless a single line is longer. Pipe writes up to this
+	// size are atomic, so output from other processes cannot split a line.
 	maxWrite = 4096
 )
 
-// Queue writes log lines in the background, so that the reader of the log cannot hold up the program: a write to stderr blocks
-// while the terminal is stopped with Ctrl-S, or while a log driver hangs. If the queue is full, it drops lines, and counts them. It
-// is safe for concurrent use.
+// Queue writes log lines in the background, so that a stalled reader cannot block the program.
+// Writes to stderr block, for example, when the terminal is paused with Ctrl-S or a log driver
+// hangs. When the queue is full, new lines are dropped and counted. A Queue is safe for concurrent
+// use.
 type Queue struct {
 	out io.Writer
 
@@ -37,20 +38,23 @@ type Queue struct {
 	report  func(out io.Writer, lines uint64)
 }
 
-// NewQueue returns a queue that writes to out. After it has dropped lines, and can write again, it calls report with their number.
-// report should write one short line to its writer, which adds the line even to a full queue.
+// NewQueue returns a queue that writes to out. When writing resumes after lines were dropped, the
+// queue calls report with their number. report should write one short line to the writer that it is
+// given, which accepts the line even if the queue is full.
 func NewQueue(out io.Writer, report func(out io.Writer, lines uint64)) *Queue {
 	q := &Queue{out: out, wake: make(chan struct{}, 1), report: report}
 	go q.write()
 	return q
 }
 
+// Dropped returns the total number of lines dropped so far.
 func (q *Queue) Dropped() uint64 { return q.dropped.Load() }
 
-// Write adds a whole line, and never blocks.
+// Write queues one complete line, or drops it if the queue is full. It never blocks or fails.
 func (q *Queue) Write(line []byte) (int, error) { return q.add(line, maxQueued) }
 
-// Last returns a writer for whole lines that are dropped last.
+// Important returns a writer for complete lines that may also use the queue's reserve, so that they
+// are dropped last.
 func (q *Queue) Important() io.Writer { return importantWriter{q} }
 
 type importantWriter struct{ q *Queue }
@@ -63,7 +67,7 @@ type unlimited struct{ q *Queue }
 
 func (u unlimited) Write(line []byte) (int, error) { return u.q.add(line, math.MaxInt) }
 
-// End must be called when the program ends. All later lines say why it ends, and are dropped last.
+// BeginShutdown treats all further lines as important, because they explain why the program exits.
 func (q *Queue) BeginShutdown() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -88,7 +92,7 @@ func (q *Queue) add(line []byte, limit int) (int, error) {
 	return len(line), nil
 }
 
-// Flush returns when all lines are written, or after the timeout.
+// Flush waits until all queued lines have been written, for at most timeout.
 func (q *Queue) Flush(timeout time.Duration) {
 	for began := time.Now(); q.busy() && time.Since(began) < timeout; {
 		time.Sleep(time.Millisecond)
@@ -101,13 +105,13 @@ func (q *Queue) busy() bool {
 	return len(q.queued) > 0 || q.writing
 }
 
-// write writes the lines, for as long as the process runs.
+// write drains the queue to q.out. It runs for the lifetime of the process.
 func (q *Queue) write() {
 	var lines []byte
-	var reported uint64 // dropped lines
+	var reported uint64 // number of dropped lines already reported
 	for range q.wake {
 		for lines = q.take(lines[:0]); len(lines) > 0; lines = q.take(lines[:0]) {
-			q.out.Write(lines) // an error could only be reported here
+			q.out.Write(lines) // there is nowhere else to report an error
 			if dropped := q.Dropped(); dropped > reported {
 				q.report(unlimited{q}, dropped-reported)
 				reported = dropped
@@ -116,7 +120,7 @@ func (q *Queue) write() {
 	}
 }
 
-// take removes the next lines from the queue and appends them to lines.
+// take removes the next batch of complete lines from the queue and appends it to lines.
 func (q *Queue) take(lines []byte) []byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Throttle limits how often a line is logged that clients can cause without authentication, such as one about a failed
-// handshake. It allows one line in each Interval, by default one a second. It is safe for concurrent use, and must not be copied.
+// Throttle rate-limits a log line that unauthenticated clients can trigger, such as one about a
+// failed handshake. It allows one line per Interval, or one per second if Interval is zero. It is
+// safe for concurrent use and must not be copied.
 type Throttle struct {
 	Interval time.Duration
 
@@ -16,6 +17,7 @@ type Throttle struct {
 	last time.Time // when a line was last allowed
 }
 
+// Allow reports whether a line may be logged now, and if so starts a new interval.
 func (t *Throttle) Allow() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,10 +1,11 @@
-// Package monotonic reads the time faster than package time.
+// Package monotonic provides a cheaper alternative to time.Now for measuring durations.
 package monotonic
 
 import "time"
 
 var start = time.Now()
 
-// Now returns the time for deadlines and durations. It reads the monotonic clock only, which takes half as long as
-// [time.Now]. The wall clock of the result ignores all changes since the process started.
+// Now returns the current time, for use in deadlines and durations. It reads only the monotonic
+// clock, which takes half as long as [time.Now]. The wall-clock part of the result ignores any
+// clock changes since the process started.
 func Now() time.Time { return start.Add(time.Since(start)) }

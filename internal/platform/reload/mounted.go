@@ -6,11 +6,12 @@ import (
 	"strings"
 )
 
-// A container may have a file of its host that was mounted alone, not with its directory: docker run -v FILE:FILE, or
-// subPath in Kubernetes. If another file takes its place on the host, the container goes on to see the old one, which has
-// no name there any more.
+// A container can bind-mount a single host file instead of its directory, with docker run -v
+// FILE:FILE or subPath in Kubernetes. If that file is replaced on the host, the container keeps
+// seeing the old, now unlinked file, so the change cannot be reloaded.
 
-// MountedAlone returns the names of the files that are mount points. It returns nil except on Linux.
+// MountedAlone returns the watched files that are themselves mount points. It returns nil on
+// systems other than Linux.
 func (f *Files) MountedAlone() []string {
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
@@ -42,7 +43,7 @@ func mountPoints(mountinfo string) map[string]bool {
 	return points
 }
 
-// reportReplaced reports files that have lost their last name since before.
+// reportReplaced calls f.Replaced for each file that has been unlinked since the state before.
 func (f *Files) reportReplaced(before []os.FileInfo) {
 	for i, info := range f.infos {
 		if f.Replaced != nil && isUnlinked(info) && !(isUnlinked(before[i]) && os.SameFile(before[i], info)) {

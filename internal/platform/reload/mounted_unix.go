@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// hasNoName reports whether a file that is there has been removed from every directory.
+// isUnlinked reports whether info describes a file that has no directory entry left.
 func isUnlinked(info os.FileInfo) bool {
 	if info == nil {
 		return false

@@ -1,5 +1,5 @@
-// Package reload watches files that a server reads when it starts, such as certificates and tokens, so that
-// it can read them again when they change.
+// Package reload polls configuration files, such as certificates and the auth file, so that a
+// server can reload them when they change.
 package reload
 
 import (
@@ -11,31 +11,35 @@ import (
 
 const pollInterval = time.Second
 
-// Files are the watched files, with what os.Stat last said of each.
+// Files is a set of watched files and their last known state.
 type Files struct {
-	// Replaced is called when a file was replaced on the host of a container that still sees the old one. Nil for
-	// nothing.
+	// Replaced, if not nil, is called when a bind-mounted file has been replaced on the host, so
+	// that the container still sees the old content.
 	Replaced func(name string)
 
-	// Again has [Files.Watch] call changed, although no file may have changed. It has room for one signal.
+	// Again forces a reload: each signal makes [Files.Watch] call changed, even if no file has
+	// changed. It has a buffer of one, for use with signal.Notify.
 	Again chan os.Signal
 
 	names []string
-	infos []os.FileInfo // in the order of names; nil for a file that does not exist
+	infos []os.FileInfo // parallel to names; nil for a missing file
 }
 
-// Stat records the present state of the files. Call it before reading them for the first time, so that
-// [Files.Watch] notices a change in between, such as a token that is revoked while the server starts.
+// Stat records the current state of the named files. Call it before first reading them, so that
+// [Files.Watch] notices a change in between, such as a token revoked during startup.
 func Stat(names ...string) *Files {
 	f := &Files{names: names, Again: make(chan os.Signal, 1)}
 	f.stat()
 	return f
 }
 
-// Watch calls changed, from one goroutine, each time that one of the files was replaced or written to. While
-// changed fails, Watch calls it again at every poll: files that change together may be seen one after the
-// other, and a file that could not be read may look the same once it can. failed gets each error, but only
-// the first of equal ones in a row. Watch returns when ctx ends.
+// Watch polls the files until ctx is done, and calls changed whenever one has been modified or
+// replaced.
+//
+// If changed fails, Watch retries it at every poll. Files that belong together may be updated one
+// after the other, and an unreadable file may become readable without appearing to change. Errors
+// are passed to failed, except for consecutive duplicates. Both callbacks run on the calling
+// goroutine.
 func (f *Files) Watch(ctx context.Context, changed func() error, failed func(error)) {
 	lastError := ""
 	ticker := time.NewTicker(pollInterval)

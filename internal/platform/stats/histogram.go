@@ -1,5 +1,5 @@
-// Package stats has a histogram that costs a few nanoseconds per value, and the counters that every store keeps.
-// cmd/holdfast/internal/metrics puts them into the format of Prometheus.
+// Package stats provides a histogram that costs a few nanoseconds per value, and the counters that
+// every store maintains. cmd/holdfast/internal/metrics exports them to Prometheus.
 package stats
 
 import (
@@ -9,9 +9,9 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// Bucket bounds for histograms: the largest value of each bucket.
+// Bucket bounds for histograms. Each bound is the inclusive upper limit of its bucket.
 var (
-	// Latencies is for operations that take from a write to memory to a stalled disk.
+	// Latencies covers operations from an in-memory write to a stalled disk.
 	Latencies = nanoseconds(
 		100*time.Microsecond, 250*time.Microsecond, 500*time.Microsecond,
 		time.Millisecond, 2500*time.Microsecond, 5*time.Millisecond,
@@ -19,12 +19,12 @@ var (
 		100*time.Millisecond, 250*time.Millisecond, 500*time.Millisecond,
 		time.Second, 2500*time.Millisecond, 5*time.Second, 10*time.Second)
 
-	// Durations is for holds and waits, which may last for up to a day.
+	// Durations covers hold and wait times of up to a day.
 	Durations = nanoseconds(
 		time.Millisecond, 5*time.Millisecond, 25*time.Millisecond, 100*time.Millisecond, 500*time.Millisecond,
 		time.Second, 5*time.Second, 15*time.Second, time.Minute, 5*time.Minute, 30*time.Minute, 2*time.Hour, 24*time.Hour)
 
-	// Sizes is for the number of items in a batch.
+	// Sizes covers the number of items in a batch.
 	Sizes = []int64{1, 2, 4, 8, 16, 32, 64, 128, 256, 512}
 )
 
@@ -32,11 +32,10 @@ func nanoseconds(durations ...time.Duration) []int64 {
 	return lists.Map(durations, time.Duration.Nanoseconds)
 }
 
-// Histogram counts values by size. It is safe for concurrent use
-// and lock-free.
+// Histogram counts values in buckets. It is lock-free and safe for concurrent use.
 type Histogram struct {
 	bounds []int64
-	counts []atomic.Uint64 // of each bucket; the last is for values above all bounds
+	counts []atomic.Uint64 // per bucket; the last counts values above all bounds
 	sum    atomic.Int64
 }
 
@@ -46,9 +45,10 @@ func NewHistogram(bounds []int64) *Histogram {
 	return &Histogram{bounds: bounds, counts: make([]atomic.Uint64, len(bounds)+1)}
 }
 
-// Add counts a value. Durations are counted in nanoseconds.
+// Add records a value. Durations are recorded in nanoseconds.
 func (h *Histogram) Add(value int64) { h.AddSeveral(value, 1) }
 
+// AddSeveral records value the given number of times.
 func (h *Histogram) AddSeveral(value int64, times int) {
 	i := 0
 	for i < len(h.bounds) && value > h.bounds[i] {
@@ -58,8 +58,10 @@ func (h *Histogram) AddSeveral(value int64, times int) {
 	h.sum.Add(value * int64(times))
 }
 
+// AddSince records the time elapsed since start.
 func (h *Histogram) AddSince(start time.Time) { h.Add(int64(time.Since(start))) }
 
+// Read returns a snapshot of the histogram.
 func (h *Histogram) Read() Distribution {
 	d := Distribution{Bounds: h.bounds, Counts: make([]uint64, len(h.counts)), Sum: h.sum.Load()}
 	for i := range h.counts {
@@ -68,14 +70,15 @@ func (h *Histogram) Read() Distribution {
 	return d
 }
 
-// Distribution is a histogram at one moment. A value that is being added at that moment may be in Counts and not
-// yet in Sum.
+// Distribution is a snapshot of a histogram. A value added while the snapshot was taken may appear
+// in Counts but not in Sum.
 type Distribution struct {
 	Bounds []int64
-	Counts []uint64 // of each bucket, not cumulative; one more than Bounds
+	Counts []uint64 // per bucket, not cumulative; one longer than Bounds
 	Sum    int64
 }
 
+// Count returns the total number of values.
 func (d Distribution) Count() (n uint64) {
 	for _, count := range d.Counts {
 		n += count

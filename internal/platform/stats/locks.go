@@ -6,35 +6,37 @@ import (
 	"time"
 )
 
-// Counts are the counters that every store keeps. If several servers share one state, exactly one of them counts each
-// event, so the sum over all servers is correct. Create them with [NewCounts]. They are safe for concurrent use.
+// Counts holds the counters that every store maintains. When several servers share one state,
+// exactly one of them counts each event, so the counters can be summed across servers. Create a
+// Counts with [NewCounts]. It is safe for concurrent use.
 type Counts struct {
 	Grants     atomic.Uint64 // requests that were granted at least one new hold
-	Extensions atomic.Uint64 // holds whose time to live was renewed
+	Extensions atomic.Uint64 // holds whose TTL was renewed
 	Releases   atomic.Uint64 // holds that were unlocked, or revoked because their grant was not delivered
-	Expiries   atomic.Uint64 // holds that expired, but those for which RecordsJob is true
+	Expiries   atomic.Uint64 // holds that expired, except those for which RecordsJob is true
 	Forced     atomic.Uint64 // holds that were released by force
-	Deadlocks  atomic.Uint64 // requests that were refused with CodeDeadlock
+	Deadlocks  atomic.Uint64 // requests that were rejected with CodeDeadlock
 
-	Waited    *Histogram // how long requests waited that were granted
-	Abandoned *Histogram // how long requests waited that left the queue without a grant
-	Held      *Histogram // how long holds lasted, counted when they end
+	Waited    *Histogram // wait times of granted requests
+	Abandoned *Histogram // wait times of requests that left the queue without a grant
+	Held      *Histogram // durations of holds, recorded when they end
 
-	ByPrefix *Prefixes // how long requests waited for a key, granted or not
+	ByPrefix *Prefixes // wait times by key prefix, whether granted or not
 }
 
 func NewCounts() *Counts {
 	return &Counts{Waited: NewHistogram(Durations), Abandoned: NewHistogram(Durations), Held: NewHistogram(Durations), ByPrefix: new(Prefixes)}
 }
 
-// RecordsJob reports whether a hold on this key says that a job is done, as the clients' Once and `holdfast run --done` have it. It
-// expires as planned, and not because its owner has died.
+// RecordsJob reports whether key is a job's completion marker, as set by the clients' Once and by
+// `holdfast run --done`. Such a hold is meant to expire, so its expiry does not indicate a crashed
+// owner.
 func RecordsJob(key string) bool { return strings.HasSuffix(key, "/done") }
 
-// Locks are the figures of a store about its locks at one moment.
+// Locks is a snapshot of a store's lock metrics.
 type Locks struct {
 	*Counts
 	Holds        int
 	Waiters      int           // queued requests
-	OldestWaiter time.Duration // how long the oldest request that waits at this server has waited; zero if none does
+	OldestWaiter time.Duration // age of the oldest request waiting at this server; zero if none
 }

@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// Outcomes have the durations of operations by name and outcome. The maps do not change.
+// Outcomes holds a latency histogram for each operation and outcome. The maps are read-only after
+// NewOutcomes, so they are safe for concurrent use.
 type Outcomes map[string]map[string]*Histogram
 
-// Outcome has the durations of one operation with one outcome.
+// Outcome is the latency distribution of one operation with one outcome.
 type Outcome struct {
 	Operation, Outcome string
 	Took               Distribution
@@ -25,7 +26,7 @@ func NewOutcomes(operations, outcomes []string) Outcomes {
 	return o
 }
 
-// Read returns the durations so far, in the order of operation and outcome, without outcomes that have not occurred.
+// Read returns a snapshot of the non-empty histograms, sorted by operation and then outcome.
 func (o Outcomes) Read() []Outcome {
 	var all []Outcome
 	for operation, byOutcome := range o {

@@ -7,18 +7,20 @@ import (
 	"time"
 )
 
-// Prefixes count how long requests waited for the keys with some prefixes, which a setting names. They are safe for concurrent
-// use.
+// Prefixes records wait times separately for a configurable set of key prefixes. It is safe for
+// concurrent use.
 type Prefixes struct {
 	named atomic.Pointer[[]PrefixWaits]
 }
 
+// PrefixWaits is the histogram of wait times for the keys that start with Prefix.
 type PrefixWaits struct {
 	Prefix string
 	Waited *Histogram
 }
 
-// Name sets the prefixes. Their waits count from then on. Empty and repeated ones are left out.
+// Set replaces the tracked prefixes and resets their histograms. Empty and duplicate prefixes are
+// ignored.
 func (p *Prefixes) Set(prefixes []string) {
 	var named []PrefixWaits
 	for i, prefix := range prefixes {
@@ -29,6 +31,7 @@ func (p *Prefixes) Set(prefixes []string) {
 	p.named.Store(&named)
 }
 
+// All returns the tracked prefixes. The caller must not modify the slice.
 func (p *Prefixes) All() []PrefixWaits {
 	if named := p.named.Load(); named != nil {
 		return *named
@@ -36,7 +39,7 @@ func (p *Prefixes) All() []PrefixWaits {
 	return nil
 }
 
-// Add counts a wait for a key, for each of the prefixes that the key has.
+// Add records a wait for key under every tracked prefix of key.
 func (p *Prefixes) Add(key string, waited time.Duration) {
 	for _, one := range p.All() {
 		if strings.HasPrefix(key, one.Prefix) {

@@ -9,10 +9,10 @@ import (
 	"unicode/utf16"
 )
 
+// Encoding is a text encoding that [Detect] recognizes.
 type Encoding int
 
-// The detected encodings. UTF8 also stands for all others, since text in a legacy code
-// page has no mark.
+// UTF8 is also reported for legacy code pages, which have no byte-order mark.
 const (
 	UTF8 Encoding = iota
 	UTF16LE

@@ -1,4 +1,4 @@
-// Package timing has what package time lacks: waits that end with a context.
+// Package timing provides time helpers, mainly waits that a context can cancel.
 package timing
 
 import (
@@ -7,6 +7,7 @@ import (
 	"time"
 )
 
+// Later returns the later of a and b.
 func Later(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
@@ -14,7 +15,7 @@ func Later(a, b time.Time) time.Time {
 	return a
 }
 
-// Sleep waits for d. It returns false at once when ctx ends.
+// Sleep waits until d has passed or ctx is done. It returns false if ctx is done.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	if d > 0 {
 		select {
@@ -25,7 +26,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// Await waits until all in a group have ended. It returns the error of ctx if that ends before.
+// Await waits for group. If ctx is done first, it returns ctx.Err().
 func Await(ctx context.Context, group *sync.WaitGroup) error {
 	ended := make(chan struct{})
 	go func() {
