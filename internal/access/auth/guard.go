@@ -90,7 +90,8 @@ func (e *entry) wrapLockCall(
 // if invalid (the request's validation error) is not nil, or if verb is denied on any of keys.
 func authorize(ctx context.Context, invalid error, verb Verbs, keys ...string) (*entry, error) {
 	e, err := currentEntry(ctx)
-	if err = cmp.Or(err, invalid); err != nil {
+	err = cmp.Or(err, invalid)
+	if err != nil {
 		return nil, err
 	}
 	for _, key := range keys {

@@ -79,7 +79,8 @@ func (g *guard) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2
 		defer release()
 		for event, err := range watched {
 			e, authErr := currentEntry(ctx)
-			if err = cmp.Or(err, authErr); err != nil {
+			err = cmp.Or(err, authErr)
+			if err != nil {
 				yield(holdfast.Event{}, cmp.Or(call.allowed(), err))
 				return
 			}

@@ -56,7 +56,8 @@ func checkSignatures(all []certificate) error {
 			}
 			err := issuer.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature)
 			var insecure x509.InsecureAlgorithmError
-			if signed = err == nil || errors.Is(err, x509.ErrUnsupportedAlgorithm) || errors.As(err, &insecure); signed {
+			signed = err == nil || errors.Is(err, x509.ErrUnsupportedAlgorithm) || errors.As(err, &insecure)
+			if signed {
 				break
 			}
 		}

@@ -40,7 +40,8 @@ func tcpInfo(s syscall.RawConn) (*unix.TCPInfo, bool) {
 	var err error
 	failed := s.Control(func(fd uintptr) {
 		var protocol int
-		if protocol, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PROTOCOL); err == nil && protocol == unix.IPPROTO_TCP {
+		protocol, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PROTOCOL)
+		if err == nil && protocol == unix.IPPROTO_TCP {
 			info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 		}
 	})

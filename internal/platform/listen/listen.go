@@ -117,7 +117,8 @@ func listenLocalhost(config net.ListenConfig, port string) (sockets []net.Listen
 			return nil, err
 		}
 		sockets = append(sockets, socket)
-		if _, port, err = net.SplitHostPort(socket.Addr().String()); err != nil {
+		_, port, err = net.SplitHostPort(socket.Addr().String())
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -127,12 +127,14 @@ func (q *Queue) take(lines []byte) []byte {
 	n := len(q.queued)
 	q.writing = n > 0
 	if n > maxWrite {
-		if n = bytes.LastIndexByte(q.queued[:maxWrite], '\n') + 1; n == 0 {
+		n = bytes.LastIndexByte(q.queued[:maxWrite], '\n') + 1
+		if n == 0 {
 			n = maxWrite + bytes.IndexByte(q.queued[maxWrite:], '\n') + 1
 		}
 	}
 	lines = append(lines, q.queued[:n]...)
-	if q.queued = q.queued[n:]; len(q.queued) == 0 {
+	q.queued = q.queued[n:]
+	if len(q.queued) == 0 {
 		q.queued = nil
 	}
 	return lines
