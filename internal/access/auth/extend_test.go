@@ -47,7 +47,7 @@ func TestExtendWithoutTokensSkipsForbiddenKeys(t *testing.T) {
 	}
 }
 
-// failing is a service that extends once, and is unavailable after that.
+// failing is a service whose first Extend succeeds and whose later ones fail as unavailable.
 type failing struct {
 	storeapi.Store
 	extended int
@@ -94,8 +94,8 @@ func TestPartialExtensionHasAnUnknownOutcome(t *testing.T) {
 	}
 }
 
-// partial is a service whose extensions last for these times, one after the other. Zero means that the
-// holds have just expired.
+// partial is a service whose successive extensions return the given TTLs. Zero means that the holds
+// have just expired.
 type partial struct {
 	storeapi.Store
 	exps []time.Duration

@@ -79,7 +79,7 @@ func drawGrants(t *rapid.T) grants {
 	return newGrants(list)
 }
 
-// everyKey returns all keys of these letters up to a length.
+// everyKey returns all keys of up to longest characters from letters.
 func everyKey(letters string, longest int) []string {
 	all, row := []string{}, []string{""}
 	for range longest {

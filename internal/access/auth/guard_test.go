@@ -84,8 +84,8 @@ func newGuardedStore(t testing.TB) *guardedStore {
 	return h
 }
 
-// addCaller adds a caller with rights written PREFIX=VERB,VERB, and returns the service with the rights of
-// that caller.
+// addCaller adds a caller with grants of the form PREFIX=VERB,VERB, and returns the store as that
+// caller sees it.
 func (h *guardedStore) addCaller(name, uid string, grants ...string) asCaller {
 	h.t.Helper()
 	e := Entry{Name: name, Certificate: name, UID: uid}
@@ -381,7 +381,7 @@ func TestEventsOnForbiddenKeysAreLeftOut(t *testing.T) {
 	}
 }
 
-// endingEvents is a service that misses some events, and then cannot be reached.
+// endingEvents is a service whose watch reports a gap and then fails as unavailable.
 type endingEvents struct {
 	storeapi.Store
 	err error

@@ -99,7 +99,7 @@ func TestWaitingLockEndsWhenItsTokenIsRevoked(t *testing.T) {
 	}
 }
 
-// await sends a lock request for the key x that waits, without access control.
+// await starts a waiting lock request for the key x, bypassing access control.
 func (s *reservingStore) await(t *testing.T, uid string) <-chan error {
 	done := make(chan error, 1)
 	go func() {

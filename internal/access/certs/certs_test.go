@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// shop makes certificates, and keeps them in files.
+// shop is a test CA that issues certificates and writes them to files.
 type shop struct {
 	t         testing.TB
 	dir       string
@@ -38,8 +38,7 @@ func (s *shop) write(name string, pair Pair) {
 	write(s.t, filepath.Join(s.dir, name+"-key.pem"), pair.Key)
 }
 
-// files makes a certificate, and returns the files of one who has it and trusts
-// the authority.
+// files issues a certificate and returns the Files of a party that presents it and trusts the CA.
 func (s *shop) files(kind Kind, name string, life time.Duration, hosts ...string) Files {
 	s.t.Helper()
 	pair, err := s.authority.New(kind, name, hosts, time.Now(), life)
@@ -51,8 +50,8 @@ func (s *shop) files(kind Kind, name string, life time.Duration, hosts ...string
 	return Files{at(name + ".pem"), at(name + "-key.pem"), at("ca.pem")}
 }
 
-// meet lets two sides shake hands, and say a word each. It returns what the
-// client has of the server and the server of the client, or why not.
+// meet performs a TLS handshake and exchanges one message in each direction. It returns the
+// client's view of the server and the server's view of the client.
 func meet(t testing.TB, server, client *tls.Config, host string) (ofServer, ofClient tls.ConnectionState, err error) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

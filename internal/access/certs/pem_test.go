@@ -18,7 +18,7 @@ import (
 	"unicode/utf16"
 )
 
-// inUTF16 encodes text as Notepad does when it is asked for Unicode.
+// inUTF16 encodes text as Notepad does when saving as "Unicode".
 func inUTF16(text string) string {
 	encoded := []byte("\xff\xfe")
 	for _, unit := range utf16.Encode([]rune(text)) {
@@ -27,8 +27,8 @@ func inUTF16(text string) string {
 	return string(encoded)
 }
 
-// middle returns the number of a line in the middle of the first block, counted
-// from one, and the lines of a text.
+// middle returns the lines of text and the 1-based number of a line in the middle of its first
+// block.
 func middle(text string) (number int, lines []string) {
 	lines = strings.SplitAfter(text, "\n")
 	return slices.Index(lines, "-----END CERTIFICATE-----\n") / 2, lines
@@ -156,8 +156,7 @@ func TestAuthoritiesOfOneNameAreNotTakenForDamaged(t *testing.T) {
 	}
 }
 
-// chainOf returns the PEM of a root, an intermediate authority and a server's
-// certificate, and the key of the last one.
+// chainOf returns a root CA, an intermediate CA, a server certificate and the server's key, as PEM.
 func chainOf(t *testing.T) (root, between, leaf, key string) {
 	t.Helper()
 	authority := openShop(t).authority

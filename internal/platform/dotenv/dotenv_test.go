@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/test/racetest"
 )
 
-// environment is what the tests find in the environment.
+// environment is the fake environment for these tests.
 func environment(name string) string {
 	return map[string]string{"REDIS": "10.0.0.7", "ABOVE": "from the environment", "EMPTY": ""}[name]
 }

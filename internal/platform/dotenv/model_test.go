@@ -7,16 +7,16 @@ import (
 	"unicode/utf8"
 )
 
-// space is \s of JavaScript.
+// space matches the same characters as \s in JavaScript.
 const space = `[\s\v\x{a0}\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff}]`
 
-// line is the regular expression with which dotenv 16 reads a file, and which
-// takes time that grows with the square of its length.
+// line is the regular expression with which dotenv 16 parses a file. In JavaScript it takes
+// quadratic time.
 var line = regexp.MustCompile(strings.ReplaceAll(
 	`(?m)^\s*(?:export\s+)?([\w.-]+)(?:\s*=\s*?|:\s+?)(\s*'(?:\\'|[^'])*'|\s*"(?:\\"|[^"])*"|\s*`+"`(?:\\\\`|[^`])*`"+`|[^#\r\n]+)?\s*(?:#.*)?$`,
 	`\s`, space))
 
-// model is what dotenv 16 does with a file.
+// model parses text as dotenv 16 does.
 func model(text string) map[string]string {
 	values := map[string]string{}
 	for _, match := range line.FindAllStringSubmatch(normalLines(text), -1) {
@@ -29,8 +29,7 @@ func model(text string) map[string]string {
 	return values
 }
 
-// alike changes a file so that it has nothing in which this package differs
-// from dotenv on purpose.
+// alike rewrites text to avoid the cases in which this package deliberately differs from dotenv.
 func alike(text string) string {
 	return strings.NewReplacer(
 		"#", " #", "$", "S", ":\n", ": \n", ":\r", ": \r", `\n`, `\m`, `\r`, `\m`,
@@ -38,7 +37,7 @@ func alike(text string) string {
 	).Replace(text)
 }
 
-// compare says where a file means something else to Parse than to dotenv.
+// compare reports each difference between the result of Parse and want, which is dotenv's result.
 func compare(t *testing.T, text string, want map[string]string) {
 	t.Helper()
 	got := Parse(text, environment).Values
@@ -66,7 +65,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// texts are files that show what a reader may get wrong.
+// texts are seed inputs that cover the edge cases of the syntax.
 var texts = []string{
 	"A=b\nexport C = 'd' # e\n\nF: \"g\nh\"\r\nI=`j`\r",
 	"A=\nB\n=c\nexport\nD=\n'e'\n'f' g",

@@ -13,8 +13,8 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// parseAll is a program for Node: it reads a list of files from stdin and
-// prints what dotenv makes of each.
+// parseAll is a Node script that reads a list of files from stdin and prints dotenv's result for
+// each.
 const parseAll = `
 const { parse } = require("dotenv");
 const files = JSON.parse(require("fs").readFileSync(0, "utf8"));
@@ -76,7 +76,7 @@ func run(t *testing.T, dir string, input []byte, name string, args ...string) []
 	return out
 }
 
-// randomFile puts together pieces that mean something to a reader.
+// randomFile builds a file from random fragments of .env syntax.
 func randomFile(random *rand.Rand) string {
 	pieces := []string{"\nA=", "\nB =", "\nC= ", "\nD: ", "\n", "\r\n", "\r", "=", ":", ": ", "'", `"`, "`", `\`, "#", " ", "\t", "\u00a0", "export ", "A", "B", "C", ".", "-", "ü", ";", "["}
 	var file strings.Builder

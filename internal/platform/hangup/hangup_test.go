@@ -71,7 +71,7 @@ func exchange(t *testing.T, from, to net.Conn, text string) {
 	}
 }
 
-// counting is a connection as those of the front ends.
+// counting is a connection with a Counter, like those of the HTTP and Redis servers.
 type counting struct {
 	net.Conn
 	Counter

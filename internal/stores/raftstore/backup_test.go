@@ -61,7 +61,7 @@ func TestBackupRestoresTableWithLaterVersions(t *testing.T) {
 	}
 }
 
-// noCommands is a log that refuses commands after the first snapshot.
+// noCommands is a log that rejects commands after the first snapshot.
 type noCommands struct {
 	raft.LogStore
 	snapshots raft.SnapshotStore

@@ -98,7 +98,8 @@ func crowd(n, times int, do func(i int)) time.Duration {
 	return time.Since(began)
 }
 
-// bareFile does the minimum of any durable service.
+// bareFile is the baseline for benchmarks: it does only the disk writes that any durable service
+// needs.
 type bareFile struct {
 	file      *os.File
 	at        int64

@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/test/raftsim"
 )
 
-// refusesStart checks that the node does not start, for this reason.
+// refusesStart checks that starting the node fails with an error that contains reason.
 func (n *node) refusesStart(reason string) {
 	n.t.Helper()
 	s, err := Open(n.t.Context(), n.options)
@@ -31,7 +31,8 @@ func (n *node) refusesStart(reason string) {
 	}
 }
 
-// loseDisk gives the node an empty disk and no Join, and lets it listen long enough for a call.
+// loseDisk gives the node an empty disk and no Join, and a bootstrap wait long enough for its
+// cluster to connect.
 func (n *node) loseDisk() {
 	n.options.Dir = n.t.TempDir()
 	n.options.Node.Join = nil

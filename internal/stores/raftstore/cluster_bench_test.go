@@ -19,7 +19,8 @@ func BenchmarkThreeNodes(b *testing.B) {
 	}
 }
 
-// followers are two files that receive the batches of a leading file over TCP. The methods of a nil *followers do nothing.
+// followers simulates two replicas that receive a bareFile's batches over TCP. The methods of a nil
+// *followers do nothing.
 type followers struct {
 	conns    [2]net.Conn
 	received chan int // the index of a file that has synced its next batch
@@ -56,7 +57,7 @@ func newFollowers(b *testing.B) *followers {
 	return all
 }
 
-// follow appends the data from a connection to the file, and answers each batch with a byte.
+// follow appends the data from leader to the file and acknowledges each batch with one byte.
 func (f *bareFile) follow(leader net.Conn) {
 	defer leader.Close()
 	for head := make([]byte, 4); ; {
@@ -84,7 +85,8 @@ func (a *followers) send(batch []byte) {
 	}
 }
 
-// await returns when one of the files has all batches: together with the leading file, that is a majority.
+// await waits until one follower has acknowledged all batches, which makes a quorum with the
+// leader.
 func (a *followers) await() {
 	for a != nil && max(a.synced[0], a.synced[1]) < a.sent {
 		a.synced[<-a.received]++

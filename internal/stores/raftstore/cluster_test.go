@@ -136,7 +136,7 @@ func asking(t testing.TB, urls ...string) *client.Client {
 	return c
 }
 
-// serveLeading serves requests that other nodes forward, as the command does.
+// serveLeading serves forwarded requests in the same way as holdfast serve.
 func serveLeading(service LocalLeader, listener net.Listener) (stop func()) {
 	return serve(api.New(service, api.Options{
 		Logger: slog.New(slog.DiscardHandler), Cluster: service, Backup: service.Backup, Internal: service.InternalHandlers(),
@@ -195,7 +195,7 @@ func cluster(t testing.TB, ids ...string) []*node {
 	return clusterWith(t, onDisk, ids...)
 }
 
-// clusterWith is cluster with other options.
+// clusterWith is like cluster, but applies change to each node's options.
 func clusterWith(t testing.TB, change func(*Options), ids ...string) []*node {
 	t.Helper()
 	var nodes []*node
@@ -247,7 +247,7 @@ func (n *node) elect() {
 // onDisk leaves the options as they are.
 func onDisk(*Options) {}
 
-// awaitVoters waits until all nodes know that all are voters, and who leads.
+// awaitVoters waits until every node knows the leader and sees all nodes as voters.
 func awaitVoters(t testing.TB, nodes ...*node) {
 	t.Helper()
 	eventually(t, func() bool {
@@ -394,7 +394,7 @@ func TestNodeOutsideTheClusterKnowsNoMembers(t *testing.T) {
 	awaitVoters(t, a, b)
 }
 
-// mute carries out a request, and never answers.
+// mute is a leader that executes a request but never responds.
 type mute struct{ LocalLeader }
 
 func (m mute) StepDown(ctx context.Context) error {

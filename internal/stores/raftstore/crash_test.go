@@ -30,8 +30,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// workUntilKilled locks and unlocks, and writes each step to stdout: "lock" after the answer to
-// a lock, "unlocking" before an unlock is sent, "unlocked" after its answer.
+// workUntilKilled locks and unlocks in a loop and prints each step: "lock" after a grant,
+// "unlocking" before sending an unlock, and "unlocked" after its response.
 func workUntilKilled(dir string) {
 	s, err := Open(context.Background(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"holdfast/internal/stores/raftstore/disk"
 )
 
-// wantDamaged checks that a directory is refused with a message that says what to do.
+// wantDamaged checks that opening dir fails with a message that tells the operator what to do.
 func wantDamaged(t *testing.T, dir, what string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)

@@ -224,7 +224,7 @@ func TestUnfinishedSnapshotIsRemoved(t *testing.T) {
 	}
 }
 
-// badDisk fails or delays writes while the test wants that.
+// badDisk is a log store whose writes the test can make fail or stall.
 type badDisk struct {
 	raft.LogStore
 	full  atomic.Bool
@@ -248,7 +248,7 @@ func (d *badDisk) StoreLogs(logs []*raft.Log) error {
 	return d.LogStore.StoreLogs(logs)
 }
 
-// storage opens a data directory with this disk in front of its log.
+// storage opens a data directory and wraps its log in d.
 func (d *badDisk) storage(options disk.Options) (disk.Storage, error) {
 	kept, err := disk.OpenStorage(options)
 	d.LogStore, kept.Logs = kept.Logs, d
@@ -256,7 +256,8 @@ func (d *badDisk) storage(options disk.Options) (disk.Storage, error) {
 	return kept, err
 }
 
-// stallAfterEntries lets the next write stall. Earlier entries may have been answered, but still be listed as in flight.
+// stallAfterEntries makes the next write stall. It first waits for earlier entries, which may still
+// be listed as in flight after their responses.
 func (d *badDisk) stallAfterEntries(t *testing.T, s *Store) {
 	t.Helper()
 	eventually(t, func() bool { return entriesOf(s) == 0 })

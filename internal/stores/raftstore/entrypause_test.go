@@ -7,8 +7,8 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// gatherWith begins an entry with one command, and returns how many it has in the end, and how long it waited. A client sends
-// another command after each of the delays.
+// gatherWith starts an entry with one command and sends another after each of delays. It returns
+// the entry's final number of commands and how long it paused.
 func gatherWith(p *entryPause, expected int, delays ...time.Duration) (commands int, waited time.Duration) {
 	queue := make(chan *proposal, len(delays))
 	for _, delay := range delays {

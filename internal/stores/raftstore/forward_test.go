@@ -306,7 +306,7 @@ func (l lingering) SetLinger(seconds int) error {
 	return nil
 }
 
-// only is a network that returns a given connection.
+// only is a network whose Dial always returns the same connection.
 type only struct {
 	peers.Network
 	conn net.Conn
@@ -314,14 +314,14 @@ type only struct {
 
 func (o only) Dial(context.Context, string) (net.Conn, error) { return o.conn, nil }
 
-// dialing returns a port that only makes connections.
+// dialing returns a peer port that can dial but does not listen.
 func dialing(network peers.Network) *peers.Port {
 	port := peers.New(peers.Options{Network: network})
 	port.Identify("c", "a")
 	return port
 }
 
-// readLine reads a line, and no byte after it.
+// readLine reads one line from conn without consuming anything after it.
 func readLine(conn net.Conn) (line string, err error) {
 	for b := make([]byte, 1); !strings.HasSuffix(line, "\n"); line += string(b) {
 		if _, err := conn.Read(b); err != nil {
@@ -383,7 +383,8 @@ func TestUnansweredDialEndsWithTheClient(t *testing.T) {
 	})
 }
 
-// leaderWithoutLog returns a store that believes that it leads. The test answers the proposals in its queue.
+// leaderWithoutLog returns a store that believes it is the leader but has no Raft instance. The
+// test completes the proposals in its queue.
 func leaderWithoutLog(t *testing.T) *Store {
 	k := engine.New(0)
 	k.Apply(&table.Command{Op: table.RaiseLevel, Level: table.KnownLevel})

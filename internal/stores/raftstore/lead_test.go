@@ -48,7 +48,7 @@ func TestConflictingLogEndsNode(t *testing.T) {
 
 var errGone = errors.New("gone")
 
-// ended returns a context that has ended.
+// ended returns a canceled context.
 func ended(t *testing.T) context.Context {
 	ctx, leave := context.WithCancelCause(t.Context())
 	leave(errGone)

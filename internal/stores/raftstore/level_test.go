@@ -22,7 +22,7 @@ func (w *world) raise() error {
 	return err
 }
 
-// restart restarts a node with a version that knows all levels, or only level 0.
+// restart restarts the node as a release that supports all levels, or only level 0.
 func (n *simNode) restart(isOfLevel0 bool) {
 	n.stop(n.running())
 	n.isOfLevel0 = isOfLevel0

@@ -12,8 +12,8 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// narrowLink is a network that loses long messages, as with a wrong MTU. TCP repeats them, and everything after them on the
-// connection waits.
+// narrowLink is a network that drops large messages, as a wrong MTU does. TCP keeps retransmitting
+// such a message, which blocks everything after it on the connection.
 type narrowLink struct {
 	peers.TCP
 	narrow atomic.Bool

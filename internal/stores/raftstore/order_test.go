@@ -15,8 +15,8 @@ import (
 	"holdfast/internal/wire"
 )
 
-// message carries out requests of an owner for the key x, as if they had arrived in one message of a stream, and returns the
-// versions in their answers.
+// message executes one owner's requests for the key x as if they had arrived in a single stream
+// message, and returns the fencing tokens in the responses.
 func message(t *testing.T, s *Store, requests ...string) []uint64 {
 	t.Helper()
 	runner := calls.New(s, calls.Options{Trusted: s, DefaultExp: time.Minute, Logger: s.options.Logger, Stopping: t.Context()})

@@ -12,7 +12,7 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// logged makes a world write its log to a text, which it sets in w.
+// logged returns a world option that captures the log in *w.
 func logged(w **logtest.Log) func(*world) {
 	*w = new(logtest.Log)
 	return func(world *world) { world.logger = slog.New(slog.NewTextHandler(*w, nil)) }

@@ -18,7 +18,8 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// pipelined returns a client of a server that queues requests for the log, and does not wait for each result.
+// pipelined returns a client for a server that queues requests for the log without waiting for each
+// result.
 func pipelined(t *testing.T, s *Store) holdfast.Service {
 	t.Helper()
 	server := api.NewServer(api.New(s, api.Options{}))
@@ -61,7 +62,8 @@ func TestConformanceOfRequestsPipelinedToLeader(t *testing.T) {
 	})
 }
 
-// startUnlock begins an unlock, and returns the function that waits for its answer. The store must accept it at once.
+// startUnlock starts an unlock and returns a function that waits for its result. The store must
+// accept the request immediately.
 func startUnlock(ctx context.Context, s *Store, req holdfast.UnlockRequest) func() ([]string, error) {
 	unlock, err := s.StartUnlock(ctx, req)
 	if err != nil || unlock.Receive == nil {

@@ -141,7 +141,7 @@ func TestAnswerCountsForRoundOfItsQuestion(t *testing.T) {
 	})
 }
 
-// called is a network that returns a given connection.
+// called is a network that yields only conn.
 type called struct{ conn net.Conn }
 
 func (called) Listen(string) (net.Listener, error)              { return nil, errors.ErrUnsupported }

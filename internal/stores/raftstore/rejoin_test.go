@@ -64,8 +64,8 @@ func TestNodeIgnoresThatItWasAVoterBefore(t *testing.T) {
 	}
 }
 
-// readPast removes a node, and restarts it with an empty disk. The node gets the log up to an entry that says that it is a voter.
-// It gets the rest only after readOn is called.
+// readPast removes a node and restarts it with an empty disk. The node receives the log up to an
+// old entry that lists it as a voter, and receives the rest only after readOn is called.
 func (w *world) readPast() (again *simNode, readOn func()) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	again = w.leader()

@@ -16,8 +16,8 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// secured is the network of a node over TLS. A test can close all its connections at once. New connections can be opened right
-// after that.
+// secured is a node's TLS network. A test can close all of its connections without preventing new
+// ones.
 type secured struct {
 	peers.TCP
 	mu    sync.Mutex

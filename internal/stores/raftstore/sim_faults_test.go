@@ -88,8 +88,8 @@ var simFaults = []simFault{
 	{"many hand-overs", 0, manyHandOvers},
 }
 
-// injectFaults injects faults for a while, and repairs them. The seed determines the kind, the time, the duration and the node of
-// each fault, except that half of them affect the current leader.
+// injectFaults injects and repairs faults for the duration long. The seed determines each fault's
+// kind, time, duration and node, except that half of the faults target the current leader.
 func (w *world) injectFaults(long time.Duration) {
 	draw := rand.New(rand.NewPCG(w.seed, 1))
 	var done sync.WaitGroup
@@ -141,7 +141,7 @@ func (w *world) leaders() []string {
 	return ids
 }
 
-// pick returns a node, half of the time the leader.
+// pick returns the leader half of the time, and otherwise a random node.
 func (w *world) pick(rng *rand.Rand) *simNode {
 	n, leader := w.nodes[rng.IntN(len(w.nodes))], rng.IntN(2) == 0
 	for _, other := range w.nodes {
@@ -152,7 +152,7 @@ func (w *world) pick(rng *rand.Rand) *simNode {
 	return n
 }
 
-// keepDown changes the number of faults that keep a node down.
+// keepDown adds by to the number of faults that keep the node down.
 func (n *simNode) keepDown(by int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

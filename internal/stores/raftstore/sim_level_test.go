@@ -12,7 +12,8 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// beginUpgrade makes all nodes run an earlier version. Each node is upgraded at one of its next starts.
+// beginUpgrade makes all nodes run an older release. Each node is upgraded at a random later
+// restart.
 func (w *world) beginUpgrade() {
 	w.upgrading = w.spare != nil // a single server asks no others
 	for _, n := range w.nodes {
@@ -20,7 +21,7 @@ func (w *world) beginUpgrade() {
 	}
 }
 
-// upgrade draws whether a node is upgraded when it starts. The caller must hold lock.
+// upgrade randomly decides whether the node is upgraded at this start. The caller must hold lock.
 func (n *simNode) upgrade(rng *rand.Rand) {
 	if n.world.upgrading && n.isOfLevel0 && rng.IntN(2) == 0 {
 		n.isOfLevel0 = false
@@ -35,7 +36,8 @@ func (f simFSM) checkLevel() {
 	}
 }
 
-// needLevel shortens holds until ctx ends, which needs a higher level, so that the leader raises it if possible.
+// needLevel shortens holds until ctx is done. That requires a higher level, which prompts the
+// leader to raise it when it can.
 func (w *world) needLevel(ctx context.Context) {
 	rng := rand.New(rand.NewPCG(w.seed, 3))
 	for i := 0; ctx.Err() == nil; i++ {

@@ -22,8 +22,8 @@ import (
 // The simulation changes the members as operators do: it repeats each change until it succeeds, and a node that joins again
 // starts with an empty disk.
 
-// simMemberFaults change the members. Only one of them happens at a time: a cluster of three
-// does not survive two lost disks.
+// simMemberFaults are the faults that change the membership. Only one runs at a time, because a
+// three-node cluster cannot survive two lost disks.
 var simMemberFaults = []simFault{
 	{"a node comes and goes", 700 * time.Millisecond, func(w *world, rng *rand.Rand) func() {
 		n := w.spare
@@ -83,7 +83,7 @@ func (w *world) retry(what string, try func() bool) {
 	w.problem("%s: it cannot be done", what)
 }
 
-// remove removes a node from the cluster. The node may not learn of that.
+// remove removes n from the cluster. The node may never find out.
 func (w *world) remove(n *simNode, rng *rand.Rand) {
 	n.setChanging(true)
 	w.retry("removal of "+n.id, func() bool {
@@ -105,7 +105,7 @@ func (w *world) remove(n *simNode, rng *rand.Rand) {
 	w.logEvent("%s is removed", n.id)
 }
 
-// loseDisk ends the process of a node, gives the node an empty disk, and keeps it down.
+// loseDisk kills the node's process, replaces its disk with an empty one, and keeps it down.
 func (n *simNode) loseDisk(rng *rand.Rand, later bool) {
 	if later {
 		time.Sleep(time.Duration(rng.Int64N(int64(2 * removalInterval))))
@@ -165,8 +165,8 @@ func (w *world) join(n *simNode) {
 	w.logEvent("%s has joined", n.id)
 }
 
-// setChanging records whether the membership of the node changes. While it does, the process may end by itself, and joins when it
-// starts.
+// setChanging records whether the node's membership is changing. During a change, its process may
+// exit on its own, and it joins the cluster when it starts.
 func (n *simNode) setChanging(to bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -179,7 +179,7 @@ func (n *simNode) isChanging() bool {
 	return n.changing
 }
 
-// setRefused records that the process has ended by itself.
+// setRefused records that the process has exited on its own.
 func (n *simNode) setRefused() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -194,7 +194,7 @@ func (n *simNode) takeRefused() bool {
 	return was
 }
 
-// whomToJoin returns a client of the other nodes.
+// whomToJoin returns a client for the other nodes.
 func (n *simNode) whomToJoin() *client.Client {
 	c, err := client.Options{Patience: 5 * time.Second, Plain: true, Transport: simAsking{n}}.New("http://simulated")
 	if err != nil {
@@ -203,7 +203,7 @@ func (n *simNode) whomToJoin() *client.Client {
 	return c
 }
 
-// simAsking sends requests for the members to another node.
+// simAsking sends cluster status requests to another node.
 type simAsking struct{ node *simNode }
 
 func (a simAsking) RoundTrip(request *http.Request) (*http.Response, error) {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// mixture has the parameters of a seed: the kinds of faults, their frequency and their strength. A few strong faults find
-// problems that many weak faults hide, and vice versa.
+// mixture holds a seed's fault parameters: which kinds occur, how often, and how severe they are. A
+// few severe faults find bugs that many mild ones hide, and vice versa.
 type mixture struct {
 	faults []simFault
 	gap    time.Duration // the maximum time between the beginnings of two faults

@@ -51,8 +51,8 @@ func TestSimulationFindsMissingPatches(t *testing.T) {
 	}
 }
 
-// returnBesideFirstWrite: a leader is disconnected with an entry that only it has, and returns when the next leader has committed
-// its first entry.
+// returnBesideFirstWrite partitions a leader that has an unreplicated entry, and reconnects it when
+// the next leader has committed its first entry.
 func returnBesideFirstWrite(w *world) {
 	old := w.levelLeader()
 	bringBack := w.cut(func(from, to int) bool { return from == old.index || to == old.index })
@@ -81,8 +81,9 @@ func returnBesideFirstWrite(w *world) {
 	time.Sleep(time.Second)
 }
 
-// sendAfterDeposition: a leader pauses after it has read one of two entries that it sends to a follower. During the pause, the
-// next leader replaces the end of its log. The follower does not know the next leader.
+// sendAfterDeposition pauses a leader after it has read the first of two entries for a follower.
+// During the pause, the next leader replaces the tail of its log. The follower has not heard from
+// the new leader.
 func sendAfterDeposition(w *world) {
 	old := w.levelLeader()
 	follower := w.nodes[(old.index+1)%w.size]
@@ -127,9 +128,8 @@ func sendAfterDeposition(w *world) {
 	w.eventually("all have applied that", func() bool { return follower.running().raft.AppliedIndex() == third.lastEntry() })
 }
 
-// crashInVote: a node that has voted for a candidate in an earlier term crashes between
-// the two writes of a later vote. The same candidate asks for that vote, and lacks
-// entries that are committed.
+// crashInVote crashes a node between the two writes of a vote. The node voted for a candidate in an
+// earlier term, and that candidate, which lacks committed entries, then requests the new vote.
 func crashInVote(w *world) {
 	candidate := w.levelLeader()
 	var voter, leader *simNode
@@ -177,7 +177,7 @@ func crashInVote(w *world) {
 	})
 }
 
-// standForElection makes a node stand for election at once, as a leadership transfer does.
+// standForElection makes the node start an election immediately, as in a leadership transfer.
 func (n *simNode) standForElection() {
 	n.running().transport.Deliver(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.id), Addr: []byte(peers.Address(n.id, n.address)),
@@ -209,7 +209,7 @@ func (n *simNode) presentDisk() *raftsim.Disk {
 	return n.disk
 }
 
-// write locks a key at a node, and does not wait for the answer.
+// write sends a lock request to the node without waiting for the response.
 func (n *simNode) write(uid, key string) {
 	l := n.running()
 	n.world.stopping.Go(func() {

@@ -14,8 +14,8 @@ import (
 	"holdfast/internal/test/raftsim"
 )
 
-// simRaft wraps everything that raft calls, in a process of a node. In each call, the simulation can observe raft, and delay the
-// calling goroutine, as a busy machine does.
+// simRaft wraps all of Raft's dependencies in one process of a node. On each call, the simulation
+// can observe Raft and delay the calling goroutine, as a busy machine would.
 type simRaft struct {
 	node    *simNode
 	process *process
@@ -27,8 +27,8 @@ type simRaft struct {
 	rng *rand.Rand
 }
 
-// patch is a workaround for a fault of hashicorp/raft v1.7.3. Nodes of the simulation can run without one patch, to show that the
-// simulation finds the fault.
+// patch identifies a workaround for a bug in hashicorp/raft v1.7.3. The simulation can disable one
+// patch to show that it detects the bug.
 type patch int
 
 const (
@@ -38,7 +38,7 @@ const (
 	tornVotePatch       // a crash leaves a complete vote or none
 )
 
-// stalls are the probability and the maximum duration of delays in calls of raft.
+// stalls holds the probability and maximum duration of the delays injected into Raft's calls.
 type stalls struct {
 	odds    float64
 	longest time.Duration
@@ -97,7 +97,8 @@ func (f simFSM) Apply(entry *raft.Log) any {
 	return f.FSM.Apply(entry)
 }
 
-// record records an entry and those before it: raft passes only entries with a command to the state machine.
+// record records entry and the entries before it, because Raft passes only command entries to the
+// state machine.
 func (f simFSM) record(entry *raft.Log) {
 	if f.over() {
 		return // the entries that this process still applies may have been lost with its disk
@@ -244,7 +245,7 @@ func newSimSender(t raftfix.Network, s *simRaft) *simSender {
 
 func (t *simSender) Consumer() <-chan raft.RPC { return t.received }
 
-// unpatched returns the messages for raft without one of the changes of raftfix.
+// unpatched returns Raft's incoming messages with one raftfix workaround disabled.
 func (t *simSender) unpatched(without patch) <-chan raft.RPC {
 	network, patched, received := t.process.transport, t.Network.Consumer(), make(chan raft.RPC)
 	deposed := make(chan raft.RPC)

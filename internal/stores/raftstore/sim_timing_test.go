@@ -16,7 +16,7 @@ import (
 
 // These faults cause harm only at the right moment: around an election, between two writes, or while a message is in flight.
 
-// slowDisk makes writes take up to some seconds: all writes, or only those of the log.
+// slowDisk delays either all writes or only log writes, by up to several seconds.
 func slowDisk(w *world, rng *rand.Rand) func() {
 	slowest := raftsim.RandomDuration(rng, 20*time.Millisecond, 4*time.Second)
 	nodes := []*simNode{w.pick(rng)}
@@ -92,8 +92,8 @@ func (w *world) crashAtWrite(n *simNode, rng *rand.Rand, voteOnly bool) func() {
 	return func() { n.keepDown(-1); n.start() }
 }
 
-// returnOfLeader disconnects the leader with entries that only it has. The leader returns around the time of the first entry of
-// the next leader, which may take long to write.
+// returnOfLeader partitions the leader while it has unreplicated entries, and reconnects it around
+// the time of the next leader's first entry, whose write may be slow.
 func returnOfLeader(w *world, rng *rand.Rand) func() {
 	old := w.elected()
 	if old == nil || !w.returning.CompareAndSwap(false, true) {
@@ -157,7 +157,8 @@ func (n *simNode) proposeNothing() {
 	n.world.stopping.Go(func() { l.propose(context.Background(), table.Command{Op: table.RaiseVersion, Floor: 1}) })
 }
 
-// returnInSteps disconnects the leader and another node. The leader returns first, so that the other node may miss two elections.
+// returnInSteps partitions the leader and another node. The leader reconnects first, so the other
+// node may miss two elections.
 func returnInSteps(w *world, rng *rand.Rand) func() {
 	old := w.elected()
 	if old == nil || w.size < 5 {
@@ -179,7 +180,8 @@ func returnInSteps(w *world, rng *rand.Rand) func() {
 	return bringFriendBack
 }
 
-// elected returns a node that leads according to raft, even if it does not serve yet; nil if there is none, or no cluster.
+// elected returns a node that Raft considers the leader, even if it is not serving yet. It returns
+// nil if there is none, or if the world is a single node.
 func (w *world) elected(except ...*simNode) *simNode {
 	if w.spare == nil {
 		return nil
@@ -192,14 +194,14 @@ func (w *world) elected(except ...*simNode) *simNode {
 	return nil
 }
 
-// handOver asks a leader to let another node lead, and does not wait for that.
+// handOver starts a leadership transfer without waiting for it.
 func (n *simNode) handOver(to *simNode) {
 	if l := n.running(); l != nil {
 		l.raft.LeadershipTransferToServer(raft.ServerID(to.id), peers.Address(to.id, to.address))
 	}
 }
 
-// awaitElection waits for a leader other than these, up to a timeout.
+// awaitElection waits, with a timeout, for a leader that is not in except.
 func (w *world) awaitElection(except ...*simNode) {
 	for range 2000 {
 		if w.elected(except...) != nil {
@@ -224,7 +226,7 @@ func lateMessages(w *world, rng *rand.Rand) func() {
 	}
 }
 
-// heartbeatsOnly drops all messages of a node with entries or a snapshot.
+// heartbeatsOnly drops every message from a node that carries entries or a snapshot.
 func heartbeatsOnly(w *world, rng *rand.Rand) func() {
 	n := w.pick(rng).index
 	change := func(short bool) {
@@ -238,8 +240,8 @@ func heartbeatsOnly(w *world, rng *rand.Rand) func() {
 	return func() { change(false) }
 }
 
-// outdated disconnects a node until the others have dropped entries that it lacks. The node then gets a snapshot, and may fail to
-// open it once.
+// outdated partitions a node until the others have compacted entries that it lacks. The node then
+// receives a snapshot, which it may fail to open once.
 func outdated(w *world, rng *rand.Rand) func() {
 	leader := w.elected()
 	if leader == nil || w.size < 3 || w.snapshotEvery > 64 {

@@ -18,8 +18,8 @@ func TestFollowerVotesOnceLeaderIsSilent(t *testing.T) {
 	})
 }
 
-// asksForVotes asks a follower for its vote shortly before and after the election timeout. It returns false if raft happened to
-// check the last contact just then.
+// asksForVotes requests a follower's vote shortly before and after the election timeout. It returns
+// false if Raft's own random check of the last contact fell in between.
 func (w *world) asksForVotes() bool {
 	leader := w.leader()
 	candidate, l := w.nodes[(leader.index+1)%3], w.nodes[(leader.index+2)%3].running()

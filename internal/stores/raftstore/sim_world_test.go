@@ -60,10 +60,10 @@ type world struct {
 	leaderOf map[uint64]string       // by term
 }
 
-// span is a time between two moments.
+// span is a time interval.
 type span struct{ from, to time.Duration }
 
-// simNode is a node across its restarts.
+// simNode is a simulated node. It persists across restarts.
 type simNode struct {
 	world   *world
 	index   int
@@ -85,7 +85,7 @@ type simNode struct {
 	isOfLevel0 bool // see Options; set while the node is down
 }
 
-// process is a process of a node.
+// process is one run of a simNode, from start to exit.
 type process struct {
 	*Store
 	port      *raftsim.Port
@@ -234,7 +234,7 @@ func (n *simNode) start() {
 	})
 }
 
-// crash ends the process. Nothing that it still does can reach another node.
+// crash kills the process. Its remaining goroutines can no longer reach other nodes.
 func (n *simNode) crash(heardAfter time.Duration) {
 	n.mu.Lock()
 	if n.opening != nil {
@@ -284,7 +284,7 @@ func (l *process) disconnect(heardAfter time.Duration) {
 	l.port.Crash(heardAfter)
 }
 
-// end takes the disk away from a process. It returns false if that happened before.
+// end detaches the disk from the process. It returns false if the disk was already detached.
 func (n *simNode) end(l *process) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -303,15 +303,15 @@ func (n *simNode) running() *process {
 	return n.process
 }
 
-// assumeMajority allows every node to answer until updateIsolated is called.
+// assumeMajority allows every node to serve requests until updateIsolated is called.
 func (w *world) assumeMajority() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	clear(w.isolated)
 }
 
-// updateIsolated records which nodes cannot have a majority from now on: those that reach too few others in both directions, and
-// no node that reaches enough.
+// updateIsolated records which nodes cannot reach a quorum from now on. Such a node has two-way
+// links to too few others, and to no node that has enough.
 func (w *world) updateIsolated() {
 	w.network.WithReachability(func(reach func(from, to int) bool) {
 		w.mu.Lock()
@@ -375,7 +375,8 @@ func (w *world) logEvent(format string, args ...any) {
 	fmt.Fprintf(&w.timeline, "%.3f ms: %s\n", float64(time.Since(w.began))/1e6, fmt.Sprintf(format, args...))
 }
 
-// simClient is a client that knows all nodes. If one has stopped, it uses the next one. It repeats locks, which is harmless.
+// simClient is a client that knows all nodes and fails over to the next when one is down. It
+// retries lock requests, which are idempotent.
 type simClient struct {
 	holdfast.Service // nil: calls without a method here are not used
 	world            *world
@@ -453,7 +454,7 @@ func (c *simClient) nextNode() {
 	c.at = (c.at + 1) % len(c.world.nodes)
 }
 
-// Lock repeats the request until there is an answer, or until the time is over.
+// Lock retries the request until it gets a response or times out.
 func (c *simClient) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	end := time.Now().Add(req.Wait + simPatience)
 	unknown, lost := false, false
@@ -500,7 +501,7 @@ func (c *simClient) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]s
 	return answer.keys, err
 }
 
-// unlockAt sends an unlock to a store, as its own request or as a call of a stream.
+// unlockAt sends an unlock to s, either directly or as a stream would.
 func (c *simClient) unlockAt(ctx context.Context, s *Store, req holdfast.UnlockRequest) ([]string, error) {
 	if c.pipelines() {
 		unlock, _ := s.StartUnlock(ctx, req)
@@ -509,7 +510,7 @@ func (c *simClient) unlockAt(ctx context.Context, s *Store, req holdfast.UnlockR
 	return s.Unlock(ctx, req)
 }
 
-// lockAt sends a lock to a store, as its own request or as a call of a stream.
+// lockAt sends a lock request to s, either directly or as a stream would.
 func (c *simClient) lockAt(ctx context.Context, s *Store, req holdfast.LockRequest) (holdfast.Grant, error) {
 	if c.pipelines() {
 		lock, _ := s.StartLock(ctx, req)
@@ -518,7 +519,7 @@ func (c *simClient) lockAt(ctx context.Context, s *Store, req holdfast.LockReque
 	return s.Lock(ctx, req)
 }
 
-// pipelines draws whether the next call is sent without waiting for the service to accept it.
+// pipelines randomly decides whether the next call is pipelined.
 func (c *simClient) pipelines() bool { return c.draw(2) == 0 }
 
 func (c *simClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {

@@ -52,8 +52,8 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// seedsWithRaceDetector limits the seeds with the race detector. A seed takes ten times as long with it, and any seed can show a
-// race.
+// seedsWithRaceDetector is the number of seeds to run under the race detector. Each takes ten times
+// as long, and any seed can reveal a race.
 const seedsWithRaceDetector = 10
 
 // With the race detector, this test runs most of the simulation, and a part of the conformance suite, in a test binary without it.
@@ -108,8 +108,9 @@ func simulate(t *testing.T, seed uint64, long time.Duration, did map[string]int,
 	return errors.Join(fmt.Errorf("%s\nafter %v\nthe history is in %s", strings.Join(problems[:min(len(problems), 20)], "\n"), w.counts, dir), err)
 }
 
-// inVirtualTime runs f in virtual time. When f returns, all its goroutines must have ended, except those that hashicorp/raft
-// v1.7.3 leaves: of failed leadership transfers, and of futures that it does not answer after its shutdown.
+// inVirtualTime runs f in virtual time. All goroutines that f starts must exit before it returns,
+// except those that hashicorp/raft v1.7.3 leaks after a failed leadership transfer or for a future
+// left pending at shutdown.
 func inVirtualTime(t *testing.T, f func(*testing.T)) {
 	defer func() {
 		failed := recover()

@@ -46,7 +46,8 @@ func TestRaftStats(t *testing.T) {
 	}
 }
 
-// settled returns the figures after raft has recorded that all entries are applied, which it does a moment later.
+// settled waits until Raft has recorded all entries as applied, which lags slightly, and returns
+// the metrics.
 func settled(t *testing.T, s *Store) Stats {
 	t.Helper()
 	var stats Stats

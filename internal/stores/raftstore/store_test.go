@@ -257,7 +257,7 @@ func TestAbandonedRequestLeavesNothing(t *testing.T) {
 	}
 }
 
-// await waits until the state of a key is as wanted.
+// await waits until wanted returns true for the state of key.
 func await(t *testing.T, s *Store, key string, wanted func(holdfast.Lock) bool) {
 	t.Helper()
 	var state holdfast.Lock
@@ -270,7 +270,7 @@ func await(t *testing.T, s *Store, key string, wanted func(holdfast.Lock) bool) 
 	t.Fatalf("key %q did not reach the wanted state: %+v", key, state)
 }
 
-// contents returns all holds in a list, without their times.
+// contents returns a listing of all holds, without their timestamps.
 func contents(t *testing.T, s *Store) string {
 	t.Helper()
 	page, err := s.List(t.Context(), holdfast.ListRequest{Limit: 1000})

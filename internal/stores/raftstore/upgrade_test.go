@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// withoutTransactions makes a leader respond to its followers as one of 6b439c89 does while a node
+// withoutTransactions makes a leader respond to its followers as release 6b439c89 does while a node
 // is down and the table has not reached level 2.
 func withoutTransactions(o *Options) {
 	o.Node.Serve = func(service LocalLeader, listener net.Listener) (stop func()) {

@@ -16,7 +16,7 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// versionOf locks a key for a moment, and returns its version.
+// versionOf briefly locks a key and returns the fencing token.
 func versionOf(t *testing.T, s holdfast.Service) uint64 {
 	t.Helper()
 	grant := lock(t, s, holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x"), Exp: time.Minute})

@@ -80,7 +80,7 @@ func TestUnreadableTermIsError(t *testing.T) {
 	}
 }
 
-// unread fails every call.
+// unread is a store that fails every call with err.
 type unread struct{ err error }
 
 func (u unread) Set([]byte, []byte) error         { return u.err }

@@ -107,7 +107,7 @@ func TestSnapshotOfEntriesBeingWrittenIsNotInstalled(t *testing.T) {
 	})
 }
 
-// droppingLog is a log from which raft drops entries just before one of them is read, since they are in a snapshot.
+// droppingLog simulates Raft compacting the log just before an entry is read.
 type droppingLog struct{ *raftsim.Disk }
 
 func (d droppingLog) GetLog(index uint64, entry *raft.Log) error {

@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/test/raftsim"
 )
 
-// fullLog returns a log with the entries 4 to 8, on a disk that fails to drop them.
+// fullLog returns a log with entries 4 to 8, on a disk that fails to delete them.
 func fullLog(closing context.Context) (*truncatedLog, *raftsim.Disk) {
 	memory := raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
 	for index := uint64(4); index <= 8; index++ {

@@ -43,8 +43,8 @@ func smallLog(t *testing.T, dir string) *wal.WAL {
 	return log
 }
 
-// crashWithFullFile returns the directory of a log after a crash between filling the first file
-// and recording that, and the last entry in the file.
+// crashWithFullFile simulates a crash between sealing the first segment and recording the seal. It
+// returns the log's directory and the segment's last index.
 func crashWithFullFile(t *testing.T) (dir string, last uint64) {
 	t.Helper()
 	dir = t.TempDir()
@@ -80,7 +80,8 @@ func segmentsIn(t *testing.T, dir string) int {
 	return len(names)
 }
 
-// changeFirstFile changes the first file of a log, whose last whole write ends at end.
+// changeFirstFile applies change to the log's first segment. end is the offset at which the last
+// complete write ends.
 func changeFirstFile(t *testing.T, dir string, change func(b []byte, end int)) {
 	t.Helper()
 	names, _ := filepath.Glob(filepath.Join(dir, "*.wal"))

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// crowdedDisk has the files of a log, and may have no space for a new one.
+// crowdedDisk holds a log's segments and can run out of space for a new one.
 type crowdedDisk struct {
 	types.SegmentFiler
 	dir  string
