@@ -72,8 +72,11 @@ func alsoForReading(flags uint32) uint32 {
 
 func (f failingFS) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
 	if text, err := os.ReadFile(f.errnoFile); err == nil {
-		errno, _ := strconv.Atoi(string(text))
-		return 0, fuse.Status(max(errno, int(syscall.EIO)))
+		errno, err := strconv.Atoi(string(text))
+		if err != nil { // the file has been created, but not yet written
+			return 0, fuse.EIO
+		}
+		return 0, fuse.Status(errno)
 	}
 	return f.RawFileSystem.Writev(cancel, in, data)
 }
