@@ -1,12 +1,14 @@
 """Jobs that are done once."""
 
 import asyncio
+import json
 import os
 import pickle
 import subprocess
 import sys
 import threading
 import unittest
+import urllib.request
 from contextlib import ExitStack, suppress
 from unittest import mock
 
@@ -53,6 +55,47 @@ class OnceTest(OnceCase):
             with self.once():
                 self.fail("it is done twice")
         self.assertFalse(self.locks.check(self.key))
+
+    def outcomes(self):
+        """Returns the outcome, failure and note of each run, oldest first."""
+        url = f"{self.server.url}/history?key={self.key}"
+        with urllib.request.urlopen(url) as response:
+            holds = json.load(response)["holds"]
+        holds.sort(key=lambda hold: hold["version"])
+        return [
+            (hold["outcome"], hold.get("failure"), hold.get("note"))
+            for hold in holds if "outcome" in hold
+        ]
+
+    def test_every_run_has_an_outcome(self):
+        with self.assertRaisesRegex(KeyError, "secret"):
+            with self.once(note="nightly"):
+                raise KeyError("secret")
+        with self.assertRaises(Lost):
+            with self.once():
+                self.locks.force(self.key)
+                raise ValueError
+        with self.once(note="nightly"):
+            self.assertEqual(self.outcomes()[-1], ("running", None, "nightly"))
+        with self.assertRaises(Done), self.once():
+            pass
+        self.assertEqual(self.outcomes(), [
+            ("failed", "KeyError", "failed with error KeyError: nightly"),
+            ("lost", None, None),
+            ("succeeded", None, "nightly"),
+            ("skipped", None, "skipped (already done)"),
+        ])
+
+    def test_async_run_records_its_failure(self):
+        async def run():
+            async with AsyncClient(self.server.url) as locks:
+                async with self.once(locks, note="é" * 512):
+                    raise KeyError
+
+        with self.assertRaises(KeyError):
+            asyncio.run(run())
+        ((outcome, failure, _),) = self.outcomes()
+        self.assertEqual((outcome, failure), ("failed", "KeyError"))
 
     def test_job_is_repeated_when_done_has_passed(self):
         for _ in range(2):

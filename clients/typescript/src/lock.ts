@@ -32,6 +32,8 @@ export interface LockClient {
   readonly holds: LiveHolds;
   /** For how many ms to retry a request, instead of the client's patience. */
   readonly patience?: number | undefined;
+  /** Generates the uid of a request whose options have none. */
+  readonly newUID?: () => string;
 }
 
 /** The body of a request. */
@@ -87,7 +89,7 @@ export class LockRequest {
   constructor(client: LockClient, keys: Keys, options: LockOptions, { endless = false } = {}) {
     checkKeys(keys);
     const { signal, within: given = [] } = options;
-    this.uid = options.uid ?? newUID();
+    this.uid = options.uid ?? (client.newUID ?? newUID)();
     this.#client = client;
     this.#chosen = options.uid !== undefined;
     this.#endless = options.wait === Infinity || (endless && options.wait === undefined);

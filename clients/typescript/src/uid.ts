@@ -8,6 +8,12 @@ export function newUID(): string {
   return `${own}/${randomDigits()}`;
 }
 
+/** Returns a unique uid that also marks its lock as the run of a job. Servers recognize runs by the "once-". */
+export function newRunUID(): string {
+  own ||= location();
+  return `${own}/once-${randomDigits()}`;
+}
+
 let requests = 0;
 let ownRequests = ""; // with what the names of this process begin
 

@@ -49,6 +49,41 @@ suite("once", { timeout: 120_000 }, () => {
     assert.deepEqual([note, uid.endsWith("/done"), await holdfast.check("invoice/7")], ["monthly", true, false]);
   });
 
+  test("every run has an outcome", async (t) => {
+    const { url } = await serve(t);
+    const holdfast = new Holdfast(url);
+    const outcomes = async () => {
+      const { holds } = await (await fetch(`${url}/history?key=x`)).json();
+      return holds.filter(({ outcome }) => outcome).sort((a, b) => a.version - b.version).map(({ outcome, note }) => [outcome, note]);
+    };
+    const run = (work, note) => holdfast.once("x", { done: hour, note }, work);
+    class QuotaError extends Error {}
+    for (const thrown of [new QuotaError("secret"), "secret", undefined]) {
+      await assert.rejects(run(() => Promise.reject(thrown), "nightly"), (error) => error === thrown);
+    }
+    await assert.rejects(run(() => holdfast.force("x").then(() => Promise.reject(new Error()))), { code: "lost" });
+    assert.deepEqual((await run(outcomes, "nightly")).at(-1), ["running", "nightly"]);
+    await run(() => assert.fail("the job ran twice"));
+    assert.deepEqual(await outcomes(), [
+      ["failed", "failed with error QuotaError: nightly"],
+      ["failed", "failed with error String: nightly"],
+      ["failed", "failed with error undefined: nightly"],
+      ["lost", undefined],
+      ["succeeded", "nightly"],
+      ["skipped", "skipped (already done)"],
+    ]);
+  });
+
+  test("a failure that cannot be recorded is still the error of the call", async (t) => {
+    const { url } = await serve(t);
+    let failed = false;
+    const holdfast = new Holdfast(url, { fetch: intercepting(() => (failed ? refusal(503, "unavailable") : undefined)) });
+    const error = new RangeError();
+    await assert.rejects(holdfast.once("x", { done: hour }, () => ((failed = true), Promise.reject(error))), (thrown) => thrown === error);
+    const { jobs } = await (await fetch(`${url}/jobs`)).json();
+    assert.deepEqual([jobs[0].last.outcome, await holdfast.check("x")], ["unknown", false]);
+  });
+
   test("when the job fails, the next in the queue does it", async (t) => {
     const holdfast = new Holdfast((await serve(t)).url);
     let next;

@@ -85,6 +85,12 @@ func parseNote(note string) (outcome holdfast.JobOutcome, failure, userNote stri
 	return "", "", note
 }
 
+// RecordsFailure reports whether note is that of a failed run.
+func RecordsFailure(note string) bool {
+	outcome, _, _ := parseNote(note)
+	return outcome == holdfast.JobFailed
+}
+
 func isNumber(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
 
 // Name returns the name of the job that key is a run of.

@@ -167,12 +167,12 @@ func (l *latest) summary(now time.Time) holdfast.Job {
 		failure = l.lost
 	}
 	if failure != nil {
-		job.LastFailure = new(RunOf(failure, now))
+		job.LastFailure = new(runOf(failure, now))
 	}
 	if l.outcome() == holdfast.JobSucceeded {
 		job.Last = *job.LastSuccess
 	} else {
-		job.Last = RunOf(cmp.Or(l.run, l.skipped), now)
+		job.Last = runOf(cmp.Or(l.run, l.skipped), now)
 	}
 	return job
 }
@@ -192,8 +192,8 @@ func (l *latest) successfulRun() holdfast.JobRun {
 	return run
 }
 
-// RunOf describes a hold whose Outcome is set. now is the end of the duration if h is still held.
-func RunOf(h *holdfast.PastHold, now time.Time) holdfast.JobRun {
+// runOf describes a hold whose Outcome is set. now is the end of the duration if h is still held.
+func runOf(h *holdfast.PastHold, now time.Time) holdfast.JobRun {
 	_, _, note := parseNote(h.Note)
 	end := h.Until
 	if h.End == "" {
