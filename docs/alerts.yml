@@ -151,3 +151,27 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "Holds were released by force: the audit line in the log has the caller and the reason"
+
+      # The job metrics exist only for the key prefixes in --metrics-prefix. The second half of this
+      # rule catches a failure between the start of a server and its first scrape, which increase()
+      # cannot see.
+      - alert: HoldfastJobFailed
+        expr: |
+          sum by (job, namespace, prefix, outcome) (
+            increase(holdfast_job_runs_total{outcome=~"failed|lost"}[15m]) > 0
+              or holdfast_job_runs_total{outcome=~"failed|lost"} > 0 and on (job, namespace, instance) time() - process_start_time_seconds < 15 * 60
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: "A job under {{ $labels.prefix }} has the outcome {{ $labels.outcome }}: holdfast jobs {{ $labels.prefix }} shows the machine, and whether a later run succeeded"
+
+      # An example for a daily job whose keys start with report/. Copy it for each of your jobs, and
+      # change the prefix (twice) and the 26 hours. It also fires if no success is known at all.
+      - alert: HoldfastJobOverdue
+        expr: |
+          group by (job, namespace, prefix) (holdfast_job_runs_total{prefix="report/"})
+            unless time() - max by (job, namespace, prefix) (holdfast_job_last_success_timestamp_seconds{prefix="report/"}) < 26 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No job under {{ $labels.prefix }} has succeeded in 26 hours: holdfast jobs {{ $labels.prefix }} shows the last run; if it is old, check the scheduler"

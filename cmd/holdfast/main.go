@@ -36,6 +36,7 @@ type commandLine struct {
 	Show    commands.Show    `cmd:"" help:"Show who holds a key or waits for it, or why its job did not run."`
 	Watch   commands.Watch   `cmd:"" help:"Print events of locks as they happen."`
 	History commands.History `cmd:"" help:"Show who held a key, when, and how it ended."`
+	Jobs    commands.Jobs    `cmd:"" help:"List jobs with their last outcome, failed jobs first."`
 	Status  commands.Status  `cmd:"" help:"Show in five lines how a server is."`
 	Verify  commands.Verify  `cmd:"" help:"Check saved events: was there ever a second owner?"`
 	Force   commands.Force   `cmd:"" help:"Release a key by force, whichever owner holds it."`

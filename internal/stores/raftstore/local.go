@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/jobs"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/platform/stats"
 )
@@ -35,3 +36,9 @@ func (s *Store) Stats() stats.Locks { return s.local.Stats() }
 
 // CountPrefixes sets the key prefixes for which Stats reports waiting times.
 func (s *Store) CountPrefixes(prefixes []string) { s.local.CountPrefixes(prefixes) }
+
+// JobCounter returns this node's counter of job runs, for setting its prefixes.
+func (s *Store) JobCounter() *jobs.Counter { return s.local.JobCounter() }
+
+// JobStats returns this node's metrics of job runs.
+func (s *Store) JobStats(ctx context.Context) []jobs.Stats { return s.local.JobStats(ctx) }

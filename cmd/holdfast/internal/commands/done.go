@@ -5,24 +5,22 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
-	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/cmd/holdfast/internal/output"
 	"holdfast/cmd/holdfast/internal/settings"
+	"holdfast/internal/locks/jobs"
 )
-
-// doneSuffix is added to the key of a job for the key whose lock says that the job is done.
-const doneSuffix = "/done"
 
 // explainDone says when the job of a key was last done, and by whom, if it was: its key is free then, and machines that ask for the job
 // skip it. It also says if the last run has failed. It reports whether one of both is so. key may also be the one with the suffix.
 func explainDone(ctx context.Context, locks *client.Client, key string) bool {
-	job := strings.TrimSuffix(key, doneSuffix)
-	lock, err := locks.GetLimited(ctx, job+doneSuffix, 1)
+	job := strings.TrimSuffix(key, jobs.DoneSuffix)
+	lock, err := locks.GetLimited(ctx, job+jobs.DoneSuffix, 1)
 	if err != nil {
 		return false // also if the key is too long, or the caller may not list it
 	}
@@ -41,20 +39,31 @@ func explainDone(ctx context.Context, locks *client.Client, key string) bool {
 			job, h.UID, output.Since(h.SinceGrant()), localTime(time.Now().Add(h.Exp)), lock.Key)
 		return true
 	}
-	past, err = locks.History(ctx, holdfast.HistoryRequest{Key: job, Limit: 1})
-	failed := err == nil && len(past.Holds) > 0 && past.Holds[0].End != "" && strings.HasPrefix(past.Holds[0].Note, connect.FailedNote)
-	if failed {
-		h := past.Holds[0]
-		say("the job %q was run by %q from %s to %s, and %s; it runs again when a machine starts it",
-			job, h.UID, localTime(h.From), localTime(h.Until), output.Printable(h.Note))
+	return explainFailure(ctx, locks, job)
+}
+
+// explainFailure prints how the last run on key failed, and reports whether it did fail.
+func explainFailure(ctx context.Context, locks *client.Client, key string) bool {
+	past, err := locks.History(ctx, holdfast.HistoryRequest{Key: key, Limit: 1})
+	if err != nil || len(past.Holds) == 0 {
+		return false
 	}
-	return failed
+	h := past.Holds[0]
+	if h.End == "" || !jobs.RecordsFailure(h.Note) {
+		return false
+	}
+	say("the job %q was run by %q from %s to %s, and %s; it runs again when a machine starts it",
+		key, h.UID, localTime(h.From), localTime(h.Until), output.Printable(h.Note))
+	return true
 }
 
 // neverAsked says what it means if ever, the history of a key at all times, has no entry. It returns "" if there is one, or may be one.
 func neverAsked(ctx context.Context, locks *client.Client, key string, ever holdfast.History, whose coverage) string {
 	if among(ever) != "" || len(ever.Holds)+len(ever.Abandoned)+len(ever.Deadlocks)+len(ever.Waiting) > 0 {
 		return ""
+	}
+	if suggestion := suggestKeysUnder(ctx, locks, key); suggestion != "" {
+		return suggestion
 	}
 	through := ""
 	if ever.Partial && whose != allServers {
@@ -64,12 +73,55 @@ func neverAsked(ctx context.Context, locks *client.Client, key string, ever hold
 		"was not started, or did not reach the server", key, through, output.Since(max(0, ever.Now.Sub(ever.Since))), similarKey(ctx, locks, key))
 }
 
+// suggestKeysUnder returns a message that lists the most recent keys under key and a slash, such as
+// the runs of a job. It returns "" if there are none.
+func suggestKeysUnder(ctx context.Context, locks *client.Client, key string) string {
+	const maxSuggestions = 3
+	prefix := strings.TrimSuffix(key, "/") + "/"
+	recent, err := locks.History(ctx, holdfast.HistoryRequest{Prefix: prefix, Limit: holdfast.MaxPage})
+	if err != nil {
+		return ""
+	}
+	var keys, described []string
+	rows := historyRows(recent, holdfast.HistoryRequest{})
+	for _, row := range rows {
+		under := strings.TrimSuffix(row.Key, jobs.DoneSuffix)
+		if !strings.HasPrefix(under, prefix) || slices.Contains(keys, under) {
+			continue
+		}
+		keys = append(keys, under)
+		text := strconv.Quote(under)
+		if outcome := lastOutcome(rows, under); outcome != "" {
+			text += fmt.Sprintf(" (%s)", outcome)
+		}
+		described = append(described, text)
+		if len(keys) == maxSuggestions {
+			break
+		}
+	}
+	if len(keys) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%q has no history, but keys under %q do, most recently %s; see holdfast history --prefix %q, or holdfast jobs %q",
+		key, prefix, strings.Join(described, ", "), prefix, prefix)
+}
+
+// lastOutcome returns the outcome of the first run on key in rows that was not skipped, or "".
+func lastOutcome(rows []historyRow, key string) holdfast.JobOutcome {
+	for _, row := range rows {
+		if row.Key == key && row.Outcome != "" && row.Outcome != holdfast.JobSkipped {
+			return row.Outcome
+		}
+	}
+	return ""
+}
+
 // similarKey names a recent key that differs from key by a typing error. With other digits, it would be that of another day or machine.
 func similarKey(ctx context.Context, locks *client.Client, key string) string {
 	letters := regexp.MustCompile(`\D+`)
 	latest, _ := locks.History(ctx, holdfast.HistoryRequest{Limit: holdfast.MaxPage})
 	for _, row := range historyRows(latest, holdfast.HistoryRequest{}) {
-		used := strings.TrimSuffix(row.Key, doneSuffix)
+		used := strings.TrimSuffix(row.Key, jobs.DoneSuffix)
 		if len(key) > 4 && settings.Within(1, used, key) && letters.ReplaceAllString(used, "") == letters.ReplaceAllString(key, "") {
 			return fmt.Sprintf(", such as %q", used)
 		}

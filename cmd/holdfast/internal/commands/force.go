@@ -12,6 +12,7 @@ import (
 	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/cmd/holdfast/internal/output"
 	"holdfast/cmd/holdfast/internal/settings"
+	"holdfast/internal/locks/jobs"
 	"holdfast/internal/wire"
 )
 
@@ -56,7 +57,7 @@ func (c *Force) Run() error {
 		if err != nil {
 			return err
 		}
-		if job, isDone := strings.CutSuffix(c.Key, doneSuffix); isDone && len(released) > 0 {
+		if job, isDone := strings.CutSuffix(c.Key, jobs.DoneSuffix); isDone && len(released) > 0 {
 			say("the job %q does not count as done any more, and runs again when a machine starts it", job)
 		}
 		if len(released) == 0 {

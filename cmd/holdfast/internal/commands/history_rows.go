@@ -29,7 +29,7 @@ func historyRows(h holdfast.History, at holdfast.HistoryRequest) []historyRow {
 			continue
 		}
 		p.From, p.Until, p.End = p.From.Add(-p.Waited), p.From, "granted"
-		p.Reason, p.By, p.Exp = "", "", 0
+		p.Reason, p.By, p.Exp, p.Outcome = "", "", 0, ""
 		others = append(others, historyRow{"waited", p})
 	}
 	for _, p := range h.Abandoned {
@@ -66,9 +66,9 @@ func cycleText(cycle []holdfast.Link) string {
 // printHistory prints the lines as a table. On a terminal, it omits empty columns of details, and
 // the key if it is the same in all lines.
 func printHistory(rows []historyRow, sameKey bool) error {
-	// The heading for a terminal; the details begin with EXP.
-	heading := []string{"KEY", "STATE", "UID", "VERSION", "FROM", "UNTIL", "WAITED", "END", "EXP", "BY", "REASON", "NOTE"}
-	details := slices.Index(heading, "EXP")
+	// The heading for a terminal; the details begin with OUTCOME.
+	heading := []string{"KEY", "STATE", "UID", "VERSION", "FROM", "UNTIL", "WAITED", "END", "OUTCOME", "EXP", "BY", "REASON", "NOTE"}
+	details := slices.Index(heading, "OUTCOME")
 	human := output.StdoutIsTerminal()
 	format := &output.Table{Human: human}
 	var lines [][]string
@@ -94,7 +94,7 @@ func printHistory(rows []historyRow, sameKey bool) error {
 		}
 		cells := []string{r.Key, r.state, r.UID, version, from, historyTime(format, r.Until, r.From), waited, string(r.End)}
 		if human {
-			cells = append(cells, exp, r.By, r.Reason, r.Note)
+			cells = append(cells, string(r.Outcome), exp, r.By, r.Reason, r.Note)
 		} else {
 			cells = append(cells, r.By, r.Reason, r.Note, exp, times) // new columns come last
 		}

@@ -39,44 +39,56 @@ func readServers(
 	if len(servers) == 1 || err != nil && !keepsNone || err == nil && !first.Partial {
 		return first, oneServer, err
 	}
-	answers, failures := make([]holdfast.History, len(servers)), make([]error, len(servers))
-	var asking sync.WaitGroup
-	for i, server := range servers {
-		asking.Go(func() { answers[i], failures[i] = readServer(ctx, flags, server, req, limit) })
-	}
-	asking.Wait()
-	if ctx.Err() != nil {
+	histories, whose := readEachServer(ctx, flags, func(locks *client.Client) (holdfast.History, error) {
+		return readHistory(ctx, locks, req, limit)
+	})
+	switch {
+	case ctx.Err() != nil:
 		return first, oneServer, context.Cause(ctx)
+	case len(histories) == 0:
+		return first, whose, err
 	}
-	var known []holdfast.History
+	return merge(histories, req.From, limit), whose, nil
+}
+
+// readEachServer calls read concurrently for each server in flags, with a client that does not
+// retry. It returns the results that it got, and prints to stderr which servers gave none.
+func readEachServer[T any](ctx context.Context, flags connect.Flags, read func(*client.Client) (T, error)) ([]T, coverage) {
+	servers := flags.Servers()
+	results, failures := make([]T, len(servers)), make([]error, len(servers))
+	var reading sync.WaitGroup
+	for i, server := range servers {
+		reading.Go(func() {
+			single := flags
+			single.Server, single.Patience = []string{server}, 0
+			locks, err := single.Client()
+			if err != nil {
+				failures[i] = err
+				return
+			}
+			defer locks.Close()
+			results[i], failures[i] = read(locks)
+		})
+	}
+	reading.Wait()
+	if ctx.Err() != nil {
+		return nil, someServers
+	}
+	var known []T
 	for i, failure := range failures {
 		switch server := output.Printable(servers[i]); {
 		case failure == nil:
-			known = append(known, answers[i])
+			known = append(known, results[i])
 		case holdfast.ErrorCode(failure) != holdfast.CodeNotFound:
 			say("%s may know more, but its history cannot be read: %s", server, output.Printable(connect.Message(failure)))
-		case slices.Contains(failures, nil): // otherwise err says it
+		case slices.Contains(failures, nil): // If no server keeps a history, the caller's error says so.
 			say("%s keeps no history", server)
 		}
 	}
-	switch len(known) {
-	case 0:
-		return first, someServers, err
-	case len(servers):
-		return merge(known, req.From, limit), allServers, nil
+	if len(known) < len(servers) {
+		return known, someServers
 	}
-	return merge(known, req.From, limit), someServers, nil
-}
-
-// readServer asks one server, once.
-func readServer(ctx context.Context, flags connect.Flags, server string, req holdfast.HistoryRequest, limit int) (holdfast.History, error) {
-	flags.Server, flags.Patience = []string{server}, 0
-	locks, err := flags.Client()
-	if err != nil {
-		return holdfast.History{}, err
-	}
-	defer locks.Close()
-	return readHistory(ctx, locks, req, limit)
+	return known, allServers
 }
 
 // merge returns the latest entries of servers over one Redis, each hold once, without those that ended before from.
@@ -142,6 +154,9 @@ func withoutCopies(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
 			*h, p = p, *h
 		}
 		h.Waited, h.By = max(h.Waited, p.Waited), cmp.Or(h.By, p.By)
+		if p.Outcome == holdfast.JobSucceeded { // The other server may not know the done mark.
+			h.Outcome = p.Outcome
+		}
 	}
 	return unique
 }

@@ -115,6 +115,10 @@ func (r *historyRow) ended() string {
 		return fmt.Sprintf("%s asked for %s at %s, and was refused, since waiting would never end: %s", r.UID, r.Key, localTime(r.From), r.Note)
 	case r.state == "waited":
 		return fmt.Sprintf("%s asked for it at %s, and gave up at %s", r.UID, localTime(r.From), localTime(r.Until))
+	case r.Outcome == holdfast.JobSkipped:
+		return fmt.Sprintf("%s skipped the job at %s, because it was already done", r.UID, localTime(r.From))
+	case r.Outcome == holdfast.JobLost && r.End == holdfast.EndExpired:
+		return lastOwner(&r.PastHold, localTime) + "; the run is lost: it did not report a result"
 	case r.End == holdfast.EndForced:
 		return fmt.Sprintf("%s: %q; before you start its job again, look whether its process still runs without the lock", lastOwner(&r.PastHold, localTime), r.Reason)
 	}

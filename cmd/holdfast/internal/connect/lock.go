@@ -22,10 +22,6 @@ func (w *LockFlags) AfterApply() error {
 	return nil
 }
 
-// FailedNote is the prefix of the note that records a failed job. It is followed by the exit status
-// and then by the job's own note, if any.
-const FailedNote = "failed with status "
-
 // ShortNote returns note as valid UTF-8, truncated to [holdfast.MaxNote] bytes. Notes are
 // informational, so a long one, such as a commit message, should not fail the request.
 func ShortNote(note string) string {

@@ -13,8 +13,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"holdfast"
 	"holdfast/internal/access/certs"
 	"holdfast/internal/http/api"
+	"holdfast/internal/locks/jobs"
 	"holdfast/internal/platform/stats"
 	"holdfast/internal/redis/redisapi"
 	"holdfast/internal/stores/raftstore"
@@ -36,6 +38,12 @@ func everything(raft raftstore.Stats, locks stats.Locks, err error) *Set {
 		return api.Stats{EventStreams: 3, Streams: 4, Requests: []stats.Outcome{{Operation: "lock", Outcome: "ok", Took: some.Read()}}}
 	})
 	set.Locks(func(context.Context) (stats.Locks, error) { return locks, err })
+	set.Jobs(func(context.Context) []jobs.Stats {
+		return []jobs.Stats{
+			{Prefix: "report/", Runs: map[holdfast.JobOutcome]uint64{holdfast.JobFailed: 2}, LastSuccess: time.Unix(1_800_000_000, 0)},
+			{Prefix: "billing/"},
+		}
+	})
 	set.Raft(func() raftstore.Stats { return raft })
 	set.Certificates(func() map[string]certs.Expiry {
 		return map[string]certs.Expiry{"server.pem": {At: time.Unix(1_800_000_000, 0), Renewal: time.Unix(1_790_000_000, 0)}}
@@ -70,6 +78,18 @@ func wantLines(t *testing.T, text string, lines ...string) {
 		if !strings.Contains(text, "\n"+line+"\n") {
 			t.Errorf("%s is missing", line)
 		}
+	}
+}
+
+func TestJobMetrics(t *testing.T) {
+	text := scrape(t, everything(raftstore.Stats{}, locks(), nil))
+	wantLines(t, text,
+		`holdfast_job_runs_total{outcome="failed",prefix="report/"} 2`,
+		`holdfast_job_runs_total{outcome="failed",prefix="billing/"} 0`,
+		`holdfast_job_runs_total{outcome="lost",prefix="billing/"} 0`,
+		`holdfast_job_last_success_timestamp_seconds{prefix="report/"} 1.8e+09`)
+	if strings.Contains(text, `holdfast_job_last_success_timestamp_seconds{prefix="billing/"}`) {
+		t.Error("a prefix without a success has a timestamp; want none")
 	}
 }
 

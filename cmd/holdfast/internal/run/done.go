@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -17,6 +16,7 @@ import (
 	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/cmd/holdfast/internal/output"
+	"holdfast/internal/locks/jobs"
 )
 
 // With --done, the job of a key runs once: after its success, KEY/done is locked before KEY is unlocked. So every later
@@ -41,7 +41,7 @@ func (c *Command) setJobDefaults(parsed *kong.Context) {
 	}
 }
 
-func (c *Command) doneKey() string { return c.Key[0] + "/done" }
+func (c *Command) doneKey() string { return c.Key[0] + jobs.DoneSuffix }
 
 func (c *Command) validDone() error {
 	if c.Done == 0 {
@@ -64,10 +64,12 @@ func (c *Command) unlessDone(ctx context.Context, locks *client.Client, held *cl
 	if err == nil && !done || c.KeepGoing && isOutage(err) {
 		return held, nil
 	}
-	c.unlock(held)
 	if err != nil {
+		c.unlock(held)
 		return nil, err
 	}
+	c.noteOutcome(locks, held, jobs.SkippedNote(c.Note))
+	c.unlock(held)
 	message := ""
 	if !c.Quiet {
 		message = fmt.Sprintf("%q is already done%s", c.Key[0], c.describeDone(ctx, locks))
@@ -126,14 +128,27 @@ func (c *Command) lockDone(ctx context.Context, locks *client.Client) error {
 	return err
 }
 
-// noteFailure writes into the note of the hold how the command has failed, for the history: the hold ends as after a success.
-func (c *Command) noteFailure(locks *client.Client, failure error) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second) // for details only
+// noteFailure records the exit status of a failed command in the note of held.
+func (c *Command) noteFailure(locks *client.Client, held *client.Held, failure error) {
+	c.noteOutcome(locks, held, jobs.StatusNote(exit.Status(failure), c.Note))
+}
+
+// noteInterruption records that a signal interrupted the command. The job is then not done, even
+// though the command exited with status 0.
+func (c *Command) noteInterruption(locks *client.Client, held *client.Held) {
+	c.noteOutcome(locks, held, jobs.ErrorNote("interrupted", c.Note))
+}
+
+// noteOutcome replaces the note of held, so that the history shows how the run ended. It is best
+// effort: it waits for at most jobs.NoteTimeout, and reports no error.
+func (c *Command) noteOutcome(locks *client.Client, held *client.Held, note string) {
+	ctx, cancel := context.WithTimeout(context.Background(), jobs.NoteTimeout)
 	defer cancel()
-	note := connect.FailedNote + strconv.Itoa(exit.Status(failure))
-	if c.Note != "" {
-		note += ": " + c.Note
+	grant, err := locks.Lock(ctx, holdfast.LockRequest{
+		UID: c.owner, Keys: holdfast.Keys(c.Key...), Exp: jobs.NoteTTL, Note: connect.ShortNote(note),
+	})
+	if err == nil && !slices.Equal(grant.Tokens, held.Tokens()) {
+		// The lock had been force-released, so the request has created a new hold.
+		_, _ = locks.Unlock(ctx, holdfast.UnlockRequest{UID: c.owner, Tokens: grant.Tokens})
 	}
-	// If the hold has just expired, this is a new one, which the unlock does not release.
-	_, _ = locks.Lock(ctx, holdfast.LockRequest{UID: c.owner, Keys: holdfast.Keys(c.Key...), Exp: shortestExp, Note: connect.ShortNote(note)})
 }

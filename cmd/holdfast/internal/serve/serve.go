@@ -65,7 +65,7 @@ type Command struct {
 
 	BindGrace settings.TTL `group:"locks" default:"5s" placeholder:"DURATION" variable:"BIND_GRACE" help:"How long connection-bound holds outlive their connection. (default ${default})"`
 
-	MetricsPrefix settings.NonEmpty `group:"locks" exact:"" placeholder:"TEXT,…" variable:"METRICS_PREFIX" help:"Prefixes of keys whose waiting time is in /metrics, such as deploy/,order/."`
+	MetricsPrefix settings.NonEmpty `group:"locks" exact:"" placeholder:"TEXT,…" variable:"METRICS_PREFIX" help:"Key prefixes that get their own wait and job metrics, such as deploy/,report/."`
 
 	redisClientSettings
 
@@ -169,7 +169,9 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 	go warnLoopbackNames(log, c.listenHosts(), lookupWithTimeout)
 	c.warnUnusedSettings(log, line)
 	expiries := c.certExpiries()
-	store.CountPrefixes(clientenv.Split(string(c.MetricsPrefix)))
+	prefixes := clientenv.Split(string(c.MetricsPrefix))
+	store.CountPrefixes(prefixes)
+	store.JobCounter().SetPrefixes(prefixes)
 	handler, metricSet := newHandler(store, options, expiries, version)
 	metricSet.Log(lines.Dropped)
 	server := api.NewServer(handler)
@@ -233,6 +235,7 @@ func newHandler(store *store, options api.Options, expiries *certExpiries, versi
 	metricSet := metrics.New(string(version), store.kind)
 	metricSet.Ready(store.ready)
 	metricSet.Locks(store.locks)
+	metricSet.Jobs(store.JobStats)
 	switch s := store.backend.(type) {
 	case *raftstore.Store:
 		metricSet.Raft(s.RaftStats)

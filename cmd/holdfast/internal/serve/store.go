@@ -16,6 +16,7 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/internal/access/clientenv"
 	"holdfast/internal/http/api"
+	"holdfast/internal/locks/jobs"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/platform/stats"
 	"holdfast/internal/stores/memory"
@@ -28,7 +29,9 @@ type backend interface {
 	storeapi.Store
 	Count(context.Context) (holdfast.Count, error)
 	CountPrefixes(prefixes []string) // selects the key prefixes that get their own metrics
-	Stop()                           // redirects waiters at shutdown
+	JobCounter() *jobs.Counter
+	JobStats(context.Context) []jobs.Stats
+	Stop() // redirects waiters at shutdown
 	Close() error
 }
 

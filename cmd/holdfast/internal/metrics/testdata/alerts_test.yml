@@ -245,3 +245,83 @@ tests:
       - eval_time: 2m
         alertname: HoldfastMajorityLost
         exp_alerts: [{exp_labels: {severity: critical, job: holdfast, namespace: one}, exp_annotations: {summary: "No lock is granted, since the nodes of holdfast in namespace one have no majority: of the 3 that are needed, only 2 can be reached. These are away: b since 1970-01-01 00:00:00 +0000 UTC; c since 1970-01-01 00:00:15 +0000 UTC; start them"}}]
+  - name: a job fails under two leaders of a cluster, which raises one alert
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="a", prefix="report/", outcome="failed"}', values: '0x29 1x40'}
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="b", prefix="report/", outcome="failed"}', values: '0x31 1x38'}
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="c", prefix="report/", outcome="failed"}', values: '0x70'}
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="a", prefix="report/", outcome="skipped"}', values: '0+1x70'}
+      - {series: 'process_start_time_seconds{job="holdfast", instance="a"}', values: '0x70'}
+      - {series: 'process_start_time_seconds{job="holdfast", instance="b"}', values: '0x70'}
+      - {series: 'process_start_time_seconds{job="holdfast", instance="c"}', values: '0x70'}
+    alert_rule_test:
+      - {eval_time: 29m, alertname: HoldfastJobFailed}
+      - eval_time: 30m
+        alertname: HoldfastJobFailed
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: failed}, exp_annotations: {summary: "A job under report/ has the outcome failed: holdfast jobs report/ shows the machine, and whether a later run succeeded"}}]
+      - eval_time: 33m
+        alertname: HoldfastJobFailed
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: failed}, exp_annotations: {summary: "A job under report/ has the outcome failed: holdfast jobs report/ shows the machine, and whether a later run succeeded"}}]
+      - {eval_time: 50m, alertname: HoldfastJobFailed}
+  - name: a run is lost before the first scrape of a new server
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="a", prefix="report/", outcome="lost"}', values: '_x30 1x40'}
+      - {series: 'process_start_time_seconds{job="holdfast", instance="a"}', values: '_x30 1790x40'}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastJobFailed
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: lost}, exp_annotations: {summary: "A job under report/ has the outcome lost: holdfast jobs report/ shows the machine, and whether a later run succeeded"}}]
+      - {eval_time: 50m, alertname: HoldfastJobFailed}
+  - name: a job fails right after a restart, which leaves the counter unchanged
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="a", prefix="report/", outcome="failed"}', values: '1x70'}
+      - {series: 'process_start_time_seconds{job="holdfast", instance="a"}', values: '0x29 1790x40'}
+    alert_rule_test:
+      - {eval_time: 29m, alertname: HoldfastJobFailed}
+      - eval_time: 30m
+        alertname: HoldfastJobFailed
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: failed}, exp_annotations: {summary: "A job under report/ has the outcome failed: holdfast jobs report/ shows the machine, and whether a later run succeeded"}}]
+      - {eval_time: 50m, alertname: HoldfastJobFailed}
+  - name: a server with an old failure is scraped again after a gap
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="a", prefix="report/", outcome="failed"}', values: '1x19 _x30 1x20'}
+      - {series: 'process_start_time_seconds{job="holdfast", instance="a"}', values: '0x19 _x30 0x20'}
+    alert_rule_test:
+      - {eval_time: 51m, alertname: HoldfastJobFailed}
+  - name: a daily job last succeeded 25 hours before the start, and only one server knows that success
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="a", prefix="report/", outcome="failed"}', values: '0x80'}
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="b", prefix="report/", outcome="failed"}', values: '0x80'}
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="c", prefix="report/", outcome="failed"}', values: '0x80'}
+      - {series: 'holdfast_job_last_success_timestamp_seconds{job="holdfast", instance="a", prefix="report/"}', values: '-90000x80'}
+      - {series: 'holdfast_job_last_success_timestamp_seconds{job="holdfast", instance="b", prefix="report/"}', values: '-176400x80'}
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="a", prefix="deploy/", outcome="failed"}', values: '0x80'}
+    alert_rule_test:
+      - {eval_time: 59m, alertname: HoldfastJobOverdue}
+      - eval_time: 1h6m
+        alertname: HoldfastJobOverdue
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/}, exp_annotations: {summary: "No job under report/ has succeeded in 26 hours: holdfast jobs report/ shows the last run; if it is old, check the scheduler"}}]
+  - name: a job never starts
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="a", prefix="report/", outcome="failed"}', values: '0x20'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: HoldfastJobOverdue}
+      - eval_time: 6m
+        alertname: HoldfastJobOverdue
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/}, exp_annotations: {summary: "No job under report/ has succeeded in 26 hours: holdfast jobs report/ shows the last run; if it is old, check the scheduler"}}]
+  - name: the history drops the last success
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_job_runs_total{job="holdfast", instance="a", prefix="report/", outcome="failed"}', values: '0x30'}
+      - {series: 'holdfast_job_last_success_timestamp_seconds{job="holdfast", instance="a", prefix="report/"}', values: '1x10 stale'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: HoldfastJobOverdue}
+      - eval_time: 20m
+        alertname: HoldfastJobOverdue
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/}, exp_annotations: {summary: "No job under report/ has succeeded in 26 hours: holdfast jobs report/ shows the last run; if it is old, check the scheduler"}}]

@@ -1,0 +1,171 @@
+package commands
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"holdfast"
+	"holdfast/client"
+	"holdfast/cmd/holdfast/internal/connect"
+	"holdfast/cmd/holdfast/internal/exit"
+	"holdfast/cmd/holdfast/internal/output"
+	"holdfast/cmd/holdfast/internal/settings"
+	"holdfast/internal/locks/jobs"
+	"holdfast/internal/wire"
+)
+
+// Jobs is the jobs command, which lists each job with the outcome of its last run.
+type Jobs struct {
+	Limit  settings.Count `default:"100" placeholder:"N" help:"Show at most N jobs, up to 1000. (default ${default})"`
+	Prefix string         `arg:"" optional:"" complete:"@key" help:"Only runs whose key starts with this prefix. (default: all)"`
+	connect.JSONFlags
+}
+
+func (Jobs) Help() string {
+	return `Examples:
+
+    holdfast jobs
+    holdfast jobs --json billing/
+
+Prints one line per job, with failed jobs first. A job is work that runs under
+"holdfast run --done" or under "once" in a client library. Its name is its key
+up to the last slash, so report/2026-03-01 is a run of the job "report".
+
+The outcome is running, succeeded, failed, skipped (already done), lost (the
+lock expired or was force-released before the run reported a result), or
+unknown.
+
+If the output is not a terminal, tabs separate these columns: job, outcome,
+exit status or error type, machine, start of the last run, its duration in
+milliseconds, time of the last success, key of the last run, and note. Times
+are in RFC 3339 format, and a column is empty if its value is unknown.`
+}
+
+func (c *Jobs) Run() error {
+	if c.Limit > holdfast.MaxPage {
+		return exit.UsageError(fmt.Sprintf("--limit: must be from 1 to %d", holdfast.MaxPage))
+	}
+	return c.Call(func(ctx context.Context, locks *client.Client) error {
+		summary, whose, err := c.read(ctx, locks)
+		if err != nil {
+			return err
+		}
+		if c.JSON {
+			return output.PrintJSON(wire.AppendJobs(nil, summary))
+		}
+		if err := printJobs(summary.Jobs); err != nil {
+			return err
+		}
+		c.explain(summary, whose)
+		return nil
+	})
+}
+
+// read returns the jobs. With the Redis backend, each server knows different runs, so read merges
+// the responses of all servers in --server.
+func (c *Jobs) read(ctx context.Context, locks *client.Client) (holdfast.Jobs, coverage, error) {
+	req := holdfast.JobsRequest{Prefix: c.Prefix, Limit: int(c.Limit)}
+	first, err := readJobs(ctx, locks, req)
+	keepsNone := holdfast.ErrorCode(err) == holdfast.CodeNotFound // another server may keep a history
+	if len(c.Servers()) == 1 || err != nil && !keepsNone || err == nil && !first.Partial {
+		return first, oneServer, err
+	}
+	// A job that is far down in one server's list can still change its place in the merged list.
+	req.Limit = holdfast.MaxPage
+	summaries, whose := readEachServer(ctx, c.Flags, func(locks *client.Client) (holdfast.Jobs, error) {
+		return readJobs(ctx, locks, req)
+	})
+	switch {
+	case ctx.Err() != nil:
+		return first, oneServer, context.Cause(ctx)
+	case len(summaries) == 0:
+		return first, whose, err
+	}
+	return jobs.Merge(summaries, int(c.Limit)), whose, nil
+}
+
+// maxFallbackEntries limits how much history readJobs downloads from a server without GET /jobs.
+const maxFallbackEntries = 20 * holdfast.MaxPage
+
+// readJobs returns the jobs that one server knows. If the server predates GET /jobs, readJobs
+// derives them from the latest entries of its history.
+func readJobs(ctx context.Context, locks *client.Client, req holdfast.JobsRequest) (holdfast.Jobs, error) {
+	summary, err := locks.Jobs(ctx, req)
+	if holdfast.ErrorCode(err) != holdfast.CodeNotFound {
+		return summary, err
+	}
+	past, err := readHistory(ctx, locks, holdfast.HistoryRequest{Prefix: req.Prefix}, maxFallbackEntries)
+	if err != nil {
+		return holdfast.Jobs{}, err
+	}
+	summary = jobs.Summarize(jobs.ScanOf(past.Holds), req, func(string) bool { return true }, past.Now)
+	summary.Since, summary.Partial, summary.AllKeys = past.Since, past.Partial, *past.AllKeys
+	if past.Next != "" {
+		// The pages list current holds first and then go back in time.
+		summary.Since = past.Now
+		if n := len(past.Holds); n > 0 && past.Holds[n-1].End != "" {
+			summary.Since = past.Holds[n-1].Until
+		}
+	}
+	return summary, nil
+}
+
+func printJobs(all []holdfast.Job) error {
+	if len(all) == 0 {
+		return nil
+	}
+	table := output.NewTable("JOB", "OUTCOME", "MACHINE", "STARTED", "DURATION", "LAST SUCCESS", "LAST RUN")
+	unknown := ""
+	if table.Human {
+		unknown = "-"
+	}
+	for _, job := range all {
+		run := job.Last
+		started, duration, lastSuccess := unknown, unknown, unknown
+		if !run.From.IsZero() {
+			started, duration = historyTime(table, run.From, time.Time{}), table.Duration(run.Duration)
+		}
+		if job.LastSuccess != nil {
+			lastSuccess = historyTime(table, job.LastSuccess.Until, time.Time{})
+		}
+		if table.Human {
+			table.Row(job.Name, outcomeText(run.Outcome, run.Failure), run.Machine, started, duration, lastSuccess, run.Key)
+		} else {
+			table.Row(job.Name, string(run.Outcome), run.Failure, run.Machine, started, duration, lastSuccess, run.Key, run.Note)
+		}
+	}
+	return table.Flush()
+}
+
+// outcomeText formats an outcome for people, such as "failed (status 3)".
+func outcomeText(outcome holdfast.JobOutcome, failure string) string {
+	if failure == "" {
+		return string(outcome)
+	}
+	return fmt.Sprintf("%s (%s)", outcome, failure)
+}
+
+// explain prints to stderr what the list lacks or may lack.
+func (c *Jobs) explain(summary holdfast.Jobs, whose coverage) {
+	switch {
+	case summary.Total == 0 && c.Prefix != "":
+		say("no jobs found under %q", c.Prefix)
+	case summary.Total == 0:
+		say(`no jobs found; a job appears here once it has run under "holdfast run --done", or under "once" in a client library`)
+	case summary.Total > len(summary.Jobs):
+		say("showing %d of %d jobs; raise --limit or give a prefix", len(summary.Jobs), summary.Total)
+	}
+	unknown := []string{"runs that ended before " + localTime(summary.Since) + " may be missing"}
+	if summary.Partial {
+		unknown = append(unknown, "with the Redis backend, runs through other servers may be missing")
+	}
+	if summary.Partial && whose == oneServer {
+		unknown = append(unknown, askAll)
+	}
+	if !summary.AllKeys {
+		unknown = append(unknown, "only the keys that you may list are included")
+	}
+	say("%s", strings.Join(unknown, "; "))
+}

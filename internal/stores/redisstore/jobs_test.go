@@ -1,0 +1,76 @@
+package redisstore
+
+import (
+	"maps"
+	"testing"
+	"time"
+
+	"holdfast"
+	"holdfast/internal/locks/jobs"
+	"holdfast/internal/test/redistest"
+)
+
+// lastRun waits until the last run of the job name, as s knows it, has the outcome want.
+func lastRun(t *testing.T, s *Store, name string, want holdfast.JobOutcome) holdfast.JobRun {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		summary, err := s.Jobs(t.Context(), holdfast.JobsRequest{Prefix: name}, nil)
+		if err != nil || !summary.Partial {
+			t.Fatalf("got %+v, %v; want a partial summary", summary, err)
+		}
+		if len(summary.Jobs) == 1 && summary.Jobs[0].Last.Outcome == want {
+			return summary.Jobs[0].Last
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("got %+v, want the job %s with the outcome %s", summary.Jobs, name, want)
+		}
+	}
+}
+
+func TestJobsOverTwoServers(t *testing.T) {
+	const uid = "web-1/7/once-a"
+	url := redistest.Start(t).URL()
+	s, other := openOver(t, url), openOver(t, url)
+	prefixes := []string{"job/"}
+	s.JobCounter().SetPrefixes(prefixes)
+	other.JobCounter().SetPrefixes(prefixes)
+
+	// A load balancer sends the request that records the failure to the other server.
+	token := lock(t, s, uid, "job/failed/1", time.Hour)
+	lastRun(t, other, "job/failed", holdfast.JobRunning)
+	note := holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(token.Key), Exp: jobs.NoteTTL, Note: jobs.StatusNote(3, "")}
+	if _, err := other.Lock(t.Context(), note); err != nil {
+		t.Fatal(err)
+	}
+	if state, err := s.Get(t.Context(), token.Key); err != nil || len(state.Holders) != 1 || state.Holders[0].Exp < time.Minute {
+		t.Fatalf("after the note was written: got %+v, %v; want the lease to be unchanged", state, err)
+	}
+	unlock(t, s, uid, token)
+	lastRun(t, s, "job/failed", holdfast.JobFailed)
+
+	token = lock(t, s, uid, "job/succeeded/1", time.Hour)
+	lock(t, s, uid, "job/succeeded/1/done", time.Hour)
+	unlock(t, s, uid, token)
+	if run := lastRun(t, s, "job/succeeded", holdfast.JobSucceeded); run.From.IsZero() {
+		t.Errorf("got %+v, want the start of the run", run)
+	}
+	if run := lastRun(t, other, "job/succeeded", holdfast.JobSucceeded); run.Machine != "web-1" {
+		t.Errorf("the other server: got %+v, want the machine from the done mark", run)
+	}
+	if h, err := s.History(t.Context(), holdfast.HistoryRequest{Key: token.Key}, nil); err != nil || h.Holds[0].Outcome != holdfast.JobSucceeded {
+		t.Errorf("history: got %+v, %v; want a successful run", h.Holds, err)
+	}
+
+	// Both servers learn of an expiry.
+	lock(t, s, uid, "job/lost/1", time.Second)
+	lastRun(t, s, "job/lost", holdfast.JobLost)
+	lastRun(t, other, "job/lost", holdfast.JobLost)
+
+	want := map[holdfast.JobOutcome]uint64{holdfast.JobSucceeded: 1, holdfast.JobFailed: 1, holdfast.JobLost: 1}
+	if got := s.JobStats(t.Context())[0]; !maps.Equal(got.Runs, want) {
+		t.Errorf("got %v, want %v", got.Runs, want)
+	}
+	if got := other.JobStats(t.Context())[0]; len(got.Runs) != 0 || got.LastSuccess.IsZero() {
+		t.Errorf("the other server: got %+v, want no runs, and the last success from Redis", got)
+	}
+}
