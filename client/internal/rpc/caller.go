@@ -16,13 +16,14 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"holdfast/internal/wire"
 	"net"
 	"net/http"
 	"net/url"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holdfast/internal/wire"
 )
 
 // Options configures a [Caller].

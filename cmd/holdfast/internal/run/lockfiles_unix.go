@@ -155,7 +155,11 @@ func (f *keyFile) read() (holder localHolder, known bool) {
 	}
 	defer file.Close()
 	text, err := io.ReadAll(file)
-	return holder, err == nil && json.Unmarshal(text, &holder) == nil
+	if err != nil {
+		return holder, false
+	}
+	err = json.Unmarshal(text, &holder)
+	return holder, err == nil
 }
 
 // flock calls flock(2), retrying on EINTR.

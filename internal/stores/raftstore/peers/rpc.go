@@ -107,7 +107,8 @@ func (c *RPCConn) call(q Request) (r Response, err error) {
 	if err != nil {
 		return Response{}, err
 	}
-	return r, json.Unmarshal(line, &r)
+	err = json.Unmarshal(line, &r)
+	return r, err
 }
 
 // AwaitClose waits until the peer closes the connection or the deadline until passes, and reports
