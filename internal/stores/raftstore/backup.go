@@ -97,18 +97,14 @@ func (s *Store) replay() error {
 
 // Restore creates a single-node data directory from a backup.
 //
-// Fencing tokens continue above any that the original service can have issued since the backup:
-// they start at the wall clock in microseconds or at the backup's last token plus 2^40, whichever
-// is larger. Every hold starts a full TTL when the store is opened.
+// Fencing tokens continue above any that the original service can have issued since the backup;
+// see restoredVersion. Every hold starts a full TTL when the store is opened.
 func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	t, err := table.ReadSnapshot(backup)
 	if err != nil {
 		return fmt.Errorf("the backup cannot be used: %w", err)
 	}
-	floor := t.Version() + restoreVersionGap
-	if clock := time.Now().UnixMicro(); clock < engine.MaxClock {
-		floor = max(floor, uint64(clock))
-	}
+	floor := restoredVersion(t.Version(), time.Now())
 	if floor >= engine.LastVersion {
 		return errors.New("the backup cannot be used: its versions are used up; start with an empty data directory")
 	}
@@ -137,6 +133,23 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 		return fmt.Errorf("the backup cannot be restored: %w", err)
 	}
 	return nil
+}
+
+// restoredVersion returns the value at which the version counter continues if a backup whose last
+// version is last is restored at the time now.
+//
+// The result is at least last plus restoreVersionGap, and at least the wall clock in microseconds.
+// It also grows by half of the time that passes, so that restoring the same backup again does not
+// reissue the tokens of the first restore. Growing at the full rate would keep the counter ahead of
+// the clock even for old backups, and the clock could then not protect against a later rollback.
+func restoredVersion(last uint64, now time.Time) uint64 {
+	floor := last + restoreVersionGap
+	clock := now.UnixMicro()
+	if clock <= int64(last) || clock >= engine.MaxClock {
+		return floor
+	}
+	elapsed := uint64(clock) - last
+	return max(floor+elapsed/2, uint64(clock))
 }
 
 // IsEmpty reports whether dir is missing or contains nothing but lost+found.

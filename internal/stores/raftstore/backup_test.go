@@ -61,6 +61,28 @@ func TestBackupRestoresTableWithLaterVersions(t *testing.T) {
 	}
 }
 
+func TestRestoringTheSameBackupAgainDoesNotReissueVersions(t *testing.T) {
+	const day = 24 * time.Hour
+	taken := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	last := uint64(taken.UnixMicro())
+	for _, age := range []time.Duration{0, time.Hour, 12 * day, 13 * day, 25 * day, 26 * day, 400 * day} {
+		now := taken.Add(age)
+		first, second := restoredVersion(last, now), restoredVersion(last, now.Add(time.Second))
+		if second < first+500_000 {
+			t.Errorf("at the age %v, a restore one second later starts %d higher, want at least 500,000", age, int64(second-first))
+		}
+		clock := uint64(now.UnixMicro())
+		if lowest, highest := max(clock, last+restoreVersionGap), clock+restoreVersionGap; first < lowest || first > highest {
+			t.Errorf("at the age %v, the counter starts at %d, want %d to %d", age, first, lowest, highest)
+		}
+	}
+	for _, wrong := range []time.Time{time.Unix(-1, 0), taken.Add(-day), taken.AddDate(200, 0, 0)} {
+		if got, want := restoredVersion(last, wrong), last+restoreVersionGap; got != want {
+			t.Errorf("with the clock at %v, the counter starts at %d, want %d", wrong, got, want)
+		}
+	}
+}
+
 // noCommands is a log that rejects commands after the first snapshot.
 type noCommands struct {
 	raft.LogStore
