@@ -14,8 +14,10 @@ TIME =
 ONLY =
 KIND =
 PROGRAM =
-# The output of `holdfast version`; empty if it is unknown.
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
+# The version of the binary, archives and packages. The default is the number in the file VERSION,
+# followed by the commit.
+VERSION ?=
+override VERSION := $(or $(VERSION),$(shell sh script/version.sh))
 
 # Keeps local paths out of the binaries. Tests set it to empty, because it would recompile all
 # packages.
@@ -62,11 +64,11 @@ install: ## install the binary, man pages, completions and systemd unit under PR
 	@sh script/install.sh bin/holdfast '$(PREFIX)' '$(DESTDIR)'
 
 packages: build ## build .deb, .rpm and .apk packages for Linux into dist
-	@sh script/packages.sh '$(or $(VERSION),devel)' '$(LDFLAGS)' $(patsubst linux/%,%,$(filter linux/%,$(PLATFORMS)))
+	@sh script/packages.sh '$(VERSION)' '$(LDFLAGS)' $(patsubst linux/%,%,$(filter linux/%,$(PLATFORMS)))
 	@sh script/warn-old-go.sh '$(GO)'
 
 release: ## build release archives and checksums for all platforms into dist
-	@sh script/release.sh '$(or $(VERSION),devel)' '$(LDFLAGS)' $(PLATFORMS)
+	@sh script/release.sh '$(VERSION)' '$(LDFLAGS)' $(PLATFORMS)
 	@sh script/warn-old-go.sh '$(GO)'
 
 vulncheck: ## check for known vulnerabilities in Go and the dependencies; needs the network

@@ -1,12 +1,13 @@
 # One static binary without a shell, as an unprivileged user.
 #
-#   docker build -f deploy/Dockerfile --build-arg VERSION=$(git describe --tags --always) -t holdfast .
+#   docker build -f deploy/Dockerfile --build-arg VERSION=$(sh script/version.sh) -t holdfast .
 #   docker run -e INSECURE=true -p 127.0.0.1:3000:3000 -v holdfast-data:/data holdfast
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
+# Without this argument, the binary reports the number in the file VERSION, but no commit.
 ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION -X holdfast/internal/locks/engine.builtAt=$(date +%s)" -o /out/holdfast ./cmd/holdfast \
  && mkdir -p /out/root && mkdir -m 0775 /out/root/data

@@ -1,4 +1,4 @@
-// Package script tests the scripts that check a release.
+// Package script tests the scripts that version and check a release.
 package script
 
 import (

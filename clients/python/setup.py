@@ -1,21 +1,24 @@
-"""Derives the version from the commit count, so that `pip install -U` upgrades
-the package."""
+"""Adds the number of commits to the version, so that `pip install -U` from a
+Git URL upgrades the package after every commit."""
 
 import subprocess
 
 from setuptools import setup
 
+# A copy of the repository's VERSION file, updated by script/set-version.sh.
+RELEASE = "1.0.0"
 
-def commits():
+
+def version() -> str:
+    """Returns the release, with the number of commits if Git knows it."""
     try:
-        return int(
-            subprocess.check_output(
-                ["git", "rev-list", "--count", "HEAD"],
-                stderr=subprocess.DEVNULL,
-            )
+        commits = subprocess.check_output(
+            ["git", "rev-list", "--count", "HEAD"],
+            stderr=subprocess.DEVNULL,
         )
     except (OSError, subprocess.CalledProcessError):
-        return 0  # a copy without its history
+        return RELEASE  # a copy without its history
+    return f"{RELEASE}+{int(commits)}"
 
 
-setup(version=f"0.1.{commits()}")
+setup(version=version())

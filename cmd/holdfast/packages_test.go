@@ -87,6 +87,7 @@ later() {
 	earlier=$version
 }
 git init -q .
+echo 1.0.0 >VERSION
 earlier=0.0.0+ad794952 # from 7561f031 and before
 commit; later ffffff0
 commit; later 0000001
@@ -96,7 +97,7 @@ later v1.2.0
 later v1.2.0-9-gfffffff
 later v1.2.0-10-g0000000
 later v1.2.1
-git clone -q --depth 1 "file://$PWD" shallow && cd shallow
+git clone -q --depth 1 "file://$PWD" shallow && cp VERSION shallow && cd shallow
 ! sh "$SCRIPT" 0000000 2>&1
 `)
 	script, err := filepath.Abs("../../script/package-version.sh")
@@ -134,6 +135,14 @@ func TestInstalledFilesAreForAllUsers(t *testing.T) {
 func TestVersionsOfAlpinePackages(t *testing.T) {
 	needs.Integration(t)
 	t.Parallel()
+	script, err := filepath.Abs("../../script/package-version.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := t.TempDir()
+	if err := os.WriteFile(filepath.Join(source, "VERSION"), []byte("1.0.0\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
 	for given, want := range map[string]string{
 		"v1.2.0":                     "1.2.0",
 		"v1.2.0-3-gabcdef0":          "1.2.0_p3",
@@ -142,7 +151,9 @@ func TestVersionsOfAlpinePackages(t *testing.T) {
 		"v1.0.0-beta.2-5-gabcdef0":   "1.0.0_beta2_p5",
 		"v1.0.0-rc1-5-gabcdef-dirty": "1.0.0_rc1_p5",
 	} {
-		out, err := exec.Command("sh", "../../script/package-version.sh", given, "apk").Output()
+		cmd := exec.Command("sh", script, given, "apk")
+		cmd.Dir = source
+		out, err := cmd.Output()
 		if got := strings.TrimSpace(string(out)); err != nil || got != want {
 			t.Errorf("%s: got %s, %v, want %s", given, got, err, want)
 		}

@@ -1,29 +1,54 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"strings"
+
+	"holdfast"
 )
 
-// version can be set at build time with -ldflags "-X main.version=v1.2.3". If it is empty, the
-// module version recorded by the go command is used.
+// version can be set at build time with -ldflags "-X main.version=v1.2.3". The Makefile sets it to
+// the output of script/version.sh.
 var version string
 
-// buildVersion returns the version of this binary, or "devel" if it is unknown.
+// buildVersion returns the version of this binary.
 func buildVersion() string {
-	known := version
-	if info, ok := debug.ReadBuildInfo(); ok && known == "" {
-		module := info.Main
-		if module.Replace != nil {
-			module = *module.Replace // the replacement records the commit; see docs/install.md
-		}
-		if module.Version != "(devel)" {
-			known = module.Version
-		}
+	if version != "" {
+		return version
 	}
-	return cmp.Or(known, "devel")
+	var module debug.Module
+	if info, ok := debug.ReadBuildInfo(); ok {
+		module = info.Main
+	}
+	if module.Replace != nil {
+		module = *module.Replace // the replacement records the commit; see docs/install.md
+	}
+	return versionWithCommit(holdfast.ReleaseVersion(), module.Version)
+}
+
+// pseudoVersion matches the commit time and hash at the end of the module version that the go
+// command gives to an untagged commit, such as v0.0.0-20260301020000-0123456789ab.
+var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})$`)
+
+// versionWithCommit returns the version of a binary that was built without the Makefile. It
+// consists of release and, as build metadata, whatever moduleVersion says about the commit. The go
+// command does not record the number of commits, so the commit time takes its place.
+func versionWithCommit(release, moduleVersion string) string {
+	moduleVersion, dirty := strings.CutSuffix(moduleVersion, "+dirty")
+	var metadata []string
+	if commit := pseudoVersion.FindStringSubmatch(moduleVersion); commit != nil {
+		metadata = append(metadata, commit[1], "g"+commit[2])
+	}
+	if dirty {
+		metadata = append(metadata, "dirty")
+	}
+	if len(metadata) == 0 {
+		return "v" + release
+	}
+	return "v" + release + "+" + strings.Join(metadata, ".")
 }
 
 type versionCommand struct{}

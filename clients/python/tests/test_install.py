@@ -61,7 +61,10 @@ class InstallTest(TestCase):
         command = ["git", "rev-list", "--count", "HEAD"]
         count = subprocess.check_output(command, cwd=SOURCE, text=True)
         (about,) = self.directory.glob("installed/*.dist-info/METADATA")
-        self.assertIn(f"\nVersion: 0.1.{count}", about.read_text())
+        command = ["git", "show", "HEAD:VERSION"]
+        release = subprocess.check_output(command, cwd=SOURCE, text=True)
+        version = f"{release.strip()}+{count.strip()}"
+        self.assertIn(f"\nVersion: {version}\n", about.read_text())
 
     def test_from_a_wheel(self):
         source = self.directory / "source"

@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Holdfast
-  version: "1"
+  version: "1.0.0"
   summary: A lock service over HTTP.
   description: |
     Holdfast is a distributed lock service. A request locks all its keys or none, for one owner at a time. Another owner is
