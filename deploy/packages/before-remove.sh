@@ -1,6 +1,7 @@
 #!/bin/sh
-# Stops the service before the package is removed, but not before an upgrade, which the
-# first argument tells: upgrade from dpkg, 1 from rpm. apk does not run this then.
+# Stops and disables the service before the package is removed. It does nothing during an upgrade,
+# for which dpkg passes the argument "upgrade" and rpm passes "1". apk does not run this script
+# during an upgrade.
 set -e
 case ${1-} in
 upgrade | failed-upgrade | deconfigure | 1) exit 0 ;;
@@ -10,5 +11,5 @@ if [ -d /run/systemd/system ]; then
 	systemctl disable --now holdfast.service
 elif [ -x /sbin/openrc-run ]; then
 	rc-service --ifstarted holdfast stop
-	rc-update --all delete holdfast >/dev/null 2>&1 || true # it fails for levels without the service
+	rc-update --all delete holdfast >/dev/null 2>&1 || true # fails for runlevels without the service
 fi

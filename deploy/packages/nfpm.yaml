@@ -1,5 +1,5 @@
-# Packages for Debian, Red Hat and Alpine, and the distributions that come from them.
-# script/packages.sh sets the variables, and puts the files of `make install` below $ROOT.
+# The nFPM configuration of the packages for Debian, Red Hat, Alpine and their derivatives.
+# script/packages.sh sets the variables, and stages the files of `make install` under $ROOT.
 name: holdfast
 arch: $ARCH
 platform: linux
@@ -9,8 +9,8 @@ maintainer: Holdfast <holdfast@localhost>
 description: Distributed lock service with fencing tokens
 license: GPL-3.0-only
 contents:
-  # File by file, since a tree would make its directories belong to the package, and rpm
-  # then refuses /usr/bin.
+  # These entries match files instead of directory trees. A package owns the directories of a tree,
+  # and rpm rejects a package that claims /usr/bin.
   - src: $ROOT/usr/bin/*
     dst: /usr/bin/
     expand: true
@@ -29,9 +29,9 @@ contents:
   - src: $ROOT/usr/share/holdfast/*
     dst: /usr/share/holdfast/
     expand: true
-  # Not for Debian, whose after-install.sh copies the settings: dpkg asks the user about a
-  # configuration file that both the user and the release have changed, and fails without a
-  # terminal.
+  # The .deb package omits the configuration file, and after-install.sh creates it instead. If both
+  # the user and a new release had changed a packaged file, dpkg would prompt, which fails without
+  # a terminal.
   - src: $ROOT/etc/holdfast.env
     dst: /etc/holdfast.env
     type: config|noreplace

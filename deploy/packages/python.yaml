@@ -1,5 +1,5 @@
-# The Python client for Debian, and the distributions that come from it. script/packages.sh
-# sets the variables.
+# The nFPM configuration of the Python client's package for Debian and its derivatives.
+# script/packages.sh sets the variables.
 name: python3-holdfast-lock
 arch: all
 platform: linux

@@ -6,4 +6,8 @@ broken_links() {
 	done
 }
 PATH=$PWD:$path
-take_a_lock "$PWD/holdfast" && holdfast version | grep '^holdfast v1.0.0 ' && [ -z "$(broken_links)" ]
+[ "$(ls -A | tr '\n' ' ')" = ".env.example LICENSE README.md SECURITY.md deploy docs holdfast openapi.yaml sbom.cdx.json " ] &&
+	take_a_lock "$PWD/holdfast" &&
+	holdfast version | grep '^holdfast v1.0.0 ' &&
+	! broken_links | grep . &&
+	cd ../../..

@@ -1,2 +1,3 @@
 PATH=$root/usr/bin:$path
-take_a_lock "$root$(sed -n 's/^ExecStart=\(.*\) serve$/\1/p' "$root/usr/lib/systemd/system/holdfast.service")"
+ls dist/holdfast_"$release"_*.deb dist/holdfast-"$release"-*.rpm dist/holdfast_"$release"_*.apk &&
+	take_a_lock "$root$(sed -n 's/^ExecStart=\(.*\) serve$/\1/p' "$root/usr/lib/systemd/system/holdfast.service")"

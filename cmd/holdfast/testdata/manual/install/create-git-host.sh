@@ -1,12 +1,12 @@
 PATH=$path
-# A repository on this machine stands for the one at HOST/PATH. The name of the host is
-# new each time, since Go keeps what it downloads.
+# A local repository stands in for the one at HOST/PATH. Each run uses a new host name, because Go
+# caches what it downloads.
 git_host=git-$$.test
 mkdir holdfast.git && tar -C "$SOURCE" -c --exclude-vcs --exclude={node_modules,bin,dist} . | tar -C holdfast.git -x
 git config --global user.name test && git config --global user.email test@localhost
 git -C holdfast.git init -q -b main && git -C holdfast.git add . && git -C holdfast.git commit -q -m test
 git config --global url."file://$PWD/".insteadOf "https://$git_host/team/"
-git config --global http.proxy http://127.0.0.1:9 # nothing is asked elsewhere
+git config --global http.proxy http://127.0.0.1:9 # keeps Git from contacting other hosts
 export GOPRIVATE=$git_host
 forget() {
 	modules=$(go env GOMODCACHE)

@@ -1,5 +1,6 @@
 mkdir clone && cd clone && tar -C "$SOURCE" -c --exclude-vcs --exclude={node_modules,bin,dist} . | tar -x
-# Each way of installing ends with a lock, and another owner that is refused.
+# take_a_lock BINARY: check that BINARY is the holdfast in PATH, that it grants a lock, and that it
+# rejects a second owner.
 take_a_lock() {
 	[ "$(command -v holdfast)" = "$1" ] || return 1
 	holdfast serve --store memory 2>"$HOME/log" &
@@ -8,10 +9,10 @@ take_a_lock() {
 		holdfast lock --uid ben report 2>&1 | grep 'held by "anna"' &&
 		kill $! && wait $!
 }
-# Like apt, but below another directory than /.
+# install_package FILE: install a package as apt does, but under $root instead of /.
 install_package() {
 	mkdir -p "$root/var/lib/dpkg/updates" "$root/var/lib/dpkg/info"
 	touch "$root/var/lib/dpkg/status"
 	dpkg --root="$root" --log=/dev/null --force-not-root --force-script-chrootless --install "$1" >"$HOME/log" || cat "$HOME/log"
 }
-path=$PATH root=$HOME/root platform=linux/$(go env GOARCH)
+path=$PATH root=$HOME/root platform=linux/$(go env GOARCH) release=$(cat VERSION)
