@@ -37,7 +37,7 @@ ended. It also has requests that waited, and refused deadlocks. The latest is
 first, unless a time is given.
 Times are local, and a time without a date is the last one. If the output is not
 a terminal, tabs separate the columns, and times are as in RFC 3339. The columns:
-key, held, waited, waits or deadlock, uid, version, from, until, time in the
+key, held, skipped, waited, waits or deadlock, uid, version, from, until, time in the
 queue, end, by whom and why it was released by force, note, time to live if the
 hold has expired, and "inexact" if two clocks were read.`
 }

@@ -92,6 +92,9 @@ func printHistory(rows []historyRow, sameKey bool) error {
 		if human && r.state == "held" && stats.RecordsJob(r.Key) {
 			r.state = "done"
 		}
+		if r.Outcome == holdfast.JobSkipped { // "held" would suggest that the job ran again.
+			r.state = "skipped"
+		}
 		cells := []string{r.Key, r.state, r.UID, version, from, historyTime(format, r.Until, r.From), waited, string(r.End)}
 		if human {
 			cells = append(cells, string(r.Outcome), exp, r.By, r.Reason, r.Note)
