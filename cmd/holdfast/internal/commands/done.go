@@ -16,13 +16,14 @@ import (
 	"holdfast/internal/locks/jobs"
 )
 
-// explainDone says when the job of a key was last done, and by whom, if it was: its key is free then, and machines that ask for the job
-// skip it. It also says if the last run has failed. It reports whether one of both is so. key may also be the one with the suffix.
+// explainDone prints when the job on key was last done and by whom, or that its last run failed.
+// That explains why machines skip a job whose key is free. It reports whether the job is done or
+// has failed. The key may also be the job's done mark.
 func explainDone(ctx context.Context, locks *client.Client, key string) bool {
 	job := strings.TrimSuffix(key, jobs.DoneSuffix)
 	lock, err := locks.GetLimited(ctx, job+jobs.DoneSuffix, 1)
 	if err != nil {
-		return false // also if the key is too long, or the caller may not list it
+		return false // for example, the key is too long, or the caller may not list it
 	}
 	past, err := locks.History(ctx, holdfast.HistoryRequest{Key: lock.Key, Limit: 2})
 	ended := slices.IndexFunc(past.Holds, func(h holdfast.PastHold) bool { return h.End != "" })
@@ -57,20 +58,21 @@ func explainFailure(ctx context.Context, locks *client.Client, key string) bool 
 	return true
 }
 
-// neverAsked says what it means if ever, the history of a key at all times, has no entry. It returns "" if there is one, or may be one.
-func neverAsked(ctx context.Context, locks *client.Client, key string, ever holdfast.History, whose coverage) string {
-	if among(ever) != "" || len(ever.Holds)+len(ever.Abandoned)+len(ever.Deadlocks)+len(ever.Waiting) > 0 {
+// describeUnusedKey explains why key has no entries in history, which must not be restricted to a
+// time range. It returns "" if there are entries, or if the caller may be unable to see them.
+func describeUnusedKey(ctx context.Context, locks *client.Client, key string, history holdfast.History, covered coverage) string {
+	if permissionSuffix(history) != "" || len(history.Holds)+len(history.Abandoned)+len(history.Deadlocks)+len(history.Waiting) > 0 {
 		return ""
 	}
 	if suggestion := suggestKeysUnder(ctx, locks, key); suggestion != "" {
 		return suggestion
 	}
 	through := ""
-	if ever.Partial && whose != allServers {
+	if history.Partial && covered != allServers {
 		through = " through this server"
 	}
 	return fmt.Sprintf("no program has asked for %q%s since %s, when the history begins: the job may have run under another key%s (see holdfast history), "+
-		"was not started, or did not reach the server", key, through, output.Since(max(0, ever.Now.Sub(ever.Since))), similarKey(ctx, locks, key))
+		"was not started, or did not reach the server", key, through, output.Since(max(0, history.Now.Sub(history.Since))), similarKeySuffix(ctx, locks, key))
 }
 
 // suggestKeysUnder returns a message that lists the most recent keys under key and a slash, such as
@@ -116,8 +118,10 @@ func lastOutcome(rows []historyRow, key string) holdfast.JobOutcome {
 	return ""
 }
 
-// similarKey names a recent key that differs from key by a typing error. With other digits, it would be that of another day or machine.
-func similarKey(ctx context.Context, locks *client.Client, key string) string {
+// similarKeySuffix returns a message suffix that names a recently used key of which key may be a
+// misspelling, or "" if there is none. It ignores keys with different digits, which usually belong
+// to another day or machine.
+func similarKeySuffix(ctx context.Context, locks *client.Client, key string) string {
 	letters := regexp.MustCompile(`\D+`)
 	latest, _ := locks.History(ctx, holdfast.HistoryRequest{Limit: holdfast.MaxPage})
 	for _, row := range historyRows(latest, holdfast.HistoryRequest{}) {

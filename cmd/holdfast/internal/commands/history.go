@@ -15,6 +15,7 @@ import (
 	"holdfast/internal/wire"
 )
 
+// History implements "holdfast history".
 type History struct {
 	connect.JSONFlags
 	At     *moment           `placeholder:"TIME" help:"Who held and who waited at that time: 02:10, 02:10:30, \"2026-12-21 02:10\", or 90m for that long ago."`
@@ -57,7 +58,7 @@ func (c *History) Validate() error {
 	return nil
 }
 
-// request returns the first request.
+// request returns the request for the first page.
 func (c *History) request() holdfast.HistoryRequest {
 	req := holdfast.HistoryRequest{Key: c.Key, Prefix: c.Prefix, UID: string(c.UID), Search: string(c.Search)}
 	if c.At != nil {
@@ -75,36 +76,36 @@ func (c *History) request() holdfast.HistoryRequest {
 func (c *History) Run() error {
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		req := c.request()
-		history, whose, err := readServers(ctx, c.Flags, locks, req, int(c.Limit))
+		history, covered, err := readMergedHistory(ctx, c.Flags, locks, req, int(c.Limit))
 		if err != nil {
 			return err
 		}
 		if c.JSON {
 			return output.PrintJSON(wire.AppendHistory(nil, history))
 		}
-		history.Partial = history.Partial && whose != allServers
-		a := asked{req.From, req.Until, history.Now, whose}
+		history.Partial = history.Partial && covered != allServers
+		a := period{req.From, req.Until, history.Now, covered}
 		if !req.From.IsZero() && req.Until.IsZero() {
 			a.until = a.now.Add(-time.Millisecond)
 		}
-		waiting := stillWaiting(history)
+		waiting := waitingRows(history)
 		c.explain(req, history, a)
 		if c.Key != "" {
 			defer explainDone(ctx, locks, c.Key)
 		}
 		rows := historyRows(history, req)
-		if req.Until.IsZero() { // the latest first
+		if req.Until.IsZero() { // newest first
 			rows = append(waiting, rows...)
 		} else {
 			rows = append(rows, waiting...)
 		}
 		switch {
-		case !a.until.IsZero() && c.Key != "" && req.UID == "" && req.Search == "": // otherwise the answer lacks other owners
+		case !a.until.IsZero() && c.Key != "" && req.UID == "" && req.Search == "": // a filter would hide other owners
 			say("%s", output.Printable(verdict(history, a, localTime)))
 		case !a.until.IsZero() && len(rows) == 0:
-			say("%s", absence(history, a, localTime, noMatch))
+			say("%s", describeAbsence(history, a, localTime, noMatch))
 		case len(rows) == 0 && output.StdoutIsTerminal():
-			fmt.Println("no owner, and no request that waited" + among(history))
+			fmt.Println("no owner, and no request that waited" + permissionSuffix(history))
 		}
 		if len(rows) > 0 {
 			return printHistory(rows, c.Key != "")
@@ -112,25 +113,26 @@ func (c *History) Run() error {
 		if c.Key == "" || req.UID != "" || req.Search != "" {
 			return nil
 		}
-		if !a.until.IsZero() { // the key may have entries at another time
-			history, whose, err = readServers(ctx, c.Flags, locks, holdfast.HistoryRequest{Key: c.Key}, 1)
+		if !a.until.IsZero() { // the key may have entries outside the time range
+			history, covered, err = readMergedHistory(ctx, c.Flags, locks, holdfast.HistoryRequest{Key: c.Key}, 1)
 		}
-		if never := neverAsked(ctx, locks, c.Key, history, whose); err == nil && never != "" {
+		if never := describeUnusedKey(ctx, locks, c.Key, history, covered); err == nil && never != "" {
 			say("%s", output.Printable(never))
 		}
 		return err
 	})
 }
 
-// among returns the end of a sentence that says that nothing matches.
-func among(h holdfast.History) string {
+// permissionSuffix returns the suffix for a "nothing found" message if the caller may list only
+// some keys, and "" otherwise.
+func permissionSuffix(h holdfast.History) string {
 	if h.AllKeys != nil && !*h.AllKeys {
 		return amongListed
 	}
 	return ""
 }
 
-// readHistory reads pages until there are enough entries.
+// readHistory reads pages until it has limit entries or the history ends.
 func readHistory(ctx context.Context, locks *client.Client, req holdfast.HistoryRequest, limit int) (holdfast.History, error) {
 	var all holdfast.History
 	for {
@@ -156,16 +158,16 @@ func readHistory(ctx context.Context, locks *client.Client, req holdfast.History
 	}
 }
 
-// stillWaiting returns the requests that still wait, and already did at the requested time.
-func stillWaiting(history holdfast.History) (rows []historyRow) {
+// waitingRows returns a row for each request that was waiting at the requested time and still is.
+func waitingRows(history holdfast.History) (rows []historyRow) {
 	for _, w := range history.Waiting {
 		rows = append(rows, historyRow{"waits", holdfast.PastHold{Key: w.Key, UID: w.UID, From: w.From, Waited: max(0, history.Now.Sub(w.From)), Note: w.Note}})
 	}
 	return rows
 }
 
-// explain prints to stderr how the time was understood, and what the server does not know about it.
-func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History, a asked) {
+// explain prints to stderr how the time flags were interpreted, and what the history may lack.
+func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History, a period) {
 	for _, m := range []*moment{c.At, c.From, c.To} {
 		if m != nil && m.twice {
 			say("the clocks were turned back, and have shown %s twice: this is from the first to the second", m.Format(time.TimeOnly))
@@ -181,8 +183,8 @@ func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History,
 	case !req.Until.IsZero():
 		span += "to " + localTime(req.Until.Add(time.Millisecond)) + " " // 02:11:00 for the end of 02:10
 	}
-	say("%sin local time (%s); %s", span, zoneOf(req), completeness(history, a.whose))
-	if a.whose == allServers {
+	say("%sin local time (%s); %s", span, zoneOf(req), describeCompleteness(history, a.coverage))
+	if a.coverage == allServers {
 		say("these are the answers of %d servers; others over the same Redis may know more", len(c.Servers()))
 	}
 	if history.Next != "" {
@@ -190,27 +192,29 @@ func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History,
 	}
 }
 
-// completeness says what the history has.
-func completeness(history holdfast.History, whose coverage) string {
-	said := "complete since " + localTime(history.Since)
+// describeCompleteness says since when the history is complete, and with which exceptions.
+func describeCompleteness(history holdfast.History, covered coverage) string {
+	text := "complete since " + localTime(history.Since)
 	if history.DeadlocksSince.After(history.Since) {
-		said += ", and for deadlocks since " + localTime(history.DeadlocksSince)
+		text += ", and for deadlocks since " + localTime(history.DeadlocksSince)
 	}
 	if history.Partial {
-		said += ", except for changes through other servers"
+		text += ", except for changes through other servers"
 	}
-	if among(history) != "" {
-		said += ", for the keys that you may list"
+	if permissionSuffix(history) != "" {
+		text += ", for the keys that you may list"
 	}
-	if history.Partial && whose == oneServer {
-		said += "; " + askAll
+	if history.Partial && covered == oneServer {
+		text += "; " + queryAllHint
 	}
-	return said
+	return text
 }
 
+// say prints a message for people to stderr.
 func say(format string, args ...any) { fmt.Fprintf(os.Stderr, "holdfast: "+format+"\n", args...) }
 
-// zoneOf returns the name of the local time zone at the requested time, since it may change with the season.
+// zoneOf returns the name of the local time zone at the requested time, which depends on daylight
+// saving time.
 func zoneOf(req holdfast.HistoryRequest) string {
 	at := time.Now()
 	if !req.From.IsZero() {

@@ -13,14 +13,15 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
-// historyRow is a line of the history. For a wait or a deadlock, the fields of the hold have what is known of it.
+// historyRow is one line of output. A wait or a deadlock uses those fields of PastHold that apply
+// to it.
 type historyRow struct {
 	state string
 	holdfast.PastHold
 }
 
-// historyRows returns a line for each entry, the latest first. If the request names a time, the
-// holds come before the waits, both in the order of their beginning.
+// historyRows returns a row for each entry of h, newest first. If the request at has an end time,
+// the holds come before the other entries instead, and both groups are sorted oldest first.
 func historyRows(h holdfast.History, at holdfast.HistoryRequest) []historyRow {
 	var held, others []historyRow
 	for _, p := range h.Holds {
@@ -56,17 +57,17 @@ func historyRows(h holdfast.History, at holdfast.HistoryRequest) []historyRow {
 }
 
 func cycleText(cycle []holdfast.Link) string {
-	var said []string
+	var parts []string
 	for i, link := range cycle {
-		said = append(said, fmt.Sprintf("%s waited for %s of %s", link.UID, link.Key, cycle[(i+1)%len(cycle)].UID))
+		parts = append(parts, fmt.Sprintf("%s waited for %s of %s", link.UID, link.Key, cycle[(i+1)%len(cycle)].UID))
 	}
-	return strings.Join(said, ", ")
+	return strings.Join(parts, ", ")
 }
 
-// printHistory prints the lines as a table. On a terminal, it omits empty columns of details, and
-// the key if it is the same in all lines.
+// printHistory prints rows as a table. On a terminal, it omits the optional columns that are empty,
+// and the key column if sameKey is true.
 func printHistory(rows []historyRow, sameKey bool) error {
-	// The heading for a terminal; the details begin with OUTCOME.
+	// The heading is printed only on a terminal. The columns from OUTCOME on are optional.
 	heading := []string{"KEY", "STATE", "UID", "VERSION", "FROM", "UNTIL", "WAITED", "END", "OUTCOME", "EXP", "BY", "REASON", "NOTE"}
 	details := slices.Index(heading, "OUTCOME")
 	human := output.StdoutIsTerminal()
@@ -80,7 +81,7 @@ func printHistory(rows []historyRow, sameKey bool) error {
 		if r.Waited > 0 {
 			waited = format.Duration(r.Waited)
 		}
-		if r.End == holdfast.EndExpired && r.Exp > 0 { // it explains no other end
+		if r.End == holdfast.EndExpired && r.Exp > 0 { // the TTL matters only for an expiry
 			exp = format.Duration(r.Exp)
 		}
 		from := historyTime(format, r.From, time.Time{})
@@ -99,7 +100,7 @@ func printHistory(rows []historyRow, sameKey bool) error {
 		if human {
 			cells = append(cells, string(r.Outcome), exp, r.By, r.Reason, r.Note)
 		} else {
-			cells = append(cells, r.By, r.Reason, r.Note, exp, times) // new columns come last
+			cells = append(cells, r.By, r.Reason, r.Note, exp, times) // scripts rely on this order
 		}
 		lines = append(lines, cells)
 	}
@@ -123,7 +124,8 @@ func printHistory(rows []historyRow, sameKey bool) error {
 	return err
 }
 
-// historyTime returns the cell for a time. On a terminal, it omits the date if the previous cell has the same.
+// historyTime formats at for a table cell. On a terminal, it omits the date if before is on the
+// same day.
 func historyTime(t *output.Table, at, before time.Time) string {
 	local := at.Local()
 	switch {

@@ -16,21 +16,22 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// coverage says whose answers a history has.
+// coverage says which servers contributed to a result.
 type coverage int
 
 const (
 	oneServer   coverage = iota
-	someServers          // over one Redis; others in --server have not answered
-	allServers           // in --server, over one Redis
+	someServers          // Redis backend: some servers in --server did not respond
+	allServers           // Redis backend: every server in --server responded
 )
 
-// askAll tells how to ask all servers over one Redis.
-const askAll = "--server A,B asks all of them"
+// queryAllHint tells the user how to query every server that shares a Redis backend.
+const queryAllHint = "--server A,B asks all of them"
 
-// readServers returns the latest entries of the history. The nodes of a cluster remember the same, so one of them is enough. Over
-// Redis, each server remembers other locks, so readServers merges the answers of all servers in flags.
-func readServers(
+// readMergedHistory returns the newest limit entries of the history. All nodes of a cluster have
+// the same history, so one response is enough. With the Redis backend, each server records
+// different locks, so it merges the responses of all servers in flags.
+func readMergedHistory(
 	ctx context.Context, flags connect.Flags, locks *client.Client, req holdfast.HistoryRequest, limit int,
 ) (holdfast.History, coverage, error) {
 	first, err := readHistory(ctx, locks, req, limit)
@@ -39,16 +40,16 @@ func readServers(
 	if len(servers) == 1 || err != nil && !keepsNone || err == nil && !first.Partial {
 		return first, oneServer, err
 	}
-	histories, whose := readEachServer(ctx, flags, func(locks *client.Client) (holdfast.History, error) {
+	histories, covered := readEachServer(ctx, flags, func(locks *client.Client) (holdfast.History, error) {
 		return readHistory(ctx, locks, req, limit)
 	})
 	switch {
 	case ctx.Err() != nil:
 		return first, oneServer, context.Cause(ctx)
 	case len(histories) == 0:
-		return first, whose, err
+		return first, covered, err
 	}
-	return merge(histories, req.From, limit), whose, nil
+	return mergeHistories(histories, req.From, limit), covered, nil
 }
 
 // readEachServer calls read concurrently for each server in flags, with a client that does not
@@ -91,26 +92,27 @@ func readEachServer[T any](ctx context.Context, flags connect.Flags, read func(*
 	return known, allServers
 }
 
-// merge returns the latest entries of servers over one Redis, each hold once, without those that ended before from.
-func merge(answers []holdfast.History, from time.Time, limit int) holdfast.History {
-	// All servers know the requests that still wait.
-	all := holdfast.History{Partial: answers[0].Partial, Now: answers[0].Now, Waiting: answers[0].Waiting, AllKeys: answers[0].AllKeys}
+// mergeHistories combines the histories of servers that share a Redis backend. The result has about
+// limit of the newest entries, lists each hold once, and omits holds that ended before from.
+func mergeHistories(histories []holdfast.History, from time.Time, limit int) holdfast.History {
+	// Every server reports the same waiting requests.
+	all := holdfast.History{Partial: histories[0].Partial, Now: histories[0].Now, Waiting: histories[0].Waiting, AllKeys: histories[0].AllKeys}
 	asksBefore := false
-	for _, h := range answers {
+	for _, h := range histories {
 		all.Holds = append(all.Holds, h.Holds...)
 		all.Abandoned = append(all.Abandoned, h.Abandoned...)
 		all.Deadlocks = append(all.Deadlocks, h.Deadlocks...)
 		all.Next = cmp.Or(all.Next, h.Next)
-		if among(h) != "" { // the servers may have different rights
+		if permissionSuffix(h) != "" { // permissions may differ between servers
 			all.AllKeys = h.AllKeys
 		}
 		all.Since, all.DeadlocksSince = timing.Later(all.Since, h.Since), timing.Later(all.DeadlocksSince, h.DeadlocksSince)
-		if h.Before != nil { // another server may know better when it ended
+		if h.Before != nil { // another server may have a more accurate end time
 			all.Holds, asksBefore = append(all.Holds, *h.Before), true
 		}
 	}
-	all.Holds = withoutCopies(all.Holds)
-	endExcluded(all.Holds)
+	all.Holds = deduplicateHolds(all.Holds)
+	inferMissingEnds(all.Holds)
 	all.Holds = slices.DeleteFunc(all.Holds, func(p holdfast.PastHold) bool {
 		endedBefore := p.End != "" && p.Until.Before(from)
 		if endedBefore && asksBefore && (all.Before == nil || p.Until.After(all.Before.Until)) {
@@ -136,10 +138,11 @@ func merge(answers []holdfast.History, from time.Time, limit int) holdfast.Histo
 	return all
 }
 
-// withoutCopies returns each hold once. Only the server that granted it knows the wait before, and
-// only the one that released it by force who asked for that.
-func withoutCopies(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
-	certainty := map[holdfast.End]int{holdfast.EndUnknown: -2, "": -1} // the hold may have ended since an answer
+// deduplicateHolds merges the records that describe the same hold. Only the server that granted a
+// hold knows how long its owner waited, and only the server that force-released it knows who
+// requested that.
+func deduplicateHolds(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
+	certainty := map[holdfast.End]int{holdfast.EndUnknown: -2, "": -1} // a current hold may have ended since
 	index := map[holdfast.Released]int{}
 	for _, p := range holds {
 		id := holdfast.Released{Key: p.Key, UID: p.UID, Version: p.Version}
@@ -161,13 +164,14 @@ func withoutCopies(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
 	return unique
 }
 
-// endExcluded corrects the ends that no server has seen: a hold had ended when a later one was granted that excludes it. Without
-// that, a key would seem to have two owners, and the first of them even now if it ended between two answers.
-func endExcluded(holds []holdfast.PastHold) {
+// inferMissingEnds ends each hold whose end no server saw, at the grant of the next conflicting
+// hold. Otherwise the key would seem to have two owners, and a hold that ended between two servers'
+// responses would seem to be current. It reorders holds.
+func inferMissingEnds(holds []holdfast.PastHold) {
 	slices.SortFunc(holds, func(a, b holdfast.PastHold) int {
 		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(b.Version, a.Version))
 	})
-	var next, nextExclusive time.Time // when the next hold on the key was granted, and the next exclusive one
+	var next, nextExclusive time.Time // the grant times of the key's next hold and next exclusive hold
 	for i := range holds {
 		h := &holds[i]
 		if i > 0 && holds[i-1].Key != h.Key {
@@ -181,7 +185,9 @@ func endExcluded(holds []holdfast.PastHold) {
 			h.End, h.Until = holdfast.EndUnknown, timing.Later(h.From, excluded)
 		}
 		if h.End == holdfast.EndUndelivered || h.From.Equal(h.Until) {
-			continue // after an upgrade that was not delivered, the shared hold goes on; and a server may know only the end of a hold
+			// Neither an undelivered upgrade, after which the shared hold continues, nor a hold of
+			// which only the end is known can end an earlier hold.
+			continue
 		}
 		if next = h.From; h.Mode == holdfast.Exclusive {
 			nextExclusive = h.From

@@ -62,7 +62,7 @@ func TestHistoryAsksAllServersOverRedis(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer locks.Close()
-			got, whose, err := readServers(t.Context(), flags, locks, holdfast.HistoryRequest{}, test.limit)
+			got, whose, err := readMergedHistory(t.Context(), flags, locks, holdfast.HistoryRequest{}, test.limit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +105,7 @@ func TestMergedHistoryHasOneOwnerAtATime(t *testing.T) {
 		15: "c other:a shared:a b-20",
 	} {
 		var got []string
-		for _, p := range merge(answers, at(from), 10).Holds {
+		for _, p := range mergeHistories(answers, at(from), 10).Holds {
 			text := p.UID
 			if p.Key != "k" {
 				text = p.Key + ":" + text
@@ -138,7 +138,7 @@ func TestMergedHistoryKnowsTheOwnerBefore(t *testing.T) {
 		{"b had it after a", holdfast.History{Before: &b}, &b},
 		{"a still had it", holdfast.History{Holds: []holdfast.PastHold{late}}, nil},
 	} {
-		got := merge([]holdfast.History{{Before: &a}, test.second}, at(15), 10).Before
+		got := mergeHistories([]holdfast.History{{Before: &a}, test.second}, at(15), 10).Before
 		if !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: got %+v, want %+v", test.name, got, test.want)
 		}
@@ -156,7 +156,7 @@ func TestMergedHistoryHasTheLatestFirst(t *testing.T) {
 		}
 		answers = append(answers, h)
 	}
-	all := merge(answers, time.Time{}, 10)
+	all := mergeHistories(answers, time.Time{}, 10)
 	for i := range 4 {
 		if want := at(4 - i); !all.Abandoned[i].Until.Equal(want) || !all.Deadlocks[i].Time.Equal(want) {
 			t.Errorf("%d: got %v and %v, want %v", i, all.Abandoned[i].Until, all.Deadlocks[i].Time, want)
@@ -195,7 +195,7 @@ func TestVerdictSaysWhoHasAnswered(t *testing.T) {
 		},
 		allServers: {"nobody held it, as far as these servers know", "held by a, as far as these servers know"},
 	} {
-		a := asked{since.Add(time.Minute), since.Add(time.Minute), since.Add(time.Hour), whose}
+		a := period{since.Add(time.Minute), since.Add(time.Minute), since.Add(time.Hour), whose}
 		h := holdfast.History{Since: since, Partial: whose != allServers}
 		if got := verdict(h, a, localTime); got != want[0] {
 			t.Errorf("got %q, want %q", got, want[0])

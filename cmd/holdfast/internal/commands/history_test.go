@@ -37,10 +37,10 @@ func TestVerdict(t *testing.T) {
 		if test.Now.IsZero() {
 			test.Now = test.Until.Add(time.Hour)
 		}
-		a := asked{from: test.From, until: test.Until, now: test.Now}
+		a := period{from: test.From, until: test.Until, now: test.Now}
 		got := verdict(h, a, at)
 		if test.All {
-			got = absence(h, a, at, noMatch)
+			got = describeAbsence(h, a, at, noMatch)
 		}
 		if got != test.Verdict {
 			t.Errorf("%s: got %q, want %q", test.Name, got, test.Verdict)
@@ -101,7 +101,7 @@ func TestHistoryTellsHoldersFromWaiters(t *testing.T) {
 func TestWaitIsMeasuredWithTheClockOfTheServer(t *testing.T) {
 	now := time.Now().Add(-time.Hour)
 	history := holdfast.History{Now: now, Waiting: []holdfast.PastWait{{Key: "k", UID: "a", From: now.Add(-time.Second)}}}
-	if rows := stillWaiting(history); len(rows) != 1 || rows[0].Waited != time.Second {
+	if rows := waitingRows(history); len(rows) != 1 || rows[0].Waited != time.Second {
 		t.Errorf("got %+v, want a wait of 1s", rows)
 	}
 }
@@ -114,11 +114,11 @@ func TestCompletenessIsOneSentence(t *testing.T) {
 		want    string
 	}{
 		{holdfast.History{Since: since}, oneServer, ""},
-		{holdfast.History{Since: since, Partial: true}, oneServer, ", except for changes through other servers; " + askAll},
+		{holdfast.History{Since: since, Partial: true}, oneServer, ", except for changes through other servers; " + queryAllHint},
 		{holdfast.History{Since: since, Partial: true}, someServers, ", except for changes through other servers"},
 		{holdfast.History{Since: since, AllKeys: new(false)}, oneServer, ", for the keys that you may list"},
 	} {
-		if got, want := completeness(test.history, test.whose), "complete since 2026-12-21 02:10:00"+test.want; got != want {
+		if got, want := describeCompleteness(test.history, test.whose), "complete since 2026-12-21 02:10:00"+test.want; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -11,46 +11,49 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// asked has the time that a request asks about, the time at which it was sent, and who has answered.
-type asked struct {
+// period is the time range of a history query, together with the server's current time and the
+// servers that responded.
+type period struct {
 	from, until, now time.Time
-	whose            coverage
+	coverage         coverage
 }
 
-// unfinished returns the end of a sentence about a time that is not over yet; otherwise "".
-func (a asked) unfinished() string {
+// ongoingSuffix returns a message suffix if the period extends to the present, and "" otherwise.
+func (a period) ongoingSuffix() string {
 	if a.until.Before(a.now) {
 		return ""
 	}
 	return "; that time is not over yet"
 }
 
-// verdict says who held a key at a time. answer.js of the web page uses the same words;
-// testdata/past.json of package ui has test cases for both.
-func verdict(h holdfast.History, a asked, at func(time.Time) string) string {
-	holds := inTurn(slices.DeleteFunc(slices.Clone(h.Holds), func(p holdfast.PastHold) bool { return p.From.After(a.until) }), a.from)
+// verdict says who held a key during the period a. The function at formats times. The web UI
+// produces the same text, and testdata/past.json in package ui has test cases for both.
+func verdict(h holdfast.History, a period, at func(time.Time) string) string {
+	holds := inGrantOrder(slices.DeleteFunc(slices.Clone(h.Holds), func(p holdfast.PastHold) bool { return p.From.After(a.until) }), a.from)
 	if len(holds) == 0 {
-		said := absence(h, a, at, "nobody held it")
-		if h.Before != nil && !strings.HasPrefix(said, "unknown") {
-			said += "; " + lastOwner(h.Before, at)
+		text := describeAbsence(h, a, at, "nobody held it")
+		if h.Before != nil && !strings.HasPrefix(text, "unknown") {
+			text += "; " + describeLastOwner(h.Before, at)
 		}
-		return said
+		return text
 	}
 	more := ""
 	if h.Next != "" {
 		more = "; there are more entries"
 	}
 	known := ""
-	if !fill(holds, a) {
-		known = knownTo(h, a)
+	if !coversPeriod(holds, a) {
+		known = coverageSuffix(h, a)
 	}
-	return owners(holds, a, at) + known + more + unseen(h, holds[0], a, at) + a.unfinished()
+	return describeOwners(holds, a, at) + known + more + earlierOwnersSuffix(h, holds[0], a, at) + a.ongoingSuffix()
 }
 
-// inTurn returns holds in the order of their grants. Over Redis, the end of a hold is recorded some milliseconds late, when its server
-// learns of it; by Newest, a hold that it excludes was granted after its end. So inTurn ends it there, and omits it if that was
-// before from. A second owner, whose version is not above Newest, remains one.
-func inTurn(holds []holdfast.PastHold, from time.Time) []holdfast.PastHold {
+// inGrantOrder sorts holds by fencing token and removes overlaps that are artifacts of timing. With
+// the Redis backend, a server records the end of a hold when it learns of it, which is a few
+// milliseconds late. If a conflicting hold has a token above the hold's Newest, it was granted
+// after that end, so inGrantOrder moves the end back to that grant. Any other overlap is real and
+// is kept. Holds that ended before from are omitted.
+func inGrantOrder(holds []holdfast.PastHold, from time.Time) []holdfast.PastHold {
 	slices.SortStableFunc(holds, func(a, b holdfast.PastHold) int {
 		return cmp.Or(cmp.Compare(a.Version, b.Version), a.From.Compare(b.From))
 	})
@@ -66,7 +69,7 @@ func inTurn(holds []holdfast.PastHold, from time.Time) []holdfast.PastHold {
 			h.Until = excluded.From
 		}
 		if h.End == holdfast.EndUndelivered {
-			continue // after an upgrade that was not delivered, the shared hold goes on
+			continue // the shared hold continues after an undelivered upgrade
 		}
 		if next = h; h.Mode == holdfast.Exclusive {
 			nextExclusive = h
@@ -75,9 +78,10 @@ func inTurn(holds []holdfast.PastHold, from time.Time) []holdfast.PastHold {
 	return slices.DeleteFunc(holds, func(p holdfast.PastHold) bool { return p.End != "" && p.Until.Before(from) })
 }
 
-// fill reports whether holds, which must be in order, leave no time at which the key may have had another owner.
-func fill(holds []holdfast.PastHold, a asked) bool {
-	held := a.from // until then
+// coversPeriod reports whether holds, which must be in grant order, hold the key exclusively for
+// the whole period, so that it cannot have had another owner.
+func coversPeriod(holds []holdfast.PastHold, a period) bool {
+	held := a.from // the key is known to be held until this time
 	for _, p := range holds {
 		switch {
 		case p.Mode != holdfast.Exclusive || p.From.After(held) || p.End == holdfast.EndUnknown:
@@ -90,22 +94,23 @@ func fill(holds []holdfast.PastHold, a asked) bool {
 	return held.After(a.until)
 }
 
-// knownTo returns the end of a sentence that other servers over the same Redis may know better; otherwise "".
-func knownTo(h holdfast.History, a asked) string {
+// coverageSuffix returns a message suffix if other servers that share the Redis backend may know
+// more, and "" otherwise.
+func coverageSuffix(h holdfast.History, a period) string {
 	switch {
-	case a.whose == allServers:
+	case a.coverage == allServers:
 		return ", as far as these servers know"
 	case !h.Partial:
 		return ""
-	case a.whose == someServers:
+	case a.coverage == someServers:
 		return ", as far as the servers that answered know"
 	}
 	return ", as far as this server knows"
 }
 
-// unseen returns the end of a sentence about owners if there may be others from before the history;
-// otherwise "". first is the earliest hold.
-func unseen(h holdfast.History, first holdfast.PastHold, a asked, at func(time.Time) string) string {
+// earlierOwnersSuffix returns a message suffix if the key may have had other owners before the
+// history starts, and "" otherwise. The parameter first is the earliest known hold.
+func earlierOwnersSuffix(h holdfast.History, first holdfast.PastHold, a period, at func(time.Time) string) string {
 	excludesOthers := first.Mode == holdfast.Exclusive && !first.From.After(a.from)
 	if !a.from.Before(h.Since) || excludesOthers {
 		return ""
@@ -113,8 +118,8 @@ func unseen(h holdfast.History, first holdfast.PastHold, a asked, at func(time.T
 	return "; other owners before " + at(h.Since) + " are unknown"
 }
 
-// lastOwner says who held the key before, and how that hold ended.
-func lastOwner(p *holdfast.PastHold, at func(time.Time) string) string {
+// describeLastOwner says who held the key in the ended hold p, and how that hold ended.
+func describeLastOwner(p *holdfast.PastHold, at func(time.Time) string) string {
 	how := map[holdfast.End]string{
 		holdfast.EndExpired: ", when it expired", holdfast.EndForced: ", when it was released by force", holdfast.EndUnknown: " at the latest",
 		holdfast.EndUndelivered: ", when the grant was revoked: its client had disconnected",
@@ -122,20 +127,21 @@ func lastOwner(p *holdfast.PastHold, at func(time.Time) string) string {
 	return p.UID + " had it until " + at(p.Until) + how[p.End]
 }
 
-// ownerSpan is the time from the first hold of an owner until the end of its last one.
+// ownerSpan is the time from the start of an owner's first hold to the end of its last one.
 type ownerSpan struct {
 	uid         string
-	from, until time.Time // until is forever if it has not ended
-	breaks      bool      // the owner did not hold the key without a break
-	shares      bool      // at least one hold is shared
+	from, until time.Time // until is forever while the key is still held
+	hasGaps     bool      // the owner released the key in between
+	shared      bool      // at least one hold is shared
 }
 
 // forever is later than the end of any hold.
 var forever = time.Unix(1<<40, 0)
 
-// owners names the owners of holds, which must be in order, each with the part of the time in which it held the key.
-func owners(holds []holdfast.PastHold, a asked, at func(time.Time) string) string {
-	var groups [][]ownerSpan // of owners that overlap
+// describeOwners lists the owners of holds, which must be in grant order, and says when during the
+// period each one held the key.
+func describeOwners(holds []holdfast.PastHold, a period, at func(time.Time) string) string {
+	var groups [][]ownerSpan // each group has owners whose spans overlap
 	var latest time.Time     // the end of the previous owners' holds
 	for _, s := range ownerSpans(holds) {
 		if !latest.After(s.from) {
@@ -145,13 +151,13 @@ func owners(holds []holdfast.PastHold, a asked, at func(time.Time) string) strin
 		*last = append(*last, s)
 		latest = timing.Later(latest, s.until)
 	}
-	var said []string
+	var parts []string
 	verb := ""
 	for _, group := range groups {
 		names := lists.Map(group, func(s ownerSpan) string { return s.text(a, at) })
 		before, text := verb, strings.Join(names, ", and by ")
 		verb = "held by "
-		if last := len(names) - 1; last > 0 && !slices.ContainsFunc(group, func(s ownerSpan) bool { return !s.shares }) {
+		if last := len(names) - 1; last > 0 && !slices.ContainsFunc(group, func(s ownerSpan) bool { return !s.shared }) {
 			verb, text = "shared by ", strings.Join(names[:last], ", ")+" and "+names[last]
 		}
 		if verb == before {
@@ -159,13 +165,14 @@ func owners(holds []holdfast.PastHold, a asked, at func(time.Time) string) strin
 		} else {
 			text = verb + text
 		}
-		said = append(said, text)
+		parts = append(parts, text)
 	}
-	return strings.Join(said, ", then ")
+	return strings.Join(parts, ", then ")
 }
 
-// text names the owner, and the part of the time in which it held the key.
-func (s ownerSpan) text(a asked, at func(time.Time) string) string {
+// text returns the owner's uid, followed by the start and end of its span if they are within the
+// period.
+func (s ownerSpan) text(a period, at func(time.Time) string) string {
 	text := s.uid
 	if s.from.After(a.from) {
 		text += " from " + at(s.from)
@@ -173,7 +180,7 @@ func (s ownerSpan) text(a asked, at func(time.Time) string) string {
 	if !s.until.After(a.until) {
 		text += " until " + at(s.until)
 	}
-	if s.breaks {
+	if s.hasGaps {
 		text += " with breaks"
 	}
 	return text
@@ -189,27 +196,28 @@ func ownerSpans(holds []holdfast.PastHold) []ownerSpan {
 		i, known := byUID[p.UID]
 		if !known {
 			byUID[p.UID] = len(spans)
-			spans = append(spans, ownerSpan{uid: p.UID, from: p.From, until: p.Until, shares: p.Mode == holdfast.Shared})
+			spans = append(spans, ownerSpan{uid: p.UID, from: p.From, until: p.Until, shared: p.Mode == holdfast.Shared})
 			continue
 		}
 		s := &spans[i]
-		s.shares = s.shares || p.Mode == holdfast.Shared
-		s.breaks = s.breaks || p.From.After(s.until)
+		s.shared = s.shared || p.Mode == holdfast.Shared
+		s.hasGaps = s.hasGaps || p.From.After(s.until)
 		s.until = timing.Later(s.until, p.Until)
 	}
 	return spans
 }
 
-// noMatch says that no entry of any key matches.
+// noMatch is the message for a query over all keys that finds nothing.
 const noMatch = "no owner and no request matches"
 
-// absence says how certain it is that nothing happened at a time. none is the text for certainty.
-func absence(h holdfast.History, a asked, at func(time.Time) string, none string) string {
-	none += among(h)
+// describeAbsence returns the message for a period without entries. It qualifies the text none
+// according to how complete the history is for that period.
+func describeAbsence(h holdfast.History, a period, at func(time.Time) string, none string) string {
+	none += permissionSuffix(h)
 	switch {
 	case a.from.After(a.now):
 		return "unknown: that time has not come yet"
-	case a.until.Before(h.Since) && h.Partial && a.whose == oneServer:
+	case a.until.Before(h.Since) && h.Partial && a.coverage == oneServer:
 		return "unknown: this server remembers nothing before " + at(h.Since)
 	case a.until.Before(h.Since):
 		return "unknown: the history is complete only since " + at(h.Since)
@@ -220,13 +228,13 @@ func absence(h holdfast.History, a asked, at func(time.Time) string, none string
 		if a.from.Before(h.Since) {
 			known = " since " + at(h.Since)
 		}
-		return "probably " + none + known + a.unfinished()
+		return "probably " + none + known + a.ongoingSuffix()
 	case a.from.Before(h.Since):
-		return none + " since " + at(h.Since) + "; what was before is unknown" + a.unfinished()
+		return none + " since " + at(h.Since) + "; what was before is unknown" + a.ongoingSuffix()
 	case !a.until.Before(a.now):
-		return none + " so far" + a.unfinished()
-	case a.whose == allServers:
-		return none + knownTo(h, a)
+		return none + " so far" + a.ongoingSuffix()
+	case a.coverage == allServers:
+		return none + coverageSuffix(h, a)
 	}
 	return none + ": the history is complete for that time"
 }

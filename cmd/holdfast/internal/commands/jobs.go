@@ -48,7 +48,7 @@ func (c *Jobs) Run() error {
 		return exit.UsageError(fmt.Sprintf("--limit: must be from 1 to %d", holdfast.MaxPage))
 	}
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
-		summary, whose, err := c.read(ctx, locks)
+		summary, covered, err := c.read(ctx, locks)
 		if err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func (c *Jobs) Run() error {
 		if err := printJobs(summary.Jobs); err != nil {
 			return err
 		}
-		c.explain(summary, whose)
+		c.explain(summary, covered)
 		return nil
 	})
 }
@@ -74,16 +74,16 @@ func (c *Jobs) read(ctx context.Context, locks *client.Client) (holdfast.Jobs, c
 	}
 	// A job that is far down in one server's list can still change its place in the merged list.
 	req.Limit = holdfast.MaxPage
-	summaries, whose := readEachServer(ctx, c.Flags, func(locks *client.Client) (holdfast.Jobs, error) {
+	summaries, covered := readEachServer(ctx, c.Flags, func(locks *client.Client) (holdfast.Jobs, error) {
 		return readJobs(ctx, locks, req)
 	})
 	switch {
 	case ctx.Err() != nil:
 		return first, oneServer, context.Cause(ctx)
 	case len(summaries) == 0:
-		return first, whose, err
+		return first, covered, err
 	}
-	return jobs.Merge(summaries, int(c.Limit)), whose, nil
+	return jobs.Merge(summaries, int(c.Limit)), covered, nil
 }
 
 // maxFallbackEntries limits how much history readJobs downloads from a server without GET /jobs.
@@ -148,7 +148,7 @@ func outcomeText(outcome holdfast.JobOutcome, failure string) string {
 }
 
 // explain prints to stderr what the list lacks or may lack.
-func (c *Jobs) explain(summary holdfast.Jobs, whose coverage) {
+func (c *Jobs) explain(summary holdfast.Jobs, covered coverage) {
 	switch {
 	case summary.Total == 0 && c.Prefix != "":
 		say("no jobs found under %q", c.Prefix)
@@ -161,8 +161,8 @@ func (c *Jobs) explain(summary holdfast.Jobs, whose coverage) {
 	if summary.Partial {
 		unknown = append(unknown, "with the Redis backend, runs through other servers may be missing")
 	}
-	if summary.Partial && whose == oneServer {
-		unknown = append(unknown, askAll)
+	if summary.Partial && covered == oneServer {
+		unknown = append(unknown, queryAllHint)
 	}
 	if !summary.AllKeys {
 		unknown = append(unknown, "only the keys that you may list are included")

@@ -15,6 +15,7 @@ import (
 	"holdfast/internal/wire"
 )
 
+// Show implements "holdfast show".
 type Show struct {
 	connect.JSONFlags
 	Limit settings.WaiterLimit `placeholder:"N" help:"Only the first N waiting requests, at most 1000."`
@@ -46,19 +47,19 @@ func (c *Show) Run() error {
 			say("%q is free", c.Key)
 		}
 		latest, failure := c.printLatest(ctx, locks, isFree)
-		if told := explain(ctx, locks, &lock); !told && latest != "" {
+		if told := explainLock(ctx, locks, &lock); !told && latest != "" {
 			say("%s", output.Printable(latest))
 		}
 		return errors.Join(err, failure)
 	})
 }
 
-// explain says whether the job of the key is done, and when its owners were last heard of. It reports whether it has told how the last
-// run of the job ended.
-func explain(ctx context.Context, locks *client.Client, lock *holdfast.Lock) bool {
-	told := explainDone(ctx, locks, lock.Key)
+// explainLock prints whether the key's job is done, and when the holders last renewed their locks.
+// It reports whether it has printed the result of the job's last run.
+func explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock) bool {
+	explained := explainDone(ctx, locks, lock.Key)
 	if stats.RecordsJob(lock.Key) {
-		return told
+		return explained
 	}
 	if len(lock.Holders) == 0 && len(lock.Waiters) > 0 {
 		uid := lock.Waiters[0].UID
@@ -66,16 +67,16 @@ func explain(ctx context.Context, locks *client.Client, lock *holdfast.Lock) boo
 	}
 	for _, h := range lock.Holders {
 		if lateBy(h) > 0 {
-			say("%s", silence(h))
+			say("%s", describeOverdue(h))
 		} else if h.Due != 0 && h.Heard < h.Held && len(lock.Holders) == 1 {
 			say("%q has held it for %s, and still extends it: the last time was %s ago", h.UID, output.Rounded(h.Held), output.Rounded(h.Heard))
 		}
 	}
-	return told
+	return explained
 }
 
-// silence says what it suggests that an owner is late.
-func silence(h holdfast.Holder) string {
+// describeOverdue explains what it means that h has missed a renewal.
+func describeOverdue(h holdfast.Holder) string {
 	why := "is dead or cut off"
 	if h.Heard == h.Held {
 		why = "is dead, or does not extend its locks"
@@ -83,33 +84,34 @@ func silence(h holdfast.Holder) string {
 	return fmt.Sprintf("%q was last heard of %s ago, and is %s late: it %s", h.UID, output.Rounded(h.Heard), output.Rounded(lateBy(h)), why)
 }
 
-// lastEntries is the number of past holds and requests that show prints.
+// lastEntries is the number of past holds and requests that the command prints.
 const lastEntries = 5
 
-// printLatest prints the last owners and requests on a terminal, if the server remembers them. It returns a sentence about the latest one,
-// unless that lasts, or about a free key that has none.
+// printLatest prints the key's recent history if stdout is a terminal. It returns a sentence that
+// says how the newest entry ended, or why a free key has no entries. The sentence is empty if the
+// newest entry has not ended.
 func (c *Show) printLatest(ctx context.Context, locks *client.Client, isFree bool) (string, error) {
-	history, whose, err := readServers(ctx, c.Flags, locks, holdfast.HistoryRequest{Key: c.Key}, 2*lastEntries)
+	history, covered, err := readMergedHistory(ctx, c.Flags, locks, holdfast.HistoryRequest{Key: c.Key}, 2*lastEntries)
 	if err != nil {
-		return "", context.Cause(ctx) // nil without a signal: the server may keep no history
+		return "", context.Cause(ctx) // nil unless interrupted, because the server may keep no history
 	}
 	rows, latest := historyRows(history, holdfast.HistoryRequest{}), ""
 	switch {
 	case isFree && len(rows) == 0:
-		latest = neverAsked(ctx, locks, c.Key, history, whose)
+		latest = describeUnusedKey(ctx, locks, c.Key, history, covered)
 	case len(rows) > 0 && rows[0].End != "":
-		latest = rows[0].ended()
+		latest = rows[0].describeEnd()
 	}
 	rows = slices.DeleteFunc(rows, func(r historyRow) bool { return r.End == "" })
 	if len(rows) > 0 && output.StdoutIsTerminal() {
-		fmt.Printf("\nthe last owners and requests%s:\n", knownTo(history, asked{whose: whose}))
+		fmt.Printf("\nthe last owners and requests%s:\n", coverageSuffix(history, period{coverage: covered}))
 		err = printHistory(rows[:min(len(rows), lastEntries)], true)
 	}
 	return latest, err
 }
 
-// ended says how a hold or a request ended.
-func (r *historyRow) ended() string {
+// describeEnd says how the hold or request in r ended.
+func (r *historyRow) describeEnd() string {
 	switch {
 	case r.state == "deadlock":
 		return fmt.Sprintf("%s asked for %s at %s, and was refused, since waiting would never end: %s", r.UID, r.Key, localTime(r.From), r.Note)
@@ -118,9 +120,9 @@ func (r *historyRow) ended() string {
 	case r.Outcome == holdfast.JobSkipped:
 		return fmt.Sprintf("%s skipped the job at %s, because it was already done", r.UID, localTime(r.From))
 	case r.Outcome == holdfast.JobLost && r.End == holdfast.EndExpired:
-		return lastOwner(&r.PastHold, localTime) + "; the run is lost: it did not report a result"
+		return describeLastOwner(&r.PastHold, localTime) + "; the run is lost: it did not report a result"
 	case r.End == holdfast.EndForced:
-		return fmt.Sprintf("%s: %q; before you start its job again, look whether its process still runs without the lock", lastOwner(&r.PastHold, localTime), r.Reason)
+		return fmt.Sprintf("%s: %q; before you start its job again, look whether its process still runs without the lock", describeLastOwner(&r.PastHold, localTime), r.Reason)
 	}
-	return lastOwner(&r.PastHold, localTime)
+	return describeLastOwner(&r.PastHold, localTime)
 }

@@ -13,36 +13,38 @@ type metric struct {
 	kind prometheus.ValueType
 }
 
-// namespace is the prefix of all names.
+// namespace is the prefix of every metric name.
 const namespace = "holdfast"
 
-func named(kind prometheus.ValueType, name, help string, labels []string) metric {
+func newMetric(kind prometheus.ValueType, name, help string, labels []string) metric {
 	return metric{prometheus.NewDesc(prometheus.BuildFQName(namespace, "", name), help, labels, nil), kind}
 }
 
 func gauge(name, help string, labels ...string) metric {
-	return named(prometheus.GaugeValue, name, help, labels)
+	return newMetric(prometheus.GaugeValue, name, help, labels)
 }
 
 func counter(name, help string, labels ...string) metric {
-	return named(prometheus.CounterValue, name, help, labels)
+	return newMetric(prometheus.CounterValue, name, help, labels)
 }
 
 func histogram(name, help string, labels ...string) metric {
-	return named(prometheus.UntypedValue, name, help, labels) // a histogram needs no type
+	return newMetric(prometheus.UntypedValue, name, help, labels) // histograms do not use the value type
 }
 
-// collector reads some metrics at each scrape.
+// collector is a [prometheus.Collector] that reads a group of metrics at each scrape.
 type collector func(sink)
 
 func (s *Set) add(collect func(sink)) { s.registry.MustRegister(collector(collect)) }
 
-// Describe sends nothing, so Prometheus does not expect a fixed list of metrics, and checks them at each scrape.
+// Describe sends no descriptors. That makes the collector unchecked, so its set of metrics may vary
+// between scrapes.
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 func (c collector) Collect(to chan<- prometheus.Metric) { c(sink(to)) }
 
-// sink receives values. Labels are in the order of the declared names.
+// sink receives the values of a scrape. Label values must be in the order in which the metric
+// declares the label names.
 type sink chan<- prometheus.Metric
 
 func (to sink) value(m metric, value float64, labels ...string) {
@@ -51,7 +53,7 @@ func (to sink) value(m metric, value float64, labels ...string) {
 
 func (to sink) count(m metric, n uint64) { to.value(m, float64(n)) }
 
-func (to sink) truth(m metric, is bool) {
+func (to sink) boolean(m metric, is bool) {
 	value := 0.0
 	if is {
 		value = 1
@@ -59,7 +61,7 @@ func (to sink) truth(m metric, is bool) {
 	to.value(m, value)
 }
 
-// seconds sends a distribution of durations in nanoseconds.
+// seconds exports a distribution of nanoseconds as a histogram in seconds.
 func (to sink) seconds(m metric, d stats.Distribution, labels ...string) {
 	to.distribution(m, d, float64(time.Second), labels...)
 }

@@ -1,17 +1,19 @@
-// Package metrics exports the counters of all packages to Prometheus. The packages only have numbers; this one and
-// docs/metrics.md have the names and descriptions. Clients cannot choose values of labels, so keys and uids are not in them.
+// Package metrics exports the server's metrics to Prometheus. Other packages only keep the numbers;
+// the names and descriptions are here and in docs/metrics.md. Clients cannot choose label values,
+// so labels never contain keys or uids.
 //
-// The source of the figures about locks depends on the store:
+// The source of the lock metrics depends on the store:
 //
-//   - holds and waiters: this process in memory, this node's table on disk. Over Redis
-//     they are read at each scrape, and missing while Redis is unavailable.
-//   - counters: this process, the leader, or the requests through this server.
-//   - grants: new holds only; over Redis all requests that were granted, also if the
-//     owner held all keys already.
-//   - expiries: this process or the leader. Over Redis they are counted there, and
-//     reported by the next server that reads them.
-//   - hold duration: all holds, on disk from the time when this leader took over. Over
-//     Redis only those that were unlocked through this server, by its wall clock and
-//     that of Redis.
-//   - oldest waiter: the clients of this process, node or server.
+//   - Holds and waiters come from the local lock table. With Redis, they are read at each scrape
+//     and are absent while Redis is unavailable.
+//   - Counters are kept by the single server, or by the leader of a cluster. With Redis, each
+//     server counts the requests that it handles.
+//   - Grants count only requests that create a hold. With Redis, they count every granted request,
+//     even if its owner already held all keys.
+//   - Expiries are counted by the single server or the leader. With Redis, they are counted in
+//     Redis and reported by the next server that reads the count.
+//   - Hold durations cover all holds; on disk, they start no earlier than the current leader's
+//     term. With Redis, they cover only holds that were unlocked through this server, and are
+//     measured with its wall clock and that of Redis.
+//   - The oldest waiter is that among this server's own clients.
 package metrics

@@ -18,7 +18,7 @@ var (
 // is known.
 func (s *Set) Jobs(read func(context.Context) []jobs.Stats) {
 	s.add(func(to sink) {
-		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 		defer cancel()
 		for _, stats := range read(ctx) {
 			for _, outcome := range jobs.CountedOutcomes {

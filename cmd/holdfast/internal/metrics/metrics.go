@@ -19,8 +19,8 @@ import (
 	"holdfast/internal/stores/redisstore"
 )
 
-// timeout limits the time in which a scrape reads values from the store.
-const timeout = 2 * time.Second
+// scrapeTimeout limits how long a scrape waits for each group of values from the store.
+const scrapeTimeout = 2 * time.Second
 
 var (
 	buildInfo = gauge("build_info", "1; the labels are the versions of Holdfast and Go.", "version", "goversion")
@@ -49,18 +49,18 @@ var (
 	prefixWaited = histogram("prefix_wait_duration_seconds", "Time that requests waited for a key with one of the prefixes of --metrics-prefix.", "prefix")
 	held         = histogram("hold_duration_seconds", "Time from the grant of a hold to its end.")
 
-	raftLeader    = gauge("raft_leader", "1 if this node leads, 0 if not.")
-	raftTerm      = gauge("raft_term", "Current raft term of this node.")
-	raftCommitted = gauge("raft_committed_index", "Last log entry known to be on a majority of disks.")
-	raftApplied   = gauge("raft_applied_index", "Last log entry applied to the lock table of this node.")
-	raftRefused   = gauge("raft_connections_refused", "1 if new connections to other nodes fail while old ones go on, 0 if not.")
-	raftVoters    = gauge("raft_voters", "Voters of the cluster.")
-	raftAway      = gauge("raft_voters_away", "Voters of the cluster that do not answer this node.")
-	raftLeft      = gauge("raft_voter_left_timestamp_seconds", "When a voter that does not answer this node has left.", "node")
-	raftChanges   = counter("raft_leader_changes_total", "Changes of the leader that this node has seen, including its loss.")
-	raftEntries   = counter("raft_entries_total", "Log entries written by this node.")
-	raftFsync     = histogram("raft_fsync_duration_seconds", "Duration of writes to the log, including fsync.")
-	raftCommands  = histogram("raft_commands_per_entry", "Commands per log entry that this node proposed.")
+	raftLeader           = gauge("raft_leader", "1 if this node leads, 0 if not.")
+	raftTerm             = gauge("raft_term", "Current raft term of this node.")
+	raftCommitted        = gauge("raft_committed_index", "Last log entry known to be on a majority of disks.")
+	raftApplied          = gauge("raft_applied_index", "Last log entry applied to the lock table of this node.")
+	raftRefused          = gauge("raft_connections_refused", "1 if new connections to other nodes fail while old ones go on, 0 if not.")
+	raftVoters           = gauge("raft_voters", "Voters of the cluster.")
+	raftUnreachable      = gauge("raft_voters_away", "Voters of the cluster that do not answer this node.")
+	raftUnreachableSince = gauge("raft_voter_left_timestamp_seconds", "When a voter that does not answer this node has left.", "node")
+	raftChanges          = counter("raft_leader_changes_total", "Changes of the leader that this node has seen, including its loss.")
+	raftEntries          = counter("raft_entries_total", "Log entries written by this node.")
+	raftFsync            = histogram("raft_fsync_duration_seconds", "Duration of writes to the log, including fsync.")
+	raftCommands         = histogram("raft_commands_per_entry", "Commands per log entry that this node proposed.")
 
 	redisTrips = histogram("redis_round_trip_duration_seconds", "Round-trip time of scripts in Redis, by whether it answered.", "outcome")
 	redisFull  = gauge("redis_full", "1 if Redis has reached its maxmemory and new holds are refused, 0 if not.")
@@ -69,13 +69,15 @@ var (
 	redisClients  = gauge("redis_client_connections", "Open connections of Redis clients.")
 )
 
-// Set has all metrics of /metrics. A new set has those of every process. Its methods add others,
-// which are read at each scrape. It is safe for concurrent use.
+// Set is the handler of /metrics. Its methods register groups of metrics, whose values are read at
+// each scrape. It is safe for concurrent use.
 type Set struct {
 	registry *prometheus.Registry
 	http.Handler
 }
 
+// New returns a Set with the Go runtime and process metrics, and with info metrics that report
+// version and store.
 func New(version, store string) *Set {
 	registry := prometheus.NewRegistry()
 	s := &Set{registry, promhttp.HandlerFor(registry, promhttp.HandlerOpts{})}
@@ -89,20 +91,21 @@ func New(version, store string) *Set {
 	return s
 }
 
-// Ready adds the metric that says whether the server can serve.
-func (s *Set) Ready(why func(context.Context) error) {
+// Ready adds the readiness metric, which is 1 if check returns nil.
+func (s *Set) Ready(check func(context.Context) error) {
 	s.add(func(to sink) {
-		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 		defer cancel()
-		to.truth(ready, why(ctx) == nil)
+		to.boolean(ready, check(ctx) == nil)
 	})
 }
 
+// Log adds the counter of dropped log lines.
 func (s *Set) Log(dropped func() uint64) {
 	s.add(func(to sink) { to.count(droppedLines, dropped()) })
 }
 
-// Certificates adds when the server's certificates expire, and should have been renewed, by file.
+// Certificates adds the expiry time and the recommended renewal time of each certificate file.
 func (s *Set) Certificates(read func() map[string]certs.Expiry) {
 	s.add(func(to sink) {
 		for file, expiry := range read() {
@@ -115,76 +118,79 @@ func (s *Set) Certificates(read func() map[string]certs.Expiry) {
 // Requests adds the metrics of HTTP requests.
 func (s *Set) Requests(read func() api.Stats) {
 	s.add(func(to sink) {
-		now := read()
-		for _, r := range now.Requests {
+		current := read()
+		for _, r := range current.Requests {
 			to.seconds(requests, r.Took, r.Operation, r.Outcome)
 		}
-		to.value(eventStreams, float64(now.EventStreams))
-		to.value(streams, float64(now.Streams))
+		to.value(eventStreams, float64(current.EventStreams))
+		to.value(streams, float64(current.Streams))
 	})
 }
 
-// Locks adds the metrics of locks. If read fails, the values from the store are missing.
+// Locks adds the lock metrics. If read fails, the numbers of holds and waiters are omitted.
 func (s *Set) Locks(read func(context.Context) (stats.Locks, error)) {
 	s.add(func(to sink) {
-		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 		defer cancel()
-		now, err := read(ctx)
+		current, err := read(ctx)
 		if err == nil {
-			to.value(holds, float64(now.Holds))
-			to.value(waiters, float64(now.Waiters))
+			to.value(holds, float64(current.Holds))
+			to.value(waiters, float64(current.Waiters))
 		}
-		to.value(oldestWaiter, now.OldestWaiter.Seconds())
-		to.count(grants, now.Grants.Load())
-		to.count(extensions, now.Extensions.Load())
-		to.count(releases, now.Releases.Load())
-		to.count(expiries, now.Expiries.Load())
-		to.count(forced, now.Forced.Load())
-		to.count(deadlocks, now.Deadlocks.Load())
-		to.seconds(waited, now.Waited.Read(), "granted")
-		to.seconds(waited, now.Abandoned.Read(), "left")
-		for _, waits := range now.ByPrefix.All() {
+		to.value(oldestWaiter, current.OldestWaiter.Seconds())
+		to.count(grants, current.Grants.Load())
+		to.count(extensions, current.Extensions.Load())
+		to.count(releases, current.Releases.Load())
+		to.count(expiries, current.Expiries.Load())
+		to.count(forced, current.Forced.Load())
+		to.count(deadlocks, current.Deadlocks.Load())
+		to.seconds(waited, current.Waited.Read(), "granted")
+		to.seconds(waited, current.Abandoned.Read(), "left")
+		for _, waits := range current.ByPrefix.All() {
 			to.seconds(prefixWaited, waits.Waited.Read(), waits.Prefix)
 		}
-		to.seconds(held, now.Held.Read())
+		to.seconds(held, current.Held.Read())
 	})
 }
 
+// Raft adds the metrics of the disk store and its cluster.
 func (s *Set) Raft(read func() raftstore.Stats) {
 	s.add(func(to sink) {
-		now := read()
-		to.truth(raftLeader, now.Leader)
-		to.value(raftTerm, float64(now.Term))
-		to.value(raftCommitted, float64(now.Committed))
-		to.value(raftApplied, float64(now.Applied))
-		to.truth(raftRefused, now.Refused)
-		to.value(raftVoters, float64(now.Voters))
-		to.value(raftAway, float64(len(now.Unreachable)))
-		for _, away := range now.Unreachable {
-			to.value(raftLeft, float64(away.Since.Unix()), away.Node)
+		current := read()
+		to.boolean(raftLeader, current.Leader)
+		to.value(raftTerm, float64(current.Term))
+		to.value(raftCommitted, float64(current.Committed))
+		to.value(raftApplied, float64(current.Applied))
+		to.boolean(raftRefused, current.Refused)
+		to.value(raftVoters, float64(current.Voters))
+		to.value(raftUnreachable, float64(len(current.Unreachable)))
+		for _, voter := range current.Unreachable {
+			to.value(raftUnreachableSince, float64(voter.Since.Unix()), voter.Node)
 		}
-		to.count(raftChanges, now.LeaderChanges)
-		to.count(raftEntries, now.Entries)
-		to.seconds(raftFsync, now.Write)
-		to.distribution(raftCommands, now.Commands, 1)
+		to.count(raftChanges, current.LeaderChanges)
+		to.count(raftEntries, current.Entries)
+		to.seconds(raftFsync, current.Write)
+		to.distribution(raftCommands, current.Commands, 1)
 	})
 }
 
+// Redis adds the metrics of the Redis backend.
 func (s *Set) Redis(read func() redisstore.Stats) {
 	s.add(func(to sink) {
-		now := read()
-		to.seconds(redisTrips, now.Answered, "answered")
-		to.seconds(redisTrips, now.Failed, "failed")
-		to.truth(redisFull, now.Full)
+		current := read()
+		to.seconds(redisTrips, current.Answered, "answered")
+		to.seconds(redisTrips, current.Failed, "failed")
+		to.boolean(redisFull, current.Full)
 	})
 }
 
+// RedisClients adds the metrics of the Redis protocol port.
 func (s *Set) RedisClients(read func() redisapi.Stats) {
 	s.add(func(to sink) {
-		now := read()
-		for _, c := range now.Commands {
+		current := read()
+		for _, c := range current.Commands {
 			to.seconds(redisCommands, c.Took, strings.ToLower(c.Operation), c.Outcome)
 		}
-		to.value(redisClients, float64(now.Connections))
+		to.value(redisClients, float64(current.Connections))
 	})
 }

@@ -94,25 +94,25 @@ func TestJobMetrics(t *testing.T) {
 }
 
 func TestAllMetricsAreExposed(t *testing.T) {
-	now := locks()
-	now.Holds, now.Waiters, now.OldestWaiter = 7, 2, 1500*time.Millisecond
-	now.Grants.Add(11)
-	now.Extensions.Add(12)
-	now.Releases.Add(13)
-	now.Expiries.Add(14)
-	now.Forced.Add(15)
-	now.Deadlocks.Add(16)
-	now.Waited.Add(int64(2 * time.Second))
-	now.Abandoned.Add(int64(48 * time.Hour))
-	now.Held.Add(int64(time.Millisecond))
-	now.ByPrefix.Add("deploy/production", 3*time.Second)
+	current := locks()
+	current.Holds, current.Waiters, current.OldestWaiter = 7, 2, 1500*time.Millisecond
+	current.Grants.Add(11)
+	current.Extensions.Add(12)
+	current.Releases.Add(13)
+	current.Expiries.Add(14)
+	current.Forced.Add(15)
+	current.Deadlocks.Add(16)
+	current.Waited.Add(int64(2 * time.Second))
+	current.Abandoned.Add(int64(48 * time.Hour))
+	current.Held.Add(int64(time.Millisecond))
+	current.ByPrefix.Add("deploy/production", 3*time.Second)
 	sizes := stats.NewHistogram(stats.Sizes)
 	sizes.Add(3)
 	fsync := stats.NewHistogram(stats.Latencies)
 	fsync.Add(int64(250 * time.Microsecond))
 	text := scrape(t, everything(raftstore.Stats{
 		Leader: true, Term: 21, Committed: 22, Applied: 23, LeaderChanges: 24, Entries: 25, Write: fsync.Read(), Commands: sizes.Read(),
-	}, now, nil))
+	}, current, nil))
 	wantLines(t, text,
 		`holdfast_store_info{store="raft"} 1`, `holdfast_ready 1`,
 		`holdfast_certificate_expiry_timestamp_seconds{file="server.pem"} 1.8e+09`,

@@ -19,16 +19,18 @@ import (
 	"holdfast/internal/locks/jobs"
 )
 
-// With --done, the job of a key runs once: after its success, KEY/done is locked before KEY is unlocked. So every later
-// owner of KEY finds KEY/done locked, even if it has waited for KEY while the job ran.
+// With --done, a job runs only once. After the command succeeds, KEY/done is locked before KEY is
+// unlocked. Every later owner of KEY therefore finds KEY/done locked, even one that was waiting for
+// KEY while the job ran.
 
-// With --done, these are the defaults of --exp and --patience: long enough for a restart of the server, or of its machine.
+// With --done, --exp and --patience default to these values, which outlast a restart of the server
+// or a reboot of its machine.
 const (
 	jobExp      = 5 * time.Minute
 	jobPatience = 10 * time.Minute
 )
 
-// setJobDefaults sets what the command line leaves out.
+// setJobDefaults applies jobExp and jobPatience if --done is set and their flags are not.
 func (c *Command) setJobDefaults(parsed *kong.Context) {
 	given := func(name string) bool {
 		return slices.ContainsFunc(parsed.Path, func(part *kong.Path) bool { return part.Flag != nil && part.Flag.Name == name })
@@ -43,7 +45,7 @@ func (c *Command) setJobDefaults(parsed *kong.Context) {
 
 func (c *Command) doneKey() string { return c.Key[0] + jobs.DoneSuffix }
 
-func (c *Command) validDone() error {
+func (c *Command) validateDone() error {
 	if c.Done == 0 {
 		return nil
 	}
@@ -56,8 +58,9 @@ func (c *Command) validDone() error {
 	return nil
 }
 
-// unlessDone returns the hold if the job must run. Otherwise it unlocks the key, and returns the error for the exit status.
-func (c *Command) unlessDone(ctx context.Context, locks *client.Client, held *client.Held) (*client.Held, error) {
+// skipIfDone returns held if the job must run. Otherwise it unlocks the key and returns the error
+// that determines the exit status.
+func (c *Command) skipIfDone(ctx context.Context, locks *client.Client, held *client.Held) (*client.Held, error) {
 	stop := c.reportWait(ctx, holdfast.Keys(c.doneKey()))
 	done, err := locks.Check(ctx, []string{c.doneKey()})
 	stop(false)
@@ -77,7 +80,7 @@ func (c *Command) unlessDone(ctx context.Context, locks *client.Client, held *cl
 	return nil, c.alreadyDone(message)
 }
 
-// alreadyDone returns the error of a run whose work another run has done, or will do.
+// alreadyDone returns the exit error of a run whose work another run has done or will do.
 func (c *Command) alreadyDone(message string) error {
 	status := exit.Done
 	if c.ConflictExitCode != exit.NotAcquired {
@@ -89,23 +92,24 @@ func (c *Command) alreadyDone(message string) error {
 	return exit.With(status, message)
 }
 
-// describeDone returns the owner that has done the job, and the time, if the server knows them.
+// describeDone returns a message suffix that says who did the job and when, or "" if that is
+// unknown.
 func (c *Command) describeDone(ctx context.Context, locks *client.Client) string {
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // for details only
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // not worth a longer wait
 	defer cancel()
 	lock, err := locks.GetLimited(ctx, c.doneKey(), 1)
 	if err != nil || len(lock.Holders) == 0 {
 		return ""
 	}
 	by := lock.Holders[0]
-	said := fmt.Sprintf(", by %q at %s", by.UID, output.Since(by.SinceGrant()))
+	text := fmt.Sprintf(", by %q at %s", by.UID, output.Since(by.SinceGrant()))
 	if by.Note != "" {
-		said += fmt.Sprintf(": %q", by.Note)
+		text += fmt.Sprintf(": %q", by.Note)
 	}
-	return said
+	return text
 }
 
-// recordDone locks KEY/done after the success of the command. A signal ends the attempt.
+// recordDone locks KEY/done after the command has succeeded. A signal cancels the attempt.
 func (c *Command) recordDone(locks *client.Client, signals <-chan os.Signal) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -123,7 +127,7 @@ func (c *Command) lockDone(ctx context.Context, locks *client.Client) error {
 		UID: c.owner, Keys: holdfast.Keys(c.doneKey()), Exp: time.Duration(c.Done), Note: c.Note,
 	})
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked {
-		return nil // another owner has recorded the success: with --keep-going, the job may run twice
+		return nil // another owner has set the mark, which can happen with --keep-going
 	}
 	return err
 }

@@ -37,7 +37,7 @@ func (m *machine) begin() *client.Held {
 	m.t.Helper()
 	held, err := m.acquire(m.t.Context(), m.locks)
 	if err == nil {
-		held, err = m.unlessDone(m.t.Context(), m.locks, held)
+		held, err = m.skipIfDone(m.t.Context(), m.locks, held)
 	}
 	if err != nil && exit.Status(err) != exit.Done {
 		m.t.Fatal(err)
