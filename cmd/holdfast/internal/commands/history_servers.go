@@ -189,7 +189,8 @@ func inferMissingEnds(holds []holdfast.PastHold) {
 			// which only the end is known can end an earlier hold.
 			continue
 		}
-		if next = h.From; h.Mode == holdfast.Exclusive {
+		next = h.From
+		if h.Mode == holdfast.Exclusive {
 			nextExclusive = h.From
 		}
 	}

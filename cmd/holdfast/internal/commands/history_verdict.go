@@ -71,7 +71,8 @@ func inGrantOrder(holds []holdfast.PastHold, from time.Time) []holdfast.PastHold
 		if h.End == holdfast.EndUndelivered {
 			continue // the shared hold continues after an undelivered upgrade
 		}
-		if next = h; h.Mode == holdfast.Exclusive {
+		next = h
+		if h.Mode == holdfast.Exclusive {
 			nextExclusive = h
 		}
 	}
