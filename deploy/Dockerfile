@@ -1,4 +1,4 @@
-# One static binary without a shell, as an unprivileged user.
+# Builds an image that contains one static binary and no shell, and runs as an unprivileged user.
 #
 #   docker build -f deploy/Dockerfile --build-arg VERSION=$(sh script/version.sh) -t holdfast .
 #   docker run -e INSECURE=true -p 127.0.0.1:3000:3000 -v holdfast-data:/data holdfast
@@ -13,21 +13,21 @@ RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.ver
  && mkdir -p /out/root && mkdir -m 0775 /out/root/data
 
 FROM scratch
-# For connections to rediss:// and https://.
+# CA certificates for outgoing rediss:// and https:// connections.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /out/holdfast /holdfast
-# A new volume gets the owner and the rights of this directory. OpenShift and docker run
-# --user start the server as any user, in group 0. COPY copies what is in a directory, with its
-# rights, but not the rights of the directory itself.
+# A new volume inherits the owner and mode of /data. OpenShift and "docker run --user" start the
+# server as an arbitrary user in group 0, so that group needs write access. The parent directory is
+# copied because COPY preserves the modes of a directory's contents, but not of the directory itself.
 COPY --from=build --chown=65532:0 /out/root/ /
 USER 65532:65532
 ENV HOST=0.0.0.0 DATA_DIR=/data
 VOLUME /data
-# 3000 for clients, 7000 for the other nodes of a cluster.
+# Port 3000 serves clients, and port 7000 serves the other nodes of a cluster.
 EXPOSE 3000 7000
-# Checks that the process is alive, not that it can serve. Docker Swarm resolves the
-# name of a node only while it is healthy, and replaces unhealthy nodes, so nodes
-# that wait for each other would never connect.
+# Check liveness, not readiness. Docker Swarm resolves a node's name only while the node is healthy,
+# and replaces unhealthy nodes. With a readiness check, nodes that wait for each other would never
+# connect.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["/holdfast", "health", "--live"]
 ENTRYPOINT ["/holdfast"]
 CMD ["serve"]

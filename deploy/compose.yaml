@@ -1,4 +1,4 @@
-# A cluster of three nodes on one machine, to try it out:
+# Runs a three-node cluster on one machine, for evaluation:
 #
 #   docker compose -f deploy/compose.yaml up --build
 #   curl localhost:3001/cluster
@@ -8,18 +8,19 @@
 #   docker compose -f deploy/compose.yaml --profile redis up --build
 #   redis-cli -p 6380 SET job:import my-token NX PX 30000
 #
-# For three machines, run one service on each; each machine needs the image.
+# To use three machines, run one of the services on each. Every machine needs the image.
 x-environment: &environment
   PEER_LISTEN: 0.0.0.0:7000
   REDIS_LISTEN: 0.0.0.0:6380 # published only through the service "redis"
   JOIN: http://a:3000,http://b:3000,http://c:3000
-  FIRST_NODE: a # it begins the cluster once all three run, and none of them is in one
-  # Only this machine can reach the ports. Otherwise see docs/tls-and-authentication.md.
+  FIRST_NODE: a # creates the cluster once all three nodes are running and none belongs to a cluster
+  # The ports are published only on localhost. Before you expose them, read
+  # docs/tls-and-authentication.md.
   INSECURE: "true"
   PEER_INSECURE: "true"
 x-node: &node
   image: holdfast
-  pull_policy: never # a builds it for all nodes
+  pull_policy: never # the service "a" builds the image for all nodes
   command: [serve]
   restart: unless-stopped
   stop_grace_period: 15s

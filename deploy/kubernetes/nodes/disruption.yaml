@@ -1,4 +1,4 @@
-# Two of three nodes are a majority, so only one may be evicted at a time.
+# Quorum requires two of the three nodes, so allow only one eviction at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

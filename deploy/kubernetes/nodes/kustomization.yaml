@@ -1,4 +1,4 @@
-# Three nodes, for the first start and for every change:
+# A three-node cluster. Use this command for the first deployment and after every change:
 #
 #   kubectl apply -k deploy/kubernetes/nodes
 resources:
@@ -8,9 +8,9 @@ resources:
 configurations:
   - names.yaml
 images:
-  # The image in your registry, such as registry.example.com/holdfast. Give each build a tag
-  # of its own: a tag that a machine has already pulled is not pulled again. The quotes let a
-  # tag be a number.
+  # Set newName to the image in your registry, such as registry.example.com/holdfast. Use a new
+  # tag for every build, because a machine does not pull a tag that it already has. Keep the
+  # quotes, so that a numeric tag is read as a string.
   - name: holdfast
     newName: holdfast
     newTag: "latest"

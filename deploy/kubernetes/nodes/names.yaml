@@ -1,4 +1,5 @@
-# Tells kustomize that the variables SERVICE and SET have names of other objects, which it changes with a namePrefix.
+# Tells kustomize that the variables SERVICE and SET contain the names of other objects, so that it
+# applies a namePrefix to them too.
 nameReference:
   - kind: Service
     version: v1

@@ -1,6 +1,6 @@
-# DNS names for connections between nodes. Nodes that are not ready have one too, since
-# they need the others to become ready. The label differs from that of the other Service, so
-# that a ServiceMonitor for app: holdfast finds each pod once.
+# This headless Service provides DNS names for connections between nodes. It includes nodes that
+# are not ready, because a node must reach the others to become ready. Its label differs from that
+# of the client Service, so that a ServiceMonitor for "app: holdfast" finds each pod only once.
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,7 +14,7 @@ spec:
     - {name: http, port: 3000, targetPort: http}
     - {name: peer, port: 7000, targetPort: peer}
 ---
-# For clients: any node that can serve.
+# This Service routes clients to any node that is ready.
 apiVersion: v1
 kind: Service
 metadata:

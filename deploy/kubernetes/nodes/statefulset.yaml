@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: holdfast-nodes
   replicas: 3
-  # No node is ready before two of them run, so all start at once.
+  # Start all pods together, because no node can become ready on its own.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: holdfast}
@@ -20,7 +20,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # 5 seconds of sleep, 8 for running requests, and a reserve.
+      # Allow 5 seconds for the preStop hook, 8 seconds for in-flight requests, and a margin.
       terminationGracePeriodSeconds: 20
       securityContext:
         runAsNonRoot: true
@@ -29,23 +29,23 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
-      # Each node on a machine of its own, if there are enough: the loss of one machine must
-      # not take two of three nodes.
+      # Put each pod on a different machine if there are enough machines, so that one machine
+      # failure does not take down two of the three nodes.
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Honor # machines that take no pods do not count
+          nodeTaintsPolicy: Honor # ignore machines whose taints exclude these pods
           labelSelector:
             matchLabels: {app: holdfast}
       containers:
         - name: holdfast
-          image: holdfast # kustomization.yaml says where it is
+          image: holdfast # kustomization.yaml sets the registry and the tag
           imagePullPolicy: IfNotPresent
           args: [serve]
           env:
-            # The Service of the nodes, and this StatefulSet; see names.yaml. Kubernetes replaces $(NAME) only below NAME in this
-            # list.
+            # The names of the headless Service and of this StatefulSet; see names.yaml. Kubernetes
+            # expands $(NAME) only if NAME is defined earlier in this list.
             - {name: SERVICE, value: holdfast-nodes}
             - {name: SET, value: holdfast}
             - {name: SCHEME, value: http}
@@ -55,12 +55,12 @@ spec:
             - {name: PORT, value: "3000"}
             - {name: PEER_ADDR, value: "$(NODE_ID).$(SERVICE):7000"}
             - {name: PEER_LISTEN, value: "0.0.0.0:7000"}
-            # Everyone who reaches the pods can do everything. ../tls replaces these two
-            # settings.
+            # Anyone who can reach the pods has full access. The overlay in ../tls replaces these two
+            # settings with TLS and access tokens.
             - {name: INSECURE, value: "true"}
             - {name: PEER_INSECURE, value: "true"}
             - {name: JOIN, value: "$(SCHEME)://$(SET)-0.$(SERVICE):3000,$(SCHEME)://$(SET)-1.$(SERVICE):3000,$(SCHEME)://$(SET)-2.$(SERVICE):3000"}
-            # It begins the cluster once all nodes in JOIN run, and none of them is in one.
+            # This node creates the cluster once all nodes in JOIN are running and none belongs to one.
             - {name: FIRST_NODE, value: "$(SET)-0"}
             # Uncomment the next line to serve Redis clients through the Service, on port 6380.
             # - {name: REDIS_LISTEN, value: "0.0.0.0:6380"}
@@ -70,13 +70,13 @@ spec:
             - {name: http, containerPort: 3000}
             - {name: peer, containerPort: 7000}
             - {name: redis, containerPort: 6380}
-          # A stopping node accepts no connections, so traffic must stop before the
-          # signal. Needs Kubernetes 1.30.
+          # A node accepts no new connections after SIGTERM, so give the Service time to stop routing
+          # to it first. The sleep action requires Kubernetes 1.30.
           lifecycle:
             preStop:
               sleep: {seconds: 5}
-          # A node is alive as soon as it has its port. It is ready later: it must read
-          # its state and join the cluster.
+          # A node is live as soon as it listens on its port. It becomes ready after it has loaded
+          # its state and joined the cluster.
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 10

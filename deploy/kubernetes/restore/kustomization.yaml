@@ -1,13 +1,13 @@
-# Restores a backup into the volume of holdfast-0, from which the cluster begins again:
+# Restores a backup into the volume of holdfast-0, which then starts a new cluster:
 #
 #   kubectl delete statefulset holdfast
-#   kubectl delete pvc --selector app=holdfast # all that the nodes have
+#   kubectl delete pvc --selector app=holdfast # deletes the data of all nodes
 #   kubectl apply -k deploy/kubernetes/restore
 #   kubectl rollout status statefulset/holdfast
 #   kubectl attach -i holdfast-0 <locks.backup
 #   kubectl delete statefulset holdfast
 #
-# Then apply nodes, as the first time.
+# Then apply deploy/kubernetes/tls/nodes or deploy/kubernetes/nodes, as for the first deployment.
 resources:
   - ../nodes
 patches:

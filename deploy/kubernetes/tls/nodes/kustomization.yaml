@@ -1,6 +1,6 @@
-# ../../nodes with TLS for clients, mutual TLS between the nodes, and tokens. The files come
-# from the Secret of docs/kubernetes.md. Apply this directory for the first start and for every
-# change.
+# An overlay for ../../nodes that adds TLS for clients, mutual TLS between nodes, and access tokens.
+# The files come from the Secret that you create in docs/kubernetes.md. Apply this directory for the
+# first deployment and after every change.
 resources:
   - ../../nodes
 patches:
@@ -31,8 +31,8 @@ patches:
                   - {name: JOIN_CA, value: /secret/ca.pem}
                   - name: JOIN_TOKEN
                     valueFrom: {secretKeyRef: {name: holdfast, key: node.token}}
-                # With TLS_CLIENT_CA, set TLS_CLIENT_AUTH to optional: the probes have no
-                # certificate.
+                # If you add TLS_CLIENT_CA, set TLS_CLIENT_AUTH to optional, because the probes do not
+                # present a client certificate.
                 livenessProbe:
                   httpGet: {scheme: HTTPS}
                 readinessProbe:
