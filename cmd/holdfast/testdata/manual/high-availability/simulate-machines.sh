@@ -1,5 +1,5 @@
 export ELECTION_TIMEOUT=1s
-# This machine is the three: each has an address of its own, and a directory in place of /.
+# Simulate three machines. Each has its own loopback address, and a directory that stands in for /.
 mkdir -p etc/holdfast
 hosts="127.0.0.1:3000 127.0.0.2:3000 127.0.0.3:3000 127.0.0.1:7000 127.0.0.2:7000 127.0.0.3:7000"
 here() {
