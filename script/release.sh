@@ -38,7 +38,7 @@ files() {
 			print "# The program in this directory, which must be the one for Linux."
 			print "FROM alpine:3 AS build"
 			print "COPY holdfast /out/holdfast"
-			print "RUN mkdir /out/data\n"
+			print "RUN mkdir -p /out/root && mkdir -m 0775 /out/root/data\n"
 		}
 		!building { sub(/ --build-arg VERSION=[^)]*\)/, ""); print }
 	' deploy/Dockerfile >"$1/deploy/Dockerfile"
