@@ -402,8 +402,8 @@ func TestCommandsAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rows, _ := strings.Cut(string(page), "\n| Commands |")
-	rows, _, _ = strings.Cut(rows, "\n| Scripts |")
+	_, rows, _ := strings.Cut(string(page), "\n## Supported commands\n")
+	rows, _, _ = strings.Cut(rows, "\n#")
 	names := slices.Concat(slices.Collect(maps.Keys(commands)), slices.Collect(maps.Keys(handlers)), scriptCommands)
 	for _, name := range names {
 		if !strings.Contains(rows, "`"+name+"`") && !strings.Contains(rows, "`"+name+" ") {

@@ -24,8 +24,8 @@ func TestFunctionsOfScriptsAreThoseOfRedis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, missing, _ := strings.Cut(string(page), "\n| Scripts |")
-	missing, _, _ = strings.Cut(missing, "\n")
+	_, missing, _ := strings.Cut(string(page), "\n### Lua scripts\n")
+	missing, _, _ = strings.Cut(missing, "\n#")
 	found := strings.Fields(redis.eval(allNames))
 	if len(found) < 100 {
 		t.Fatalf("Redis has only %v", found)
