@@ -94,7 +94,7 @@ func Example_shutdown() {
 	shutdown := func() error {
 		ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
 		defer stop()
-		err := locks.Do(ctx, holdfast.Keys("import"), importAll) // returns soon after the end of its ctx
+		err := locks.Do(ctx, holdfast.Keys("import"), importAll)
 		return err
 	}
 	fmt.Println(shutdown())
@@ -138,7 +138,7 @@ func Example_webhook() {
 }
 
 // One process deploys at a time, and the others do not wait.
-func Example_refusal() {
+func Example_locked() {
 	locks, stop := start()
 	defer stop()
 	ctx := context.Background()
@@ -153,8 +153,8 @@ func Example_refusal() {
 	}
 
 	err = locks.Do(ctx, holdfast.Keys("deploy"), deploy, client.Wait(0), client.Note("release 13"))
-	if refusal, ok := errors.AsType[*holdfast.Error](err); ok && refusal.Code == holdfast.CodeLocked && !client.WorkBegan(err) {
-		fmt.Println("not now:", refusal.Blockers[0].Note)
+	if locked, ok := errors.AsType[*holdfast.Error](err); ok && locked.Code == holdfast.CodeLocked && !client.WorkBegan(err) {
+		fmt.Println("blocked by", locked.Blockers[0].Note)
 	}
 
 	if err := other.Unlock(ctx); err != nil {
@@ -162,7 +162,7 @@ func Example_refusal() {
 	}
 	fmt.Println(locks.Do(ctx, holdfast.Keys("deploy"), deploy, client.Wait(0)))
 	// Output:
-	// not now: release 12
+	// blocked by release 12
 	// at work
 	// <nil>
 }
@@ -192,7 +192,7 @@ func Example_leader() {
 }
 
 // At most three callers at once.
-func Example_quota() {
+func Example_semaphore() {
 	locks, stop := start()
 	defer stop()
 	ctx := context.Background()
@@ -213,8 +213,8 @@ func Example_quota() {
 	var all sync.WaitGroup
 	for range 12 {
 		all.Go(func() {
-			quota := []holdfast.Ask{{Key: "api/maps", Mode: holdfast.Shared, Limit: 3}}
-			if err := locks.Do(ctx, quota, call); err != nil {
+			semaphore := []holdfast.Ask{{Key: "api/maps", Mode: holdfast.Shared, Limit: 3}}
+			if err := locks.Do(ctx, semaphore, call); err != nil {
 				log.Print(err)
 			}
 		})

@@ -26,7 +26,7 @@ import (
 
 // longPages lists the pages that start many servers or run benchmarks.
 var longPages = []string{
-	"docs/benchmarks.md", "docs/cluster-management.md", "docs/install.md", "docs/fencing-tokens.md", "docs/recipes.md", "docs/redis-backend.md", "docs/redis-compatibility.md", "docs/tls-and-authentication.md",
+	"docs/benchmarks.md", "docs/cluster-management.md", "docs/install.md", "docs/fencing-tokens.md", "docs/redis-backend.md", "docs/redis-compatibility.md", "docs/tls-and-authentication.md",
 	"docs/high-availability.md", "docs/grow-to-a-cluster.md", "docs/backup-and-restore.md", "internal/bench/README.md", "internal/test/README.md",
 }
 

@@ -1,5 +1,5 @@
 """Programs that use gevent, uvloop, Celery, Django or FastAPI, and the
-examples of docs/python.md and docs/cron-jobs.md."""
+Python examples of the manual and the README."""
 
 import os
 import re
@@ -13,14 +13,32 @@ from pathlib import Path
 
 from .harness import SOURCE, TestCase, eventually, needs
 
-PAGES = ("python.md", "cron-jobs.md")
+DOCS = SOURCE / "../../docs"
 
-# The examples, each with what it prints, if that is known.
-EXAMPLES = re.findall(
-    r"^```python\n(.*?)^```$(?:\n\n^```text\n(.*?)^```$)?",
-    "".join((SOURCE / "../../docs" / page).read_text() for page in PAGES),
-    re.MULTILINE | re.DOTALL,
+
+def examples_of(*pages):
+    """Returns the code of each example, and its output if a page shows it."""
+    return re.findall(
+        r"^```python\n(.*?)^```$(?:\n\n^```text\n(.*?)^```$)?",
+        "".join(page.read_text() for page in pages),
+        re.MULTILINE | re.DOTALL,
+    )
+
+
+# Every example on these pages is a complete program, followed by its output.
+PROGRAMS = examples_of(
+    SOURCE / "README.md",
+    DOCS / "python.md",
+    DOCS / "leader-election.md",
+    DOCS / "semaphores.md",
+    DOCS / "read-write-locks.md",
 )
+EXAMPLES = PROGRAMS + examples_of(DOCS / "cron-jobs.md")
+
+
+def masked(text):
+    """Replaces fencing tokens, which differ from run to run."""
+    return re.sub(r"\b\d{16}\b", "VERSION", text)
 
 
 def example(words):
@@ -52,16 +70,38 @@ class ProgramsTest(TestCase):
     def test_examples_print_what_the_page_says(self):
         ran = 0
         for code, output in EXAMPLES:
-            if not output:
+            if not output or ".lead(" in code:
                 continue
             with self.subTest(code=code):
                 result = self.run_program(code)
                 self.assertEqual(result.stderr, "")
-                printed = re.sub(r"\b\d{16}\b", "VERSION", result.stdout)
-                output = re.sub(r"\b\d{16}\b", "VERSION", output)
-                self.assertEqual(printed, output)
+                self.assertEqual(masked(result.stdout), masked(output))
                 ran += 1
         self.assertGreater(ran, 2)
+
+    def test_every_program_is_followed_by_its_output(self):
+        self.assertEqual([code for code, output in PROGRAMS if not output], [])
+
+    def test_election_examples_lead_until_sigterm(self):
+        elections = [found for found in PROGRAMS if ".lead(" in found[0]]
+        self.assertTrue(elections)
+        log = self.directory / "log"
+        for code, output in elections:
+            with self.subTest(code=code), log.open("w") as file:
+                leader = subprocess.Popen(
+                    [sys.executable, "-u", "-c", code],
+                    env=self.environment,
+                    stdout=file,
+                    stderr=file,
+                )
+                self.addCleanup(leader.wait)
+                self.addCleanup(leader.kill)
+                eventually(lambda: log.read_text().endswith("\n"), 60)
+                self.assertTrue(self.locks.check("scheduler"), log.read_text())
+                leader.terminate()
+                self.assertEqual(leader.wait(60), 0)
+                self.assertEqual(masked(log.read_text()), masked(output))
+                self.assertFalse(self.locks.check("scheduler"))
 
     @needs("gevent")
     def test_greenlets_wait_for_locks(self):
