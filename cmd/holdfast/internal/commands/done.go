@@ -30,13 +30,13 @@ func explainDone(ctx context.Context, locks *client.Client, key string) bool {
 	if err == nil && ended >= 0 && (len(lock.Holders) == 0 || past.Holds[ended].End == holdfast.EndForced) {
 		h, why := past.Holds[ended], ""
 		if h.End == holdfast.EndForced {
-			why = fmt.Sprintf(", when it was released by force: %q", h.Reason)
+			why = fmt.Sprintf(", when its mark was force-released: %q", h.Reason)
 		}
-		say("the job %q was done, by %q at %s; that counted until %s%s", job, h.UID, localTime(h.From), localTime(h.Until), why)
+		say("the job %q was completed by %q at %s, and counted as done until %s%s", job, h.UID, localTime(h.From), localTime(h.Until), why)
 	}
 	if len(lock.Holders) > 0 {
 		h := lock.Holders[0]
-		say("the job %q is done, by %q at %s; it runs again after %s, or if you release %q",
+		say("the job %q is done: %q completed it at %s; it can run again after %s, or if you force-release %q",
 			job, h.UID, output.Since(h.SinceGrant()), localTime(time.Now().Add(h.Exp)), lock.Key)
 		return true
 	}
@@ -53,7 +53,7 @@ func explainFailure(ctx context.Context, locks *client.Client, key string) bool 
 	if h.End == "" || !jobs.RecordsFailure(h.Note) {
 		return false
 	}
-	say("the job %q was run by %q from %s to %s, and %s; it runs again when a machine starts it",
+	say("the job %q was run by %q from %s to %s, and %s; the next machine that starts it will run it again",
 		key, h.UID, localTime(h.From), localTime(h.Until), output.Printable(h.Note))
 	return true
 }
@@ -71,8 +71,8 @@ func describeUnusedKey(ctx context.Context, locks *client.Client, key string, hi
 	if history.Partial && covered != allServers {
 		through = " through this server"
 	}
-	return fmt.Sprintf("no program has asked for %q%s since %s, when the history begins: the job may have run under another key%s (see holdfast history), "+
-		"was not started, or did not reach the server", key, through, output.Since(max(0, history.Now.Sub(history.Since))), similarKeySuffix(ctx, locks, key))
+	return fmt.Sprintf("no client has requested %q%s since the history starts at %s; the job may have used another key%s (see holdfast history), "+
+		"may not have been started, or may not have reached the server", key, through, output.Since(max(0, history.Now.Sub(history.Since))), similarKeySuffix(ctx, locks, key))
 }
 
 // suggestKeysUnder returns a message that lists the most recent keys under key and a slash, such as

@@ -17,30 +17,34 @@ import (
 
 // History implements "holdfast history".
 type History struct {
+	At     *moment           `placeholder:"TIME" help:"Show who held or waited for a lock at TIME, such as 02:10, 02:10:30, \"2026-12-21 02:10\", or 90m for 90 minutes ago."`
+	From   *moment           `placeholder:"TIME" help:"Show only entries that lasted until TIME or later."`
+	To     *moment           `placeholder:"TIME" help:"Show only entries that started at TIME or earlier."`
+	Prefix string            `complete:"@key" placeholder:"PREFIX" help:"Show only keys that start with this prefix."`
+	UID    settings.NonEmpty `name:"uid" placeholder:"UID" help:"Show only entries of this owner."`
+	Search settings.NonEmpty `placeholder:"TEXT" help:"Show only entries whose key, owner or note contains TEXT, ignoring case."`
+	Limit  settings.Count    `default:"100" placeholder:"N" help:"Show only the newest N entries. (default ${default})"`
+	Key    string            `arg:"" optional:"" complete:"@key" help:"Show only this key. (default: all keys)"`
+
 	connect.JSONFlags
-	At     *moment           `placeholder:"TIME" help:"Who held and who waited at that time: 02:10, 02:10:30, \"2026-12-21 02:10\", or 90m for that long ago."`
-	From   *moment           `placeholder:"TIME" help:"Only what was there at that time or later."`
-	To     *moment           `placeholder:"TIME" help:"Only what was there at that time or earlier."`
-	Prefix string            `complete:"@key" placeholder:"PREFIX" help:"Only keys with this prefix."`
-	UID    settings.NonEmpty `name:"uid" placeholder:"UID" help:"Only this owner."`
-	Search settings.NonEmpty `placeholder:"TEXT" help:"Only with this text, in upper or lower case, in the key, an owner or a note."`
-	Limit  settings.Count    `default:"100" placeholder:"N" help:"Only the latest N entries. (default ${default})"`
-	Key    string            `arg:"" optional:"" complete:"@key" help:"Only this key. (default: all)"`
 }
 
 func (History) Help() string {
-	return `Who had this lock at 02:10?
+	return `Prints one line per lock: its owner, when it was held, and how it ended. Requests
+that waited and rejected deadlocks are listed too. The newest entry comes first,
+unless --at or --to is given. Times are local, and a time without a date means
+its most recent occurrence.
+
+If stdout is not a terminal, columns are separated by tabs, and times are in
+RFC 3339 format. The columns are then: key, state (held, skipped, waited, waits
+or deadlock), uid, fencing token, start time, end time, time in the queue, how
+the entry ended, who force-released the lock, the reason for that, note, TTL if
+the lock expired, and "inexact" if the times come from different clocks.
+
+Examples:
 
     holdfast history --at 02:10 deploy/production
-
-Prints a line for each past hold: its owner, from when until when, and how it
-ended. It also has requests that waited, and refused deadlocks. The latest is
-first, unless a time is given.
-Times are local, and a time without a date is the last one. If the output is not
-a terminal, tabs separate the columns, and times are as in RFC 3339. The columns:
-key, held, skipped, waited, waits or deadlock, uid, version, from, until, time in the
-queue, end, by whom and why it was released by force, note, time to live if the
-hold has expired, and "inexact" if two clocks were read.`
+    holdfast history --from 1d --prefix billing/`
 }
 
 func (c *History) Validate() error {
@@ -105,7 +109,7 @@ func (c *History) Run() error {
 		case !a.until.IsZero() && len(rows) == 0:
 			say("%s", describeAbsence(history, a, localTime, noMatch))
 		case len(rows) == 0 && output.StdoutIsTerminal():
-			fmt.Println("no owner, and no request that waited" + permissionSuffix(history))
+			fmt.Println("no locks and no waiting requests found" + permissionSuffix(history))
 		}
 		if len(rows) > 0 {
 			return printHistory(rows, c.Key != "")
@@ -170,7 +174,7 @@ func waitingRows(history holdfast.History) (rows []historyRow) {
 func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History, a period) {
 	for _, m := range []*moment{c.At, c.From, c.To} {
 		if m != nil && m.twice {
-			say("the clocks were turned back, and have shown %s twice: this is from the first to the second", m.Format(time.TimeOnly))
+			say("%s occurred twice because the clocks were turned back; showing the time from the first occurrence to the second", m.Format(time.TimeOnly))
 		}
 	}
 	span := ""
@@ -185,10 +189,10 @@ func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History,
 	}
 	say("%sin local time (%s); %s", span, zoneOf(req), describeCompleteness(history, a.coverage))
 	if a.coverage == allServers {
-		say("these are the answers of %d servers; others over the same Redis may know more", len(c.Servers()))
+		say("merged the histories of %d servers; other servers that share this Redis may have more entries", len(c.Servers()))
 	}
 	if history.Next != "" {
-		say("there are more entries: see --limit")
+		say("there are more entries; raise --limit to see them")
 	}
 }
 

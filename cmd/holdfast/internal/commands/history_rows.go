@@ -119,7 +119,7 @@ func printHistory(rows []historyRow, sameKey bool) error {
 	}
 	err := t.Flush()
 	if human && slices.ContainsFunc(rows, func(r historyRow) bool { return r.TwoClocks }) {
-		say("~ marks times that may be inexact: a server was restarted, another one took over, or a clock was set")
+		say("~ marks times that may be inexact: a server restarted, the leader changed, or a clock was adjusted")
 	}
 	return err
 }

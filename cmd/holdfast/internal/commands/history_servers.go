@@ -26,7 +26,7 @@ const (
 )
 
 // queryAllHint tells the user how to query every server that shares a Redis backend.
-const queryAllHint = "--server A,B asks all of them"
+const queryAllHint = "use --server A,B to query all of them"
 
 // readMergedHistory returns the newest limit entries of the history. All nodes of a cluster have
 // the same history, so one response is enough. With the Redis backend, each server records

@@ -19,17 +19,13 @@ import (
 // Jobs is the jobs command, which lists each job with the outcome of its last run.
 type Jobs struct {
 	Limit  settings.Count `default:"100" placeholder:"N" help:"Show at most N jobs, up to 1000. (default ${default})"`
-	Prefix string         `arg:"" optional:"" complete:"@key" help:"Only runs whose key starts with this prefix. (default: all)"`
+	Prefix string         `arg:"" optional:"" complete:"@key" help:"Show only runs whose key starts with this prefix."`
+
 	connect.JSONFlags
 }
 
 func (Jobs) Help() string {
-	return `Examples:
-
-    holdfast jobs
-    holdfast jobs --json billing/
-
-Prints one line per job, with failed jobs first. A job is work that runs under
+	return `Prints one line per job, with failed jobs first. A job is work that runs under
 "holdfast run --done" or under "once" in a client library. Its name is its key
 up to the last slash, so report/2026-03-01 is a run of the job "report".
 
@@ -37,10 +33,15 @@ The outcome is running, succeeded, failed, skipped (already done), lost (the
 lock expired or was force-released before the run reported a result), or
 unknown.
 
-If the output is not a terminal, tabs separate these columns: job, outcome,
+If stdout is not a terminal, tabs separate these columns: job, outcome,
 exit status or error type, machine, start of the last run, its duration in
 milliseconds, time of the last success, key of the last run, and note. Times
-are in RFC 3339 format, and a column is empty if its value is unknown.`
+are in RFC 3339 format, and a column is empty if its value is unknown.
+
+Examples:
+
+    holdfast jobs
+    holdfast jobs --json billing/`
 }
 
 func (c *Jobs) Run() error {

@@ -36,11 +36,11 @@ func TestListTellsLivingOwnersFromDeadOnes(t *testing.T) {
 			t.Errorf("got %s\nwant %s", line, want[i])
 		}
 	}
-	if said := describeOverdue(dead[0]); said != `"dead" was last heard of 4m0s ago, and is 1m0s late: it is dead, or does not extend its locks` {
+	if said := describeOverdue(dead[0]); said != `"dead" last acquired or renewed the lock 4m0s ago, and is 1m0s overdue: it has crashed, or does not renew its locks` {
 		t.Error(said)
 	}
 	dead[0].Heard--
-	if said := describeOverdue(dead[0]); !strings.HasSuffix(said, "it is dead or cut off") {
+	if said := describeOverdue(dead[0]); !strings.HasSuffix(said, "it has probably crashed or is disconnected") {
 		t.Error(said)
 	}
 }

@@ -17,15 +17,22 @@ import (
 
 // Show implements "holdfast show".
 type Show struct {
-	connect.JSONFlags
-	Limit settings.WaiterLimit `placeholder:"N" help:"Only the first N waiting requests, at most 1000."`
+	Limit settings.WaiterLimit `placeholder:"N" help:"Show only the first N waiting requests, up to 1000."`
 	Key   string               `arg:"" complete:"@key" help:"Key to show."`
+
+	connect.JSONFlags
 }
 
 func (Show) Help() string {
 	return tableHelp + `
 
-On a terminal, the last owners and requests follow: see holdfast history.`
+On a terminal, the key's recent history follows; see "holdfast history". If the
+key belongs to a job, a message says whether the job is done or has failed.
+
+Examples:
+
+    holdfast show deploy/production
+    holdfast show report/2026-03-01`
 }
 
 func (c *Show) Run() error {
@@ -63,13 +70,13 @@ func explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock)
 	}
 	if len(lock.Holders) == 0 && len(lock.Waiters) > 0 {
 		uid := lock.Waiters[0].UID
-		say("no owner holds it: %q is next, and waits for its other keys, too: see holdfast ls --uid %q", uid, uid)
+		say("the key has no holder; %q is first in the queue, but is still waiting for other keys; see holdfast ls --uid %q", uid, uid)
 	}
 	for _, h := range lock.Holders {
 		if lateBy(h) > 0 {
 			say("%s", describeOverdue(h))
 		} else if h.Due != 0 && h.Heard < h.Held && len(lock.Holders) == 1 {
-			say("%q has held it for %s, and still extends it: the last time was %s ago", h.UID, output.Rounded(h.Held), output.Rounded(h.Heard))
+			say("%q has held the lock for %s, and last renewed it %s ago", h.UID, output.Rounded(h.Held), output.Rounded(h.Heard))
 		}
 	}
 	return explained
@@ -77,11 +84,11 @@ func explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock)
 
 // describeOverdue explains what it means that h has missed a renewal.
 func describeOverdue(h holdfast.Holder) string {
-	why := "is dead or cut off"
+	why := "has probably crashed or is disconnected"
 	if h.Heard == h.Held {
-		why = "is dead, or does not extend its locks"
+		why = "has crashed, or does not renew its locks"
 	}
-	return fmt.Sprintf("%q was last heard of %s ago, and is %s late: it %s", h.UID, output.Rounded(h.Heard), output.Rounded(lateBy(h)), why)
+	return fmt.Sprintf("%q last acquired or renewed the lock %s ago, and is %s overdue: it %s", h.UID, output.Rounded(h.Heard), output.Rounded(lateBy(h)), why)
 }
 
 // lastEntries is the number of past holds and requests that the command prints.
@@ -104,7 +111,7 @@ func (c *Show) printLatest(ctx context.Context, locks *client.Client, isFree boo
 	}
 	rows = slices.DeleteFunc(rows, func(r historyRow) bool { return r.End == "" })
 	if len(rows) > 0 && output.StdoutIsTerminal() {
-		fmt.Printf("\nthe last owners and requests%s:\n", coverageSuffix(history, period{coverage: covered}))
+		fmt.Printf("\nrecent history%s:\n", coverageSuffix(history, period{coverage: covered}))
 		err = printHistory(rows[:min(len(rows), lastEntries)], true)
 	}
 	return latest, err
@@ -114,15 +121,15 @@ func (c *Show) printLatest(ctx context.Context, locks *client.Client, isFree boo
 func (r *historyRow) describeEnd() string {
 	switch {
 	case r.state == "deadlock":
-		return fmt.Sprintf("%s asked for %s at %s, and was refused, since waiting would never end: %s", r.UID, r.Key, localTime(r.From), r.Note)
+		return fmt.Sprintf("%s requested %s at %s, and was rejected because of a deadlock: %s", r.UID, r.Key, localTime(r.From), r.Note)
 	case r.state == "waited":
-		return fmt.Sprintf("%s asked for it at %s, and gave up at %s", r.UID, localTime(r.From), localTime(r.Until))
+		return fmt.Sprintf("%s requested it at %s, and gave up at %s", r.UID, localTime(r.From), localTime(r.Until))
 	case r.Outcome == holdfast.JobSkipped:
 		return fmt.Sprintf("%s skipped the job at %s, because it was already done", r.UID, localTime(r.From))
 	case r.Outcome == holdfast.JobLost && r.End == holdfast.EndExpired:
 		return describeLastOwner(&r.PastHold, localTime) + "; the run is lost: it did not report a result"
 	case r.End == holdfast.EndForced:
-		return fmt.Sprintf("%s: %q; before you start its job again, look whether its process still runs without the lock", describeLastOwner(&r.PastHold, localTime), r.Reason)
+		return fmt.Sprintf("%s: %q; before you restart its job, check that its process has stopped", describeLastOwner(&r.PastHold, localTime), r.Reason)
 	}
 	return describeLastOwner(&r.PastHold, localTime)
 }

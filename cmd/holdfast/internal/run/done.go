@@ -50,7 +50,7 @@ func (c *Command) validateDone() error {
 		return nil
 	}
 	if len(c.Key) != 1 || c.Shared {
-		return exit.UsageError("--done: needs a single --key, and no --shared")
+		return exit.UsageError("--done: requires exactly one --key, and cannot be combined with --shared")
 	}
 	if err := holdfast.ValidKey(c.doneKey()); err != nil {
 		return exit.UsageError("--done: " + connect.Message(err))
@@ -118,7 +118,7 @@ func (c *Command) recordDone(locks *client.Client, signals <-chan os.Signal) {
 	untilDone(signals, cancel, func() { err = c.lockDone(ctx, locks) })
 	stop(false)
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "holdfast: the command has succeeded, but a later run will repeat it: %s\n", connect.Message(err))
+		fmt.Fprintf(os.Stderr, "holdfast: the command succeeded, but the job could not be marked as done, so a later run will repeat it: %s\n", connect.Message(err))
 	}
 }
 
