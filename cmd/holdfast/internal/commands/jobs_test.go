@@ -1,0 +1,79 @@
+package commands
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"holdfast"
+	"holdfast/client"
+	"holdfast/cmd/holdfast/internal/connect"
+	"holdfast/internal/http/api"
+	"holdfast/internal/locks/jobs"
+	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/stores/memory"
+)
+
+// readJobsFrom runs the query of "holdfast jobs" against servers.
+func readJobsFrom(t *testing.T, servers ...string) (summary holdfast.Jobs) {
+	t.Helper()
+	command := &Jobs{Limit: 10, JSONFlags: connect.JSONFlags{Flags: connect.Flags{Server: servers, Patience: time.Minute}}}
+	err := command.Call(func(ctx context.Context, locks *client.Client) (err error) {
+		summary, _, err = command.read(ctx, locks)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return summary
+}
+
+// storeWithFailure returns a store in which a run on key has failed with status 3.
+func storeWithFailure(t *testing.T, key string) *memory.Store {
+	store := memory.New()
+	t.Cleanup(func() { store.Close() })
+	req := holdfast.LockRequest{UID: "web-1/7/once-a", Keys: holdfast.Keys(key), Exp: time.Hour, Note: jobs.StatusNote(3, "")}
+	if _, err := store.Lock(t.Context(), req); err != nil {
+		t.Fatal(err)
+	}
+	return store
+}
+
+func TestJobsFallBackToTheHistoryOfAnOlderServer(t *testing.T) {
+	handler := api.New(storeWithFailure(t, "billing/1"), api.Options{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/jobs" {
+			r.URL.Path = "/no-such-route"
+		}
+		handler.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	got := readJobsFrom(t, server.URL).Jobs
+	if len(got) != 1 || got[0].Name != "billing" || got[0].Last.Failure != "status 3" || got[0].Last.Machine != "web-1" {
+		t.Errorf("got %+v, want billing, failed with status 3 on web-1", got)
+	}
+}
+
+// partialStore reports its jobs as partial, as the Redis backend does.
+type partialStore struct{ storeapi.Store }
+
+func (s partialStore) Jobs(ctx context.Context, req holdfast.JobsRequest, visible storeapi.Scope) (holdfast.Jobs, error) {
+	summary, err := s.Store.Jobs(ctx, req, visible)
+	summary.Partial = true
+	return summary, err
+}
+
+func TestJobsMergeServersWithPartialHistories(t *testing.T) {
+	var urls []string
+	for _, key := range []string{"report/1", "billing/1"} {
+		server := httptest.NewServer(api.New(partialStore{storeWithFailure(t, key)}, api.Options{}))
+		defer server.Close()
+		urls = append(urls, server.URL)
+	}
+	got := readJobsFrom(t, urls...)
+	if len(got.Jobs) != 2 || got.Jobs[0].Name != "billing" || got.Jobs[1].Name != "report" || got.Failing != 2 || !got.Partial {
+		t.Errorf("got %+v, want a partial list of billing and report, both failing", got)
+	}
+}
