@@ -1,52 +1,81 @@
 openapi: 3.1.0
+# docs/http-api.md is generated from this file by "make docs". The package
+# internal/test/apitest/reference explains how descriptions and x-example are rendered.
 info:
   title: Holdfast
   version: "1.0.0"
   summary: A lock service over HTTP.
   description: |
-    Holdfast is a distributed lock service. A request locks all its keys or none, for one owner at a time. Another owner is
-    refused, with the owners that block it, or waits in a queue. Each grant has a version (fencing token), a number that only
-    grows, so that the resource behind the lock can refuse an owner whose hold has ended.
+    Holdfast is a distributed lock service. This reference describes every route of its HTTP API. If you are new to the API,
+    start with the [HTTP tutorial](docs/http-tutorial.md), which also explains
+    [what a client has to do](docs/http-tutorial.md#what-a-client-has-to-do) to use locks safely: renew them, retry and
+    withdraw requests, stop working when a lock is lost, and pass on fencing tokens.
 
-    Bodies are read as JSON in UTF-8 whatever their `Content-Type` says; a byte-order mark is ignored. Unknown and repeated
-    fields are refused, and so are unknown and repeated query parameters; the message names them. A field that is null counts as
-    not given. Whole numbers may have any JSON notation, such as `5000`, `5000.0` or `5e3`, and are exact; answers have plain
-    digits. All durations are whole milliseconds, rounded down in answers. Sizes of strings are in bytes of UTF-8. A path that
-    has `GET` answers `HEAD` too.
+    ## Conventions
 
-    A server with an `--auth-file` requires a token from it as `Authorization: Bearer …` for every call except `/ping`, `/healthz`,
-    `/readyz`, the page and this document. Without a valid token it answers 401 (`unauthenticated`), and without the right to a call
-    403 (`forbidden`). Lists and events then show only the keys that the token may list or watch, and the cycle of a deadlock has
-    `(hidden)` in place of names that it may not see.
+    ### Requests and responses
 
-    Every answer is JSON, except those of `/ping`, `/events`, `/backup`, `/metrics`, the page and this document. Every refusal has
-    the schema `Error`, also if the server refuses the request before it reads the path:
+    - Request bodies are parsed as UTF-8 JSON, regardless of `Content-Type`. A byte order mark is ignored.
+    - Unknown or repeated fields and query parameters are rejected with 400. A field that is `null` is treated as absent.
+    - Responses are JSON unless the route says otherwise.
+    - Every `GET` route also accepts `HEAD`. `/ping`, `/healthz` and `/readyz` also accept `OPTIONS`, which HAProxy uses for
+      health checks.
 
-    - 400 (`invalid`): the request is malformed.
-    - 403 (`forbidden`): a browser sent it from another origin, or the service listens on localhost and `Host` is another name.
-    - 404 (`not_found`), 405 (`method_not_allowed`, with `Allow`).
-    - 417 (`invalid`): an `Expect` other than `100-continue`.
-    - 429 (`limit`): there are more connections than allowed. Over TLS the connection is closed without an answer.
-    - 431 (`too_large`): the header is over 64 KiB, or the configured limit. Over HTTP/2 the answer is a line of HTML and not JSON,
-      or the connection is closed.
-    - 501 (`invalid`): a `Transfer-Encoding` other than chunked.
-    - 505 (`invalid`): another version of HTTP.
+    ### Units and formats
 
-    A program that calls these operations by itself, or with a client made from this document, has four more things to do. The
-    clients for Go, TypeScript and Python and `holdfast run` do them; "What a client has to do" in docs/http-tutorial.md has the details:
+    - Durations are whole milliseconds. Responses round them down.
+    - Timestamps use RFC 3339, such as `2031-05-04T02:10:00Z`. Responses use UTC and the server's clock. In a query
+      parameter, write a plus sign as `%2B`.
+    - String lengths are measured in bytes of UTF-8.
+    - Requests may write integers in any JSON notation, such as `5000`, `5000.0` or `5e3`, without losing precision.
+      Responses use plain digits.
 
-    - **Renew.** [Extend](#/locks/extend) after each third of `exp`, for as long as the work lasts.
-    - **Repeat safely.** If no answer comes, or a 503, send the same [lock](#/locks/lock) again, with the same `uid`. Each piece of work has
-      its own `uid`.
-    - **Withdraw.** Whoever gives up a lock request closes its connection, or behind a proxy [withdraws](#/locks/withdraw) it.
-    - **Treat a hold as lost in time.** Stop the work when a token is `lost`, or nine tenths of `exp` after the last lock or extension
-      that succeeded was sent. Show the [version](#/locks/lock) to what the lock protects.
+    ### Authentication
 
-    A request may carry an id in `X-Request-Id`, 1 to 128 visible ASCII characters, or a `traceparent` of W3C Trace Context. The
-    answer has the id, or the trace-id, as `X-Request-Id`, and the server's log has it, too. A malformed one counts as absent.
+    If the server has an `--auth-file`, send an access token in the header `Authorization: Bearer TOKEN`, or use a client
+    certificate. Each route states the [permission](docs/tls-and-authentication.md#permissions) that it requires. Listings
+    and events omit the keys that the caller may not see, and deadlock cycles show such names as `(hidden)`.
 
-    Every answer of a server that has started has the name of its service as `Holdfast-Service`. Servers with different names share
-    no locks. So a client that has several servers uses none with another name than the first one had.
+    A server without an auth file allows every request.
+
+    ### Common headers
+
+    - `X-Request-Id` in a request sets an ID of 1 to 128 visible ASCII characters. The server logs the ID and returns it in
+      the same response header. A W3C `traceparent` header can be used instead, in which case its trace ID becomes the
+      request's ID. Malformed values are ignored.
+    - `Holdfast-Service` is the name of the service, and is included in every response once the server has started. Servers
+      with different names do not share locks, so a client must fail over only to servers that report the same name.
+    - `Retry-After` accompanies status 429 and 503, and gives the number of seconds to wait before retrying.
+
+    ## Errors
+
+    An error response is a JSON object with a machine-readable code in `error` and a human-readable explanation in
+    `message`. Some errors have [additional fields](#error).
+
+    | Status | Code | Meaning |
+    | --- | --- | --- |
+    | 400 | `invalid` | A field or parameter is missing, malformed or unknown. The request had no effect. |
+    | 401 | `unauthenticated` | The access token is missing or invalid. |
+    | 403 | `forbidden` | The caller lacks a permission, a browser sent a cross-origin request, or the server listens on localhost and `Host` names another host. |
+    | 404 | `not_found` | The path or node does not exist, or the server does not support the feature. |
+    | 405 | `method_not_allowed` | The path does not support the method. The `Allow` header lists the supported methods. |
+    | 409 | `locked` | Another owner holds a key or is ahead in its queue. |
+    | 409 | `deadlock` | Waiting would cause a deadlock. |
+    | 413 | `too_large` | The body exceeds 1 MiB, or the request exceeds a configured limit on body size, number of keys or key length. |
+    | 415 | `unsupported_media_type` | The body is compressed. |
+    | 417 | `invalid` | The `Expect` header is not `100-continue`. |
+    | 429 | `limit` | A [configured limit](docs/configuration.md#limits) was reached. If `busy` is `true`, only this server is overloaded, so try another one. |
+    | 431 | `too_large` | The headers exceed 64 KiB or the configured limit. |
+    | 499 | `cancelled` | The client withdrew the request. |
+    | 501 | `invalid` | The `Transfer-Encoding` is not `chunked`. |
+    | 503 | `unavailable` | The service cannot handle the request right now. If `outcome` is `unknown`, the request may have taken effect. |
+    | 505 | `invalid` | The HTTP version is not supported. |
+
+    After a 503 or a missing response, it is safe to retry any lock operation except a forced release without `max_version`.
+
+    Any route can fail with 405, 417, 429, 431, 501 or 505, because the server checks for these before it runs the route. In
+    two cases there is no JSON body. A TLS connection that exceeds the connection limit is closed without a response. Over
+    HTTP/2, oversized headers result in a line of HTML or a closed connection.
 servers:
   - url: /
 security:
@@ -54,45 +83,63 @@ security:
   - bearer: []
 tags:
   - name: locks
-    description: Lock, check, extend and unlock keys, and follow events.
-  - name: node
-    description: The calls of the Node service that Holdfast replaces, on the same locks. docs/legacy-api.md explains the migration.
+    x-displayName: Locking
+    description: Acquire, renew and release locks, and follow changes to them.
   - name: looking
-    description: List holders and waiters, and release holds by force.
+    x-displayName: Inspection and forced release
+    description: See who holds or held a lock, and release locks that belong to other owners.
   - name: cluster
-    description: The nodes of a cluster.
+    x-displayName: Cluster management
+    description: Inspect and change the nodes of a cluster.
   - name: process
-    description: Health, metrics and backups of the server.
+    x-displayName: Server status and backups
+    description: Check the health of a server, collect its metrics, and download backups.
+  - name: node
+    x-displayName: Legacy routes
+    description: |
+      These routes are compatible with the Node.js service that Holdfast replaces, and operate on the same locks as the
+      other routes. See [Legacy API](docs/legacy-api.md) for how to migrate.
 paths:
   /lock:
     post:
       tags: [locks]
       operationId: lock
-      summary: Lock all keys, or none.
+      summary: Acquire a lock on one or more keys
       description: |
-        If the uid holds the keys already, the request extends its holds, and the answer has the same version. So a request whose
-        answer was lost can be sent again.
+        Locks all of the given keys or none of them. If another owner holds a key, the request fails immediately with
+        409, unless `wait` is set. Requires the `lock` permission.
+
+        The request is safe to retry. If the uid already holds the keys, the server renews the locks and returns the
+        same fencing token. To cancel a waiting request, close the connection or
+        [withdraw the request](#/locks/withdraw).
       parameters:
         - name: Holdfast-Request
           in: header
           description: |
-            An id by which the client can withdraw the request, see `/withdraw`. It is random, a new one for each request, and the
-            same when a request is sent again. Servers of older versions ignore it.
+            A random ID with which you can [withdraw](#/locks/withdraw) the request.
+
+            Use a new ID for each request, and the same ID when you retry it. Older servers ignore this header.
           schema: {$ref: "#/components/schemas/RequestID"}
         - name: Holdfast-Keep-Place
           in: header
           description: |
-            `true`, with `Holdfast-Request`: when the connection is closed, the request keeps its place in the queue for a moment, and
-            the client can send it again. Servers of older versions ignore it.
+            Keeps the request's queue position if the connection closes, so that a retry can resume it. Requires
+            `Holdfast-Request`.
+
+            The position is kept for 5 seconds. With the disk store, `--keep-places` changes this period. Older
+            servers ignore this header.
           schema: {type: string, const: "true"}
       requestBody:
         required: true
         content:
           application/json:
             schema: {$ref: "#/components/schemas/LockRequest"}
+      x-example: |
+        $ curl localhost:3000/lock -d '{"uid":"billing-7","keys":["invoice/2031","customer/44"],"exp":300000,"wait":5000}'
+        {"tokens":[{"key":"invoice/2031","version":1795398381566575},{"key":"customer/44","version":1795398381566575}],"exp":300000}
       responses:
         "200":
-          description: All keys are held. The tokens have the order of the request.
+          description: The uid holds all of the keys.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Grant"}
@@ -109,18 +156,24 @@ paths:
     post:
       tags: [locks]
       operationId: unlock
-      summary: Release holds by their tokens.
+      summary: Release locks
       description: |
-        A hold is released only by its own uid, key and version. Tokens of another uid, and those whose hold has ended, are
-        left out of `unlocked`; that is no error. `returned` has the tokens whose holds an earlier unlock has released.
+        Releases the locks that the lock tokens identify. A lock is released only if its uid, key and fencing token all
+        match. Requires the `lock` permission.
+
+        A token whose lock has already ended or belongs to another uid is omitted from `unlocked`. This is not an error,
+        so the request is safe to retry.
       requestBody:
         required: true
         content:
           application/json:
             schema: {$ref: "#/components/schemas/UnlockRequest"}
+      x-example: |
+        $ curl localhost:3000/unlock -d '{"uid":"billing-7","tokens":[{"key":"customer/44","version":1795398381566575}]}'
+        {"unlocked":["customer/44"]}
       responses:
         "200":
-          description: The keys that this call released, in the order given.
+          description: The result of the release.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Unlocked"}
@@ -135,15 +188,21 @@ paths:
     post:
       tags: [locks]
       operationId: check
-      summary: Is at least one of the keys held?
+      summary: Check whether any of the keys is locked
+      description: |
+        Reports whether at least one of the keys is locked. The result may be out of date by the time it arrives, so do
+        not check before locking: just [acquire the lock](#/locks/lock). Requires the `check` permission.
       requestBody:
         required: true
         content:
           application/json:
             schema: {$ref: "#/components/schemas/CheckRequest"}
+      x-example: |
+        $ curl localhost:3000/check -d '{"keys":["invoice/2031","customer/44"]}'
+        {"locked":true}
       responses:
         "200":
-          description: Whether at least one of the keys is held.
+          description: The result of the check.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Checked"}
@@ -158,16 +217,23 @@ paths:
     post:
       tags: [locks]
       operationId: extend
-      summary: Renew the time to live of holds.
-      description: An extension never makes a hold expire earlier.
+      summary: Renew locks
+      description: |
+        Restarts the TTL of the given locks, or of all locks of the uid. A renewal never makes a lock expire earlier.
+        Requires the `lock` permission.
+
+        The status is 200 even if a lock has already ended, so always check `lost`.
       requestBody:
         required: true
         content:
           application/json:
             schema: {$ref: "#/components/schemas/ExtendRequest"}
+      x-example: |
+        $ curl localhost:3000/extend -d '{"uid":"billing-7","exp":600000,"tokens":[{"key":"invoice/2031","version":1795398381566575}]}'
+        {"tokens":[{"key":"invoice/2031","version":1795398381566575}],"lost":[],"exp":600000}
       responses:
         "200":
-          description: The holds that were extended, and the tokens whose hold has ended.
+          description: The locks that were renewed and the locks that were lost.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Extension"}
@@ -182,25 +248,34 @@ paths:
     post:
       tags: [locks]
       operationId: withdraw
-      summary: Withdraw a lock request.
+      summary: Cancel a lock request
       description: |
-        For clients behind a proxy, which may keep from the server that a client has closed its connection. It withdraws the lock
-        requests of the uid with this id, which was in the header `Holdfast-Request` or, on the stream, in the field `request`. They
-        may be at any server of the service. One that waits leaves the queue. One
-        that was granted within the last minute loses what it has newly taken, unless the owner has locked or extended that again
-        since; after an upgrade the owner has its shared hold again. One that arrives within the next minute is refused with
-        status 499. The caller needs the right to lock the keys of the request. Servers of older versions answer 404.
+        Cancels the uid's lock request that carried the given ID in its `Holdfast-Request` header or, on a WebSocket, in
+        its `request` field. Use it behind a proxy, which may not tell the server that a client has disconnected. You
+        can send it to any server of the service. Requires the `lock` permission on the keys of the request.
+
+        The effect depends on the state of the lock request:
+
+        - If it is waiting, it leaves the queue.
+        - If it was granted within the last minute, the locks that it newly acquired are released, unless the owner has
+          locked or renewed them since. An upgraded lock becomes shared again. A very busy server remembers grants for
+          less than a minute.
+        - If it arrives within the next minute, it fails with status 499.
+
+        Older servers respond with 404.
       requestBody:
         required: true
         content:
           application/json:
             schema: {$ref: "#/components/schemas/WithdrawRequest"}
+      x-example: |
+        $ curl localhost:3000/lock -H 'Holdfast-Request: 7c1d0b9e52f84a63' -d '{"uid":"web-4","keys":"cart/9","exp":300000}'
+        {"tokens":[{"key":"cart/9","version":1795398381566576}],"exp":300000}
+        $ curl localhost:3000/withdraw -d '{"uid":"web-4","request":"7c1d0b9e52f84a63"}'
+        {"withdrawn":true}
       responses:
         "200":
-          description: |
-            Whether there was such a request, and it has left nothing. Another request of the same uid may keep the key. `false` means
-            that the servers cannot say: they do not know the request, its outcome is unknown, or the leader of the cluster has changed
-            since the grant.
+          description: The result of the withdrawal.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Withdrawn"}
@@ -215,10 +290,13 @@ paths:
     post:
       tags: [node]
       operationId: nodeLock
-      summary: Lock all keys, or none, as the Node service did.
+      summary: Acquire a lock (legacy)
       description: |
-        The request never waits. If a key is held, the answer has status 200 and an `error`. Unknown fields are ignored, so `wait`
-        and the other fields of `/lock` have no effect. In a form, `keys` may be repeated.
+        Locks all of the keys or none of them, and never waits. If another owner holds a key, the response has status
+        200 and contains `lock.error`. Requires the `lock` permission.
+
+        Unknown fields are ignored, so `wait` and the other options of `POST /lock` have no effect. The body may also be
+        a URL-encoded form, in which `keys` may be repeated.
       requestBody:
         required: true
         content:
@@ -226,9 +304,12 @@ paths:
             schema: {$ref: "#/components/schemas/NodeLockRequest"}
           application/x-www-form-urlencoded:
             schema: {$ref: "#/components/schemas/NodeLockRequest"}
+      x-example: |
+        $ curl localhost:3000/api/lock -H 'Content-Type: application/json' -d '{"uid":"app-1","keys":["order/5"],"exp":300000}'
+        {"lock":{"tokens":[{"key":"order/5","version":1795398381566590}]}}
       responses:
         "200":
-          description: The tokens of the keys, or an `error` if they are locked by another owner.
+          description: The lock tokens, or an error if another owner holds a key.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/NodeLocked"}
@@ -243,17 +324,22 @@ paths:
     post:
       tags: [node]
       operationId: nodeUnlock
-      summary: Release holds, as the Node service did.
+      summary: Release locks (legacy)
       description: |
-        The tokens of `/api/lock` are called `keys` here.
+        Releases locks like `POST /unlock`, but takes the lock tokens in the `keys` field. Requires the `lock`
+        permission.
       requestBody:
         required: true
         content:
           application/json:
             schema: {$ref: "#/components/schemas/NodeUnlockRequest"}
+      x-example: |
+        $ curl localhost:3000/api/unlock -H 'Content-Type: application/json' \
+        >   -d '{"uid":"app-1","keys":[{"key":"order/5","version":1795398381566590}]}'
+        {"unlocked":["order/5"]}
       responses:
         "200":
-          description: The keys that this call released, in the order given.
+          description: The result of the release.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Unlocked"}
@@ -268,9 +354,10 @@ paths:
     post:
       tags: [node]
       operationId: nodeCheck
-      summary: Is at least one of the keys held? The answer is that of the Node service.
+      summary: Check whether any of the keys is locked (legacy)
       description: |
-        In a form, `keys` may be repeated.
+        Reports whether at least one of the keys is locked. The body may also be a URL-encoded form, in which `keys` may
+        be repeated. Requires the `check` permission.
       requestBody:
         required: true
         content:
@@ -278,9 +365,12 @@ paths:
             schema: {$ref: "#/components/schemas/NodeCheckRequest"}
           application/x-www-form-urlencoded:
             schema: {$ref: "#/components/schemas/NodeCheckRequest"}
+      x-example: |
+        $ curl localhost:3000/api/check -d keys=order/5 -d keys=order/6
+        {"locked":false}
       responses:
         "200":
-          description: Whether at least one of the keys is held.
+          description: The result of the check.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Checked"}
@@ -295,57 +385,73 @@ paths:
     get:
       tags: [looking]
       operationId: list
-      summary: List the keys that have holders or waiters, or one of them.
+      summary: List locks with their holders and waiters
+      description: |
+        Returns the keys that have holders or waiters, one page at a time. Requires the `list` permission, and omits the
+        keys that the caller may not list.
+
+        The server skips keys that are outside `prefix` or hidden from the caller, so their number does not slow the
+        request down. With `search`, or a `sort` other than `key`, it reads all of the remaining keys, and it runs only
+        one search at a time. On the Redis backend, `waited=true` may read every key under the prefix when more than
+        1,000 requests are waiting.
       parameters:
         - name: key
           in: query
           description: |
-            Only this key: the page has its lock, or none if it is free. The caller must have the right to list it. Servers of older
-            versions refuse this parameter.
+            Returns only this key. The list is empty if the key is free.
+
+            The caller must be allowed to list the key. Older servers reject this parameter.
           schema: {$ref: "#/components/schemas/Key"}
         - name: prefix
           in: query
-          description: Only keys with this prefix.
+          description: Returns only keys that start with this prefix.
           schema: {type: string, maxLength: 512}
         - name: uid
           in: query
-          description: Only keys that this uid holds or waits for.
+          description: Returns only keys that this uid holds or is waiting for.
           schema: {$ref: "#/components/schemas/UID"}
         - name: waited
           in: query
-          description: Only keys that have a queue. The default is false.
+          description: |
+            Returns only keys that have waiters. Default: `false`.
           schema: {type: boolean}
         - name: search
           in: query
           description: |
-            Only locks that contain this text, in upper or lower case, anywhere in the key, or in the uid or the note of a holder or
-            waiter. The server reads all locks for a search, one search at a time.
+            Returns only locks whose key, or the uid or note of a holder or waiter, contains this text. Case is ignored.
           schema: {type: string, maxLength: 1024}
         - name: sort
           in: query
           description: |
-            The order of the locks: by key, the longest held first, those that expire first, or the longest queue first. Only the
-            order by key, which is the default, has further pages. For the others the server reads all locks.
-            `problems` puts locks with waiters first, then locks whose owner is at least a second overdue with a renewal;
-            older servers reject that value.
+            The sort order. Only `key` supports pagination. Default: `key`.
+
+            `held` puts the longest-held locks first, `exp` the locks that expire soonest, and `queue` the locks with
+            the longest queues. `problems` puts locks with waiters first, followed by locks whose renewal is at least a
+            second overdue. Older servers reject `problems`.
           schema: {type: string, enum: [key, held, exp, queue, problems]}
         - name: waiters
           in: query
           description: |
-            The most waiters of each lock. Without it all of them are in the answer. They are the first of the queue; but with `uid`
-            or `search`, up to half of them are the first that match, and each has its `position` if others between them are left out.
+            The maximum number of waiters to return for each key, starting at the front of the queue. Default: all.
+
+            With `uid` or `search`, up to half of the returned waiters are the first ones that match. If this leaves
+            gaps in the queue, each waiter has a `position`.
           schema: {type: integer, minimum: 1, maximum: 1000}
         - name: limit
           in: query
-          description: The most locks in the answer. The default is 100.
+          description: |
+            The maximum number of keys to return. Default: 100.
           schema: {type: integer, minimum: 1, maximum: 1000}
         - name: after
           in: query
-          description: Only keys after this one, in the order of their bytes. It is the `next` of the previous answer.
+          description: Returns only keys that sort after this one in byte order. Pass the `next` value of the previous page.
           schema: {type: string, maxLength: 512}
+      x-example: |
+        $ curl 'localhost:3000/locks?prefix=invoice/'
+        {"locks":[{"key":"invoice/2031","holders":[{"uid":"billing-7","version":1795398381566575,"mode":"exclusive","exp":599931,"held":120,"heard":69,"due":199931}],"waiters":[],"as_of":…}]}
       responses:
         "200":
-          description: A page of locks.
+          description: One page of locks.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Page"}
@@ -356,22 +462,30 @@ paths:
     delete:
       tags: [looking]
       operationId: forceNamed
-      summary: Release the holds of all owners on one key.
+      summary: Force-release a key
       description: |
-        Give `max_version`. Without it the request releases all holds that exist when it arrives. A client, library or proxy that
-        sends it again after a broken connection then releases the hold of the next owner.
+        Releases the locks on a key, regardless of owner. This does not stop the former owners, which may still be
+        working. Requires the `force` permission.
+
+        **Always set `max_version`.** Without it, the request releases every lock that exists when it arrives. Browsers,
+        proxies such as nginx, and HTTP libraries such as urllib3 automatically retry a DELETE after a broken
+        connection, and the retry would release the next owner's lock.
       parameters:
         - name: key
           in: query
+          description: The key to release.
           required: true
           schema: {$ref: "#/components/schemas/Key"}
         - $ref: "#/components/parameters/Reason"
         - $ref: "#/components/parameters/MaxVersion"
         - $ref: "#/components/parameters/ForceUID"
         - $ref: "#/components/parameters/AsOf"
+      x-example: |
+        $ curl -X DELETE 'localhost:3000/locks?key=invoice/2031&max_version=1795398381566575&reason=host+crashed'
+        {"released":[{"key":"invoice/2031","uid":"billing-7","version":1795398381566575}]}
       responses:
         "200":
-          description: The holds that ended.
+          description: The result of the release.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Released"}
@@ -384,24 +498,29 @@ paths:
       - name: key
         in: path
         required: true
-        description: The key, percent-encoded as one segment. A slash in it becomes `%2F`.
+        description: The key, percent-encoded as a single path segment. Write a slash as `%2F`.
         schema: {$ref: "#/components/schemas/Key"}
     get:
       tags: [looking]
       operationId: get
       deprecated: true
-      summary: The holders and the waiters of one key.
+      summary: Get the holders and waiters of a key
       description: |
-        `GET /locks?key=…` reads every key. In a path, some generated clients send another one if it contains `/`, `?`, `#` or `%`,
-        browsers resolve `.` and `..` as directories, and some proxies decode `%2F`. This path stays.
+        Use [`GET /locks?key=KEY`](#/looking/list) instead, which works for every key. A key in a path can be altered in
+        transit: some generated clients mishandle `/`, `?`, `#` and `%`, browsers resolve `.` and `..`, and some proxies
+        decode `%2F`. This route remains supported. Requires the `list` permission.
       parameters:
         - name: limit
           in: query
-          description: The most waiters in the answer, the first of the queue. Without it all of them are there.
+          description: |
+            The maximum number of waiters to return, starting at the front of the queue. Default: all.
           schema: {type: integer, minimum: 1, maximum: 1000}
+      x-example: |
+        $ curl localhost:3000/locks/report%2F7
+        {"key":"report/7","holders":[{"uid":"web-1","version":1795398381566577,"mode":"exclusive",…}],"waiters":[],"as_of":…}
       responses:
         "200":
-          description: The state of the key. Both lists are empty if it has neither holders nor waiters.
+          description: The state of the key. Both lists are empty if the key has no holders or waiters.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Lock"}
@@ -413,18 +532,22 @@ paths:
       tags: [looking]
       operationId: force
       deprecated: true
-      summary: Release the holds of all owners on one key. The path has the key.
+      summary: Force-release a key
       description: |
-        The same as `DELETE /locks?key=…`, which releases the right key with every client: see `GET` of this path. It needs `max_version`
-        as much. This path stays.
+        Use [`DELETE /locks?key=KEY`](#/looking/forceNamed) instead, because a key in a path
+        [can be altered in transit](#/looking/get). This route behaves in the same way and remains supported. Always set
+        `max_version`. Requires the `force` permission.
       parameters:
         - $ref: "#/components/parameters/Reason"
         - $ref: "#/components/parameters/MaxVersion"
         - $ref: "#/components/parameters/ForceUID"
         - $ref: "#/components/parameters/AsOf"
+      x-example: |
+        $ curl -X DELETE 'localhost:3000/locks/report%2F7?max_version=1795398381566577'
+        {"released":[{"key":"report/7","uid":"web-1","version":1795398381566577}]}
       responses:
         "200":
-          description: The holds that ended.
+          description: The result of the release.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Released"}
@@ -437,14 +560,17 @@ paths:
       - name: key
         in: path
         required: true
-        description: The key, percent-encoded as one segment. A slash in it becomes `%2F`.
+        description: The key, percent-encoded as a single path segment. Write a slash as `%2F`.
         schema: {$ref: "#/components/schemas/Key"}
     get:
       tags: [looking]
       operationId: keyHistory
       deprecated: true
-      summary: The last owners of one key, the requests that gave up, and the deadlocks.
-      description: The same as `/history?key=…`, which works with every key. This path stays. Servers of older versions answer 404.
+      summary: Get the history of a key
+      description: |
+        Use [`GET /history?key=KEY`](#/looking/history) instead, because a key in a path
+        [can be altered in transit](#/looking/get). This route behaves in the same way and remains supported. Requires
+        the `list` permission. Older servers respond with 404.
       parameters:
         - $ref: "#/components/parameters/HistoryUID"
         - $ref: "#/components/parameters/HistorySearch"
@@ -452,9 +578,12 @@ paths:
         - $ref: "#/components/parameters/HistoryUntil"
         - $ref: "#/components/parameters/HistoryLimit"
         - $ref: "#/components/parameters/HistoryAfter"
+      x-example: |
+        $ curl localhost:3000/locks/report%2F7/history
+        {"since":"…","all_keys":true,"holds":[{"key":"report/7","uid":"web-1",…}],"abandoned":[{"key":"report/7","uid":"web-2",…}],"deadlocks":[],"waiting":[]}
       responses:
         "200":
-          description: A page of the history of the key. The lists are empty if the server remembers nothing of it.
+          description: One page of the key's history. The lists are empty if the server has no record of the key.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/History"}
@@ -467,25 +596,36 @@ paths:
     get:
       tags: [looking]
       operationId: history
-      summary: Who held which key, and when.
+      summary: Get the lock history
       description: |
-        Each server remembers past holds, requests that left a queue without a grant, and refused deadlocks, up to a configured size.
-        The keys that are locked most often lose their entries first. The caller sees the keys that it may list, and a deadlock if it
-        may list every key in its cycle. Servers of older versions answer 404.
+        Returns past and current locks, requests that left a queue without being granted, and deadlocks. Requires the
+        `list` permission. The response includes only keys that the caller may list, and a deadlock only if the caller
+        may list every key in its cycle. Older servers respond with 404.
+
+        Each server keeps as much history as `--max-history` allows, and drops entries of the most frequently locked
+        keys first. What the history covers depends on the store:
+
+        - With the disk store, it survives restarts, crashes and leader changes, but it is not included in backups. Each
+          node has its own history, which starts over if the node has to copy the entire state from the leader.
+        - With the memory store, it is lost when the server stops.
+        - With the Redis backend, each server records the locks that were acquired through it and all locks that
+          expired, until it stops. The response has `"partial":true`, because other servers may know more.
       parameters:
         - name: key
           in: query
-          description: Only this key.
+          description: Returns only entries for this key.
           schema: {$ref: "#/components/schemas/Key"}
         - name: prefix
           in: query
-          description: Only keys with this prefix.
+          description: Returns only entries whose key starts with this prefix.
           schema: {type: string, maxLength: 512}
         - name: by
           in: query
           description: |
-            One key after the other, which is the quickest way to read the whole history. Each page has everything of some keys, and may
-            have more entries than `limit`. For each key, the last hold is first. Only `prefix` can be combined with it.
+            Groups the entries by key, which is the fastest way to export the whole history.
+
+            Each page contains the complete history of some keys, so it may have more than `limit` entries. Within a
+            key, the latest lock comes first. `prefix` is the only filter that can be combined with `by`.
           schema: {type: string, enum: [key]}
         - $ref: "#/components/parameters/HistoryUID"
         - $ref: "#/components/parameters/HistorySearch"
@@ -493,9 +633,12 @@ paths:
         - $ref: "#/components/parameters/HistoryUntil"
         - $ref: "#/components/parameters/HistoryLimit"
         - $ref: "#/components/parameters/HistoryAfter"
+      x-example: |
+        $ curl 'localhost:3000/history?key=invoice/2031'
+        {"since":"…","all_keys":true,"holds":[{"key":"invoice/2031","uid":"billing-7","mode":"exclusive","version":1795398381566575,"waited":0,"from":"…","until":"…","end":"forced","reason":"host crashed",…}],"abandoned":[],"deadlocks":[],"waiting":[]}
       responses:
         "200":
-          description: A page of the history.
+          description: One page of the history.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/History"}
@@ -508,23 +651,36 @@ paths:
     get:
       tags: [looking]
       operationId: contention
-      summary: Which locks cost the time? The prefixes of keys with the longest waiting.
+      summary: Find the key prefixes with the most waiting time
       description: |
-        The times that requests have spent in queues within the last day, by the beginning of the key up to the first slash or colon.
-        A key without one counts alone. A request that waits for several keys counts for each of them. The caller sees a prefix if it
-        may list every key that begins so. Servers of older versions answer 404.
+        Reports how long requests have waited in queues during the last 24 hours, grouped by key prefix. Use it to find
+        the locks that slow your programs down. Requires the `list` permission, and includes a prefix only if the caller
+        may list every key under it. Older servers respond with 404.
+
+        A key's prefix runs up to and including its first slash or colon. A key that contains neither forms its own
+        group. A request that waits for several keys is counted once for each key.
       parameters:
         - name: from
           in: query
-          description: Only waits that ended since then, or last. The answer says in `since` from when on it has counted.
+          description: |
+            Counts only waits that ended after this time or are still in progress. The `since` field reports the start
+            time that was actually used.
           schema: {type: string, format: date-time}
         - name: limit
           in: query
-          description: The most prefixes in the answer. The default is 100.
+          description: |
+            The maximum number of prefixes to return. Default: 100.
           schema: {type: integer, minimum: 1, maximum: 1000}
+      x-example: |
+        $ curl localhost:3000/lock -d '{"uid":"web-1","keys":"report/7","exp":300000}'
+        {"tokens":[{"key":"report/7","version":1795398381566577}],"exp":300000}
+        $ curl localhost:3000/lock -d '{"uid":"web-2","keys":"report/7","wait":1000}'
+        {"error":"locked",…}
+        $ curl 'localhost:3000/contention?limit=10'
+        {"since":"…","prefixes":[{"prefix":"report/","waits":1,"waited":1000,"longest":…}]}
       responses:
         "200":
-          description: The prefixes, the one with the longest waiting first.
+          description: The waiting times.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Contention"}
@@ -537,20 +693,26 @@ paths:
     get:
       tags: [looking]
       operationId: jobs
-      summary: List jobs with their last outcome, failed jobs first.
+      summary: List jobs with their last outcome
       description: |
-        A job is work that is guarded by `holdfast run --done` or by `once` in a client library. The server derives its runs from the
-        history and the current locks, so a job disappears when the history has dropped its runs. The response covers the keys that
-        the caller may list. A server that keeps no history responds with 404, and so do older versions.
+        A job is work that is guarded by `holdfast run --done` or by `once` in a client library. The server derives its
+        runs from the history and the current locks, so a job disappears when the history has dropped its runs. Requires
+        the `list` permission, and covers only the keys that the caller may list. Older servers, and servers that keep
+        no history, respond with 404.
       parameters:
         - name: prefix
           in: query
-          description: Only runs whose key starts with this prefix.
+          description: Includes only runs whose key starts with this prefix.
           schema: {type: string, maxLength: 512}
         - name: limit
           in: query
-          description: The maximum number of jobs in the response. The default is 100.
+          description: |
+            The maximum number of jobs to return. Default: 100.
           schema: {type: integer, minimum: 1, maximum: 1000}
+      x-example: |
+        $ holdfast run -k backup/monday --done 24h -- true
+        $ curl localhost:3000/jobs
+        {"since":"…","now":"…","all_keys":true,"total":1,"failing":0,"jobs":[{"name":"backup","last":{"key":"backup/monday","outcome":"succeeded",…},"last_success":{…}}]}
       responses:
         "200":
           description: The jobs.
@@ -566,13 +728,17 @@ paths:
     get:
       tags: [looking]
       operationId: count
-      summary: The numbers of holds and of waiting requests.
+      summary: Count locks and waiting requests
       description: |
-        The numbers are those of the server that answers, and may be slightly out of date. Over Redis an expired hold counts until
-        it is removed, which takes about a second at most.
+        Returns the counts as the responding server sees them, so they may be slightly out of date. On the Redis
+        backend, an expired lock is counted until it is removed, which takes up to about a second. Requires the `admin`
+        permission, or `list` on all keys.
+      x-example: |
+        $ curl localhost:3000/count
+        {"holds":2,"waiters":0}
       responses:
         "200":
-          description: The number of holds, and of requests in the queue.
+          description: The counts.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Count"}
@@ -585,11 +751,16 @@ paths:
     get:
       tags: [process]
       operationId: version
-      summary: The version of the server.
-      description: Any authenticated caller may read it. Older servers respond with 404.
+      summary: Get the server's version
+      description: |
+        Returns the version of the responding server. Any valid access token is accepted. Older servers respond with
+        404.
+      x-example: |
+        $ curl localhost:3000/version
+        {"version":"…"}
       responses:
         "200":
-          description: The version of the server that responds.
+          description: The version.
           content:
             application/json:
               schema:
@@ -606,10 +777,14 @@ paths:
       tags: [process]
       operationId: ping
       security: []
-      summary: Answer pong.
+      summary: Check that the server is reachable
+      description: Responds with `pong`. No access token is required.
+      x-example: |
+        $ curl -w '\n' localhost:3000/ping
+        pong
       responses:
         "200":
-          description: The word pong.
+          description: The text `pong`.
           content:
             text/plain:
               schema: {type: string, const: pong}
@@ -620,39 +795,72 @@ paths:
       tags: [process]
       operationId: healthz
       security: []
-      summary: Is the process healthy?
+      summary: Check that the server is running (liveness)
+      description: |
+        Succeeds as long as the process responds to HTTP requests, even if it cannot grant locks. No access token is
+        required.
+      x-example: |
+        $ curl localhost:3000/healthz
+        {"status":"ok"}
       responses:
         "200":
-          description: It is.
+          description: The server is running.
           content:
             application/json:
               schema:
                 type: object
                 required: [status]
                 properties:
-                  status: {type: string, const: ok}
+                  status:
+                    type: string
+                    description: The status of the server.
+                    const: ok
         "400": {$ref: "#/components/responses/Invalid"}
         "403": {$ref: "#/components/responses/Forbidden"}
   /events:
     get:
       tags: [locks]
       operationId: events
-      summary: Follow events, as server-sent events.
+      summary: Stream lock events
       description: |
-        Each event is one object in the field `data`. Its `type` is also in the field `event`, and the field `id` has a number that grows. A client that reconnects with `Last-Event-ID` gets the
-        events that it has missed, or an event `gap` if the server does not have them any more. Comments keep the stream open while
-        there are no events. While hundreds of clients follow many events, they get them several at a time, up to 0.1 s later.
+        Streams changes to locks as server-sent events. Each event has a JSON object in its `data` field, its type in
+        the `event` field, and an increasing number in the `id` field. Requires the `watch` permission, and omits the
+        keys that the caller may not watch.
+
+        To resume after a disconnect, send the last `id` in the `Last-Event-ID` header. The server sends the events that
+        you missed, or a `gap` event if it no longer has them.
+
+        The server sends comments to keep an idle stream open. When hundreds of clients are following a busy stream, it
+        sends events in batches, which delays them by up to 0.1 seconds.
       parameters:
-        - {name: prefix, in: query, schema: {type: string, maxLength: 512}, description: Only keys with this prefix.}
-        - {name: uid, in: query, schema: {type: string, minLength: 1, maxLength: 256}, description: Only events of this owner.}
-        - {name: Last-Event-ID, in: header, schema: {type: string}, description: The id of the last event seen.}
+        - name: prefix
+          in: query
+          description: Sends only events whose key starts with this prefix.
+          schema: {type: string, maxLength: 512}
+        - name: uid
+          in: query
+          description: Sends only events for this owner.
+          schema: {type: string, minLength: 1, maxLength: 256}
+        - name: Last-Event-ID
+          in: header
+          description: The `id` of the last event that the client received.
+          schema: {type: string}
+      x-example: |
+        GET /events?prefix=door
+
+        HTTP/1.1 200 OK
+        Content-Type: text/event-stream
+
+        id: 1795398381566012
+        event: granted
+        data: {"type":"granted","key":"door","uid":"web-3","mode":"exclusive","version":1795398381566583,"exp":60000,"time":"2031-05-04T02:10:00.000Z"}
       responses:
         "200":
-          description: A stream that lasts until the client closes it.
+          description: A stream that stays open until the client closes it.
           content:
             text/event-stream:
               schema: {$ref: "#/components/schemas/Event"}
-              x-ogen-raw-response: true # ogen has no typed streams for servers, and then leaves out the call
+              x-ogen-raw-response: true # without this, ogen omits the operation, because it has no typed streams
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -662,41 +870,48 @@ paths:
     get:
       tags: [locks]
       operationId: stream
-      summary: A WebSocket that carries any number of calls at once.
+      summary: Open a WebSocket for many concurrent requests
       description: |
-        A message is one request or an array of up to 4096, and at most as large as a body. A request is the body of the HTTP call
-        with two more fields: `id`, a number from 1 on, and `op` (`lock`, `unlock`, `extend`, `check`). Its answer is the body of the
-        HTTP answer with the fields `id` and `status`. Answers arrive in any order, singly or in an array:
-        `{"id":1,"op":"lock","uid":"u","keys":"a"}`, `{"id":1,"status":200,"tokens":[{"key":"a","version":17}],"exp":1000}`.
-        Where an HTTP answer has the header `Retry-After`, a refusal has the field `retry_after`, in seconds. An answer with the id 0
-        belongs to a message or request without a readable id, or with the id of a request in flight.
+        Opens a WebSocket that carries `lock`, `unlock`, `extend` and `check` requests. Any valid access token can open
+        it, and each request requires the same permission as over HTTP. See the
+        [WebSocket protocol](docs/websocket-protocol.md) for details.
 
-        `{"id":1,"op":"cancel"}` cancels request 1. That is still answered exactly once: with `cancelled`, status 499, unless its
-        result came first.
-
-        With `"bind":true`, a lock or extend binds its holds to the connection. When the connection has ended, they are released
-        after `grace` ms, a field of the answer, unless they were locked or extended in the meantime. docs/websocket-protocol.md has more.
-
-        A lock can have an id in the field `request`, by which `/withdraw` withdraws it, if the header `Holdfast-Fields` of the
-        answer contains `request`. Servers of older versions refuse the field. `traceparent`, of W3C Trace Context, is such a field of
-        all requests.
+        - A message contains one request or an array of up to 4,096 requests, and has the same size limit as an HTTP
+          body.
+        - A request is the HTTP request body plus `op`, the operation, and `id`, a positive integer.
+        - A response is the HTTP response body plus `id` and `status`. Responses arrive in any order, singly or in
+          arrays. The `retry_after` field, in seconds, replaces the `Retry-After` header.
+        - A response has the `id` 0 if the request's `id` was unreadable or already in use.
+        - `{"id":1,"op":"cancel"}` cancels request 1. That request still gets exactly one response: its result if it
+          finished first, or else `cancelled` with status 499.
+        - `"bind":true` in a `lock` or `extend` request binds the locks to the connection. They are released `grace`
+          milliseconds (a response field) after the connection closes, unless they are locked or renewed in the
+          meantime.
+        - A `lock` request may have a `request` field with an ID for `POST /withdraw`, and any request may have a W3C
+          `traceparent` field. Send these only if the `Holdfast-Fields` header lists them, because older servers reject
+          them.
       parameters:
         - name: Holdfast-Keep-Place
           in: header
-          description: "`true`: when the connection ends, its lock requests keep their places in the queues for a moment."
+          description: |
+            Keeps the queue positions of waiting requests after the connection closes, for the same period as in
+            [`POST /lock`](#/locks/lock).
           schema: {type: string, const: "true"}
+      x-example: |
+        → {"id":1,"op":"check","keys":"invoice/2031"}
+        ← {"id":1,"status":200,"locked":true}
       responses:
         "101":
-          description: The WebSocket is open (RFC 6455).
+          description: The WebSocket (RFC 6455) is open.
           headers:
             Holdfast-Fields:
-              description: The optional fields of requests that the server knows, separated by commas.
+              description: The optional request fields that the server supports, separated by commas.
               schema: {type: string, const: "request, traceparent"}
             Holdfast-Max-Message:
               description: The maximum size in bytes of a message to the server.
               schema: {type: integer}
             Holdfast-Service:
-              description: The name of the service, as in every answer.
+              description: The name of the service, as in every response.
               schema: {type: string, pattern: "^[A-Za-z0-9._-]{1,64}$"}
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
@@ -707,12 +922,17 @@ paths:
     get:
       tags: [process]
       operationId: backup
-      summary: The whole state of the durable store, for `holdfast restore`.
+      summary: Download a backup
+      description: |
+        Returns the complete state of the disk store, in the format that `holdfast restore` reads. Other stores respond
+        with 404. Requires the `admin` permission. See [Backup and restore](docs/backup-and-restore.md).
       parameters:
         - $ref: "#/components/parameters/Reason"
+      x-example: |
+        $ curl --fail -o holdfast.backup 'localhost:3000/backup?reason=nightly'
       responses:
         "200":
-          description: The state in the store's own format, with a checksum.
+          description: The backup, in a binary format that includes a checksum.
           content:
             application/octet-stream:
               schema: {type: string}
@@ -725,16 +945,31 @@ paths:
     get:
       tags: [cluster]
       operationId: cluster
-      summary: The nodes, as the node that answers sees them. The call needs no leader.
+      summary: Get the status of the cluster
+      description: |
+        Returns the nodes of the cluster as the responding node sees them. It works even when the cluster has no leader.
+        A server that is not part of a cluster responds with 404. Requires the `admin` permission, or `list` on all
+        keys.
       parameters:
         - name: optional
           in: query
-          description: A server that is not a node of a cluster then answers 204, and not 404. The default is false.
+          description: |
+            Makes a server that is not part of a cluster respond with 204 instead of 404. Default: `false`.
           schema: {type: boolean}
+      x-example: |
+        GET /cluster
+
+        HTTP/1.1 200 OK
+        Content-Type: application/json
+
+        {"cluster":"5f0c2a9e41d7b386","id":"a","leader":"a","term":2,"applied":5120,"nodes":[
+          {"id":"a","api":"https://a.example:3000","peer":"a.example:3100","role":"leader","lag":0},
+          {"id":"b","api":"https://b.example:3000","peer":"b.example:3100","role":"follower","lag":0},
+          {"id":"c","peer":"c.example:3100","role":"away","lag":0}]}
       responses:
         "200": {$ref: "#/components/responses/Nodes"}
         "204":
-          description: The server is not a node of a cluster, and the request has `optional=true`.
+          description: The server is not part of a cluster, and the request has `optional=true`.
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -744,13 +979,26 @@ paths:
     delete:
       tags: [cluster]
       operationId: removeNode
-      summary: Remove a node from the cluster. The node stops.
+      summary: Remove a node from the cluster
+      description: |
+        Removes a node from the cluster. The removed node stops. Requires the `admin` permission. See
+        [Cluster management](docs/cluster-management.md).
       parameters:
         - name: id
           in: path
+          description: The ID of the node, as `GET /cluster` reports it.
           required: true
           schema: {type: string}
         - $ref: "#/components/parameters/Reason"
+      x-example: |
+        DELETE /cluster/nodes/c?reason=disk+failed
+
+        HTTP/1.1 200 OK
+        Content-Type: application/json
+
+        {"cluster":"5f0c2a9e41d7b386","id":"a","leader":"a","term":2,"applied":5121,"nodes":[
+          {"id":"a","api":"https://a.example:3000","peer":"a.example:3100","role":"leader","lag":0},
+          {"id":"b","api":"https://b.example:3000","peer":"b.example:3100","role":"follower","lag":0}]}
       responses:
         "200": {$ref: "#/components/responses/Nodes"}
         "400": {$ref: "#/components/responses/Invalid"}
@@ -762,9 +1010,21 @@ paths:
     post:
       tags: [cluster]
       operationId: stepDown
-      summary: Transfer the leadership to another node. The request has no body.
+      summary: Transfer leadership to another node
+      description: |
+        Makes the leader hand over to another node, for example before maintenance. The request has no body. Requires
+        the `admin` permission.
       parameters:
         - $ref: "#/components/parameters/Reason"
+      x-example: |
+        POST /cluster/step-down?reason=maintenance
+
+        HTTP/1.1 200 OK
+        Content-Type: application/json
+
+        {"cluster":"5f0c2a9e41d7b386","id":"a","leader":"b","term":3,"applied":5122,"nodes":[
+          {"id":"a","api":"https://a.example:3000","peer":"a.example:3100","role":"follower","lag":0},
+          {"id":"b","api":"https://b.example:3000","peer":"b.example:3100","role":"leader","lag":0}]}
       responses:
         "200": {$ref: "#/components/responses/Nodes"}
         "400": {$ref: "#/components/responses/Invalid"}
@@ -777,20 +1037,29 @@ paths:
       tags: [process]
       operationId: readyz
       security: []
-      summary: Can the server serve requests?
-      description: >-
-        A node of a cluster also says no until it is a voter and has copied the state that was there when it started. For the health
-        checks of HAProxy, `OPTIONS` is answered as `GET`, here and at `/healthz` and `/ping`. A refusal gives the reason. A server with access control gives it only to a caller with a valid token.
+      summary: Check that the server can serve requests (readiness)
+      description: |
+        Responds with 200 if the server can serve lock requests, and with 503 otherwise. A cluster node is not ready
+        until it is a voter and has caught up with the state that existed when it started.
+
+        No access token is required. The 503 response explains why the server is not ready, but if access control is
+        enabled, only callers with a valid access token see the reason.
+      x-example: |
+        $ curl localhost:3000/readyz
+        {"status":"ready"}
       responses:
         "200":
-          description: It can.
+          description: The server is ready.
           content:
             application/json:
               schema:
                 type: object
                 required: [status]
                 properties:
-                  status: {type: string, const: ready}
+                  status:
+                    type: string
+                    description: The status of the server.
+                    const: ready
         "400": {$ref: "#/components/responses/Invalid"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -798,10 +1067,16 @@ paths:
     get:
       tags: [process]
       operationId: metrics
-      summary: Metrics for Prometheus. docs/metrics.md explains each.
+      summary: Get Prometheus metrics
+      description: |
+        Returns the metrics that are described in the [metrics reference](docs/metrics.md). Requires the `metrics`
+        permission.
+      x-example: |
+        $ curl -s localhost:3000/metrics | grep '^holdfast_event_streams'
+        holdfast_event_streams 0
       responses:
         "200":
-          description: The text format of Prometheus, or another of its formats if the client prefers that.
+          description: The metrics, in the Prometheus text format or in another Prometheus format that the client prefers.
           content:
             text/plain:
               schema: {type: string}
@@ -815,10 +1090,15 @@ paths:
       tags: [process]
       operationId: openapi
       security: []
-      summary: This document.
+      summary: Get the OpenAPI document
+      description: |
+        Returns the OpenAPI description of this API, from which you can [generate a client](docs/other-languages.md). No
+        access token is required.
+      x-example: |
+        $ curl --fail -O localhost:3000/openapi.yaml
       responses:
         "200":
-          description: OpenAPI 3.1.
+          description: An OpenAPI 3.1 document.
           content:
             application/yaml:
               schema: {type: string}
@@ -829,21 +1109,26 @@ paths:
       tags: [looking]
       operationId: page
       security: []
-      summary: The page that shows the locks in a browser.
+      summary: Open the web UI
       description: |
-        Clients that accept `text/html` get the page, others a few lines of text with a first request and where to read on. The page sends requests only to
-        this server, and only those in this document. The page and its files have a strict `Content-Security-Policy`, and an `ETag`
-        for conditional requests.
+        Returns the [web UI](docs/web-ui.md) to clients that accept `text/html`, and a short plain-text introduction to
+        all others. No access token is required.
+
+        The web UI sends requests only to this server and uses only this API. Its files are served with a strict
+        `Content-Security-Policy`, and with an `ETag` for conditional requests.
+      x-example: |
+        $ curl -o index.html -w '%{content_type}\n' -H 'Accept: text/html' localhost:3000/
+        text/html; charset=utf-8
       responses:
         "200":
-          description: HTML, or text.
+          description: The web UI or the introduction.
           content:
             text/html:
               schema: {type: string}
             text/plain:
               schema: {type: string}
         "304":
-          description: It has not changed.
+          description: The client's cached copy is current.
         "400": {$ref: "#/components/responses/Invalid"}
         "403": {$ref: "#/components/responses/Forbidden"}
   /ui/{file}:
@@ -851,13 +1136,17 @@ paths:
       tags: [looking]
       operationId: file
       security: []
-      summary: A file of the page.
+      summary: Get a static file of the web UI
+      description: Returns one of the files that the web UI loads. No access token is required.
       parameters:
         - name: file
           in: path
           required: true
-          description: The name of a file, such as main.js.
+          description: The name of the file, such as `main.js`.
           schema: {type: string, minLength: 1}
+      x-example: |
+        $ curl -O -w '%{content_type}\n' localhost:3000/ui/main.js
+        text/javascript; charset=utf-8
       responses:
         "200":
           description: The file.
@@ -871,7 +1160,7 @@ paths:
             image/svg+xml:
               schema: {type: string}
         "304":
-          description: It has not changed.
+          description: The client's cached copy is current.
         "400": {$ref: "#/components/responses/Invalid"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
@@ -881,118 +1170,133 @@ components:
       type: http
       scheme: bearer
       description: |
-        A token from the server's `--auth-file`. A client certificate can replace it. A server without such a file allows every
-        call to every client.
+        An access token from the server's `--auth-file`. A client certificate can be used instead. A server without an
+        auth file allows every request.
   parameters:
     Reason:
       name: reason
       in: query
-      description: The reason, for the audit log. At most 1024 bytes of UTF-8.
+      description: The reason for the action, which is written to the audit log.
       schema: {type: string, maxLength: 1024}
     MaxVersion:
       name: max_version
       in: query
       description: |
-        The newest version that the caller has seen on the key. Only holds up to this version are released, so that the request can
-        be sent again. Servers of older versions refuse this parameter.
+        Releases only locks whose fencing token is at most this value, which makes the request safe to retry.
+
+        Pass the highest fencing token that you have seen on the key. Older servers reject this parameter.
       schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}
     ForceUID:
       name: uid
       in: query
-      description: Release only the hold of this owner.
+      description: Releases only this owner's lock.
       schema: {$ref: "#/components/schemas/UID"}
     AsOf:
       name: as_of
       in: query
       description: |
-        Holds that were extended since then stay. It is the `as_of` of a list. If the server was restarted in the meantime, or another one
-        became the leader, the answer is 400.
+        Keeps locks that were renewed after you listed them. Pass the `as_of` value from `GET /locks`.
+
+        If the server has restarted or the leader has changed since then, the request fails with 400. List the lock
+        again to get a new value.
       schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}
     HistoryUID:
       name: uid
       in: query
-      description: Only this owner.
+      description: Returns only entries for this owner.
       schema: {$ref: "#/components/schemas/UID"}
     HistorySearch:
       name: search
       in: query
-      description: Only with this text, in upper or lower case, anywhere in the key, an owner or a note.
+      description: Returns only entries whose key, owner or note contains this text. Case is ignored.
       schema: {type: string, maxLength: 1024}
     HistoryFrom:
       name: from
       in: query
       description: |
-        Only what was there at this time or later, waiting included. With the same time in `from` and `until`, the answer has the
-        holds and the waiters of that moment.
+        Returns only locks that were held, and requests that were waiting, at or after this time.
+
+        To see the holders and waiters at one moment, set `from` and `until` to the same time.
       schema: {type: string, format: date-time}
     HistoryUntil:
       name: until
       in: query
-      description: Only what was there at this time or earlier.
+      description: Returns only locks that were held, and requests that were waiting, at or before this time.
       schema: {type: string, format: date-time}
     HistoryLimit:
       name: limit
       in: query
-      description: The most entries in all lists of the answer together. The default is 100.
+      description: |
+        The maximum total number of entries to return. Default: 100.
       schema: {type: integer, minimum: 1, maximum: 1000}
     HistoryAfter:
       name: after
       in: query
-      description: The `next` of the previous answer.
+      description: The `next` value of the previous page.
       schema: {type: string, maxLength: 64}
   schemas:
     Key:
       type: string
-      description: The name that is locked. There is no hierarchy, and a slash has no meaning. At most 512 bytes.
+      description: |
+        The name of the locked resource.
+
+        A key is 1 to 512 bytes of UTF-8 without control characters. Keys have no hierarchy: locking `a` does not lock
+        `a/b`.
       minLength: 1
       maxLength: 512
       pattern: '^[^\x00-\x1f\x7f-\x9f]*$'
     UID:
       type: string
       description: |
-        The owner. All clients with the same uid are one owner. At most 256 bytes.
+        The owner of the lock.
 
-        Use a new uid for each lock. Reusing a uid after an unlock with an unknown outcome is unsafe: the network may deliver
-        that unlock after the next lock request, and it then ends the new lock.
+        A uid is 1 to 256 bytes of UTF-8 without control characters. All clients that use the same uid count as one
+        owner.
+
+        Use a new uid for each lock. Reusing a uid after an unlock with an unknown outcome is unsafe: the network may
+        deliver that unlock after the next lock request, and it then releases the new lock.
       minLength: 1
       maxLength: 256
       pattern: '^[^\x00-\x1f\x7f-\x9f]*$'
     Mode:
       type: string
-      description: An exclusive hold, which is the default, shares its key with no other, a shared one with other shared holds.
+      description: |
+        The lock mode. An exclusive lock excludes all other owners. A shared lock can coexist with other shared locks.
       enum: [exclusive, shared]
     Limit:
       type: integer
-      description: The most owners that may share the key, this one included. Only for the mode shared.
+      description: The maximum number of owners that may share the key, including this one. Applies only to shared locks.
       minimum: 1
       maximum: 1000000
     Note:
       type: string
-      description: The purpose of the lock. Refusals of other owners and lists show it. At most 1024 bytes.
+      description: Free text that describes the purpose of the lock.
       maxLength: 1024
     Version:
       type: integer
       description: |
-        The fencing token of a grant. It is from one counter for the whole service, which only grows, so no version is used twice.
+        The fencing token of the lock.
 
-        Versions have 16 digits. A request may have the version as a string of digits, for clients whose JSON library rounds large
-        numbers. A number that seems to be rounded, such as `1.7979136968323e+15`, is refused with `invalid` if it names no hold.
-        Answers have numbers.
+        Fencing tokens come from one increasing counter for the whole service, so no two grants have the same one.
+
+        They have 16 digits, and some JSON libraries round numbers of that size. Requests may therefore send a fencing
+        token as a string of digits. A number that appears to be rounded, such as `1.7979136968323e+15`, is rejected
+        with `invalid` unless it matches a lock. Responses always contain numbers.
       format: int64
       minimum: 0
       maximum: 9007199254740991
     Exp:
       type: integer
-      description: The time to live of a hold, in ms. The server's configuration has the default, which is 1000 unless it is set.
+      description: The TTL in milliseconds.
       minimum: 1
       maximum: 86400000
     Left:
       type: integer
-      description: The time that a hold has left at the moment of the answer, in ms, rounded down.
+      description: The remaining TTL in milliseconds.
       minimum: 0
     Token:
       type: object
-      description: The key and the version that identify one hold.
+      description: A lock token, which identifies one owner's lock on one key.
       required: [key, version]
       properties:
         key: {$ref: "#/components/schemas/Key"}
@@ -1000,20 +1304,31 @@ components:
       additionalProperties: false
     Ask:
       type: object
-      description: A key with its own mode or limit.
+      description: A key with its own mode or limit in a lock request.
       required: [key]
       properties:
         key: {$ref: "#/components/schemas/Key"}
-        mode: {anyOf: [{$ref: "#/components/schemas/Mode"}, {type: "null"}]}
-        limit: {anyOf: [{$ref: "#/components/schemas/Limit"}, {type: "null"}]}
+        mode:
+          description: |
+            The lock mode for this key. Default: the request's `mode`.
+          anyOf: [{$ref: "#/components/schemas/Mode"}, {type: "null"}]
+        limit:
+          description: |
+            The maximum number of owners that may share this key. Default: the request's `limit`.
+          anyOf: [{$ref: "#/components/schemas/Limit"}, {type: "null"}]
       additionalProperties: false
     LockRequest:
       type: object
       required: [uid, keys]
       properties:
-        uid: {$ref: "#/components/schemas/UID"}
+        uid:
+          description: The owner of the lock. Use a new, unique value for each lock.
+          $ref: "#/components/schemas/UID"
         keys:
-          description: The keys to lock, 1 to 256 different ones. A repeated key counts once, and must have the same mode and limit each time.
+          description: |
+            The key to lock, or an array of up to 256 distinct keys.
+
+            A repeated key counts once, and must have the same mode and limit each time.
           oneOf:
             - {$ref: "#/components/schemas/Key"}
             - type: array
@@ -1022,25 +1337,42 @@ components:
                 oneOf:
                   - {$ref: "#/components/schemas/Key"}
                   - {$ref: "#/components/schemas/Ask"}
-        exp: {anyOf: [{$ref: "#/components/schemas/Exp"}, {type: "null"}]}
+        exp:
+          description: |
+            The TTL in milliseconds. The lock expires after this time unless it is renewed. Default: 1000.
+
+            The server's `--default-expiry` flag changes the default.
+          anyOf: [{$ref: "#/components/schemas/Exp"}, {type: "null"}]
         mode:
-          description: For all keys without their own mode.
+          description: |
+            The lock mode for keys that do not set their own. Shared locks exclude only exclusive locks. Default:
+            `exclusive`.
           anyOf: [{$ref: "#/components/schemas/Mode"}, {type: "null"}]
         limit:
-          description: For all keys without their own limit, except exclusive ones.
+          description: |
+            The maximum number of owners, including this one, that may share a key. Use it for semaphores. Default:
+            unlimited.
+
+            It applies to the shared keys that do not set their own limit.
           anyOf: [{$ref: "#/components/schemas/Limit"}, {type: "null"}]
         wait:
           type: [integer, "null"]
-          description: How long to wait in the queue, in ms. Without it the request does not wait.
+          description: |
+            How long to wait in the queue if a key is unavailable, in milliseconds. Default: 0.
           minimum: 0
           maximum: 86400000
-        note: {anyOf: [{$ref: "#/components/schemas/Note"}, {type: "null"}]}
+        note:
+          description: |
+            Free text that describes the purpose of the lock. It appears in listings and in the errors that blocked
+            owners receive.
+          anyOf: [{$ref: "#/components/schemas/Note"}, {type: "null"}]
         within:
           type: [array, "null"]
           description: |
-            The uids of the holds inside which the caller asks, at most 16 different ones. While the request waits, a deadlock
-            through one of these holds is found as if the caller had it under its own uid. Uids that its token may not use are
-            ignored.
+            The uids of up to 16 enclosing locks that the caller holds. Used to detect deadlocks between nested locks.
+
+            While the request waits, deadlock detection treats the locks of these uids as the caller's own. Uids that
+            the access token may not use are ignored.
           items: {$ref: "#/components/schemas/UID"}
       additionalProperties: false
       examples:
@@ -1048,7 +1380,7 @@ components:
         - {uid: reader-1, keys: [{key: table/a, mode: shared, limit: 4}, log/a]}
     Tokens:
       type: array
-      description: 1 to 256 tokens.
+      description: The lock tokens, as returned by `POST /lock`.
       minItems: 1
       maxItems: 256
       items: {$ref: "#/components/schemas/Token"}
@@ -1065,15 +1397,22 @@ components:
       properties:
         uid: {$ref: "#/components/schemas/UID"}
         tokens:
-          description: The holds to extend. Without it, all holds of the uid are extended.
+          description: |
+            The lock tokens of the locks to renew. Default: all locks of the uid.
           anyOf: [{$ref: "#/components/schemas/Tokens"}, {type: "null"}]
-        exp: {anyOf: [{$ref: "#/components/schemas/Exp"}, {type: "null"}]}
+        exp:
+          description: |
+            The new TTL in milliseconds, counted from now. Default: 1000.
+
+            The server's `--default-expiry` flag changes the default.
+          anyOf: [{$ref: "#/components/schemas/Exp"}, {type: "null"}]
       additionalProperties: false
     CheckRequest:
       type: object
       required: [keys]
       properties:
         keys:
+          description: The key or keys to check.
           oneOf:
             - {$ref: "#/components/schemas/Key"}
             - type: array
@@ -1083,17 +1422,22 @@ components:
       additionalProperties: false
     RequestID:
       type: string
-      description: The id of a lock request, 16 to 64 characters.
+      description: |
+        The ID of a lock request.
+
+        A request ID consists of 16 to 64 letters, digits, hyphens and underscores.
       pattern: '^[A-Za-z0-9_-]{16,64}$'
     WithdrawRequest:
       type: object
       required: [uid, request]
       properties:
-        uid: {$ref: "#/components/schemas/UID"}
+        uid:
+          description: The uid of the lock request.
+          $ref: "#/components/schemas/UID"
         request: {$ref: "#/components/schemas/RequestID"}
       additionalProperties: false
     NodeKeys:
-      description: One key or several.
+      description: A key or an array of keys.
       anyOf:
         - {$ref: "#/components/schemas/Key"}
         - type: array
@@ -1101,7 +1445,7 @@ components:
           items: {$ref: "#/components/schemas/Key"}
     Digits:
       type: string
-      description: A whole number as text. An empty one counts as not given.
+      description: An integer written as a string. An empty string is treated as absent.
       pattern: '^\s*[0-9]*\s*$'
     NodeLockRequest:
       type: object
@@ -1110,6 +1454,8 @@ components:
         uid: {$ref: "#/components/schemas/UID"}
         keys: {$ref: "#/components/schemas/NodeKeys"}
         exp:
+          description: |
+            The TTL in milliseconds, as a number or a string of digits. Default: 1000.
           anyOf:
             - {$ref: "#/components/schemas/Exp"}
             - {$ref: "#/components/schemas/Digits"}
@@ -1122,6 +1468,7 @@ components:
         uid: {$ref: "#/components/schemas/UID"}
         keys:
           type: array
+          description: The lock tokens, as returned by `POST /api/lock`.
           maxItems: 256
           items:
             type: object
@@ -1129,6 +1476,7 @@ components:
             properties:
               key: {$ref: "#/components/schemas/Key"}
               version:
+                description: The fencing token, as a number or a string of digits.
                 anyOf:
                   - {$ref: "#/components/schemas/Version"}
                   - {$ref: "#/components/schemas/Digits"}
@@ -1145,30 +1493,44 @@ components:
       required: [lock]
       properties:
         lock:
+          description: The result, which contains either `tokens` or `error`.
           oneOf:
             - type: object
               required: [tokens]
               properties:
                 tokens:
                   type: array
+                  description: The lock tokens, if the lock was granted.
                   items: {$ref: "#/components/schemas/Token"}
             - type: object
               required: [error]
               properties:
-                error: {type: string, const: locked}
+                error:
+                  type: string
+                  description: Present if another owner holds a key.
+                  const: locked
     NodeError:
       type: object
+      description: The error format of the legacy routes for status 400.
       required: [message, name, type]
       properties:
         message: {$ref: "#/components/schemas/Message"}
-        name: {type: string, const: HandleError}
-        type: {type: string, const: BAD_REQUEST}
+        name:
+          type: string
+          description: The class of the error.
+          const: HandleError
+        type:
+          type: string
+          description: The type of the error.
+          const: BAD_REQUEST
     Grant:
       type: object
       required: [tokens, exp]
       properties:
         tokens:
           type: array
+          description: |
+            One lock token for each key, in the order of the request. Pass them to `POST /extend` and `POST /unlock`.
           items: {$ref: "#/components/schemas/Token"}
         exp: {$ref: "#/components/schemas/Left"}
       examples:
@@ -1179,48 +1541,60 @@ components:
       properties:
         unlocked:
           type: array
+          description: The keys that this request released, in the order of the request.
           items: {$ref: "#/components/schemas/Key"}
         returned:
           type: array
           description: |
-            The tokens of this request that the same uid had unlocked before, if there are any: a proxy or an HTTP library may have
-            sent the request twice. Their holds were released, and did not expire. Servers remember only the tokens that were
-            unlocked last.
+            The lock tokens in the request that the same uid had already released.
+
+            This happens if a proxy or an HTTP library sends the request twice. It tells you that these locks were
+            released and did not expire. Servers remember roughly the last 10,000 released tokens.
           items: {$ref: "#/components/schemas/Token"}
     Checked:
       type: object
       required: [locked]
       properties:
-        locked: {type: boolean}
+        locked:
+          type: boolean
+          description: Whether at least one of the keys is locked.
     Withdrawn:
       type: object
       required: [withdrawn]
       properties:
-        withdrawn: {type: boolean}
+        withdrawn:
+          type: boolean
+          description: |
+            `true` if the request was found and no longer holds or waits for anything. `false` if the servers cannot
+            tell.
+
+            The result is `false` if the servers do not know the request, its outcome is unknown, or the leader has
+            changed since the grant. Even after `true`, another request from the same uid may still hold the key.
     Extension:
       type: object
       required: [tokens, lost, exp]
       properties:
         tokens:
           type: array
-          description: The holds that were extended.
+          description: The locks that were renewed.
           items: {$ref: "#/components/schemas/Token"}
         lost:
           type: array
-          description: The tokens whose hold has ended.
+          description: The lock tokens in the request whose locks have already ended. Stop the work that they protected.
           items: {$ref: "#/components/schemas/Token"}
         exp:
-          description: The time left of the hold that expires first; 0 if there is none.
+          description: The remaining TTL of the lock that expires first, in milliseconds, or 0 if no lock was renewed.
           $ref: "#/components/schemas/Left"
         restricted:
           description: |
-            Set in each answer to a request without tokens if the caller may not lock all keys. Then only holds on keys that it may
-            lock were extended, whether or not there are others.
+            Present if the request has no `tokens` and the caller lacks the `lock` permission on some keys.
+
+            Only locks on permitted keys were renewed. The field is present whether or not the uid holds other locks.
           type: boolean
           const: true
         skipped:
           type: array
-          description: Only with `restricted`. The holds that were not extended, as far as the caller may list them.
+          description: The locks that were not renewed because of `restricted`. Includes only keys that the caller may list.
           items: {$ref: "#/components/schemas/Token"}
     Page:
       type: object
@@ -1228,9 +1602,10 @@ components:
       properties:
         locks:
           type: array
+          description: The matching keys.
           items: {$ref: "#/components/schemas/Lock"}
         next:
-          description: The `after` of the request for the next page. The last page has none.
+          description: The value to pass as `after` to get the next page. Absent on the last page.
           $ref: "#/components/schemas/Key"
     Count:
       type: object
@@ -1238,43 +1613,43 @@ components:
       properties:
         holds:
           type: integer
-          description: The number of holds. An owner that holds two keys counts twice, and so does a key that two owners share.
+          description: The number of locks. Each combination of an owner and a key counts once.
           minimum: 0
         waiters:
           type: integer
-          description: The number of requests in the queue. One that waits for two keys counts once.
+          description: The number of waiting requests. A request that waits for several keys counts once.
           minimum: 0
     Lock:
       type: object
-      description: The state of one key.
+      description: The holders and waiters of one key.
       required: [key, holders, waiters]
       properties:
         key: {$ref: "#/components/schemas/Key"}
         holders:
           type: array
-          description: Ordered by uid.
+          description: The owners that hold the key, sorted by uid.
           items: {$ref: "#/components/schemas/Holder"}
         waiters:
           type: array
-          description: In the order of the queue.
+          description: The requests that are waiting for the key, in queue order.
           items: {$ref: "#/components/schemas/Waiter"}
         queue_length:
-          description: The number of all waiters, if the request had a limit and there are more.
+          description: The total number of waiters. Present only if `waiters` was truncated.
           type: integer
           minimum: 2
         as_of:
           description: |
-            Identifies the moment at which the holders were read. `as_of` of a forced release spares those that were extended since. A free
-            key has none.
+            An opaque value that identifies when the holders were read. Pass it to `DELETE /locks`. Absent for a free
+            key.
           type: integer
           format: int64
           minimum: 1
         may_force:
-          description: |
-            Whether the caller may release this key by force. Servers without access control leave it out.
+          description: Whether the caller may force-release this key. Absent if access control is disabled.
           type: boolean
     Holder:
       type: object
+      description: An owner that holds a key.
       required: [uid, version, mode, exp, held]
       properties:
         uid: {$ref: "#/components/schemas/UID"}
@@ -1285,115 +1660,125 @@ components:
         held:
           type: integer
           format: int64
-          description: The time since the grant, in ms, or since the leader began to lead if that is less.
+          description: Milliseconds since the lock was granted or the current leader took over, whichever is later.
           minimum: 0
         age:
           type: integer
           format: int64
           description: |
-            The time since the grant, in ms, by the clocks of the servers. It is there only if the leader has changed, or was restarted,
-            since then; otherwise `held` is exact.
+            Milliseconds since the grant, according to the servers' clocks. Present only if the leader has changed or
+            restarted since then; otherwise `held` is exact.
           minimum: 0
         heard:
           type: integer
           format: int64
           description: |
-            The time since the owner last locked or extended this hold, in ms, or since the leader began to lead if that is less. Servers
-            over Redis, and those up to `6b439c89`, leave out `heard` and `due`.
+            Milliseconds since the owner last locked or renewed the key, or since the current leader took over,
+            whichever is later.
+
+            The Redis backend and older servers omit `heard` and `due`.
           minimum: 0
         due:
           type: integer
           format: int64
           description: |
-            The time until the next sign of life, in ms, of an owner that extends its holds after a third of their time to live, as
-            `holdfast run` and the clients do. It is negative if that is late: the owner is dead or cut off, or does not extend its holds.
+            Milliseconds until the next renewal is expected. Negative if the renewal is overdue.
+
+            It assumes that the owner renews after a third of the TTL, as the client libraries and `holdfast run` do. An
+            overdue owner has crashed, is unreachable, or does not renew its locks.
         note: {$ref: "#/components/schemas/Note"}
     Waiter:
       type: object
+      description: A request that is waiting for a key.
       required: [uid, mode, waited]
       properties:
-        uid: {$ref: "#/components/schemas/UID"}
+        uid:
+          description: The owner that is waiting.
+          $ref: "#/components/schemas/UID"
         mode: {$ref: "#/components/schemas/Mode"}
         limit: {$ref: "#/components/schemas/Limit"}
         waited:
           type: integer
           format: int64
           description: |
-            The time in the queue, in ms, or since the leader began to lead if that is less. Zero means that the time in the queue is not
-            known, or less than 1 ms.
+            Milliseconds since the request was queued or the current leader took over, whichever is later. 0 if unknown.
           minimum: 0
         age:
           type: integer
           format: int64
           description: |
-            The time in the queue, in ms, by the clocks of the servers. It is there only if the leader has changed, or was restarted,
-            since the request was queued.
+            Milliseconds since the request was queued, according to the servers' clocks. Present only if the leader has
+            changed or restarted since then.
           minimum: 0
         position:
           type: integer
-          description: The queue position. It is there only if waiters between those in the list are left out.
+          description: The position in the queue. Present only if the list skips some waiters.
           minimum: 1
         note: {$ref: "#/components/schemas/Note"}
     Time:
       type: string
-      description: A time by the clock of the server, with milliseconds, in UTC.
+      description: A time according to the server's clock, in UTC with millisecond precision.
       format: date-time
     Partial:
-      description: |
-        Only if the server has not seen everything since `since`, because other servers change the locks, too.
+      description: Present if other servers also change the locks, so that this server has not seen everything.
       type: boolean
       enum: [true]
     History:
       type: object
       description: |
-        A page of what the server remembers. In each list the latest is first. The pages follow the time at which a hold began, or at
-        which a request left the queue or was refused.
+        Each list is sorted newest first. Entries are paginated by the time at which the lock was granted, or at which
+        the request left the queue or was rejected.
       required: [since, holds, abandoned, deadlocks]
       properties:
         since:
           description: |
-            From this time on the memory is complete for the keys that were asked for. Holds and requests that ended earlier may be
+            The time from which the history of the requested keys is complete. Entries that ended earlier may be
             missing.
           $ref: "#/components/schemas/Time"
         partial: {$ref: "#/components/schemas/Partial"}
         now:
-          description: |
-            The time of the answer, by the clock of the server. Pages by key leave this out.
+          description: The time of the response. Absent with `by=key`.
           $ref: "#/components/schemas/Time"
         deadlocks_since:
-          description: |
-            The same as `since` for `deadlocks`, which are remembered apart from the keys.
+          description: The time from which `deadlocks` is complete. Deadlocks are stored separately from the other entries.
           $ref: "#/components/schemas/Time"
         all_keys:
-          description: |
-            Whether the caller may list all keys that were asked for. Otherwise the answer lacks the others.
+          description: Whether the caller may list all of the requested keys. If not, the other keys are omitted.
           type: boolean
         holds:
           type: array
+          description: Past and current locks.
           items: {$ref: "#/components/schemas/PastHold"}
         abandoned:
           type: array
-          description: Requests that left the queue without a grant, since their wait was over or their client had disconnected.
+          description: |
+            Requests that left the queue without being granted, because they timed out or the client disconnected.
           items: {$ref: "#/components/schemas/PastWait"}
         deadlocks:
           type: array
+          description: Requests that were rejected because they would have caused a deadlock.
           items: {$ref: "#/components/schemas/PastDeadlock"}
         waiting:
           type: array
           description: |
-            Requests that still wait, and did so at the time that was asked for. Only the first page has them, at most `limit`.
+            Requests that were waiting at the requested time and still are. Only the first page has this list, with up
+            to `limit` entries.
           items: {$ref: "#/components/schemas/StillWaiting"}
         before:
           description: |
-            The last hold that had ended before `from`. Only the first page of a request with a key and `from`, but without `uid` and `search`,
-            has it, if the server knows one.
+            The last lock that ended before `from`, if one is known.
+
+            It appears only on the first page, and only if the request has a key and `from`, but neither `uid` nor
+            `search`.
           $ref: "#/components/schemas/PastHold"
         next:
-          description: The `after` of the request for the next page. The last page has none.
+          description: The value to pass as `after` to get the next page. Absent on the last page.
           type: string
     PastHold:
       type: object
-      description: A hold that has ended, or one that lasts. That has neither `until` nor `end`.
+      description: |
+        A lock in the history. A lock that is still held has neither `until` nor `end`. Times are based on the clock at
+        the end of the lock, so setting the clock does not distort durations.
       required: [key, uid, mode, version, waited, from]
       properties:
         key: {$ref: "#/components/schemas/Key"}
@@ -1406,46 +1791,56 @@ components:
           type: integer
           format: int64
           description: |
-            The time in the queue before the grant, in ms. Over Redis, only the server that answered the request knows it; others say 0.
+            How long the request waited before it was granted, in milliseconds.
+
+            On the Redis backend, only the server that handled the request knows this value. The others report 0.
           minimum: 0
         from:
-          description: The time of the grant.
+          description: When the lock was granted.
           $ref: "#/components/schemas/Time"
         until:
-          description: The end of the hold.
+          description: When the lock ended.
           $ref: "#/components/schemas/Time"
         end:
           type: string
           description: |
-            How it ended. `unlocked`: its owner has released it. `expired`: its time to live has passed. `forced`: an operator has
-            released it. `undelivered`: the client had disconnected before the answer, and the grant was revoked. `upgraded`: from
-            shared to exclusive, which is the next hold of the same owner. `unknown`: the server was not there; it had ended by
-            `until`. Later versions may add others.
+            How the lock ended. Later versions may add values.
+
+            - `unlocked`: The owner released it.
+            - `expired`: Its TTL ran out.
+            - `forced`: It was force-released.
+            - `undelivered`: The client disconnected before it received the response, so the grant was revoked.
+            - `upgraded`: The owner upgraded it from shared to exclusive. The exclusive lock is a separate entry.
+            - `unknown`: The server did not see it end, for example because Redis lost it. It ended no later than
+              `until`.
           examples: [unlocked, expired, forced, undelivered, upgraded, unknown]
         reason:
           type: string
-          description: Only with `forced`. The reason that the request gave.
+          description: The reason that was given for a forced release.
         by:
           type: string
-          description: Only with `forced`, on a server with access control. The name of the token or certificate.
+          description: |
+            The name of the access token or certificate that forced the release. Present only if access control is
+            enabled.
         exp:
           type: integer
-          description: The time to live that the hold had last, in ms. It is missing if the server does not know it.
+          description: The lock's most recent TTL in milliseconds, if known.
           minimum: 1
         newest:
           description: |
-            The highest version of all keys when the hold ended, or at the time of the answer if the key is held. A later grant has a
-            higher one. It is missing if the server does not know it.
+            The service's highest fencing token when the lock ended, or now if it is still held. Every later grant has a
+            higher one. Absent if unknown.
           $ref: "#/components/schemas/Version"
         two_clocks:
           description: |
-            `from` and `until` were read from two clocks, since the server was restarted, another one became the leader, or the clock of
-            Redis was set, after the request was queued. The time between them is only as exact as these clocks. A hold from the state of a server up to `3fbb833` may
-            have begun before `from`.
+            Present if `from` and `until` come from different clocks, so that the duration between them may be inexact.
+
+            This happens if the server restarted, the leader changed, or the Redis clock was set after the request was
+            queued. A lock that was carried over from an older server version may have started before `from`.
           type: boolean
           const: true
         outcome:
-          description: Present if the hold is a run of a job. Pages by key omit it.
+          description: The outcome, if the lock was a run of a job. Absent with `by=key`.
           $ref: "#/components/schemas/JobOutcome"
         failure: {$ref: "#/components/schemas/JobFailure"}
     Jobs:
@@ -1478,6 +1873,7 @@ components:
           items: {$ref: "#/components/schemas/Job"}
     Job:
       type: object
+      description: A job and its most recent runs.
       required: [name, last]
       properties:
         name:
@@ -1524,101 +1920,131 @@ components:
     JobOutcome:
       type: string
       description: |
-        The result of a run. `running`: it holds its lock. `succeeded`: it locked `KEY/done`. `failed`: its work failed. `skipped`: the
-        job was already done. `lost`: its lock expired or was force-released before it reported a result. `unknown`: its lock has ended,
-        but no result was recorded. Later versions may add others.
+        The result of the run.
+
+        Later versions may add values.
+
+        - `running`: The run holds its lock.
+        - `succeeded`: The run locked `KEY/done`.
+        - `failed`: The work failed.
+        - `skipped`: The job was already done.
+        - `lost`: The lock expired or was force-released before the run reported a result.
+        - `unknown`: The lock has ended, but no result was recorded.
       examples: [running, succeeded, failed, skipped, lost, unknown]
     JobFailure:
       type: string
-      description: Only with the outcome `failed`. The exit status of the command, or the type of the error, but never its message.
+      description: |
+        The command's exit status or the type of the error, but never its message. Present only if the outcome is
+        `failed`.
       examples: [status 3, ValueError]
     PastWait:
       type: object
+      description: A request that left the queue without being granted.
       required: [key, uid, mode, from, until]
       properties:
         key: {$ref: "#/components/schemas/Key"}
-        uid: {$ref: "#/components/schemas/UID"}
+        uid:
+          description: The owner that was waiting.
+          $ref: "#/components/schemas/UID"
         mode: {$ref: "#/components/schemas/Mode"}
         limit: {$ref: "#/components/schemas/Limit"}
         note: {$ref: "#/components/schemas/Note"}
         from:
-          description: When it was queued.
+          description: When the request was queued.
           $ref: "#/components/schemas/Time"
         until:
-          description: When it left the queue.
+          description: When the request left the queue.
           $ref: "#/components/schemas/Time"
     StillWaiting:
       type: object
+      description: A request in the history that is still waiting.
       required: [key, uid, mode, from]
       properties:
         key: {$ref: "#/components/schemas/Key"}
-        uid: {$ref: "#/components/schemas/UID"}
+        uid:
+          description: The owner that is waiting.
+          $ref: "#/components/schemas/UID"
         mode: {$ref: "#/components/schemas/Mode"}
         limit: {$ref: "#/components/schemas/Limit"}
         note: {$ref: "#/components/schemas/Note"}
         from:
-          description: When it was queued.
+          description: When the request was queued.
           $ref: "#/components/schemas/Time"
     PastDeadlock:
       type: object
-      description: A request that was refused, because it would have closed a cycle of waiting owners.
+      description: A request that was rejected because it would have caused a deadlock.
       required: [time, cycle]
       properties:
-        time: {$ref: "#/components/schemas/Time"}
+        time:
+          description: When the request was rejected.
+          $ref: "#/components/schemas/Time"
         cycle: {$ref: "#/components/schemas/Cycle"}
     Cycle:
       type: array
-      description: Each owner waits for `key`, which the next owner holds; the first owner follows the last.
+      description: |
+        The owners in the deadlock. Each waits for a key that the next one holds, and the last waits for the first.
       items:
         type: object
         required: [uid, key]
         properties:
-          uid: {$ref: "#/components/schemas/UID"}
-          key: {$ref: "#/components/schemas/Key"}
+          uid:
+            description: An owner that is waiting.
+            $ref: "#/components/schemas/UID"
+          key:
+            description: The key that the owner is waiting for.
+            $ref: "#/components/schemas/Key"
     Contention:
       type: object
       required: [since, prefixes]
       properties:
         since:
-          description: Waits that ended earlier are not counted.
+          description: The start of the period that is covered. Waits that ended earlier are not counted.
           $ref: "#/components/schemas/Time"
         partial: {$ref: "#/components/schemas/Partial"}
         prefixes:
           type: array
+          description: The prefixes, sorted by total waiting time with the longest first.
           items:
             type: object
             required: [prefix, waits, waited, longest]
             properties:
-              prefix: {$ref: "#/components/schemas/Key"}
+              prefix:
+                description: The key prefix.
+                $ref: "#/components/schemas/Key"
               waits:
                 type: integer
-                description: The number of requests that have waited, or still do.
+                description: The number of requests that have waited or are still waiting.
                 minimum: 1
               waited:
                 type: integer
                 format: int64
                 description: |
-                  The sum of their times in the queue, in ms. If the server was restarted during a wait, or another one became the leader,
-                  only the time after that counts.
+                  The total waiting time in milliseconds. If the server restarted or the leader changed during a wait,
+                  only the time after that is counted.
                 minimum: 0
               longest:
                 type: integer
                 format: int64
-                description: The longest of these times, in ms.
+                description: The longest single wait in milliseconds.
                 minimum: 0
     Event:
       type: object
-      description: |
-        The `data` of one event, about one uid on one key. A `gap` has only its type, and means that events before it are missing.
+      description: The `data` of each event describes one change for one owner on one key.
       required: [type]
       properties:
         type:
           type: string
           description: |
-            `granted`: a hold began, or became exclusive. `extended`: its time to live was renewed. `released`: it was unlocked, or the
-            grant did not reach the client. `expired`: its time to live has passed. `forced`: an operator has released it. `waiting`: a
-            request was queued. `cancelled`: it left the queue without a grant. `gap`. Later versions may add others, and servers of
-            older versions have the type only in the field `event`.
+            The type of the event. Later versions may add values. Older servers send the type only in the `event` field.
+
+            - `granted`: A lock was granted, or upgraded to exclusive.
+            - `extended`: A lock was renewed.
+            - `released`: A lock was released by its owner, or revoked because the response did not reach the client.
+            - `expired`: A lock's TTL ran out.
+            - `forced`: A lock was force-released.
+            - `waiting`: A request joined the queue.
+            - `cancelled`: A request left the queue without being granted.
+            - `gap`: Some earlier events are missing. This event has no other fields.
           examples: [granted, extended, released, expired, forced, waiting, cancelled, gap]
         key: {$ref: "#/components/schemas/Key"}
         uid: {$ref: "#/components/schemas/UID"}
@@ -1626,14 +2052,14 @@ components:
         limit: {$ref: "#/components/schemas/Limit"}
         version: {$ref: "#/components/schemas/Version"}
         exp:
-          description: Only with `granted` and `extended`. The time to live, which begins with the event.
+          description: The TTL in milliseconds, counted from the event. Present only in `granted` and `extended` events.
           $ref: "#/components/schemas/Exp"
         note: {$ref: "#/components/schemas/Note"}
         reason:
           type: string
-          description: Only with `forced`. The reason that the request gave.
+          description: The reason that was given for the release. Present only in `forced` events.
         time:
-          description: When it happened.
+          description: When the event occurred.
           $ref: "#/components/schemas/Time"
     Released:
       type: object
@@ -1641,6 +2067,7 @@ components:
       properties:
         released:
           type: array
+          description: The locks that were released.
           items:
             type: object
             required: [key, uid, version]
@@ -1650,38 +2077,63 @@ components:
               version: {$ref: "#/components/schemas/Version"}
     Message:
       type: string
-      description: A message for people. It names the field or the key.
+      description: A human-readable explanation that names the offending field or key.
       minLength: 1
     Cluster:
       type: object
-      description: The state of a cluster, as one of its nodes sees it.
+      description: The fields reflect the responding node's view of the cluster.
       required: [cluster, id, term, applied, nodes]
       properties:
-        cluster: {type: string, description: A name that identifies the cluster.}
-        id: {type: string, description: The node that answers.}
-        leader: {type: string, description: The leader; missing while there is none.}
-        term: {type: integer, format: int64, minimum: 0, description: Grows with each election.}
+        cluster:
+          type: string
+          description: The unique name of the cluster.
+        id:
+          type: string
+          description: The ID of the responding node.
+        leader:
+          type: string
+          description: The ID of the leader. Absent if there is no leader.
+        term:
+          type: integer
+          description: The Raft term, which increases with each election.
+          format: int64
+          minimum: 0
         applied: {type: integer, format: int64, minimum: 0, description: The index of the last log entry that this node has applied.}
         nodes:
           type: array
+          description: The nodes of the cluster.
           items: {$ref: "#/components/schemas/Node"}
         problem:
           type: string
-          description: >-
-            Why no lock is granted while there is no leader: if too many nodes are away, which ones, since when, and how many are
-            needed. Missing while there is a leader.
+          description: |
+            Explains why there is no leader. If quorum is lost, it says which nodes are unreachable, since when, and how
+            many are needed.
     Node:
       type: object
+      description: A node of a cluster.
       required: [id, peer, role, lag]
       properties:
-        id: {type: string}
-        api: {type: string, description: The URL for clients; missing while the node is away.}
-        peer: {type: string, description: The host and port for the other nodes.}
-        role: {type: string, enum: [leader, follower, joining, away]}
-        lag: {type: integer, format: int64, minimum: 0, description: The number of log entries that the node has yet to apply; 0 while it is away.}
+        id:
+          type: string
+          description: The ID of the node.
+        api:
+          type: string
+          description: The URL that clients use. Absent while the node is unreachable.
+        peer:
+          type: string
+          description: The host and port that other nodes use.
+        role:
+          type: string
+          description: The role of the node. `away` means that it is unreachable.
+          enum: [leader, follower, joining, away]
+        lag:
+          type: integer
+          description: The number of log entries that the node has yet to apply, or 0 if it is unreachable.
+          format: int64
+          minimum: 0
     Blocker:
       type: object
-      description: A holder or a waiter that keeps the request from being granted. A waiter has no version and no exp.
+      description: A holder or waiter that prevents a request from being granted. A waiter has no `version` or `exp`.
       required: [key, uid, mode, waiting]
       properties:
         key: {$ref: "#/components/schemas/Key"}
@@ -1692,34 +2144,44 @@ components:
         note: {$ref: "#/components/schemas/Note"}
         waiting:
           type: boolean
-          description: Whether it waits ahead in the queue. Otherwise it holds the key.
+          description: |
+            `true` for a request that is ahead in the queue, and `false` for a holder.
     Locked:
       type: object
+      description: The error for a lock request that is blocked by other owners.
       required: [error, message, blockers]
       properties:
-        error: {type: string, const: locked}
+        error:
+          type: string
+          description: The error code.
+          const: locked
         message: {$ref: "#/components/schemas/Message"}
         blockers:
           type: array
-          description: At most 32 holders and waiters.
+          description: The holders and waiters that block the request.
           maxItems: 32
           items: {$ref: "#/components/schemas/Blocker"}
     Deadlock:
       type: object
+      description: The error for a lock request that would cause a deadlock if it waited.
       required: [error, message, cycle]
       properties:
-        error: {type: string, const: deadlock}
+        error:
+          type: string
+          description: The error code.
+          const: deadlock
         message: {$ref: "#/components/schemas/Message"}
         cycle: {$ref: "#/components/schemas/Cycle"}
     Error:
       type: object
+      description: The body of an error response.
       required: [error, message]
       properties:
         error:
           type: string
-          description: The code of the refusal, for programs.
-          # A further reason gets a field, such as busy, and no new code here: TypeScript tells refusals apart by these, and clients
-          # of ogen refuse others.
+          description: The machine-readable error code.
+          # Do not add codes: the TypeScript client distinguishes errors by them, and ogen clients reject unknown ones. Add a
+          # field, such as busy, instead.
           enum:
             - invalid
             - unauthenticated
@@ -1734,50 +2196,57 @@ components:
         message: {$ref: "#/components/schemas/Message"}
         outcome:
           type: string
-          description: Only with `unavailable`. The request may have taken effect. It is safe to send it again, except a forced release without `max_version`.
+          description: |
+            Present with `unavailable` if the request may have taken effect. Retrying is safe, except for a forced
+            release without `max_version`.
           const: unknown
         busy:
           type: boolean
           description: |
-            Only with `limit`. This server has too many connections, streams or requests at the moment. Ask another one, or again after
-            `Retry-After`. Without it, a limit on holds or waiters is reached, which is for the whole service.
+            Present with `limit` if this server has too many connections, streams or requests. Try another server, or
+            retry after `Retry-After`.
+
+            If it is absent, a service-wide limit on locks or waiters was reached.
           const: true
         no_cluster:
           type: boolean
-          description: Only with `unavailable`. This server is in no cluster yet, and waits for one to join.
+          description: Present with `unavailable` if this server is still waiting to join a cluster.
           const: true
   headers:
     Retry-After:
-      description: How many seconds to wait before a retry.
+      description: The number of seconds to wait before retrying.
       required: true
       schema: {type: integer, minimum: 1}
   responses:
     Invalid:
-      description: The request is malformed. Nothing has changed.
+      description: The request is malformed and had no effect.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     NodeInvalid:
-      description: A field is missing or malformed. Nothing has changed.
+      description: A field is missing or malformed, and the request had no effect.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/NodeError"}
     Unauthenticated:
-      description: The credentials are missing or not valid.
+      description: The credentials are missing or invalid.
       headers:
         WWW-Authenticate:
-          description: How to send credentials.
+          description: The authentication scheme.
           schema: {type: string, const: 'Bearer realm="holdfast"'}
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     Forbidden:
-      description: The caller does not have the right, or the request is from a web page of another origin. The message names the key or the uid.
+      description: |
+        The caller lacks a permission, or a browser sent the request from another origin. The message names the key or
+        uid.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     Refused:
-      description: Other owners hold a key or are ahead in the queue, or the request would close a cycle of waiting owners.
+      description: |
+        Another owner holds a key or is ahead in its queue (`locked`), or waiting would cause a deadlock (`deadlock`).
       content:
         application/json:
           schema:
@@ -1788,39 +2257,39 @@ components:
               propertyName: error
               mapping: {locked: "#/components/schemas/Locked", deadlock: "#/components/schemas/Deadlock"}
     TooLarge:
-      description: The body is larger than 1 MiB or the configured limit, or it has more keys, or a longer key, than the configuration allows.
+      description: The body, the number of keys or the length of a key exceeds the server's limit.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     UnsupportedMediaType:
-      description: The body is compressed.
+      description: The body is compressed, which is not supported.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     LimitReached:
-      description: A configured limit is reached.
+      description: A configured limit was reached.
       headers:
         Retry-After: {$ref: "#/components/headers/Retry-After"}
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     Cancelled:
-      description: The request was withdrawn, and holds nothing.
+      description: The request was withdrawn and holds no locks.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     Nodes:
-      description: The nodes, after the request has taken effect.
+      description: The status of the cluster, including any change that the request made.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Cluster"}
     NotFound:
-      description: The server has no such path, node or function.
+      description: The path or node does not exist, or the server does not support the feature.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     Unavailable:
-      description: The state cannot be reached at the moment, or the server is stopping.
+      description: The store is temporarily unavailable, or the server is shutting down.
       headers:
         Retry-After: {$ref: "#/components/headers/Retry-After"}
       content:
