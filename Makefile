@@ -47,7 +47,7 @@ ifneq (,$(filter go1.1% go1.20%,$(GO)))
 $(error Holdfast needs Go 1.26, and this is $(GO). Go 1.21 or later fetches it by itself)
 endif
 
-.PHONY: help run build install packages release vulncheck test test-all test-clients test-modules test-typescript test-python check needs bench fuzz abuse pictures faults soak clean
+.PHONY: help run build docs install packages release vulncheck test test-all test-clients test-modules test-typescript test-python check needs bench fuzz abuse pictures faults soak clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 17
@@ -57,6 +57,10 @@ run: ## run a server that keeps its state in holdfast-data; pass flags with make
 
 build: ## build the static binary bin/holdfast
 	CGO_ENABLED=0 go build $(TRIMPATH) -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/holdfast ./cmd/holdfast
+
+docs: ## regenerate the reference pages docs/http-api.md and docs/cli.md
+	go test ./internal/test/apitest/reference -run TestHTTPReferenceIsCurrent -update
+	go test ./cmd/holdfast -run TestCLIReferenceIsCurrent -update
 
 # If Go is not in PATH, as under sudo, this installs the binary from an earlier `make build`.
 install: ## install the binary, man pages, completions and systemd unit under PREFIX (/usr/local)
