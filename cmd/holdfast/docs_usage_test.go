@@ -23,7 +23,7 @@ import (
 // program returns the root of the parser's command tree.
 func program(t *testing.T) *kong.Node {
 	t.Helper()
-	parser, err := settings.NewParser(&commandLine{}, settings.NewSources(func(string) string { return "" }, "none"))
+	parser, err := newParser(&commandLine{}, settings.NewSources(func(string) string { return "" }, "none"))
 	if err != nil {
 		t.Fatal(err)
 	}

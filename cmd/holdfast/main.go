@@ -25,38 +25,48 @@ import (
 // Validate after parsing the flags, Run to execute the command, and Help for the description that
 // follows the usage line.
 type commandLine struct {
-	Serve   serve.Command    `cmd:"" help:"Start the lock service."`
-	Run     run.Command      `cmd:"" help:"Run a command while holding keys."`
-	Fence   run.Fence        `cmd:"" help:"Run a command that uses a file, unless a newer owner has used it."`
-	Lock    commands.Lock    `cmd:"" help:"Lock keys, and print their tokens."`
-	Unlock  commands.Unlock  `cmd:"" help:"Release holds."`
-	Extend  commands.Extend  `cmd:"" help:"Renew the time to live of holds."`
-	Check   commands.Check   `cmd:"" help:"Check whether any of the keys is held."`
-	Ls      commands.List    `cmd:"" help:"List keys with their holders and waiting requests."`
-	Show    commands.Show    `cmd:"" help:"Show who holds a key or waits for it, or why its job did not run."`
-	Watch   commands.Watch   `cmd:"" help:"Print events of locks as they happen."`
-	History commands.History `cmd:"" help:"Show who held a key, when, and how it ended."`
-	Jobs    commands.Jobs    `cmd:"" help:"List jobs with their last outcome, failed jobs first."`
-	Status  commands.Status  `cmd:"" help:"Show in five lines how a server is."`
-	Verify  commands.Verify  `cmd:"" help:"Check saved events: was there ever a second owner?"`
-	Force   commands.Force   `cmd:"" help:"Release a key by force, whichever owner holds it."`
-	Cluster commands.Cluster `cmd:"" help:"Show or change the nodes of a cluster."`
-	Bench   commands.Bench   `cmd:"" help:"Measure the throughput and latency of a server."`
-	Health  admin.Health     `cmd:"" help:"Check whether the server on this machine can serve."`
-	Backup  admin.Backup     `cmd:"" help:"Write the whole state of a durable server to standard output."`
-	Restore admin.Restore    `cmd:"" help:"Create a data directory from a backup."`
-	Token   admin.Token      `cmd:"" help:"Edit the auth file: access tokens and what they allow."`
-	Cert    admin.Cert       `cmd:"" help:"Make TLS certificates."`
-	Version versionCommand   `cmd:"" help:"Show the version."`
+	Run    run.Command     `cmd:"" group:"lock-commands" help:"Run a command while holding a lock."`
+	Lock   commands.Lock   `cmd:"" group:"lock-commands" help:"Acquire a lock and print its lock tokens."`
+	Unlock commands.Unlock `cmd:"" group:"lock-commands" help:"Release a lock that you hold."`
+	Extend commands.Extend `cmd:"" group:"lock-commands" help:"Renew a lock's TTL."`
+	Force  commands.Force  `cmd:"" group:"lock-commands" help:"Force-release a lock, whoever holds it."`
+	Fence  run.Fence       `cmd:"" group:"lock-commands" help:"Run a command on a file unless the lock owner is stale."`
 
-	Completion completion.Command  `cmd:"" help:"Print a script that completes command lines in a shell."`
-	Complete   completion.Complete `cmd:"" hidden:"" help:"Print completions, for such a script."`
-	Man        man.Command         `cmd:"" hidden:"" help:"Write the manual pages into a directory."`
+	Ls      commands.List    `cmd:"" group:"inspection-commands" help:"List locks and their waiters."`
+	Show    commands.Show    `cmd:"" group:"inspection-commands" help:"Show a key's holders and waiters, or why its job did not run."`
+	Jobs    commands.Jobs    `cmd:"" group:"inspection-commands" help:"List jobs with their last outcome, failed jobs first."`
+	History commands.History `cmd:"" group:"inspection-commands" help:"Show who held a lock, when, and how it ended."`
+	Check   commands.Check   `cmd:"" group:"inspection-commands" help:"Check whether any of the given keys is locked."`
+	Watch   commands.Watch   `cmd:"" group:"inspection-commands" help:"Stream lock events as they happen."`
+	Verify  commands.Verify  `cmd:"" group:"inspection-commands" help:"Check recorded events for violations of the guarantees."`
+
+	Serve   serve.Command    `cmd:"" group:"server-commands" help:"Start the lock server."`
+	Status  commands.Status  `cmd:"" group:"server-commands" help:"Show server and cluster status."`
+	Health  admin.Health     `cmd:"" group:"server-commands" help:"Check whether the local server is ready."`
+	Cluster commands.Cluster `cmd:"" group:"server-commands" help:"Show or change the nodes of a cluster."`
+	Backup  admin.Backup     `cmd:"" group:"server-commands" help:"Write a backup to standard output."`
+	Restore admin.Restore    `cmd:"" group:"server-commands" help:"Create a data directory from a backup."`
+	Bench   commands.Bench   `cmd:"" group:"server-commands" help:"Measure a server's throughput and latency."`
+
+	Token admin.Token `cmd:"" group:"security-commands" help:"Manage access tokens and their permissions."`
+	Cert  admin.Cert  `cmd:"" group:"security-commands" help:"Create TLS certificates."`
+
+	Completion completion.Command `cmd:"" group:"other-commands" help:"Print a shell completion script."`
+	Version    versionCommand     `cmd:"" group:"other-commands" help:"Print the version."`
+
+	Complete completion.Complete `cmd:"" hidden:"" help:"Print completion candidates for the shell scripts."`
+	Man      man.Command         `cmd:"" hidden:"" help:"Write the man pages to a directory."`
 }
 
-const description = `Holdfast is a lock service. It grants a key to one owner at a time and queues
-the others. Each grant has a version that only grows (a fencing token), so that
-the locked resource can refuse an outdated owner.`
+// newParser returns the parser that fills cli from the command line and from sources.
+func newParser(cli *commandLine, sources *settings.Sources) (*kong.Kong, error) {
+	return settings.NewParser(cli, sources,
+		kong.Description(description),
+		kong.ExplicitGroups(helpGroups),
+		kong.Help(printHelp),
+		kong.Bind(serve.Version(buildVersion())),
+	)
+}
 
 func main() {
 	if err := execute(os.Args[1:]); err != nil {
@@ -74,8 +84,7 @@ func main() {
 
 func execute(args []string) error {
 	cli := new(commandLine)
-	parser, err := settings.NewParser(cli, settings.NewSources(os.Getenv, settings.DotenvFile),
-		kong.Description(description), kong.ExplicitGroups(serve.Groups), kong.Bind(serve.Version(buildVersion())))
+	parser, err := newParser(cli, settings.NewSources(os.Getenv, settings.DotenvFile))
 	if err != nil {
 		return err
 	}

@@ -53,6 +53,15 @@ func versionWithCommit(release, moduleVersion string) string {
 
 type versionCommand struct{}
 
+func (versionCommand) Help() string {
+	return `Prints the Holdfast version, the Go version and the platform of this binary. To see the
+version of a running server, use "holdfast status".
+
+Examples:
+
+    holdfast version`
+}
+
 func (versionCommand) Run() error {
 	_, err := fmt.Printf("holdfast %s %s %s/%s\n", buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 	return err

@@ -20,11 +20,11 @@ import (
 
 // Load configures the clients. Its struct tags define command-line flags.
 type Load struct {
-	Clients  int           `default:"64" placeholder:"N" help:"Number of clients, each with one call at a time. (default ${default})"`
-	Keys     Keys          `default:"own" complete:"own,shared" placeholder:"KEYS" help:"own: a key for each client; shared: one key for all; or a number: a random one of that many keys. (default ${default})"`
-	Hold     time.Duration `default:"0s" placeholder:"DURATION" help:"How long a client holds its key. (default ${default})"`
-	Duration time.Duration `default:"10s" placeholder:"DURATION" help:"How long to measure. (default ${default})"`
-	Warmup   time.Duration `default:"1s" placeholder:"DURATION" help:"How long to run before measuring. (default ${default})"`
+	Clients  int           `default:"64" placeholder:"N" help:"Number of concurrent clients, from 1 to 10000. Each has one request in flight at a time. (default ${default})"`
+	Keys     Keys          `default:"own" complete:"own,shared" placeholder:"KEYS" help:"Keys to lock: own (one per client), shared (one for all clients), or a number of keys to choose from at random. (default ${default})"`
+	Hold     time.Duration `default:"0s" placeholder:"DURATION" help:"How long a client holds each lock, up to 1h. (default ${default})"`
+	Duration time.Duration `default:"10s" placeholder:"DURATION" help:"How long to measure, up to 1h. (default ${default})"`
+	Warmup   time.Duration `default:"1s" placeholder:"DURATION" help:"How long to run before measuring, up to 1h. (default ${default})"`
 }
 
 // Upper limits on a Load, so that a forgotten benchmark eventually stops.

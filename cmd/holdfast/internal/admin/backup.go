@@ -23,19 +23,22 @@ import (
 // Backup implements "holdfast backup".
 type Backup struct {
 	connect.Flags
-	Reason  string            `placeholder:"TEXT" xor:"server" help:"Reason, for the audit log of the server."`
-	DataDir settings.NonEmpty `placeholder:"DIR" xor:"server" help:"Back up the data directory of a stopped server instead of a running one."`
+	Reason  string            `placeholder:"TEXT" xor:"server" help:"Reason to record in the server's audit log, at most 1024 bytes."`
+	DataDir settings.NonEmpty `placeholder:"DIR" xor:"server" help:"Back up the data directory of a stopped server instead of contacting a running server."`
 }
 
 func (Backup) Help() string {
-	return `Writes a consistent copy of the whole state of a server with the durable store to
-standard output. The server keeps serving:
+	return `Writes a consistent snapshot of a server that uses the disk store. The server keeps
+serving requests during the backup. The exit status is 1 if the backup is incomplete.
+Use "holdfast restore" to create a data directory from the backup.
+
+If a cluster has permanently lost its quorum, stop a surviving node and back it up
+with --data-dir.
+
+Examples:
 
     holdfast backup > locks.backup
-
-If the backup is incomplete, the exit status is 1. holdfast restore makes a new
-data directory from it. Use --data-dir for the last remaining node when a
-majority of its cluster is lost for good.`
+    holdfast backup --data-dir holdfast-data > locks.backup`
 }
 
 // Run streams the backup to stdout and validates it along the way.
@@ -66,19 +69,19 @@ func (c *Backup) Run() error {
 
 // Restore implements "holdfast restore".
 type Restore struct {
-	File    string            `arg:"" help:"Backup to restore; - for standard input."`
-	DataDir settings.NonEmpty `required:"" placeholder:"DIR" help:"Data directory to create."`
+	File    string            `arg:"" help:"Backup file to restore, optionally gzip-compressed, or - for standard input."`
+	DataDir settings.NonEmpty `required:"" placeholder:"DIR" help:"Data directory to create. It must be empty or not exist."`
 }
 
 func (Restore) Help() string {
-	return `Creates the data directory of a single node from a backup:
+	return `Creates the data directory for a single server. Every lock in the backup is held
+again, with its full TTL. Changes made after the backup are lost. New fencing tokens
+are higher than all earlier ones, so protected resources still reject stale owners.
+
+Examples:
 
     holdfast restore locks.backup --data-dir new-data
-    holdfast serve --data-dir new-data
-
-The locks of the backup are held again, each with its full time to live. Changes
-since the backup are lost. New versions are higher than all earlier ones, so
-resources still refuse outdated owners. The backup may be compressed with gzip.`
+    holdfast serve --data-dir new-data`
 }
 
 func (c *Restore) Run() error {

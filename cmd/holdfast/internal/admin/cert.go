@@ -16,10 +16,21 @@ import (
 
 // Cert implements "holdfast cert" and its subcommands.
 type Cert struct {
-	CA     certCACommand     `cmd:"" name:"ca" help:"Make a certificate authority, which signs the others."`
-	Server certServerCommand `cmd:"" help:"Make a certificate for a server."`
-	Client certClientCommand `cmd:"" help:"Make a certificate for a client."`
-	Peer   certPeerCommand   `cmd:"" help:"Make a certificate for connections between nodes of a cluster."`
+	CA     certCACommand     `cmd:"" name:"ca" help:"Create a certificate authority (CA)."`
+	Server certServerCommand `cmd:"" help:"Create a server certificate."`
+	Client certClientCommand `cmd:"" help:"Create a client certificate."`
+	Peer   certPeerCommand   `cmd:"" help:"Create a certificate for traffic between nodes."`
+}
+
+func (Cert) Help() string {
+	return `Create a CA first, and then use it to sign the other certificates. Each subcommand
+writes a certificate and its private key, prints their paths, and never overwrites
+a file.
+
+Examples:
+
+    holdfast cert ca
+    holdfast cert server locks locks.example.com`
 }
 
 // caName is the base name of the CA's certificate and key files.
@@ -27,8 +38,8 @@ const caName = "ca"
 
 // certDir holds the flags that all cert subcommands share.
 type certDir struct {
-	Dir  string `default:"certs" placeholder:"DIR" help:"Directory for certificates and keys. (default ${default})"`
-	Days int    `placeholder:"N" help:"Days for which it is valid. (default 365; of an authority 3650)"`
+	Dir  string `default:"certs" placeholder:"DIR" help:"Directory that holds the CA and receives the new files. (default ${default})"`
+	Days int    `placeholder:"N" help:"Validity period in days, from 1 to 36500. (default: 3650 for a CA, otherwise 365)"`
 }
 
 // validity returns the validity period from --days. The days argument is the default.
@@ -105,9 +116,14 @@ func (d *certDir) sign(kind certs.Kind, name string, hosts []string) error {
 type certCACommand struct{ certDir }
 
 func (certCACommand) Help() string {
-	return `Makes DIR/ca.pem and its key DIR/ca-key.pem. The key can sign certificates for
-anybody: keep it away from the servers. The nodes of a cluster need their own
-authority, in another directory.`
+	return `Writes DIR/ca.pem and its private key, DIR/ca-key.pem. Anyone who has the key can
+issue certificates, so do not copy it to the servers. For traffic between cluster
+nodes, create a separate CA in another directory.
+
+Examples:
+
+    holdfast cert ca
+    holdfast cert ca --dir peer-certs`
 }
 
 func (c *certCACommand) Run() error {
@@ -124,23 +140,51 @@ func (c *certCACommand) Run() error {
 
 type certServerCommand struct {
 	certDir
-	Name  string   `arg:"" help:"Name of the files."`
-	Hosts []string `arg:"" help:"Names and addresses that clients connect to."`
+	Name  string   `arg:"" help:"Base name of the files to create."`
+	Hosts []string `arg:"" help:"Host names and IP addresses that clients use to connect to the server."`
+}
+
+func (certServerCommand) Help() string {
+	return `Writes DIR/NAME.pem and DIR/NAME-key.pem, signed by the CA in DIR. Pass them to
+"holdfast serve" as --tls-cert and --tls-key.
+
+Examples:
+
+    holdfast cert server locks locks.example.com 10.0.0.7`
 }
 
 func (c *certServerCommand) Run() error { return c.sign(certs.ForServer, c.Name, c.Hosts) }
 
 type certClientCommand struct {
 	certDir
-	Name string `arg:"" help:"Common name, as for holdfast token new --certificate, and name of the files."`
+	Name string `arg:"" help:"Common name of the certificate, and base name of the files to create."`
+}
+
+func (certClientCommand) Help() string {
+	return `Writes DIR/NAME.pem and DIR/NAME-key.pem, signed by the CA in DIR. Clients pass them
+as --client-cert and --client-key. To give the certificate permissions, use
+"holdfast token new --certificate NAME".
+
+Examples:
+
+    holdfast cert client billing`
 }
 
 func (c *certClientCommand) Run() error { return c.sign(certs.ForClient, c.Name, nil) }
 
 type certPeerCommand struct {
 	certDir
-	Name  string   `arg:"" help:"Name of the node, and of the files."`
-	Hosts []string `arg:"" help:"Names and addresses that the other nodes connect to."`
+	Name  string   `arg:"" help:"Name of the node, and base name of the files to create."`
+	Hosts []string `arg:"" help:"Host names and IP addresses that other nodes use to connect to this node."`
+}
+
+func (certPeerCommand) Help() string {
+	return `Writes DIR/NAME.pem and DIR/NAME-key.pem, signed by the CA in DIR. Pass them to
+"holdfast serve" as --peer-cert and --peer-key.
+
+Examples:
+
+    holdfast cert peer --dir peer-certs n1 10.0.0.7`
 }
 
 func (c *certPeerCommand) Run() error { return c.sign(certs.ForPeer, c.Name, c.Hosts) }

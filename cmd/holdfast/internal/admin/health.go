@@ -28,22 +28,30 @@ const HealthTimeout = 2 * time.Second
 
 // Health implements "holdfast health".
 type Health struct {
-	Port   settings.Port `short:"p" default:"3000" placeholder:"PORT" variable:"PORT" help:"Port of the server. (default ${default})"`
-	Host   settings.Host `short:"H" default:"localhost" placeholder:"HOST" variable:"HOST" help:"Name or address that it listens on. (default ${default})"`
-	Server string        `placeholder:"URL" help:"Check the server at this URL instead."`
-	Live   bool          `help:"Check only that the process is alive."`
+	Port   settings.Port `short:"p" default:"3000" placeholder:"PORT" variable:"PORT" help:"Port of the local server. (default ${default})"`
+	Host   settings.Host `short:"H" default:"localhost" placeholder:"HOST" variable:"HOST" help:"Host name or IP address that the local server listens on. (default ${default})"`
+	Server string        `placeholder:"URL" help:"Check the server at this URL instead of the local server."`
+	Live   bool          `help:"Check only that the process is alive (liveness), not that it can serve requests (readiness)."`
 
 	TLSCert settings.NonEmpty `hidden:"" variable:"TLS_CERT"` // if set, the server uses TLS
 }
 
 func (Health) Help() string {
-	return `Prints ready and exits with status 0 if the server can serve. Otherwise it prints
-the reason and exits with status 1. It reads the port and the host from the same
-variables as serve, so in the environment of a server it checks that server. It
-is for containers without a shell and curl. It accepts any certificate, but with
---server only one of the authorities in HOLDFAST_CA, or of those that this
-machine trusts. It has no client certificate, so of a server that requires one
-it can only say, with --live, that the process is alive.`
+	return `Prints "ready" and exits with status 0 if the server can serve requests. Otherwise,
+or if the server does not respond within 2 seconds, prints the reason and exits with
+status 1. It is meant for health checks in containers that have no shell or curl.
+
+The host and port come from the same variables as for "holdfast serve", so in a
+server's environment this command checks that server.
+
+The local server's certificate is not verified. With --server, it is verified against
+HOLDFAST_CA or the system's trusted CAs. No client certificate is sent, so use --live
+for a server that requires one.
+
+Examples:
+
+    holdfast health
+    holdfast health --live --server https://locks.example.com:3000`
 }
 
 func (c *Health) Run() error {

@@ -20,14 +20,24 @@ import (
 
 // Token implements "holdfast token" and its subcommands.
 type Token struct {
-	New    tokenNewCommand    `cmd:"" help:"Make a token, add it to the file, and print it."`
-	Ls     tokenLsCommand     `cmd:"" help:"List the entries of the file and their rights."`
-	Revoke tokenRevokeCommand `cmd:"" help:"Remove an entry from the file."`
+	New    tokenNewCommand    `cmd:"" help:"Create an access token and add it to the auth file."`
+	Ls     tokenLsCommand     `cmd:"" help:"List the auth file's entries and their permissions."`
+	Revoke tokenRevokeCommand `cmd:"" help:"Remove an entry from the auth file."`
+}
+
+func (Token) Help() string {
+	return `The auth file lists the clients that may use a server, and their permissions. Pass it
+to "holdfast serve" as --auth-file. A running server applies changes within a second.
+
+Examples:
+
+    holdfast token new --auth-file auth.json --grant invoice/=lock,check billing
+    holdfast token ls --auth-file auth.json`
 }
 
 // authFile holds the flag that all token subcommands share.
 type authFile struct {
-	AuthFile settings.NonEmpty `required:"" placeholder:"FILE" variable:"AUTH_FILE" help:"Auth file, as for holdfast serve --auth-file."`
+	AuthFile settings.NonEmpty `required:"" placeholder:"FILE" variable:"AUTH_FILE" help:"Path of the auth file that the server reads."`
 }
 
 func (a *authFile) read() (*auth.File, error) { return settings.ReadAuthFile(string(a.AuthFile)) }
@@ -113,20 +123,21 @@ func (g *grant) UnmarshalText(text []byte) error {
 
 type tokenNewCommand struct {
 	authFile
-	Grant       []grant           `sep:"none" placeholder:"PREFIX=VERB,…" help:"Allow verbs on keys with a prefix: lock, check, list, watch, force. Repeatable; for each key only the longest matching prefix counts, and a prefix without verbs allows nothing. The empty prefix also takes admin and metrics."`
-	UID         settings.NonEmpty `name:"uid" placeholder:"PREFIX" help:"Allow only uids with this prefix."`
-	Certificate settings.NonEmpty `placeholder:"NAME" help:"Identify the client by a certificate with this common name instead of a token."`
-	Name        string            `arg:"" help:"Name of the entry, for logs and holdfast token revoke."`
+	Grant       []grant           `sep:"none" placeholder:"PREFIX=VERB,…" help:"Grant permissions on keys that start with PREFIX: lock, check, list, watch or force. The empty prefix matches all keys and also accepts admin and metrics. Repeatable. Only the longest matching prefix applies to a key, so a prefix with no permissions denies access."`
+	UID         settings.NonEmpty `name:"uid" placeholder:"PREFIX" help:"Allow the client to use only uids that start with PREFIX. (default: any uid)"`
+	Certificate settings.NonEmpty `placeholder:"NAME" help:"Identify the client by a certificate with this common name instead of by an access token."`
+	Name        string            `arg:"" help:"Name of the entry, used in logs and by \"holdfast token revoke\"."`
 }
 
 func (tokenNewCommand) Help() string {
-	return `Prints the token. It is stored nowhere: the file has only its SHA-256. A running
-server applies the change within a second.
+	return `Prints the new access token. Save it now, because the auth file stores only its SHA-256
+hash. The file is created if it does not exist, and a running server applies the
+change within a second. Without --grant, the token has no permissions.
+
+Examples:
 
     holdfast token new --auth-file auth.json --grant invoice/=lock,check --uid billing- billing
-    holdfast token new --auth-file auth.json --grant =list,watch,admin,metrics ops
-
-Without --grant, nothing is allowed.`
+    holdfast token new --auth-file auth.json --grant =list,watch,admin,metrics ops`
 }
 
 // Run adds an entry to the auth file, creating the file if necessary.
@@ -157,6 +168,15 @@ func (c *tokenNewCommand) Run() error {
 
 type tokenLsCommand struct{ authFile }
 
+func (tokenLsCommand) Help() string {
+	return `Prints one line per entry: its name, how the client is identified, the uid prefix that
+it may use (* for any), and its permissions.
+
+Examples:
+
+    holdfast token ls --auth-file auth.json`
+}
+
 func (c *tokenLsCommand) Run() error {
 	file, err := c.read()
 	if err != nil {
@@ -176,13 +196,17 @@ func (c *tokenLsCommand) Run() error {
 
 type tokenRevokeCommand struct {
 	authFile
-	Name string `arg:"" help:"Name of the entry."`
+	Name string `arg:"" help:"Name of the entry to remove."`
 }
 
 func (tokenRevokeCommand) Help() string {
-	return `A running server applies the change within a second: it refuses requests, and ends
-event streams at the next event. Existing holds stay until they expire, and
-waiting requests stay in the queue.`
+	return `Within a second, a running server starts rejecting the client's requests. It closes
+the client's event streams at their next event. Locks that the client already holds
+remain until they expire, and its waiting requests stay in the queue.
+
+Examples:
+
+    holdfast token revoke --auth-file auth.json billing`
 }
 
 func (c *tokenRevokeCommand) Run() error {

@@ -18,24 +18,24 @@ import (
 type Bench struct {
 	connect.Flags
 	bench.Load
-	Conns  int                  `placeholder:"N" help:"Connections that the clients share. (default 1; with --http, one per client)"`
-	HTTP   bool                 `name:"http" help:"Use an HTTP request per call instead of a stream."`
-	Exp    time.Duration        `default:"30s" placeholder:"DURATION" help:"Time to live of each hold. (default ${default})"`
-	Wait   time.Duration        `default:"30s" placeholder:"DURATION" help:"How long a client waits in the queue. (default ${default})"`
-	Shared bool                 `help:"Lock the keys as shared."`
-	Limit  settings.HolderLimit `placeholder:"N" help:"With --shared: at most N owners hold a key."`
-	JSON   bool                 `name:"json" help:"Print the result as one line of JSON, latencies in microseconds."`
+	Conns  int                  `placeholder:"N" help:"Number of connections that the clients share, from 1 to --clients. (default: 1, or one per client with --http)"`
+	HTTP   bool                 `name:"http" help:"Send each operation as a separate HTTP request instead of over a WebSocket."`
+	Exp    time.Duration        `default:"30s" placeholder:"DURATION" help:"TTL of each lock, up to 24h. (default ${default})"`
+	Wait   time.Duration        `default:"30s" placeholder:"DURATION" help:"Maximum time that a client waits for a lock, up to 24h. (default ${default})"`
+	Shared bool                 `help:"Take shared locks instead of exclusive locks."`
+	Limit  settings.HolderLimit `placeholder:"N" help:"With --shared, allow at most N holders per key, from 1 to 1000000. (default: no limit)"`
+	JSON   bool                 `name:"json" help:"Print the result as one line of JSON, with latencies in microseconds."`
 }
 
 func (Bench) Help() string {
-	return `Try it:
+	return `Each client locks and unlocks a key in a loop. The keys start with bench/ and a random
+string, so they do not conflict with real locks, but the load slows down the server's
+other clients. The exit status is 1 if any request fails.
+
+Examples:
 
     holdfast bench --clients 64 --duration 5s
-    holdfast bench --clients 64 --keys shared
-
-Each client locks and unlocks a key in a loop. The keys begin with bench/ and a
-random text, so they do not conflict with others. The load slows down all other
-clients of the server. If a call fails, the exit status is 1.`
+    holdfast bench --clients 64 --keys shared`
 }
 
 func (c *Bench) Validate() error {

@@ -14,14 +14,19 @@ import (
 // Check implements "holdfast check".
 type Check struct {
 	connect.JSONFlags
-	Key []string `arg:"" complete:"@key" help:"Key to check."`
+	Key []string `arg:"" complete:"@key" help:"Keys to check, at most 256."`
 }
 
 const statusFree = 1
 
 func (Check) Help() string {
-	return `Prints locked and exits with status 0 if any of the keys is held. Prints free and
-exits with status 1 if all are free. Any other status is a failure.`
+	return `Prints "locked" and exits with status 0 if any of the keys is locked. Prints "free" and
+exits with status 1 if none is. Any other exit status means that the check failed.
+
+Examples:
+
+    holdfast check deploy
+    holdfast check deploy migrate && echo busy`
 }
 
 func (c *Check) Run() error {

@@ -15,18 +15,34 @@ import (
 
 // Cluster implements "holdfast cluster" and its subcommands.
 type Cluster struct {
-	Show     clusterShowCommand     `cmd:"" default:"withargs" help:"Show the nodes. This is the default."`
-	Remove   clusterRemoveCommand   `cmd:"" help:"Remove a node from the cluster; it stops."`
+	Show     clusterShowCommand     `cmd:"" default:"withargs" help:"Show the cluster's nodes (the default subcommand)."`
+	Remove   clusterRemoveCommand   `cmd:"" help:"Remove a node from the cluster."`
 	StepDown clusterStepDownCommand `cmd:"" help:"Transfer leadership to another node."`
+}
+
+func (Cluster) Help() string {
+	return `Without a subcommand, shows the nodes.
+
+Examples:
+
+    holdfast cluster
+    holdfast cluster remove n3`
 }
 
 type clusterShowCommand struct{ connect.JSONFlags }
 
 func (clusterShowCommand) Help() string {
-	return `Prints a line for each node, ordered by id: id, role (leader, follower, joining,
-away), the number of log entries it lags behind, its address for other nodes, and
-its URL for clients. It is the view of the server that answers, and needs no
-leader. Without one, stderr says which nodes are away, and since when.`
+	return `Prints one line per node, ordered by ID: its ID, role, replication lag in log entries,
+peer address and client URL. The role is leader, follower, joining, or away for an
+unreachable node.
+
+The output is the view of the server that responds, so it is available even without a
+leader. In that case, stderr reports which nodes are unreachable and since when.
+
+Examples:
+
+    holdfast cluster show
+    holdfast cluster show --json --server http://10.0.0.7:3000`
 }
 
 func (c *clusterShowCommand) Run() error {
@@ -60,13 +76,17 @@ func formatLag(t *output.Table, node *holdfast.Node) string {
 
 type clusterRemoveCommand struct {
 	connect.Flags
-	Reason string `placeholder:"TEXT" help:"Reason, for the audit log."`
-	ID     string `arg:"" help:"Node to remove."`
+	Reason string `placeholder:"TEXT" help:"Reason to record in the audit log, at most 1024 bytes."`
+	ID     string `arg:"" help:"ID of the node to remove."`
 }
 
 func (clusterRemoveCommand) Help() string {
-	return `The node stops when it learns of its removal. To join again, start it with an
-empty data directory and --join.`
+	return `The node shuts down when it learns that it has been removed. To add it again, start it
+with an empty data directory and --join.
+
+Examples:
+
+    holdfast cluster remove n3 --reason 'disk failed'`
 }
 
 func (c *clusterRemoveCommand) Run() error {
@@ -75,7 +95,16 @@ func (c *clusterRemoveCommand) Run() error {
 
 type clusterStepDownCommand struct {
 	connect.Flags
-	Reason string `placeholder:"TEXT" help:"Reason, for the audit log."`
+	Reason string `placeholder:"TEXT" help:"Reason to record in the audit log, at most 1024 bytes."`
+}
+
+func (clusterStepDownCommand) Help() string {
+	return `Asks the current leader to hand over to another node, for example before maintenance on
+its machine. No locks are lost.
+
+Examples:
+
+    holdfast cluster step-down --reason 'kernel upgrade'`
 }
 
 func (c *clusterStepDownCommand) Run() error {

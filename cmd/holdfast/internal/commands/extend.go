@@ -16,16 +16,22 @@ import (
 
 // Extend implements "holdfast extend".
 type Extend struct {
+	UID   string           `name:"uid" required:"" placeholder:"UID" help:"Owner of the locks."`
+	Exp   settings.TTL     `placeholder:"DURATION" help:"New TTL, from 1ms to 24h. A renewal never shortens the remaining TTL. (default: the server's --default-expiry)"`
+	Token []settings.Token `arg:"" optional:"" sep:"none" placeholder:"KEY@VERSION" help:"Lock tokens (KEY@VERSION) of the locks to renew. (default: all of the owner's locks)"`
+
 	connect.JSONFlags
-	UID   string           `name:"uid" required:"" placeholder:"UID" help:"Owner of the holds."`
-	Exp   settings.TTL     `placeholder:"DURATION" help:"New time to live, such as 30s; it never becomes shorter. (default: that of the server)"`
-	Token []settings.Token `arg:"" optional:"" sep:"none" placeholder:"KEY@VERSION" help:"Token of the hold to extend, KEY@VERSION. (default: all holds of the owner)"`
 }
 
 func (Extend) Help() string {
-	return `Prints the tokens of the extended holds. If a token names no hold, the others
-are extended, and the exit status is 76. It is also 76 if no token is given and
-the owner holds nothing.`
+	return `Prints the lock token of each renewed lock. If a token does not match a lock that the
+owner holds, the other locks are still renewed and the exit status is 76. The status is
+also 76 if no token is given and the owner holds no locks.
+
+Examples:
+
+    holdfast extend --uid anna --exp 10m
+    holdfast extend --uid anna --exp 10m printer@1772330400000000`
 }
 
 func (c *Extend) Run() error {

@@ -18,12 +18,13 @@ import (
 
 // Force implements "holdfast force".
 type Force struct {
-	connect.JSONFlags
-	Reason settings.NonEmpty `required:"" placeholder:"TEXT" help:"Reason, for the audit log."`
-	Key    string            `arg:"" optional:"" complete:"@key" help:"Key to release."`
+	Reason settings.NonEmpty `required:"" placeholder:"TEXT" help:"Reason to record in the audit log, at most 1024 bytes."`
+	Key    string            `arg:"" optional:"" complete:"@key" help:"Key to release. Required unless --uid-prefix is given."`
 
-	UIDPrefix settings.NonEmpty `name:"uid-prefix" placeholder:"TEXT" help:"Release all keys of the owners whose names begin so, such as HOST/PID/ for those of a dead process."`
-	Yes       bool              `short:"y" help:"Do not ask before --uid-prefix releases keys."`
+	UIDPrefix settings.NonEmpty `name:"uid-prefix" placeholder:"TEXT" help:"Instead of one key, release all locks whose owner's uid starts with TEXT, such as HOST/PID/ for a dead process."`
+	Yes       bool              `short:"y" help:"With --uid-prefix, do not ask for confirmation."`
+
+	connect.JSONFlags
 }
 
 func (c *Force) Validate() error {
@@ -34,14 +35,20 @@ func (c *Force) Validate() error {
 }
 
 func (Force) Help() string {
-	return `Releases all holds on the key and prints their owners. The next request in the
-queue gets the key. The old owners may still use the resource: only a resource
-that compares versions refuses them. If no owner holds the key, stderr says so.
+	return `Releases every lock on the key and prints the former owners. The next waiter then gets
+the key. A former owner may still be using the resource; only a resource that checks
+fencing tokens will reject it. If the key is not locked, a message on stderr says so and
+the exit status is still 0.
 
-With --uid-prefix it releases all holds of a dead process. It names them on
-stderr, and on a terminal asks before it releases them. One that is extended in
-the meantime stays, and so do those of other owners who share a key. End the
-prefix with a slash: web-1/4 is also the beginning of web-1/47/.`
+With --uid-prefix, releases all locks of a dead process. The locks are first listed on
+stderr, and on a terminal you are asked to confirm. Locks that are renewed in the
+meantime are kept, as are other owners' shared locks on the same keys. End the prefix
+with a slash, because web-1/4 also matches web-1/47/.
+
+Examples:
+
+    holdfast force deploy --reason 'runner crashed'
+    holdfast force --uid-prefix web-1/4711/ --reason 'process killed'`
 }
 
 func (c *Force) Run() error {

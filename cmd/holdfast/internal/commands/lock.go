@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"holdfast"
 	"holdfast/client"
 	"holdfast/cmd/holdfast/internal/connect"
+	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/cmd/holdfast/internal/output"
 	"holdfast/cmd/holdfast/internal/settings"
 	"holdfast/internal/wire"
@@ -22,22 +24,41 @@ import (
 
 // Lock implements "holdfast lock".
 type Lock struct {
-	connect.JSONFlags
+	Exp  settings.TTL  `placeholder:"DURATION" help:"TTL of the lock, from 1ms to 24h: how long the keys stay locked unless the lock is renewed. (default: the server's --default-expiry, normally 1s)"`
+	Wait time.Duration `short:"w" xor:"wait" placeholder:"DURATION" help:"Maximum time to wait for the lock, up to 24h. (default: fail immediately)"`
+	Key  []string      `arg:"" optional:"" complete:"@key" help:"Keys to lock atomically: up to 256 keys of at most 512 bytes each."`
+
+	// These flags let the command accept the same syntax as "holdfast run".
+	NoWait  bool     `short:"n" xor:"wait" help:"Fail immediately if the lock is not available. This is the default."`
+	KeyFlag []string `name:"key" short:"k" sep:"none" complete:"@key" placeholder:"KEY" help:"Key to lock, as an alternative to the argument. Repeatable."`
+
 	connect.LockFlags
-	Exp  settings.TTL  `placeholder:"DURATION" help:"How long the keys stay locked unless the hold is extended, such as 30s. (default: that of the server, 1s unless configured)"`
-	Wait time.Duration `short:"w" placeholder:"DURATION" help:"How long to wait in the queue, such as 30s. (default: fail at once)"`
-	Key  []string      `arg:"" complete:"@key" help:"Key to lock."`
+	connect.JSONFlags
 }
 
 func (Lock) Help() string {
-	return `Prints a token, KEY@VERSION, for each key. The hold expires after --exp unless
-holdfast extend extends it; without --exp, stderr says when. Without --uid,
-holdfast makes a unique uid and prints it on stderr, in a line that begins
-with uid.`
+	return `Prints one lock token, KEY@VERSION, per key. VERSION is the fencing token. Pass the lock
+token to "holdfast unlock" to release the lock. The exit status is 75 if the lock is not
+acquired.
+
+The lock is not renewed automatically: it expires after its TTL unless you run "holdfast
+extend". To hold a lock for as long as a command runs, use "holdfast run" instead.
+
+Without --uid, a unique uid is generated and printed to stderr, on a line that starts
+with "uid". Without --exp, the TTL is printed to stderr too.
+
+Examples:
+
+    holdfast lock --uid anna --exp 10m printer
+    holdfast lock --exp 1m --wait 30s account/1 account/2`
 }
 
 func (c *Lock) Run() error {
-	asks, err := c.Asks(c.Key)
+	keys := slices.Concat(c.KeyFlag, c.Key)
+	if len(keys) == 0 {
+		return exit.UsageError("missing argument <key>; see holdfast lock --help")
+	}
+	asks, err := c.Asks(keys)
 	if err != nil {
 		return err
 	}

@@ -18,25 +18,36 @@ import (
 
 // List implements "holdfast ls".
 type List struct {
+	UID    settings.NonEmpty `name:"uid" placeholder:"UID" help:"Show only keys that this uid holds or is waiting for."`
+	Waited bool              `help:"Show only keys that have waiters."`
+	Search settings.NonEmpty `placeholder:"TEXT" help:"Show only keys whose name, owner or note contains TEXT, ignoring case."`
+	Sort   holdfast.Sort     `default:"key" enum:"key,held,exp,queue" placeholder:"ORDER" help:"Sort order: key (alphabetical), held (longest held first), exp (soonest to expire first) or queue (longest queue first). (default ${default})"`
+	Prefix string            `arg:"" optional:"" complete:"@key" help:"Show only keys that start with this prefix."`
+
 	connect.JSONFlags
-	UID    settings.NonEmpty `name:"uid" placeholder:"UID" help:"Only keys that this uid holds or waits for."`
-	Waited bool              `help:"Only keys with waiting requests."`
-	Search settings.NonEmpty `placeholder:"TEXT" help:"Only keys with this text, in upper or lower case, in the key, an owner or a note."`
-	Sort   holdfast.Sort     `default:"key" enum:"key,held,exp,queue" placeholder:"ORDER" help:"key, held (the longest held first), exp (the least time left first) or queue (the longest queue first). (default ${default})"`
-	Prefix string            `arg:"" optional:"" complete:"@key" help:"Only keys with this prefix."`
 }
 
-func (List) Help() string { return tableHelp }
+func (List) Help() string {
+	return tableHelp + `
 
-const tableHelp = `Prints a line for each holder and each waiting request. HEARD is the time since
-the owner last locked or extended the key, and DUE the time until it extends it
-again, if it does that as holdfast run and the clients do. If it is late, such an
-owner is dead or cut off. "done" marks a job that has run: see --done of run.
+Examples:
 
-If the output is not a terminal, there is no heading, tabs separate the columns,
-and times are in milliseconds. The columns: key, held or waits, uid, version (0 if
-it waits), mode, limit (0 for none), time to live, time since the grant or the
-request, note, heard, due (negative if late; 0 if the server does not know it).`
+    holdfast ls
+    holdfast ls --waited --sort queue deploy/`
+}
+
+// tableHelp describes the output of printLocks.
+const tableHelp = `Prints one line per holder and per waiting request. RENEWED is the time since the owner
+last acquired or renewed the lock. DUE is the time until its next renewal, assuming that
+it renews automatically, as "holdfast run" and the client libraries do. An owner that is
+late has probably crashed or is disconnected. The state "done" marks a completed job;
+see "holdfast run --done".
+
+If stdout is not a terminal, there is no heading, columns are separated by tabs, and
+durations are in milliseconds. The columns are then: key, state (held or waits), uid,
+fencing token (0 for a waiter), mode, limit (0 for none), remaining TTL, time since the
+grant or request, note, time since the last renewal, and time until the next renewal
+(negative if late, 0 if unknown).`
 
 // Run lists the keys. It sorts them locally, because the server paginates only results that are
 // ordered by key.
@@ -70,7 +81,7 @@ func listAll(ctx context.Context, locks *client.Client, req holdfast.ListRequest
 
 // printLocks prints a line for each holder and each waiting request.
 func printLocks(locks []holdfast.Lock) error {
-	t := output.NewTable("KEY", "STATE", "UID", "VERSION", "MODE", "LIMIT", "LEFT", "SINCE", "HEARD", "DUE", "NOTE")
+	t := output.NewTable("KEY", "STATE", "UID", "VERSION", "MODE", "LIMIT", "TTL", "AGE", "RENEWED", "DUE", "NOTE")
 	for _, lock := range locks {
 		for _, h := range lock.Holders {
 			state, heard, due := "held", t.Duration(h.Heard), t.Duration(h.Due)

@@ -23,11 +23,18 @@ import (
 type Status struct{ connect.JSONFlags }
 
 func (Status) Help() string {
-	return `Prints the version of the server, whether it is ready, the number of holds and
-waiting requests, the request that has waited longest, and the nodes of the
-cluster. What the access token may not see is left out. Each server is asked once.
-If none is ready, the exit status is 69. Of several servers, it also says which
-are ready, and whether they are separate, so that they share no locks.`
+	return `Prints the server's version and readiness, the numbers of locks and waiting requests,
+the request that has waited longest, and the cluster's nodes. Details that the access
+token does not permit are omitted.
+
+Each server is tried once, and the exit status is 69 if none is ready. If several servers
+are given, the output also shows which of them are ready, and warns if they do not share
+their locks.
+
+Examples:
+
+    holdfast status
+    holdfast status --server http://10.0.0.7:3000,http://10.0.0.8:3000`
 }
 
 // status is the state of a server, as printed by --json. A field is nil if the caller lacks

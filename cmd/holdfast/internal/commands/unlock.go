@@ -17,14 +17,20 @@ import (
 
 // Unlock implements "holdfast unlock".
 type Unlock struct {
+	UID   string           `name:"uid" required:"" placeholder:"UID" help:"Owner of the locks."`
+	Token []settings.Token `arg:"" sep:"none" placeholder:"KEY@VERSION" help:"Lock tokens (KEY@VERSION) of the locks to release, as printed by \"holdfast lock\"."`
+
 	connect.JSONFlags
-	UID   string           `name:"uid" required:"" placeholder:"UID" help:"Owner of the holds."`
-	Token []settings.Token `arg:"" sep:"none" placeholder:"KEY@VERSION" help:"Token of the hold to release, KEY@VERSION."`
 }
 
 func (Unlock) Help() string {
-	return `Prints the released keys. A token that names no hold of the owner changes
-nothing; then the exit status is 76.`
+	return `Prints the released keys. If a token does not match a lock that the owner holds, the
+other locks are still released and the exit status is 76. To release a lock without its
+token, use "holdfast force".
+
+Examples:
+
+    holdfast unlock --uid anna printer@1772330400000000`
 }
 
 func (c *Unlock) Run() error {

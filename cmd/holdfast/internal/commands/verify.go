@@ -22,19 +22,25 @@ import (
 // Verify implements "holdfast verify".
 type Verify struct {
 	connect.Flags
-	Filtered bool     `help:"The files have only the events of some keys, since they were saved with a prefix or with a token for some keys."`
-	Prefix   string   `complete:"@key" placeholder:"PREFIX" help:"Check only keys with this prefix."`
+	Filtered bool     `help:"The files contain only some keys' events, because they were saved with a prefix or a restricted access token. Gaps in event IDs are then expected."`
+	Prefix   string   `complete:"@key" placeholder:"PREFIX" help:"Check only keys that start with this prefix."`
 	JSON     bool     `name:"json" help:"Print the result as one line of JSON."`
-	File     []string `arg:"" optional:"" help:"File with events, as curl -N URL/events or holdfast watch --json prints them; - for standard input. Several files are read in the order of their events. (default: what the server remembers)"`
+	File     []string `arg:"" optional:"" help:"Event files saved by \"holdfast watch --json\" or \"curl -N URL/events\", optionally gzip-compressed, or - for standard input. Files are read in event order. (default: the server's history)"`
 }
 
 func (Verify) Help() string {
-	return `Checks whether a key ever had a second owner, whether a version fell, and whether
-a waiting request was overtaken. If so, it prints when, and the exit status is 78.
-It also prints what it could not see: where events are missing, it reports only
-what they cannot explain. If it had to leave out most events, the exit status is 79.
-Files may be compressed with gzip. Without a file it checks the history that a
-server remembers.`
+	return `Checks that no key ever had two conflicting owners, that fencing tokens never decreased,
+and that no waiting request was overtaken. Each violation is printed with its time, and
+the exit status is 78 if there is one.
+
+The output also lists what could not be checked. Where events are missing, only
+violations that the gap cannot explain are reported. The exit status is 79 if most of
+the events could not be checked.
+
+Examples:
+
+    holdfast verify
+    holdfast verify --prefix deploy/ events.log events.log.1.gz`
 }
 
 func (c *Verify) Run() error {

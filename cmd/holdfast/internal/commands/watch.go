@@ -19,18 +19,25 @@ import (
 // Watch implements "holdfast watch".
 type Watch struct {
 	connect.Flags
-	Prefix string            `complete:"@key" placeholder:"PREFIX" help:"Only keys with this prefix."`
-	UID    settings.NonEmpty `name:"uid" placeholder:"UID" help:"Only events of this uid."`
-	After  uint64            `placeholder:"ID" help:"Start after the event with this id, if the server still has the following ones. (default: new events only)"`
+	Prefix string            `complete:"@key" placeholder:"PREFIX" help:"Show only events for keys that start with this prefix."`
+	UID    settings.NonEmpty `name:"uid" placeholder:"UID" help:"Show only events for this uid."`
+	After  uint64            `placeholder:"ID" help:"Start after the event with this ID, if the server still has the later events. (default: only new events)"`
 	JSON   bool              `name:"json" help:"Print each event as one line of JSON."`
 }
 
 func (Watch) Help() string {
-	return `Prints a line for each event: its time, by the clock of the server, the event
-(granted, extended, released, expired, forced, waiting, cancelled), the token, or
-the key of a waiting request, the uid, and details. After a lost connection it resumes
-where it stopped; gap says that events are missing. It runs until it is
-interrupted, or ends with status 69 when no server is available for --patience.`
+	return `Prints one line per event: the server's timestamp, the event type, the lock token (or
+the key, for a waiting request), the uid, and details. The types are granted, extended,
+released, expired, forced, waiting and cancelled.
+
+After a lost connection, the stream resumes where it stopped. A "gap" line marks missed
+events. The command runs until it is interrupted, or exits with status 69 if no server
+is available for the duration of --patience.
+
+Examples:
+
+    holdfast watch --prefix deploy/
+    holdfast watch --json >> events.log`
 }
 
 // Run prints events until it is interrupted by a signal.

@@ -19,7 +19,7 @@ import (
 // candidates for the last word of a command line, one per line, each followed by a tab and a
 // description. If it prints nothing, the shell completes file names.
 type Complete struct {
-	Word []string `arg:"" optional:"" passthrough:"" help:"Words of the command line, without the name of the program."`
+	Word []string `arg:"" optional:"" passthrough:"" help:"Words of the command line, without the program name."`
 }
 
 func (c *Complete) Run(ctx *kong.Context) error {

@@ -9,7 +9,7 @@ import (
 
 // Command implements "holdfast completion".
 type Command struct {
-	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"Shell to generate the script for: bash, zsh or fish."`
 }
 
 // completionScripts holds one script per shell. Each passes the output of "holdfast complete" to
@@ -19,15 +19,18 @@ type Command struct {
 var completionScripts embed.FS
 
 func (Command) Help() string {
-	return `Prints a script that completes commands, flags and their values, and also keys
-if a server answers quickly. For the current shell:
+	return `The script completes commands, flags and flag values. It also completes lock keys
+if a server responds within half a second.
+
+To enable completion permanently, add the matching example to ~/.bashrc, or to
+~/.zshrc after compinit. For fish, save the script as
+~/.config/fish/completions/holdfast.fish.
+
+Examples:
 
     source <(holdfast completion bash)
     source <(holdfast completion zsh)
-    holdfast completion fish | source
-
-For all shells, add that line to ~/.bashrc or, after compinit, to ~/.zshrc, or
-write the script to ~/.config/fish/completions/holdfast.fish.`
+    holdfast completion fish | source`
 }
 
 func (c *Command) Run() error {

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"holdfast"
 	"holdfast/client"
 	"holdfast/cmd/holdfast/internal/exit"
@@ -22,15 +24,18 @@ import (
 	"holdfast/internal/wire"
 )
 
+// Group is the heading of the connection flags in the help output.
+var Group = kong.Group{Key: "connection", Title: "Connection flags:"}
+
 // Flags holds the connection flags of every command that sends requests to a server. These commands
 // do not read .env, because they often run in the directory of another application.
 type Flags struct {
-	Token      string        `placeholder:"TOKEN" help:"Token that identifies you to the server. Prefer the variable: other users of this machine can see flags. [HOLDFAST_TOKEN]"`
-	CA         string        `name:"ca" placeholder:"FILE" help:"Certificate authority (PEM) of the servers. (default: those that this machine trusts) [HOLDFAST_CA]"`
-	ClientCert string        `placeholder:"FILE" help:"Client certificate (PEM). [HOLDFAST_CLIENT_CERT]"`
-	ClientKey  string        `placeholder:"FILE" help:"Private key (PEM) of the client certificate. [HOLDFAST_CLIENT_KEY]"`
-	Server     serverList    `placeholder:"URL" help:"URL of the server; several servers of one cluster or one Redis are separated by commas. (default http://localhost:3000) [HOLDFAST_SERVER]"`
-	Patience   time.Duration `default:"5s" placeholder:"DURATION" help:"How long to retry while no server is available. (default ${default})"`
+	Server     serverList    `group:"connection" placeholder:"URL" help:"Server URL. For failover, give a comma-separated list of servers that belong to one cluster or share one Redis backend. (default http://localhost:3000) [HOLDFAST_SERVER]"`
+	Patience   time.Duration `group:"connection" default:"5s" placeholder:"DURATION" help:"How long to keep retrying while no server is available. With 0s, each server is tried once. (default ${default})"`
+	Token      string        `group:"connection" placeholder:"TOKEN" help:"Access token. Prefer the environment variable, because other users of this machine can see command-line flags. [HOLDFAST_TOKEN]"`
+	CA         string        `group:"connection" name:"ca" placeholder:"FILE" help:"CA certificates (PEM) for verifying the server. (default: the system's trusted CAs) [HOLDFAST_CA]"`
+	ClientCert string        `group:"connection" placeholder:"FILE" help:"Client certificate (PEM), for servers that require one. [HOLDFAST_CLIENT_CERT]"`
+	ClientKey  string        `group:"connection" placeholder:"FILE" help:"Private key (PEM) for --client-cert. [HOLDFAST_CLIENT_KEY]"`
 }
 
 // Servers returns the server URLs from --server, from HOLDFAST_SERVER, or the default, in that
@@ -120,7 +125,7 @@ func (a *Flags) Call(work func(ctx context.Context, locks *client.Client) error)
 // JSONFlags adds --json to the connection flags, for commands that print a response.
 type JSONFlags struct {
 	Flags
-	JSON bool `name:"json" help:"Print the answer of the server as JSON, also an error."`
+	JSON bool `name:"json" help:"Print the server's response, or its error, as JSON."`
 }
 
 // Call is like [Flags.Call], but with --json it also prints a server error to stdout as JSON.

@@ -16,7 +16,7 @@ import (
 // Command writes one man page for holdfast and one for each subcommand. Package builds and "make
 // install" run it.
 type Command struct {
-	Dir string `arg:"" help:"Directory for the pages."`
+	Dir string `arg:"" help:"Existing directory to write the pages to."`
 }
 
 func (c *Command) Run(ctx *kong.Context) error {
@@ -41,6 +41,7 @@ func pages(root *kong.Node) map[string]string {
 	p.section("DESCRIPTION", root.Help)
 	p.WriteString(".SH COMMANDS\n")
 	for _, command := range commands {
+		p.startGroup(command.ClosestGroup())
 		fmt.Fprintf(p, ".TP\n.BR %s (1)\n%s\n", escape(pageName(command)), escape(command.Help))
 	}
 	all[root.Name] = p.String()
@@ -73,20 +74,28 @@ func commandPage(command *kong.Node) string {
 		fmt.Fprintf(p, ".TP\n%s\n%s\n", escape(argument.Summary()), escape(argument.Help))
 	}
 	p.WriteString(".SH OPTIONS\n")
-	group := ""
-	for _, flag := range slices.Concat(command.AllFlags(true)...) {
-		if flag.Group != nil && flag.Group.Title != group {
-			group = flag.Group.Title
-			fmt.Fprintf(p, ".SS %s\n", escape(strings.TrimSuffix(group, ":")))
+	// Ungrouped flags come first, so that they do not appear under another group's heading.
+	flags := slices.Concat(command.AllFlags(true)...)
+	for _, flag := range flags {
+		if flag.Group == nil {
+			p.option(flag)
 		}
-		p.option(flag)
+	}
+	for _, flag := range flags {
+		if flag.Group != nil {
+			p.startGroup(flag.Group)
+			p.option(flag)
+		}
 	}
 	p.WriteString(".SH SEE ALSO\n.BR holdfast (1)\n")
 	return p.String()
 }
 
 // page builds a manual page in man(7) format.
-type page struct{ strings.Builder }
+type page struct {
+	strings.Builder
+	group string // title of the current subsection
+}
 
 func newPage(name, summary string) *page {
 	p := new(page)
@@ -108,6 +117,14 @@ func (p *page) section(title, text string) {
 			continue
 		}
 		p.WriteString(escape(paragraph) + "\n")
+	}
+}
+
+// startGroup writes a subsection heading for group, unless group is nil or already current.
+func (p *page) startGroup(group *kong.Group) {
+	if group != nil && group.Title != p.group {
+		p.group = group.Title
+		fmt.Fprintf(p, ".SS %s\n", escape(strings.TrimSuffix(group.Title, ":")))
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 type lock struct {
 	Port int    `short:"p" placeholder:"PORT" variable:"PORT" group:"Listening:" help:"Port to listen on."`
+	Wait bool   `help:"Wait for the key."`
 	Key  string `arg:"" help:"Key to lock."`
 }
 
@@ -22,7 +23,7 @@ func (lock) Help() string {
 
 func TestPages(t *testing.T) {
 	var cli struct {
-		Lock   lock     `cmd:"" help:"Lock a key."`
+		Lock   lock     `cmd:"" group:"Lock commands:" help:"Lock a key."`
 		Secret struct{} `cmd:"" hidden:""`
 	}
 	parser, err := kong.New(&cli, kong.Name("holdfast"), kong.Description("A lock service."))
@@ -34,7 +35,7 @@ func TestPages(t *testing.T) {
 		t.Errorf("%d pages, want one for the program and one for its command", len(got))
 	}
 	for name, lines := range map[string][]string{
-		"holdfast": {"A lock service.", ".BR holdfast\\-lock (1)", "Lock a key."},
+		"holdfast": {"A lock service.", ".SS Lock commands", ".BR holdfast\\-lock (1)", "Lock a key."},
 		"holdfast-lock": {
 			"holdfast\\-lock \\- Lock a key", ".B holdfast lock", "<key> [flags]", "Locks the key.",
 			"lock \\(aqa\\(aq", "\\&.hidden\\en", "\\&.env is a file.",
@@ -46,6 +47,10 @@ func TestPages(t *testing.T) {
 				t.Errorf("%s.1 does not have the line %q:\n%s", name, line, got[name])
 			}
 		}
+	}
+
+	if lock := got["holdfast-lock"]; strings.Index(lock, "Wait for the key.") > strings.Index(lock, ".SS Listening") {
+		t.Errorf("the ungrouped flag --wait is listed under the heading Listening:\n%s", lock)
 	}
 
 	needs.Program(t, "groff", "groff")

@@ -21,12 +21,23 @@ func (c *Command) Explain(err error) error {
 	switch text := err.Error(); {
 	case strings.HasPrefix(text, "missing flags: --key") && len(c.Command) > 2 && c.Command[1] == "--":
 		return exit.UsageError(fmt.Sprintf("%s; did you mean -k %s?", text, strings.Join(c.Command, " ")))
+	case strings.HasPrefix(text, `expected "<command>`):
+		return errNoCommand(parse.Context.Selected().Name)
 	case strings.HasPrefix(text, "unknown flag --timeout") && parse.Context.Selected().Name == "run":
 		return exit.UsageError("unknown flag --timeout; did you mean --wait for the keys, or -- timeout 5s … for the command?")
 	case strings.HasPrefix(text, "unknown flag -c"):
 		return exit.UsageError("unknown flag -c; did you mean -- sh -c?")
 	}
 	return err
+}
+
+// errNoCommand returns the error for "holdfast run" or "holdfast fence" without a child command.
+func errNoCommand(subcommand string) error {
+	usage := "holdfast run -k KEY -- COMMAND"
+	if subcommand == "fence" {
+		usage = "holdfast fence FILE -- COMMAND"
+	}
+	return exit.UsageError("no command to run; put it after --, as in " + usage)
 }
 
 // didYouMeanShell returns a hint to use "sh -c" if name looks like a shell command line, and ""

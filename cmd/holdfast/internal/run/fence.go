@@ -24,7 +24,7 @@ func (c *Fence) Run() error {
 		c.Command = c.Command[1:]
 	}
 	if len(c.Command) == 0 {
-		return exit.UsageError("no command to run")
+		return errNoCommand("fence")
 	}
 	version, err := c.version()
 	if err != nil {

@@ -5,31 +5,37 @@ package run
 import (
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/cmd/holdfast/internal/settings"
 )
 
+// Group is the heading of the job flags in the help output.
+var Group = kong.Group{Key: "job", Title: "Job flags:"}
+
 // Command implements "holdfast run".
 type Command struct {
-	connect.Flags
+	Key    []string       `short:"k" sep:"none" required:"" complete:"@key" placeholder:"KEY" help:"Key to lock, at most 512 bytes. Repeat the flag to lock up to 256 keys atomically."`
+	Wait   *time.Duration `short:"w" xor:"wait" placeholder:"DURATION" help:"Maximum time to wait for the lock, from 0s to 24h. (default: no limit)"`
+	NoWait bool           `short:"n" xor:"wait" help:"Fail immediately if the lock is not available."`
+	Exp    time.Duration  `default:"10s" placeholder:"DURATION" help:"TTL of the lock, from 1s to 24h: how long the keys stay locked if this process dies. The lock is renewed automatically, and the command is terminated if no renewal succeeds for two thirds of the TTL. (default ${default})"`
 	connect.LockFlags
-	Key       []string       `short:"k" sep:"none" required:"" complete:"@key" placeholder:"KEY" help:"Key to lock. Repeatable."`
-	NoWait    bool           `short:"n" xor:"wait" help:"Do not wait in the queue."`
-	Wait      *time.Duration `short:"w" xor:"wait" placeholder:"DURATION" help:"How long to wait in the queue, such as 30s. (default: without limit)"`
-	Exp       time.Duration  `default:"10s" placeholder:"DURATION" help:"How long the keys stay locked if this process dies. The command is ended if the hold cannot be extended for two thirds of it. (default ${default})"`
-	Bind      bool           `help:"Bind the hold to the connection: the keys are free soon after this process has died, however long --exp is."`
-	AtLeast   time.Duration  `placeholder:"DURATION" help:"Keep the keys locked for so long after the grant, also if the command ends earlier."`
-	Quiet     bool           `short:"q" help:"Do not print which owner holds the keys; only exit with the status for it."`
-	KeepGoing bool           `help:"Run the command on while no server answers, also from its start. Other owners may have the keys then."`
-	KillAfter time.Duration  `placeholder:"DURATION" help:"How long the command and its descendants may run after SIGTERM before they are killed. (default: without limit)"`
-	Command   []string       `arg:"" passthrough:"partial" help:"The command and its arguments, preferably after --."`
+	Slots            settings.HolderLimit `placeholder:"N" help:"Acquire one of N numbered slots of the key, such as GPUs or ports. The command gets its slot number, from 0 to N-1, in HOLDFAST_SLOT. N is at most 1000000."`
+	Path             []string             `sep:"none" placeholder:"PATH" help:"Lock a file or directory in the tree that --key names. A lock on a directory covers everything in it. Repeatable."`
+	Bind             bool                 `help:"Bind the lock to the connection, so that it is released soon after this process dies, regardless of --exp."`
+	Local            bool                 `help:"Use a file lock instead of a server. It excludes only other --local runs by the same user with the same /tmp. Can be combined only with -k, -n, -w, -q, -E, --shared, --note and --kill-after."`
+	Quiet            bool                 `short:"q" help:"Do not print messages about waiting, the current holder or a skipped run. The exit status is unchanged."`
+	ConflictExitCode settings.ExitCode    `short:"E" default:"75" placeholder:"CODE" help:"Exit status, from 0 to 255, if the lock is not acquired. Any value other than 75 also replaces status 77 for a skipped run. (default ${default})"`
+	Command          []string             `arg:"" passthrough:"partial" help:"Command to run, with its arguments. Put -- before it."`
 
-	Path             []string             `sep:"none" placeholder:"PATH" help:"Lock a file or directory in the tree whose key is --key: the holder of a directory has everything in it. Repeatable."`
-	Slots            settings.HolderLimit `placeholder:"N" help:"Hold one of N slots of the key, such as GPUs or ports: the command finds its number, from 0 to N-1, in HOLDFAST_SLOT."`
-	Done             settings.TTL         `placeholder:"DURATION" help:"After success, lock KEY/done for this time: until then, each later run with --done exits with status 77 in place of running the command. --exp is 5m then, and --patience 10m, unless given."`
-	Collapse         bool                 `help:"One run works, a second one waits, and all others exit with status 77. The second one starts its command after that, and does their work, too."`
-	Local            bool                 `help:"Lock without a server, among the runs of this user that have the same /tmp: the kernel keeps the lock until the command has ended."`
-	ConflictExitCode settings.ExitCode    `short:"E" default:"75" placeholder:"CODE" help:"The exit status if the keys are not acquired, or where it would be 77, with --done or --collapse. (default ${default}, and 77 for these)"`
+	Done      settings.TTL  `group:"job" placeholder:"DURATION" help:"Skip the job if it has already succeeded within this period, from 1ms to 24h. After a success, KEY/done stays locked for this long, and later runs with --done exit with status 77. Changes the default --exp to 5m and the default --patience to 10m."`
+	Collapse  bool          `group:"job" help:"Coalesce concurrent runs: one runs, one waits, and all others exit with status 77. The waiting run starts its command afterwards, and so covers their work."`
+	AtLeast   time.Duration `group:"job" placeholder:"DURATION" help:"Keep the keys locked for at least this long after acquiring them, even if the command exits earlier, up to 24h."`
+	KeepGoing bool          `group:"job" help:"Start or continue the command without the lock while no server is reachable. Another owner may hold the lock during that time."`
+	KillAfter time.Duration `group:"job" placeholder:"DURATION" help:"How long the command and its descendants may keep running after SIGTERM before they get SIGKILL. (default: no limit)"`
+
+	connect.Flags
 
 	owner  string // the value of --uid, or a generated uid
 	slot   int    // with --slots, the slot number that was granted
@@ -37,45 +43,52 @@ type Command struct {
 }
 
 func (Command) Help() string {
-	return `Try it:
+	return `Waits for the lock, runs the command while renewing the lock, and then releases it.
 
-    holdfast run -k backup -- sh -c 'echo I am alone; sleep 60'
+Examples:
 
-A second one waits until the first has ended. With -n it prints which owner holds
-the key and exits with status 75 (or -E). The exit status is that of the
-command, or 128 plus the number of the signal that ended it. If the hold is lost,
-holdfast terminates the command and its descendants, and exits with status
-76. If no server is available, the status is 69; --keep-going runs the command
-all the same.
+    holdfast run -k backup -- ./backup.sh
+    holdfast run -k deploy --wait 5m --note 'release 1.4' -- ./deploy.sh
+    holdfast run -k report/2026-03-01 --done 1d -- ./report.sh
 
-If the command is signaled, or exits with status 124 (timeout) or above 128,
-holdfast signals its descendants too, and keeps the lock until they have exited.
-After any other exit they keep running, so the command can start a daemon. On
-systems other than Linux, only the command's process group is covered.
+The exit status is the command's own, or 128 plus the number of the signal that killed
+it. Otherwise it is 69 if no server is available, 75 if the lock was not acquired, 76
+if the lock was lost, and 77 if the run was skipped because of --done or --collapse.
+If the lock is lost, holdfast terminates the command and its descendants.
 
-The environment of the command has HOLDFAST_UID, HOLDFAST_KEYS (one per line),
-HOLDFAST_VERSION, and HOLDFAST_TOKEN_1 and so on (KEY@VERSION, in the order
-of -k); with --slots also HOLDFAST_SLOT. HOLDFAST_WITHIN tells a holdfast run
-or lock within the command which holds are outside of it, so that a deadlock is
-refused.`
+If the command is signaled, or exits with status 124 (timeout) or above 128, holdfast
+also signals its descendants and keeps the lock until they have exited. After any other
+exit they keep running, so the command can start a daemon. On systems other than Linux,
+this covers only the command's process group.
+
+The command receives these environment variables:
+
+    HOLDFAST_UID       the lock's owner
+    HOLDFAST_KEYS      the locked keys, one per line
+    HOLDFAST_VERSION   the fencing token
+    HOLDFAST_TOKEN_n   the lock token (KEY@VERSION) of the nth key, from 1
+    HOLDFAST_SLOT      the slot number, with --slots
+    HOLDFAST_WITHIN    the owners of all enclosing runs, for deadlock detection`
 }
 
 // Fence implements "holdfast fence". It runs a command that uses a file, unless an owner with a
 // higher fencing token has already used that file.
 type Fence struct {
-	Version string   `placeholder:"VERSION" help:"The version of the owner. (default: $HOLDFAST_VERSION, which holdfast run sets)"`
-	File    string   `arg:"" help:"The file that the command uses. Its newest version is kept beside it, in FILE.version."`
-	Command []string `arg:"" passthrough:"partial" help:"The command and its arguments, preferably after --."`
+	Version string   `placeholder:"VERSION" help:"Fencing token of the caller. (default: $HOLDFAST_VERSION, which \"holdfast run\" sets)"`
+	File    string   `arg:"" help:"File that the command uses. The highest fencing token is stored next to it, in FILE.version."`
+	Command []string `arg:"" passthrough:"partial" help:"Command to run, with its arguments. Put -- before it."`
 }
 
 func (Fence) Help() string {
-	return `Try it:
+	return `Protects a file with fencing tokens. An owner whose lock has expired unnoticed may try
+to write after another owner has taken over. This command prevents that: if a higher
+fencing token has already been used with the file, it exits with status 76 and does not
+run the command. Otherwise the exit status is the command's own.
 
-    holdfast run -k stock.csv -- holdfast fence stock.csv -- mv new.csv stock.csv
+Commands for the same file run one at a time, and no server is contacted. For a
+read-modify-write cycle, run the read through "holdfast fence" too.
 
-An owner whose hold has expired without its notice may write when another owner has
-the key already. This refuses it with status 76: the command runs only if no newer
-owner has run one for the file. Let owners that read the file to change it read it
-in the same way. Commands for the same file wait for each other. The exit status is
-that of the command.`
+Examples:
+
+    holdfast run -k stock.csv -- holdfast fence stock.csv -- mv new.csv stock.csv`
 }

@@ -19,25 +19,25 @@ import (
 // limitSettings holds the flags for resource limits. A zero value selects the default stated in the
 // help text, or no limit if none is stated.
 type limitSettings struct {
-	MaxHolds         settings.Count `group:"limits" placeholder:"N" variable:"MAX_HOLDS" help:"Holds and awaited keys of all owners."`
-	MaxHoldsPerUID   settings.Count `group:"limits" name:"max-holds-per-uid" placeholder:"N" variable:"MAX_HOLDS_PER_UID" help:"Holds and awaited keys of one uid."`
-	MaxWaitersPerUID settings.Count `group:"limits" name:"max-waiters-per-uid" placeholder:"N" variable:"MAX_WAITERS_PER_UID" help:"Waiting requests of one uid."`
-	MaxWaitersPerKey settings.Count `group:"limits" placeholder:"N" variable:"MAX_WAITERS_PER_KEY" help:"Waiting requests for one key."`
+	MaxHolds         settings.Count `group:"limits" placeholder:"N" variable:"MAX_HOLDS" help:"Maximum number of held and awaited keys, across all owners."`
+	MaxHoldsPerUID   settings.Count `group:"limits" name:"max-holds-per-uid" placeholder:"N" variable:"MAX_HOLDS_PER_UID" help:"Maximum number of held and awaited keys per uid."`
+	MaxWaitersPerUID settings.Count `group:"limits" name:"max-waiters-per-uid" placeholder:"N" variable:"MAX_WAITERS_PER_UID" help:"Maximum number of waiting requests per uid."`
+	MaxWaitersPerKey settings.Count `group:"limits" placeholder:"N" variable:"MAX_WAITERS_PER_KEY" help:"Maximum number of waiting requests per key."`
 
-	MaxBody                  settings.Count `group:"limits" placeholder:"BYTES" variable:"MAX_BODY" help:"Bytes in the body of a request or a message of a stream, at most 1048576. (default 1048576)"`
-	MaxKeys                  settings.Count `group:"limits" placeholder:"N" variable:"MAX_KEYS" help:"Keys in a request to lock or check, at most 256. (default 256)"`
-	MaxKeyLength             settings.Count `group:"limits" placeholder:"BYTES" variable:"MAX_KEY_LENGTH" help:"Bytes in a key to lock or check, at most 512. (default 512)"`
-	MaxHistory               settings.Size  `group:"limits" default:"16777216" placeholder:"BYTES" variable:"MAX_HISTORY" help:"Bytes for the history of past locks, at least 65536; 0 for none. (default ${default})"`
-	MaxHeader                settings.Count `group:"limits" placeholder:"BYTES" variable:"MAX_HEADER" help:"Bytes in the header of a request, at least 8192. (default 65536)"`
-	HeaderTimeout            time.Duration  `group:"limits" default:"10s" placeholder:"DURATION" variable:"HEADER_TIMEOUT" help:"Time for a client to complete the TLS handshake and to send a header. (default ${default})"`
-	RequestTimeout           time.Duration  `group:"limits" default:"10s" placeholder:"DURATION" variable:"REQUEST_TIMEOUT" help:"Time for a client to send a whole request. (default ${default})"`
-	MaxConnections           settings.Count `group:"limits" placeholder:"N" variable:"MAX_CONNECTIONS" help:"Connections. (default: the limit on open files minus those of the store)"`
-	MaxConnectionsPerAddress settings.Count `group:"limits" placeholder:"N" variable:"MAX_CONNECTIONS_PER_ADDRESS" help:"Connections from one address or one /64 network of IPv6."`
-	MaxStreamsPerAddress     settings.Count `group:"limits" placeholder:"N" variable:"MAX_STREAMS_PER_ADDRESS" help:"Connections of /stream and /events from one address or one /64 network of IPv6."`
-	MaxStreamRate            settings.Count `group:"limits" placeholder:"N" variable:"MAX_STREAM_RATE" help:"Requests per second on a connection of /stream."`
-	MaxUnderWay              settings.Count `group:"limits" placeholder:"N" variable:"MAX_UNDER_WAY" help:"Concurrent requests, including waiting ones. From three quarters of it, new requests that would wait are refused; extensions and unlocks are refused last."`
-	MaxWait                  time.Duration  `group:"limits" placeholder:"DURATION" variable:"MAX_WAIT" help:"How long a lock waits in one plain HTTP request, for proxies with a timeout. A longer wait ends with status 409, and its queue position is reserved for a moment."`
-	BusyPoll                 time.Duration  `group:"limits" default:"300us" placeholder:"DURATION" variable:"BUSY_POLL" help:"How long the server polls for the next message of the only busy connection before it sleeps; 0 for never. (default ${default})"`
+	MaxBody                  settings.Count `group:"limits" placeholder:"BYTES" variable:"MAX_BODY" help:"Maximum size of a request body or WebSocket message in bytes, up to 1048576. (default 1048576)"`
+	MaxKeys                  settings.Count `group:"limits" placeholder:"N" variable:"MAX_KEYS" help:"Maximum number of keys in one lock or check request, up to 256. (default 256)"`
+	MaxKeyLength             settings.Count `group:"limits" placeholder:"BYTES" variable:"MAX_KEY_LENGTH" help:"Maximum length of a key in a lock or check request in bytes, up to 512. (default 512)"`
+	MaxHistory               settings.Size  `group:"limits" default:"16777216" placeholder:"BYTES" variable:"MAX_HISTORY" help:"Memory for the lock history in bytes: at least 65536, or 0 to disable the history. (default ${default})"`
+	MaxHeader                settings.Count `group:"limits" placeholder:"BYTES" variable:"MAX_HEADER" help:"Maximum size of the request headers in bytes, at least 8192. (default 65536)"`
+	HeaderTimeout            time.Duration  `group:"limits" default:"10s" placeholder:"DURATION" variable:"HEADER_TIMEOUT" help:"Time allowed for the TLS handshake and the request headers, from 100ms to 1h. (default ${default})"`
+	RequestTimeout           time.Duration  `group:"limits" default:"10s" placeholder:"DURATION" variable:"REQUEST_TIMEOUT" help:"Time allowed for a client to send a complete request, from 100ms to 1h. (default ${default})"`
+	MaxConnections           settings.Count `group:"limits" placeholder:"N" variable:"MAX_CONNECTIONS" help:"Maximum number of client connections. (default: the open file limit, minus up to 256 reserved for the store)"`
+	MaxConnectionsPerAddress settings.Count `group:"limits" placeholder:"N" variable:"MAX_CONNECTIONS_PER_ADDRESS" help:"Maximum number of connections per IPv4 address or IPv6 /64 network."`
+	MaxStreamsPerAddress     settings.Count `group:"limits" placeholder:"N" variable:"MAX_STREAMS_PER_ADDRESS" help:"Maximum number of /stream and /events connections per IPv4 address or IPv6 /64 network."`
+	MaxStreamRate            settings.Count `group:"limits" placeholder:"N" variable:"MAX_STREAM_RATE" help:"Maximum number of requests per second on one /stream connection."`
+	MaxUnderWay              settings.Count `group:"limits" placeholder:"N" variable:"MAX_UNDER_WAY" help:"Maximum number of in-flight requests, including waiting ones. At 75% of the limit, new requests that would wait are rejected. Renewals and unlocks are rejected last."`
+	MaxWait                  time.Duration  `group:"limits" placeholder:"DURATION" variable:"MAX_WAIT" help:"Maximum time that one plain HTTP lock request waits, from 1s to 24h. Set it below your proxy's timeout. A longer wait ends with status 409, and the queue position is reserved briefly for a retry."`
+	BusyPoll                 time.Duration  `group:"limits" default:"300us" placeholder:"DURATION" variable:"BUSY_POLL" help:"While only one connection is active, how long to poll it for the next message before sleeping. Polling trades CPU time for lower latency; 0 disables it. (default ${default})"`
 }
 
 func (l *limitSettings) storeLimits() locktable.Limits {

@@ -23,26 +23,26 @@ import (
 )
 
 type nodeSettings struct {
-	NodeID          settings.NonEmpty `group:"cluster" placeholder:"ID" variable:"NODE_ID" help:"Unique name of this node. It must not change, and belongs to the data directory."`
-	PeerAddr        settings.NonEmpty `group:"cluster" placeholder:"HOST:PORT" variable:"PEER_ADDR" help:"Address that the other nodes connect to."`
-	PeerListen      settings.NonEmpty `group:"cluster" placeholder:"HOST:PORT" variable:"PEER_LISTEN" help:"Address to listen on for other nodes. (default: that of --peer-addr)"`
-	Join            settings.NonEmpty `group:"cluster" placeholder:"URL" variable:"JOIN" help:"URLs of servers of the cluster to join, separated by commas. Without other servers, a node with a new data directory starts a cluster, unless an existing one contacts it. Ignored once the node is a member."`
-	FirstNode       settings.NonEmpty `group:"cluster" placeholder:"ID" variable:"FIRST_NODE" help:"ID of the node that begins the cluster. It does so once all other servers in --join answer that they are in no cluster yet. All nodes may have the same value."`
-	Advertise       settings.NonEmpty `group:"cluster" placeholder:"URL" variable:"ADVERTISE" help:"URL of this node for clients, as holdfast cluster shows it. (default: from --host and --port)"`
-	ElectionTimeout time.Duration     `group:"cluster" usedby:"disk" default:"500ms" placeholder:"DURATION" variable:"ELECTION_TIMEOUT" help:"How long a node waits for a message of its leader before it starts an election. (default ${default})"`
+	NodeID          settings.NonEmpty `group:"cluster" placeholder:"ID" variable:"NODE_ID" help:"Unique, permanent ID of this node: 1 to 64 letters, digits, dots, underscores or hyphens. It is stored in the data directory. Required in a cluster."`
+	PeerAddr        settings.NonEmpty `group:"cluster" placeholder:"HOST:PORT" variable:"PEER_ADDR" help:"Address that other nodes use to connect to this node. Required in a cluster."`
+	PeerListen      settings.NonEmpty `group:"cluster" placeholder:"HOST:PORT" variable:"PEER_LISTEN" help:"Address to listen on for connections from other nodes. (default: --peer-addr)"`
+	Join            settings.NonEmpty `group:"cluster" placeholder:"URL" variable:"JOIN" help:"Comma-separated client URLs of the cluster to join. If it names no other server, a node with a new data directory creates a cluster, unless an existing cluster contacts it first. Ignored once the node is a member."`
+	FirstNode       settings.NonEmpty `group:"cluster" placeholder:"ID" variable:"FIRST_NODE" help:"ID of the node that bootstraps a new cluster. That node creates the cluster once all other servers in --join report that they are not in one. All nodes can use the same value."`
+	Advertise       settings.NonEmpty `group:"cluster" placeholder:"URL" variable:"ADVERTISE" help:"Client URL of this node, as shown by \"holdfast cluster\". (default: derived from --host and --port)"`
+	ElectionTimeout time.Duration     `group:"cluster" usedby:"disk" default:"500ms" placeholder:"DURATION" variable:"ELECTION_TIMEOUT" help:"How long a follower waits to hear from the leader before it starts an election, from 50ms to 1m. (default ${default})"`
 }
 
 // peerSettings holds the flags that secure connections between nodes and authenticate a joining
 // node.
 type peerSettings struct {
-	PeerCert     settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"PEER_CERT" help:"Certificate (PEM) for connections between nodes; holdfast cert peer makes one. Changed files are reloaded."`
-	PeerKey      settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"PEER_KEY" help:"Private key (PEM) of --peer-cert."`
-	PeerCA       settings.NonEmpty `group:"cluster" name:"peer-ca" placeholder:"FILE" variable:"PEER_CA" help:"Certificate authorities (PEM) of the other nodes. Every owner of such a node certificate can take part in the cluster."`
-	PeerInsecure bool              `group:"cluster" variable:"PEER_INSECURE" help:"Connect nodes on different machines without TLS: everyone who reaches the port can change everything."`
-	JoinToken    settings.NonEmpty `group:"cluster" placeholder:"TOKEN" variable:"JOIN_TOKEN" help:"Access token for the servers to join, with admin, or list on every key. Prefer the variable to the flag."`
-	JoinCA       settings.NonEmpty `group:"cluster" name:"join-ca" placeholder:"FILE" variable:"JOIN_CA" help:"Certificate authorities (PEM) of the servers to join. (default: those that this machine trusts)"`
-	JoinCert     settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"JOIN_CERT" help:"Client certificate (PEM) for the servers to join."`
-	JoinKey      settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"JOIN_KEY" help:"Private key (PEM) of --join-cert."`
+	PeerCert     settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"PEER_CERT" help:"Certificate (PEM) for traffic between nodes; create it with \"holdfast cert peer\". Reloaded when the file changes."`
+	PeerKey      settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"PEER_KEY" help:"Private key (PEM) for --peer-cert."`
+	PeerCA       settings.NonEmpty `group:"cluster" name:"peer-ca" placeholder:"FILE" variable:"PEER_CA" help:"CA certificates (PEM) for verifying other nodes. Anyone with a peer certificate from these CAs can participate in the cluster."`
+	PeerInsecure bool              `group:"cluster" variable:"PEER_INSECURE" help:"Allow traffic between nodes on different machines without TLS. Anyone who can reach the peer port then has full control of the cluster."`
+	JoinToken    settings.NonEmpty `group:"cluster" placeholder:"TOKEN" variable:"JOIN_TOKEN" help:"Access token for the servers in --join. It needs the admin permission, or list on all keys. Prefer the environment variable to the flag."`
+	JoinCA       settings.NonEmpty `group:"cluster" name:"join-ca" placeholder:"FILE" variable:"JOIN_CA" help:"CA certificates (PEM) for verifying the servers in --join. (default: the system's trusted CAs)"`
+	JoinCert     settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"JOIN_CERT" help:"Client certificate (PEM) to present to the servers in --join."`
+	JoinKey      settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"JOIN_KEY" help:"Private key (PEM) for --join-cert."`
 }
 
 // peerTLS returns a function that provides the current TLS configuration for peer connections, and

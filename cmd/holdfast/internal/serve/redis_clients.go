@@ -19,8 +19,8 @@ import (
 
 // redisClientSettings holds the flags for the listener that speaks the Redis protocol.
 type redisClientSettings struct {
-	RedisListen       settings.NonEmpty  `group:"redisclients" placeholder:"HOST:PORT" variable:"REDIS_LISTEN" help:"Address for Redis clients that lock with SET NX. It does not choose the store."`
-	RedisClientExpiry settings.TTLMillis `group:"redisclients" default:"24h" placeholder:"MS" variable:"REDIS_CLIENT_EXPIRY" help:"Time to live of a lock that a Redis client takes without one, in milliseconds or with a unit. (default ${default})"`
+	RedisListen       settings.NonEmpty  `group:"redisclients" placeholder:"HOST:PORT" variable:"REDIS_LISTEN" help:"Address on which to accept Redis clients that lock with commands such as SET NX. This does not select the Redis store. (default: disabled)"`
+	RedisClientExpiry settings.TTLMillis `group:"redisclients" default:"24h" placeholder:"MS" variable:"REDIS_CLIENT_EXPIRY" help:"TTL of a lock that a Redis client takes without an expiry: milliseconds or a duration such as 5m, from 1ms to 24h. (default ${default})"`
 }
 
 // listenRedis opens the listener for Redis clients. It returns nil if --redis-listen is unset.

@@ -42,12 +42,12 @@ const StopTimeout = 8 * time.Second
 // Groups lists the flag headings of the help output, in the order of the fields of [Command].
 var Groups = []kong.Group{
 	{Key: "listen", Title: "Listening:"},
-	{Key: "access", Title: "Access:"},
+	{Key: "access", Title: "TLS and authentication:"},
 	{Key: "locks", Title: "Locks:"},
 	{Key: "redisclients", Title: "Redis clients:"},
 	{Key: "store", Title: "Storage:"},
-	{Key: "limits", Title: "Limits (default: none, unless stated):"},
-	{Key: "cluster", Title: "Cluster node:"},
+	{Key: "limits", Title: "Limits (unlimited unless a default is shown):"},
+	{Key: "cluster", Title: "Cluster:"},
 	{Key: "log", Title: "Logging:"},
 }
 
@@ -56,27 +56,27 @@ type Version string
 
 // Command implements "holdfast serve". Its fields are the server's settings.
 type Command struct {
-	Port settings.Port `group:"listen" short:"p" default:"3000" placeholder:"PORT" variable:"PORT" help:"Port to listen on; 0 is any free port. (default ${default})"`
-	Host settings.Host `group:"listen" short:"H" default:"localhost" placeholder:"HOST" variable:"HOST" help:"Name or address to listen on. (default ${default})"`
+	Port settings.Port `group:"listen" short:"p" default:"3000" placeholder:"PORT" variable:"PORT" help:"TCP port to listen on, or 0 for any free port. (default ${default})"`
+	Host settings.Host `group:"listen" short:"H" default:"localhost" placeholder:"HOST" variable:"HOST" help:"Host name or IP address to listen on. An address that other machines can reach requires --auth-file, required client certificates, or --insecure. (default ${default})"`
 
 	accessSettings
 
-	DefaultExpiry settings.TTLMillis `group:"locks" short:"E" default:"1000" placeholder:"MS" variable:"DEFAULT_EXPIRY" help:"Time to live of a hold whose request does not set it, in milliseconds or with a unit, such as 5s. (default ${default})"`
+	DefaultExpiry settings.TTLMillis `group:"locks" short:"E" default:"1000" placeholder:"MS" variable:"DEFAULT_EXPIRY" help:"TTL of a lock whose request sets none: milliseconds or a duration such as 5s, from 1ms to 24h. (default ${default})"`
 
-	BindGrace settings.TTL `group:"locks" default:"5s" placeholder:"DURATION" variable:"BIND_GRACE" help:"How long connection-bound holds outlive their connection. (default ${default})"`
+	BindGrace settings.TTL `group:"locks" default:"5s" placeholder:"DURATION" variable:"BIND_GRACE" help:"How long a connection-bound lock survives after its connection closes, so that the client can reconnect, from 1ms to 24h. (default ${default})"`
 
-	MetricsPrefix settings.NonEmpty `group:"locks" exact:"" placeholder:"TEXT,…" variable:"METRICS_PREFIX" help:"Key prefixes that get their own wait and job metrics, such as deploy/,report/."`
+	MetricsPrefix settings.NonEmpty `group:"locks" exact:"" placeholder:"TEXT,…" variable:"METRICS_PREFIX" help:"Comma-separated key prefixes that get their own wait-time and job metrics in /metrics, such as deploy/,order/."`
 
 	redisClientSettings
 
-	Store       storeKind           `group:"store" placeholder:"STORE" complete:"disk,memory,redis" variable:"HOLDFAST_STORE" help:"disk, memory or redis. (default: memory with -N, redis with any Redis setting, otherwise disk)"`
-	NoRedis     bool                `group:"store" short:"N" help:"Same as --store memory, unless --store is set: all locks are lost when the process ends."`
-	RedisHost   settings.Host       `group:"store" usedby:"redis" short:"R" placeholder:"HOST" variable:"REDIS_HOST" help:"Host of Redis. (default localhost)"`
-	RedisPort   settings.RemotePort `group:"store" usedby:"redis" short:"P" placeholder:"PORT" variable:"REDIS_PORT" help:"Port of Redis. (default 6379)"`
-	RedisURL    settings.NonEmpty   `group:"store" usedby:"redis" name:"redis-url" placeholder:"URL" variable:"REDIS_URL" help:"URL of Redis, instead of host and port: redis://user:password@host:port/database, or rediss:// for TLS. See docs/redis-backend.md for +sentinel and +cluster."`
-	RedisPrefix settings.KeyPrefix  `group:"store" usedby:"redis" exact:"" placeholder:"TEXT" variable:"REDIS_PREFIX" help:"Prefix of all keys in Redis. Servers with the same prefix share their locks. (default holdfast)"`
-	DataDir     settings.NonEmpty   `group:"store" usedby:"disk" exact:"" default:"holdfast-data" placeholder:"DIR" variable:"DATA_DIR" help:"Data directory of the store on disk. (default ${default})"`
-	GracePeriod time.Duration       `group:"store" name:"keep-places" usedby:"disk" default:"5s" placeholder:"DURATION" variable:"KEEP_PLACES" help:"On disk only: how long the queue position of a client that has lost its server is reserved, so that it can reconnect. (default ${default})"`
+	Store       storeKind           `group:"store" placeholder:"STORE" complete:"disk,memory,redis" variable:"HOLDFAST_STORE" help:"Storage backend: disk, memory or redis. (default: memory with -N; redis if --redis-host, --redis-port, --redis-url or --redis-prefix is set; otherwise disk)"`
+	NoRedis     bool                `group:"store" short:"N" help:"Keep locks in memory, so that all are lost when the server stops. Same as --store memory, and ignored if --store is set."`
+	RedisHost   settings.Host       `group:"store" usedby:"redis" short:"R" placeholder:"HOST" variable:"REDIS_HOST" help:"Host of the Redis backend. (default localhost)"`
+	RedisPort   settings.RemotePort `group:"store" usedby:"redis" short:"P" placeholder:"PORT" variable:"REDIS_PORT" help:"Port of the Redis backend. (default 6379)"`
+	RedisURL    settings.NonEmpty   `group:"store" usedby:"redis" name:"redis-url" placeholder:"URL" variable:"REDIS_URL" help:"URL of the Redis backend, overriding --redis-host and --redis-port: redis://user:password@host:port/database, or rediss:// for TLS. See docs/redis-backend.md for Sentinel and Redis Cluster."`
+	RedisPrefix settings.KeyPrefix  `group:"store" usedby:"redis" exact:"" placeholder:"TEXT" variable:"REDIS_PREFIX" help:"Prefix of every key that Holdfast stores in Redis: 1 to 64 bytes, without braces. Servers with the same prefix share their locks. (default holdfast)"`
+	DataDir     settings.NonEmpty   `group:"store" usedby:"disk" exact:"" default:"holdfast-data" placeholder:"DIR" variable:"DATA_DIR" help:"Data directory of the disk store. (default ${default})"`
+	GracePeriod time.Duration       `group:"store" name:"keep-places" usedby:"disk" default:"5s" placeholder:"DURATION" variable:"KEEP_PLACES" help:"How long the disk store reserves the queue position of a client that has lost its server, so that it can reconnect, from 1ms to 1h. (default ${default})"`
 
 	limitSettings
 
@@ -89,22 +89,24 @@ type Command struct {
 }
 
 func (Command) Help() string {
-	return `Try it:
+	return `Each setting can be given as a flag, as the environment variable shown in brackets, or
+as a NAME=value line in the file .env in the working directory. Flags override the
+environment, and the environment overrides .env. An empty variable counts as unset.
+Every variable also works with the prefix HOLDFAST_, as in HOLDFAST_PORT.
+
+SIGINT (Ctrl-C) or SIGTERM stops the server gracefully.
+
+Examples:
 
     holdfast serve
+    holdfast serve --store memory --port 4000
+    holdfast serve --host 0.0.0.0 --auth-file auth.json --data-dir /var/lib/holdfast
 
-and in another terminal:
+To try the first example, run these commands in another terminal. The second request
+fails, and its response names the owner of the lock.
 
     curl localhost:3000/lock -d '{"uid":"me","keys":"a","exp":60000}'
-    curl localhost:3000/lock -d '{"uid":"you","keys":"a"}'
-
-The second request fails, and its answer names the owner of the key. Ctrl-C stops
-the service.
-
-Each setting can be a flag, an environment variable (its name is in brackets), or
-a line NAME=value of the file .env in the working directory. Flags take precedence
-over the environment, and the environment over .env. An empty variable counts as
-not set. Each name also works with HOLDFAST_ before it, such as HOLDFAST_PORT.`
+    curl localhost:3000/lock -d '{"uid":"you","keys":"a"}'`
 }
 
 // Run serves until SIGINT or SIGTERM, and then waits for in-flight requests. A second signal

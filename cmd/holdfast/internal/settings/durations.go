@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -40,9 +41,25 @@ func (t *TTL) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// parseDuration parses a duration such as 5s. It ignores spaces and case.
+var errDuration = errors.New("invalid duration")
+
+// parseDuration is like [time.ParseDuration], but it ignores spaces and case, and accepts a leading
+// number of days, as in "1d", "0.5d" or "1d12h". A day is always 24 hours.
 func parseDuration(text string) (time.Duration, error) {
-	return time.ParseDuration(strings.ToLower(strings.Join(strings.Fields(text), "")))
+	text = strings.ToLower(strings.Join(strings.Fields(text), ""))
+	days, rest, hasDays := strings.Cut(text, "d")
+	if !hasDays {
+		return time.ParseDuration(text)
+	}
+	sign := ""
+	if strings.HasPrefix(days, "-") || strings.HasPrefix(days, "+") {
+		sign, days = days[:1], days[1:]
+	}
+	if strings.Trim(days, "0123456789.") != "" {
+		return 0, errDuration
+	}
+	// Repeating the number 24 times as hours leaves fractions and overflow to the standard parser.
+	return time.ParseDuration(sign + strings.Repeat(days+"h", 24) + rest)
 }
 
 func durationMapper(ctx *kong.DecodeContext, target reflect.Value) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -38,14 +39,14 @@ func Explain(err error) error {
 	if !ok || parse.Context == nil {
 		return err
 	}
-	if parse.Context.Selected() != nil {
+	if command := parse.Context.Selected(); command != nil {
+		if missing := missingArgument.FindStringSubmatch(err.Error()); missing != nil {
+			return exit.UsageError(fmt.Sprintf("missing argument %s; see %s --help", missing[1], command.FullPath()))
+		}
 		return explainFlag(parse)
 	}
-	if command, ok := strings.CutPrefix(err.Error(), kongUnexpected); ok {
-		if !strings.HasSuffix(command, "?") { // a suggestion already ends the sentence
-			command += ";"
-		}
-		return exit.UsageError("unknown command " + command + " holdfast --help lists all commands")
+	if rest, ok := strings.CutPrefix(err.Error(), kongUnexpected); ok {
+		return explainCommand(rest)
 	}
 	if flag, ok := strings.CutPrefix(err.Error(), kongUnknownFlag); ok {
 		flag, _, _ = strings.Cut(flag, ",") // drop kong's suggestion, which covers only global flags
@@ -56,7 +57,7 @@ func Explain(err error) error {
 		return err
 	}
 	fmt.Fprintln(os.Stderr)
-	return err
+	return exit.UsageError("no command given")
 }
 
 // Prefixes of kong's error messages for unknown flags and unknown commands.
@@ -65,11 +66,39 @@ const (
 	kongUnexpected  = "unexpected argument "
 )
 
+// missingArgument matches kong's message for a missing positional argument, and captures its name.
+var missingArgument = regexp.MustCompile(`^expected "(<[^>]+>)`)
+
+// commandSuggestions maps the names that other tools use to the equivalent Holdfast commands.
+var commandSuggestions = map[string][]string{
+	"acquire": {"lock", "run"},
+	"release": {"unlock", "force"},
+	"renew":   {"extend"},
+	"get":     {"show", "ls"},
+	"list":    {"ls"},
+	"exec":    {"run"},
+	"start":   {"serve"},
+}
+
+// explainCommand returns the error for an unknown command. The text argument is the rest of kong's
+// message: the command, possibly followed by a suggestion based on its spelling.
+func explainCommand(text string) error {
+	name, _, _ := strings.Cut(text, ",")
+	if commands := commandSuggestions[name]; commands != nil {
+		text = fmt.Sprintf(`%s, did you mean "%s"?`, name, strings.Join(commands, `" or "`))
+	}
+	if !strings.HasSuffix(text, "?") {
+		text += ";"
+	}
+	return exit.UsageError("unknown command " + text + " holdfast --help lists all commands")
+}
+
 // flagSuggestions maps an unknown flag to the Holdfast flags that the user may have meant. It
 // covers flags of similar tools, such as flock, etcdctl and consul, and likely abbreviations.
 var flagSuggestions = map[string][]string{
 	"--timeout":   {"wait"},
 	"--ttl":       {"exp"},
+	"--owner":     {"uid", "uid-prefix"},
 	"--nonblock":  {"no-wait"},
 	"--url":       {"server"},
 	"--host":      {"server"},
