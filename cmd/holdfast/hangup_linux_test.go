@@ -80,7 +80,7 @@ func TestHangupReloadsWithoutATerminal(t *testing.T) {
 	s := startLogging(t, nil, "holdfast", "serve", "-N", "-p", "0", "--auth-file", file)
 	for range 2 {
 		s.Process.Signal(syscall.SIGHUP)
-		s.await("SIGHUP: reading the auth file", "the auth file was reloaded")
+		s.await("SIGHUP: reloading the auth file", "the auth file was reloaded")
 	}
 	s.Process.Signal(syscall.SIGTERM)
 	s.await(`"msg":"stopped"`)
@@ -115,7 +115,7 @@ func TestTokenCannotReplaceAFileThatIsMountedAlone(t *testing.T) {
 	writeFile(t, mounted, "")
 	out, err := exec.Command(unshare, "--map-root-user", "--mount", "sh", "-c",
 		`mount --bind "$0" "$1" && exec holdfast token new --auth-file "$1" --grant =lock a`, host, mounted).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), mounted+" is mounted alone") || !strings.Contains(string(out), "mount its directory") {
+	if err == nil || !strings.Contains(string(out), mounted+" is a single-file mount") || !strings.Contains(string(out), "mount the file's directory") {
 		t.Errorf("got %v, %s, want what to do", err, out)
 	}
 }
@@ -133,7 +133,7 @@ func TestReplacedFileThatWasMountedAloneIsLogged(t *testing.T) {
 	writeFile(t, mounted, "")
 	s := startLogging(t, nil, unshare, "--map-root-user", "--mount", "sh", "-c",
 		`mount --bind "$0" "$1" && exec holdfast serve -N -p 0 --auth-file "$1"`, host, mounted)
-	if startup := strings.Join(s.seen, "\n"); !strings.Contains(startup, "this file is mounted alone") {
+	if startup := strings.Join(s.seen, "\n"); !strings.Contains(startup, "this file is a single-file mount") {
 		t.Errorf("the log at startup does not say that the file is mounted alone:\n%s", startup)
 	}
 	writeFile(t, host+".new", "{} ")

@@ -26,7 +26,7 @@ func inNamespaces(t *testing.T, script string, flags ...string) string {
 
 func TestLocalRunSaysThatItHasItsOwnTmp(t *testing.T) {
 	t.Parallel()
-	const warning = "holdfast: this process may have a /tmp of its own"
+	const warning = "holdfast: this process may have a private /tmp"
 	run := "/proc/self/fd/3 run --local -q -k a -- true\n"
 	if out := inNamespaces(t, run); out != "" {
 		t.Errorf("with the /tmp of the machine: got %q, want nothing", out)
@@ -42,7 +42,7 @@ func TestLocalRunSaysThatItHasItsOwnTmp(t *testing.T) {
 func TestLocalRunSaysThatASandboxMustLetItWrite(t *testing.T) {
 	t.Parallel()
 	out := inNamespaces(t, "mount -t tmpfs -o ro,mode=1777 tmpfs /tmp\n/proc/self/fd/3 run --local -k a -- true || true")
-	if want := "holdfast: mkdir /tmp/holdfast-0: read-only file system; a sandbox must let --local write there\n"; out != want {
+	if want := "holdfast: mkdir /tmp/holdfast-0: read-only file system; in a sandbox, --local needs write access to this path\n"; out != want {
 		t.Errorf("got %q, want %q", out, want)
 	}
 }

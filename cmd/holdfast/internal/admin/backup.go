@@ -44,7 +44,7 @@ Examples:
 // Run streams the backup to stdout and validates it along the way.
 func (c *Backup) Run() error {
 	if output.StdoutIsTerminal() {
-		return exit.UsageError("a backup is binary: redirect it with holdfast backup > FILE")
+		return exit.UsageError("a backup is binary data; redirect it to a file with holdfast backup > FILE")
 	}
 	if c.DataDir != "" {
 		return raftstore.BackupDir(string(c.DataDir), os.Stdout)

@@ -88,7 +88,7 @@ func writeNew(path string, text []byte, mode fs.FileMode) error {
 // sign creates a certificate, signs it with the CA in the directory, and saves it as name.
 func (d *certDir) sign(kind certs.Kind, name string, hosts []string) error {
 	if name == "" || name == caName || strings.ContainsAny(name, `/\`) {
-		return exit.UsageError(fmt.Sprintf("%q cannot be a file name", name))
+		return exit.UsageError(fmt.Sprintf("%q cannot be used as a file name", name))
 	}
 	validity, err := d.validity(365)
 	if err != nil {
@@ -101,7 +101,7 @@ func (d *certDir) sign(kind certs.Kind, name string, hosts []string) error {
 		ca.Key, err = os.ReadFile(key)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("no certificate authority in %s: make one with holdfast cert ca --dir %s", d.Dir, d.Dir)
+		return fmt.Errorf("no certificate authority in %s: create one with holdfast cert ca --dir %s", d.Dir, d.Dir)
 	}
 	if err != nil {
 		return err

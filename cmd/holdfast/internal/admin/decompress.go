@@ -31,13 +31,13 @@ func decompress(file io.Reader) (io.Reader, error) {
 	if strings.HasPrefix(text, "\x1f\x8b") {
 		content, err := gzip.NewReader(in)
 		if err != nil {
-			return nil, fmt.Errorf("the backup cannot be unpacked: %w", err)
+			return nil, fmt.Errorf("cannot decompress the backup: %w", err)
 		}
 		return content, nil
 	}
 	for _, c := range compressions {
 		if strings.HasPrefix(text, c.magic) {
-			return nil, errors.New("the backup is compressed; unpack it first: " + c.command + " FILE | holdfast restore - --data-dir DIR")
+			return nil, errors.New("the backup is compressed; decompress it first: " + c.command + " FILE | holdfast restore - --data-dir DIR")
 		}
 	}
 	return in, nil

@@ -75,7 +75,7 @@ func (c *Health) Run() error {
 	}
 	response, err := client.Do(request)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("%s does not answer within %v", at, HealthTimeout)
+		err = fmt.Errorf("%s did not respond within %v", at, HealthTimeout)
 	}
 	if err == nil {
 		defer response.Body.Close()
@@ -90,13 +90,13 @@ func (c *Health) Run() error {
 	} else if certRequested.Load() && ctx.Err() == nil {
 		// The server requested a client certificate. Report that as the cause, because the
 		// connection may be reset before its TLS alert arrives.
-		err = fmt.Errorf("%s: certificate required, and holdfast health has none: see --live", at)
+		err = fmt.Errorf("%s: certificate required, but holdfast health sends none; use --live instead", at)
 		if c.Live {
 			err = nil // the server got as far as the handshake, so it is alive
 		}
 	}
 	if proxy, _ := http.ProxyFromEnvironment(request); err != nil && c.Server != "" && proxy != nil {
-		err = fmt.Errorf("%w; asked through the proxy %s: see NO_PROXY", err, proxy.Redacted())
+		err = fmt.Errorf("%w; the request went through the proxy %s (see NO_PROXY)", err, proxy.Redacted())
 	}
 	if err != nil {
 		return fmt.Errorf("not %s: %w", output, err)
@@ -119,7 +119,7 @@ func checkHealthResponse(response *http.Response, status string) error {
 	case response.StatusCode == http.StatusOK && json.Unmarshal(body, &result) == nil && result.Status == status:
 		return nil
 	case response.StatusCode == http.StatusOK || serverErr.Cause != nil:
-		return fmt.Errorf("the answer of %s, status %d, is not that of a lock service", response.Request.URL, response.StatusCode)
+		return fmt.Errorf("the response from %s (status %d) is not from a Holdfast server", response.Request.URL, response.StatusCode)
 	default:
 		why, _ := strings.CutPrefix(serverErr.Message, "not ready: ")
 		return errors.New(why)

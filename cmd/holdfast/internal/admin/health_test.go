@@ -30,7 +30,7 @@ func TestAnotherServiceIsNotHealthy(t *testing.T) {
 		defer server.Close()
 		for _, live := range []bool{false, true} {
 			err := (&Health{Server: server.URL, Live: live}).Run()
-			if err == nil || !strings.Contains(err.Error(), "is not that of a lock service") {
+			if err == nil || !strings.Contains(err.Error(), "is not from a Holdfast server") {
 				t.Errorf("%s: got %v, want that it is not a lock service", name, err)
 			}
 		}

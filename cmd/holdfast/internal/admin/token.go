@@ -68,7 +68,7 @@ func (a *authFile) edit(change func(*auth.File) error) (err error) {
 	if info, err := os.Stat(path); err == nil {
 		mode = info.Mode().Perm()
 		if err := copyOwner(next, info); err != nil {
-			return fmt.Errorf("--auth-file: cannot keep the owner of the file: %w", err)
+			return fmt.Errorf("--auth-file: cannot preserve the file's owner: %w", err)
 		}
 		if file, err = a.read(); err != nil {
 			return err
@@ -83,8 +83,8 @@ func (a *authFile) edit(change func(*auth.File) error) (err error) {
 	}
 	err = os.Rename(newPath, path)
 	if errors.Is(err, syscall.EBUSY) {
-		return fmt.Errorf("--auth-file: %s is mounted alone, so that no other file can take its place: "+
-			"run this command where the file comes from, or mount its directory", path)
+		return fmt.Errorf("--auth-file: %s is a single-file mount and cannot be replaced: "+
+			"run this command on the host, or mount the file's directory instead", path)
 	}
 	return err
 }
@@ -182,7 +182,7 @@ func (c *tokenLsCommand) Run() error {
 	if err != nil {
 		return err
 	}
-	t := output.NewTable("NAME", "KNOWN BY", "UIDS", "RIGHTS")
+	t := output.NewTable("NAME", "IDENTIFIED BY", "UIDS", "PERMISSIONS")
 	for _, e := range file.Entries {
 		by := "token"
 		if e.Certificate != "" {

@@ -77,7 +77,7 @@ func (c *Bench) Run() error {
 		return err
 	}
 	if failed := result.Failed(); failed > 0 {
-		return fmt.Errorf("%d calls failed", failed)
+		return fmt.Errorf("%d requests failed", failed)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (c *Extend) Run() error {
 		case len(extension.Lost) > 0:
 			return notHeld(c.UID, settings.Token(extension.Lost[0]))
 		case len(extension.Tokens) == 0: // a request without lock tokens never reports lost holds
-			return exit.With(exit.Lost, fmt.Sprintf("%q holds nothing, or not any more", c.UID))
+			return exit.With(exit.Lost, fmt.Sprintf("%q holds no locks; they may have expired", c.UID))
 		}
 		return nil
 	})

@@ -29,7 +29,7 @@ type Force struct {
 
 func (c *Force) Validate() error {
 	if (c.Key == "") == (c.UIDPrefix == "") {
-		return errors.New("needs either a key or --uid-prefix")
+		return errors.New("requires either a key or --uid-prefix")
 	}
 	return nil
 }
@@ -59,13 +59,13 @@ func (c *Force) Run() error {
 		}
 		released, err := locks.Force(ctx, holdfast.ForceRequest{Key: c.Key, Reason: string(c.Reason)})
 		if refusal, ok := errors.AsType[*holdfast.Error](err); ok && refusal.OutcomeUnknown {
-			refusal.Message += "; the key may have been released: look at it before you repeat this"
+			refusal.Message += "; the key may have been released, so check it with holdfast show before retrying"
 		}
 		if err != nil {
 			return err
 		}
 		if job, isDone := strings.CutSuffix(c.Key, jobs.DoneSuffix); isDone && len(released) > 0 {
-			say("the job %q does not count as done any more, and runs again when a machine starts it", job)
+			say("the job %q is no longer marked as done, and will run the next time it is started", job)
 		}
 		if len(released) == 0 {
 			fmt.Fprintf(os.Stderr, "holdfast: nothing was released: no owner holds %q\n", c.Key)
@@ -83,7 +83,7 @@ func (c *Force) print(released []holdfast.Released) error {
 		t.Row(settings.Token{Key: r.Key, Version: r.Version}.String(), r.UID)
 	}
 	if len(released) == 0 && t.Human {
-		fmt.Println("nobody held it")
+		fmt.Println("the key was not locked")
 		return nil
 	}
 	return t.Flush()

@@ -28,7 +28,7 @@ func (c *Force) releaseOwners(ctx context.Context, locks *client.Client) (releas
 		among = amongListed
 	}
 	if len(holds) == 0 {
-		say("nothing was released: no owner whose name begins with %q holds a key%s", string(c.UIDPrefix), among)
+		say("nothing was released: no owner whose uid starts with %q holds a key%s", string(c.UIDPrefix), among)
 		return nil, nil
 	}
 	c.announce(holds, among)
@@ -51,7 +51,7 @@ func (c *Force) releaseOwners(ctx context.Context, locks *client.Client) (releas
 			reason = problem.Error()
 			err = errors.New("some keys were not released")
 		}
-		fmt.Fprintf(os.Stderr, "holdfast: %s stays: %s\n", output.Printable(hold.Key), output.Printable(reason))
+		fmt.Fprintf(os.Stderr, "holdfast: %s was not released: %s\n", output.Printable(hold.Key), output.Printable(reason))
 	}
 	return released, err
 }
@@ -62,7 +62,7 @@ func (c *Force) announce(holds []holdfast.ForceRequest, among string) {
 	for _, hold := range holds {
 		owners[hold.UID] = true
 	}
-	say("the names of %s begin with %q, with %s%s:", count(len(owners), "owner"), string(c.UIDPrefix), count(len(holds), "lock"), among)
+	say("the prefix %q matches %s holding %s%s:", string(c.UIDPrefix), count(len(owners), "owner"), count(len(holds), "lock"), among)
 	for _, hold := range holds {
 		fmt.Fprintf(os.Stderr, "  %s, held by %s\n", output.Printable(hold.Key), output.Printable(hold.UID))
 	}
@@ -102,9 +102,9 @@ func whyNotReleased(ctx context.Context, locks *client.Client, hold holdfast.For
 		return "", err
 	}
 	if slices.ContainsFunc(lock.Holders, func(h holdfast.Holder) bool { return h.UID == hold.UID }) {
-		return fmt.Sprintf("%q has extended it, and so is not dead", hold.UID), nil
+		return fmt.Sprintf("%q has renewed it, so the owner is still alive", hold.UID), nil
 	}
-	return "the hold has ended", nil
+	return "the lock is no longer held", nil
 }
 
 // holdsOfOwners returns a force request for each hold whose uid starts with c.UIDPrefix.
@@ -116,7 +116,7 @@ func (c *Force) holdsOfOwners(ctx context.Context, locks *client.Client) (holds 
 				continue
 			}
 			if lock.AsOf == 0 {
-				return nil, errors.New("the server is too old to tell whether a hold was extended, and has released nothing: upgrade it, or release each key")
+				return nil, errors.New("nothing was released: the server is too old to report whether a lock was renewed; upgrade it, or release the keys one by one")
 			}
 			holds = append(holds, holdfast.ForceRequest{Key: lock.Key, UID: h.UID, MaxVersion: h.Version, AsOf: lock.AsOf, Reason: string(c.Reason)})
 		}

@@ -24,7 +24,7 @@ func TestListTellsLivingOwnersFromDeadOnes(t *testing.T) {
 		})
 	})
 	want := []string{
-		"KEY STATE UID VERSION MODE LIMIT LEFT SINCE HEARD DUE NOTE",
+		"KEY STATE UID VERSION MODE LIMIT TTL AGE RENEWED DUE NOTE",
 		"a held alive 3 exclusive - 9m0s 4m0s 20s 2m40s",
 		"b held slow 3 exclusive - 9m0s 4m0s 3m0s 0s",
 		"c held dead 3 exclusive - 9m0s 4m0s 4m0s 1m0s late",

@@ -164,7 +164,7 @@ func (s *status) text() string {
 		holds = fmt.Sprintf("%d, and %d waiting requests", *s.Holds, *s.Waiters)
 	}
 	if o := s.Oldest; o != nil {
-		oldest = fmt.Sprintf("%s waits for %s", output.Printable(o.UID), output.Printable(o.Key))
+		oldest = fmt.Sprintf("%s, waiting for %s", output.Printable(o.UID), output.Printable(o.Key))
 		if o.Waited > 0 { // zero means unknown
 			oldest += " since " + output.Since(time.Duration(o.Waited)*time.Millisecond)
 		}

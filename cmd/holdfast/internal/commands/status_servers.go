@@ -73,7 +73,7 @@ func findSeparate(servers []serverStatus) (one, other string) {
 // locks.
 func warnIfSeparate(servers []serverStatus) {
 	if one, other := findSeparate(servers); other != "" {
-		say("%s and %s are separate, and share no locks: use servers of one cluster, or of one Redis with one prefix", output.Printable(one), output.Printable(other))
+		say("%s and %s do not share their locks; use servers of one cluster, or servers with the same Redis backend and prefix", output.Printable(one), output.Printable(other))
 	}
 }
 

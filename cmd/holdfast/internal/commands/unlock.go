@@ -60,7 +60,7 @@ func (c *Unlock) checkAllReleased(unlocked []string) error {
 			return notHeld(c.UID, t)
 		}
 		if other, twice := of[t.Key]; twice && other != t {
-			return exit.With(exit.Lost, fmt.Sprintf("%q held only one of the tokens that name %q", c.UID, t.Key))
+			return exit.With(exit.Lost, fmt.Sprintf("%q held only one of the lock tokens given for %q", c.UID, t.Key))
 		}
 		of[t.Key] = t
 	}

@@ -46,7 +46,7 @@ Examples:
 func (c *Verify) Run() error {
 	if len(c.File) == 0 {
 		if c.Filtered {
-			return exit.UsageError("--filtered is for files")
+			return exit.UsageError("--filtered requires event files")
 		}
 		return c.Call(c.checkServer)
 	}
@@ -133,9 +133,9 @@ func (c *Verify) print(r verify.Report, what string) error {
 		}
 		return nil
 	case 1:
-		return exit.With(exit.Violation, "a rule was broken")
+		return exit.With(exit.Violation, "found 1 violation")
 	default:
-		return exit.With(exit.Violation, fmt.Sprintf("rules were broken %d times", broken))
+		return exit.With(exit.Violation, fmt.Sprintf("found %d violations", broken))
 	}
 }
 
@@ -161,6 +161,6 @@ func printReport(r verify.Report, what string) error {
 	if !r.OK || r.Incomplete {
 		return nil
 	}
-	_, err := fmt.Println("no second owner, no version that fell, no request that was overtaken")
+	_, err := fmt.Println("no violations: no second owner, no decreasing fencing token, no overtaken request")
 	return err
 }

@@ -29,7 +29,7 @@ func ExitError(ctx context.Context, locks *client.Client, err error) error {
 	case holdfast.CodeDeadlock:
 		return exit.With(exit.NotAcquired, "not acquired: "+e.Message)
 	case holdfast.CodeUnavailable:
-		return exit.With(exit.Unavailable, "no server can serve: "+e.Message)
+		return exit.With(exit.Unavailable, "no server is available: "+e.Message)
 	case holdfast.CodeUnauthenticated:
 		return exit.With(exit.Rejected, e.Message+" ("+clientenv.Token+", --token)")
 	default:
@@ -79,7 +79,7 @@ func describeBlockers(ctx context.Context, locks *client.Client, e *holdfast.Err
 func DescribeBlocker(b holdfast.Blocker, held time.Duration) string {
 	text := fmt.Sprintf("key %q is held by %q", b.Key, b.UID)
 	if b.Waiting {
-		text = fmt.Sprintf("%q waits for key %q ahead of you", b.UID, b.Key)
+		text = fmt.Sprintf("%q is waiting for key %q ahead of you", b.UID, b.Key)
 	}
 	if held >= 0 {
 		text += " since " + output.Since(held)

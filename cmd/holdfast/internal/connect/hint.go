@@ -33,7 +33,7 @@ func (a *Flags) Hint(err error) error {
 		}
 	}
 	if unreachable && endsWithQuestion {
-		return exit.With(status, message+" --server or "+clientenv.Server+" names another one")
+		return exit.With(status, message+" Use --server or "+clientenv.Server+" to select another server")
 	}
 	return err
 }
@@ -54,9 +54,9 @@ func urlHint(server string, unreachable bool) string {
 			port = "443"
 		}
 		standard, _ := url.Parse(client.DefaultServer)
-		return fmt.Sprintf("%s has no port, which means %s; a server has %s unless configured", u.Host, port, standard.Port())
+		return fmt.Sprintf("%s has no port, so port %s was used; servers listen on port %s by default", u.Host, port, standard.Port())
 	case !unreachable && strings.Trim(u.Path, "/") != "":
-		return fmt.Sprintf("leave out %s in the URL of the server, unless a proxy needs it", u.Path)
+		return fmt.Sprintf("remove %s from the server URL, unless a proxy requires it", u.Path)
 	}
 	return ""
 }

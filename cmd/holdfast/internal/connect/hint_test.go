@@ -8,24 +8,24 @@ import (
 )
 
 func TestHintNamesWhatMayBeWrongWithTheURL(t *testing.T) {
-	refused := exit.With(exit.Unavailable, "no server can serve: localhost:3000 does not answer: connection refused; is it running there (holdfast serve)?")
-	noTLS := exit.With(exit.Unavailable, "no server can serve: localhost:3000 does not answer: it speaks no TLS; is it at http://?")
-	reset := exit.With(exit.Unavailable, "no server can serve: localhost does not answer: connection reset by peer")
+	refused := exit.With(exit.Unavailable, "no server is available: localhost:3000 does not answer: connection refused; is it running there (holdfast serve)?")
+	noTLS := exit.With(exit.Unavailable, "no server is available: localhost:3000 does not answer: it speaks no TLS; is it at http://?")
+	reset := exit.With(exit.Unavailable, "no server is available: localhost does not answer: connection reset by peer")
 	nothing := exit.With(exit.Rejected, "path: there is nothing here")
 	for _, test := range []struct {
 		server string
 		err    error
 		hint   string
 	}{
-		{"http://localhost:3000", refused, " --server or HOLDFAST_SERVER names another one"},
-		{"localhost", refused, " localhost has no port, which means 80; a server has 3000 unless configured"},
-		{"localhost", reset, "; localhost has no port, which means 80; a server has 3000 unless configured"},
+		{"http://localhost:3000", refused, " Use --server or HOLDFAST_SERVER to select another server"},
+		{"localhost", refused, " localhost has no port, so port 80 was used; servers listen on port 3000 by default"},
+		{"localhost", reset, "; localhost has no port, so port 80 was used; servers listen on port 3000 by default"},
 		{"http://localhost:3000", reset, ""},
 		{"https://localhost:3000", noTLS, ""},
-		{"https://locks.internal", refused, " locks.internal has no port, which means 443; a server has 3000 unless configured"},
-		{"http://localhost:3000/lock", nothing, "; leave out /lock in the URL of the server, unless a proxy needs it"},
+		{"https://locks.internal", refused, " locks.internal has no port, so port 443 was used; servers listen on port 3000 by default"},
+		{"http://localhost:3000/lock", nothing, "; remove /lock from the server URL, unless a proxy requires it"},
 		{"http://localhost:3000/", nothing, ""},
-		{"localhost", exit.With(exit.Unavailable, "no server can serve: the server is stopping; ask again"), ""},
+		{"localhost", exit.With(exit.Unavailable, "no server is available: the server is stopping; ask again"), ""},
 		{"localhost", exit.With(exit.NotAcquired, "not acquired"), ""},
 		{"localhost", errors.New("does not answer: refused"), ""},
 	} {

@@ -37,7 +37,7 @@ func ShortNote(note string) string {
 func (w *LockFlags) Asks(keys []string) ([]holdfast.Ask, error) {
 	asks := holdfast.Keys(keys...)
 	if w.Limit > 0 && !w.Shared {
-		return nil, exit.UsageError("--limit: needs --shared")
+		return nil, exit.UsageError("--limit: requires --shared")
 	}
 	for i := range asks {
 		if w.Shared {

@@ -25,11 +25,11 @@ func (c *Command) validateCollapse() error {
 	case !c.Collapse:
 		return nil
 	case len(c.Key) != 1 || c.Shared || c.Limit != 0 || c.UID != "":
-		return exit.UsageError("--collapse: needs a single --key, and neither --shared, --limit nor --uid")
+		return exit.UsageError("--collapse: requires exactly one --key and cannot be combined with --shared, --limit or --uid")
 	case c.NoWait || c.Wait != nil:
-		return exit.UsageError("--collapse: does not go with --no-wait or --wait: the run that waits does the work of those that have left")
+		return exit.UsageError("--collapse: cannot be combined with --no-wait or --wait, because the waiting run must cover the runs that were skipped")
 	case c.Slots != 0 || len(c.Path) > 0 || c.Done != 0 || c.KeepGoing:
-		return exit.UsageError("--collapse: does not go with --slots, --path, --done or --keep-going")
+		return exit.UsageError("--collapse: cannot be combined with --slots, --path, --done or --keep-going")
 	}
 	if err := holdfast.ValidKey(c.nextKey()); err != nil {
 		return exit.UsageError("--collapse: " + connect.Message(err))
@@ -42,7 +42,7 @@ func (c *Command) validateCollapse() error {
 func (c *Command) acquireCollapsed(ctx context.Context, locks *client.Client) (*client.Held, error) {
 	next, err := locks.Hold(ctx, holdfast.Keys(c.nextKey()), client.Wait(0), client.Exp(c.Exp), client.Note(c.Note))
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked {
-		return nil, c.alreadyDone("another run waits already, and starts its command after this moment")
+		return nil, c.alreadyDone("skipped: another run is already waiting and will start its command later")
 	}
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func releaseNext(ctx context.Context, next, held *client.Held) error {
 		select {
 		case <-time.After(retryInterval):
 		case <-held.Context().Done():
-			return exit.With(exit.Lost, "the hold was lost before the command was run: "+exit.OneLine(errors.Join(held.Err(), err)))
+			return exit.With(exit.Lost, "the lock was lost before the command started: "+exit.OneLine(errors.Join(held.Err(), err)))
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

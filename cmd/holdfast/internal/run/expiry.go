@@ -66,7 +66,7 @@ func (c *Command) stillHeld(locks *client.Client, held *client.Held, signals <-c
 }
 
 func lossReason(held *client.Held) string {
-	const inTime = "the hold could not be extended in time"
+	const inTime = "the lock could not be renewed in time"
 	err, trouble := held.Err(), held.Trouble()
 	switch {
 	case err != nil && !errors.Is(err, client.ErrNotExtended):

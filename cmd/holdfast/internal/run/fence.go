@@ -44,11 +44,11 @@ func (c *Fence) Run() error {
 		return err
 	}
 	if version < newest {
-		return exit.With(exit.Lost, fmt.Sprintf("a newer owner has used %s: its version is %d, not %d", c.File, newest, version))
+		return exit.With(exit.Lost, fmt.Sprintf("a newer owner has used %s: its fencing token is %d, and yours is %d", c.File, newest, version))
 	}
 	if version > newest {
 		if err := writeVersion(c.File+".version", version); err != nil {
-			return fmt.Errorf("cannot store the version: %w", err)
+			return fmt.Errorf("cannot store the fencing token: %w", err)
 		}
 	}
 	return notExecutable(c.Command[0], execLocked(lock, path, c.Command))
@@ -60,11 +60,11 @@ func (c *Fence) version() (uint64, error) {
 		text, source = os.Getenv("HOLDFAST_VERSION"), "HOLDFAST_VERSION"
 	}
 	if text == "" {
-		return 0, exit.UsageError("no version: use this within holdfast run, or set --version")
+		return 0, exit.UsageError("no fencing token: run this command under holdfast run, or set --version")
 	}
 	version, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || version == 0 {
-		return 0, exit.UsageError(fmt.Sprintf("%s: %q is not the version of a token", source, text))
+		return 0, exit.UsageError(fmt.Sprintf("%s: %q is not a valid fencing token", source, text))
 	}
 	return version, nil
 }
@@ -80,7 +80,7 @@ func readVersion(path string) (uint64, error) {
 	}
 	version, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%s: %q is not a version; write that of the newest owner into it", path, text)
+		return 0, fmt.Errorf("%s: %q is not a valid fencing token; replace it with the newest owner's fencing token", path, text)
 	}
 	return version, nil
 }

@@ -71,7 +71,7 @@ func (g *supervisor) mayKeepGoing() bool {
 
 // startOutage lets the command run without the lock, and starts reacquiring it in the background.
 func (g *supervisor) startOutage(ctx context.Context, why string) {
-	g.printMessage("the command runs without the lock: " + why)
+	g.printMessage("the command is running without the lock: " + why)
 	g.withoutHold, g.reacquired = true, make(chan acquireResult, 1)
 	go func(result chan<- acquireResult) {
 		held, err := g.reacquire(ctx)
@@ -92,11 +92,11 @@ func (g *supervisor) endOutage(r acquireResult) {
 	g.held = r.held
 	switch {
 	case before != nil && slices.Equal(before.Tokens(), r.held.Tokens()):
-		g.printMessage("the command has the lock again")
+		g.printMessage("reacquired the lock")
 	case before != nil:
-		g.printMessage("the command has the lock again; another owner may have had it in the meantime")
+		g.printMessage("reacquired the lock; another owner may have held it in the meantime")
 	default:
-		g.printMessage("the command has the lock")
+		g.printMessage("acquired the lock")
 	}
 }
 

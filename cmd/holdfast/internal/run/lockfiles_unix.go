@@ -90,7 +90,7 @@ func ensurePrivateDir(dir string) error {
 		return err
 	}
 	if owner, ok := info.Sys().(*syscall.Stat_t); !ok || !info.IsDir() || int(owner.Uid) != os.Getuid() || info.Mode().Perm()&0o077 != 0 {
-		return fmt.Errorf("%s must be a directory that belongs to this user, and that no other one can use (mode 0700)", dir)
+		return fmt.Errorf("%s must be a directory that this user owns and no other user can access (mode 0700)", dir)
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func lockPath(path string, how int, open func() (*os.File, error)) (*os.File, er
 	for {
 		file, err := open()
 		if errors.Is(err, syscall.EROFS) {
-			return nil, fmt.Errorf("%w; a sandbox must let --local write there", err)
+			return nil, fmt.Errorf("%w; in a sandbox, --local needs write access to this path", err)
 		}
 		if err != nil {
 			return nil, err

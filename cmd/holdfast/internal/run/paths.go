@@ -9,10 +9,10 @@ import (
 // tree validates --path and returns the hierarchical lock that it describes.
 func (c *Command) tree() (pathlock.Lock, error) {
 	if len(c.Key) != 1 || c.Shared || c.Limit != 0 || c.UID != "" {
-		return pathlock.Lock{}, exit.UsageError("--path: needs a single --key, and neither --shared, --limit nor --uid")
+		return pathlock.Lock{}, exit.UsageError("--path: requires exactly one --key and cannot be combined with --shared, --limit or --uid")
 	}
 	if c.Slots != 0 || c.Done != 0 {
-		return pathlock.Lock{}, exit.UsageError("--path: does not go with --slots or --done")
+		return pathlock.Lock{}, exit.UsageError("--path: cannot be combined with --slots or --done")
 	}
 	tree, err := pathlock.New(c.Key[0], c.Path)
 	if err != nil {

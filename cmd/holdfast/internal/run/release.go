@@ -41,7 +41,7 @@ func (c *Command) release(locks *client.Client, g *supervisor, rest time.Duratio
 	extension, err := locks.Extend(ctx, holdfast.ExtendRequest{UID: g.held.UID(), Tokens: tokens, Exp: rest})
 	switch {
 	case err != nil:
-		fmt.Fprintf(os.Stderr, "holdfast: the keys may be free before %v have passed: they could not be extended: %s\n", c.AtLeast, connect.Message(err))
+		fmt.Fprintf(os.Stderr, "holdfast: could not renew the lock, so it may expire before --at-least %v has passed: %s\n", c.AtLeast, connect.Message(err))
 	case len(extension.Tokens) < len(tokens):
 		c.unlock(g.held) // part of the hold is lost, so release the rest
 		return true

@@ -59,9 +59,9 @@ func firstLineHint(name string) string {
 	interpreter, isScript := strings.CutPrefix(line, "#!")
 	switch {
 	case strings.HasPrefix(line, string(byteOrderMark)+"#!"):
-		return "; a byte order mark is before the #! of its first line: save it as UTF-8 without one"
+		return "; it has a byte order mark before #!; save it as UTF-8 without a BOM"
 	case isScript && strings.HasSuffix(line, "\r"):
-		return "; its first line ends with a carriage return: save it with the line ends of Unix"
+		return "; its first line ends with a carriage return; save it with Unix line endings"
 	case isScript:
 		words := strings.Fields(interpreter)
 		if len(words) > 0 {

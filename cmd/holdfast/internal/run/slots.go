@@ -16,9 +16,9 @@ const maxReportedSlots = 16
 func (c *Command) slotAsks() ([]holdfast.Ask, error) {
 	switch {
 	case len(c.Key) != 1 || c.Shared || c.Limit != 0:
-		return nil, exit.UsageError("--slots: needs a single --key, and neither --shared nor --limit")
+		return nil, exit.UsageError("--slots: requires exactly one --key and cannot be combined with --shared or --limit")
 	case c.Done != 0 || c.KeepGoing:
-		return nil, exit.UsageError("--slots: does not go with --done or --keep-going")
+		return nil, exit.UsageError("--slots: cannot be combined with --done or --keep-going")
 	}
 	asks := []holdfast.Ask{{Key: c.Key[0], Mode: holdfast.Shared, Limit: int(c.Slots)}}
 	for number := range min(int(c.Slots), maxReportedSlots) {

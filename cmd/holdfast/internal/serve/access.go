@@ -50,7 +50,7 @@ func (c *Command) keyring(ctx context.Context, log *slog.Logger) (*auth.Keyring,
 		warnIfNoEntries(log, file)
 		return nil
 	}, func(err error) {
-		log.Error("the changed auth file is invalid; the previous one stays in use", "error", err)
+		log.Error("the changed auth file is invalid; keeping the previous version", "error", err)
 	})
 	return ring, nil
 }
@@ -58,7 +58,7 @@ func (c *Command) keyring(ctx context.Context, log *slog.Logger) (*auth.Keyring,
 // warnIfNoEntries logs a warning if file has no entries, as when it contains only {} or null.
 func warnIfNoEntries(log *slog.Logger, file *auth.File) {
 	if len(file.Entries) == 0 {
-		log.Warn("the auth file has no tokens", "effect", "all requests about locks are refused")
+		log.Warn("the auth file has no tokens", "effect", "all lock requests are rejected")
 	}
 }
 
@@ -82,11 +82,11 @@ func (c *Command) tls(ctx context.Context, log *slog.Logger) (*tls.Config, error
 	case files == certs.Files{}:
 		return nil, nil
 	case files.Cert == "" && files.Key == "":
-		return nil, exit.UsageError("--tls-client-ca (TLS_CLIENT_CA) needs --tls-cert (TLS_CERT) and --tls-key (TLS_KEY)")
+		return nil, exit.UsageError("--tls-client-ca (TLS_CLIENT_CA) requires --tls-cert (TLS_CERT) and --tls-key (TLS_KEY)")
 	case files.Key == "":
-		return nil, exit.UsageError("--tls-cert (TLS_CERT) needs --tls-key (TLS_KEY)")
+		return nil, exit.UsageError("--tls-cert (TLS_CERT) requires --tls-key (TLS_KEY)")
 	case files.Cert == "":
-		return nil, exit.UsageError("--tls-key (TLS_KEY) needs --tls-cert (TLS_CERT)")
+		return nil, exit.UsageError("--tls-key (TLS_KEY) requires --tls-cert (TLS_CERT)")
 	}
 	auth := tls.RequireAndVerifyClientCert
 	switch {
@@ -114,7 +114,7 @@ func reloadOnChange(ctx context.Context, log *slog.Logger, what string, files *r
 		log.Info("the " + what + " were reloaded")
 		return nil
 	}, func(err error) {
-		log.Error("the changed "+what+" are invalid; the previous ones stay in use", "error", err)
+		log.Error("the changed "+what+" are invalid; keeping the previous ones", "error", err)
 	})
 }
 
@@ -146,14 +146,14 @@ func (c *Command) checkExposure(addr net.Addr, setting, value string) error {
 		return nil
 	}
 	return exit.UsageError(fmt.Sprintf("%s: other machines can connect to %s without authentication: "+
-		"set --auth-file (AUTH_FILE), or --insecure (INSECURE=true) to let every client do everything", setting, value))
+		"set --auth-file (AUTH_FILE), or --insecure (INSECURE=true) to give every client full access", setting, value))
 }
 
 func (c *Command) warnIfUnprotected(log *slog.Logger, addr net.Addr) {
 	switch {
 	case c.exposed(addr):
-		log.Warn("insecure: every client that reaches this address may do everything", "address", addr.String())
+		log.Warn("insecure: every client that can reach this address has full access", "address", addr.String())
 	case c.TLSCert == "" && !certs.IsLoopbackAddr(addr):
-		log.Warn("access tokens are sent unencrypted: set --tls-cert and --tls-key, unless a proxy adds TLS", "address", addr.String())
+		log.Warn("access tokens are sent unencrypted: set --tls-cert and --tls-key, unless a proxy terminates TLS", "address", addr.String())
 	}
 }

@@ -32,7 +32,7 @@ func onHangup(ctx context.Context, log *slog.Logger) context.Context {
 			if terminal {
 				stop(errTerminalClosed)
 			} else {
-				log.Info("SIGHUP: reading the auth file and the certificates again; other settings need a restart")
+				log.Info("SIGHUP: reloading the auth file and certificates; other settings require a restart")
 			}
 		}
 	}()
@@ -54,10 +54,10 @@ func hasTerminal() bool {
 func watchFiles(log *slog.Logger, names ...string) *reload.Files {
 	files := reload.Stat(names...)
 	for _, name := range files.MountedAlone() {
-		log.Info("this file is mounted alone, so the server will not notice if it is replaced on the host: mount its directory", "file", name)
+		log.Info("this file is a single-file mount, so the server will not notice if it is replaced on the host; mount its directory instead", "file", name)
 	}
 	files.Replaced = func(name string) {
-		log.Error("this file was replaced on the host, and the service still sees the old one: mount its directory, and start the container again", "file", name)
+		log.Error("this file was replaced on the host, but the server still sees the old version; mount its directory instead and restart the container", "file", name)
 	}
 	if !signal.Ignored(syscall.SIGHUP) {
 		signal.Notify(files.Again, syscall.SIGHUP)

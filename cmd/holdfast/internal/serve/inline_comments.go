@@ -32,7 +32,7 @@ func (c *Command) checkDataDir(log *slog.Logger) error {
 	if empty, err := raftstore.IsEmpty(name); empty && err == nil {
 		return inlineCommentError(c.sources.Variable("data-dir"), name, "data-dir")
 	}
-	log.Warn("the name of the data directory ends with a comment, which belongs on a line of its own: stop this server, rename the directory, and remove the comment",
+	log.Warn("the data directory name ends with an inline comment: stop this server, rename the directory, and move the comment to its own line",
 		"variable", c.sources.Variable("data-dir"), "name", name, "rename to", cmp.Or(plain, defaultDataDir))
 	return nil
 }
@@ -51,14 +51,14 @@ func (c *Command) checkRedisPrefix(ctx context.Context, log *slog.Logger, option
 		return nil // redisstore.New reports the invalid URL
 	}
 	found, err := hasRedisState(ctx, log.With("prefix", options.Prefix), options,
-		"the prefix in Redis seems to have a comment; waiting for Redis, to see whether locks have this prefix")
+		"the Redis prefix seems to contain an inline comment; waiting for Redis to check whether the prefix is in use")
 	if err != nil {
 		return err
 	}
 	if !found {
 		return inlineCommentError(c.sources.Variable("redis-prefix"), options.Prefix, "redis-prefix")
 	}
-	log.Warn("the prefix in Redis ends with a comment, which belongs on a line of its own: stop all servers with this prefix, and then remove the comment everywhere",
+	log.Warn("the Redis prefix ends with an inline comment: stop all servers that use this prefix, then move the comment to its own line on each",
 		"variable", c.sources.Variable("redis-prefix"), "prefix", options.Prefix, "without comment", cmp.Or(plain, redisstore.DefaultPrefix))
 	return nil
 }
@@ -81,6 +81,6 @@ func hasRedisState(ctx context.Context, log *slog.Logger, options redisstore.Opt
 }
 
 func inlineCommentError(variable, value, flag string) error {
-	return exit.UsageError(fmt.Sprintf("%s in the environment: the value %q has a comment, which belongs on a line of its own; "+
-		"pass --%s if it is part of the name", variable, value, flag))
+	return exit.UsageError(fmt.Sprintf("%s in the environment: the value %q contains an inline comment; move the comment to its own line, or "+
+		"use --%s if it is part of the name", variable, value, flag))
 }

@@ -41,7 +41,7 @@ func TestPrefixInRedisWithAComment(t *testing.T) {
 		_, err = store.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("k")})
 		return err
 	}
-	if err := openWith(); err == nil || !strings.Contains(err.Error(), `REDIS_PREFIX in the environment: the value "billing # production" has a comment`) {
+	if err := openWith(); err == nil || !strings.Contains(err.Error(), `REDIS_PREFIX in the environment: the value "billing # production" contains an inline comment`) {
 		t.Errorf("a new prefix: got %v, want a refusal", err)
 	}
 	if found, err := redisstore.Exists(t.Context(), redisstore.Options{URL: redis.URL(), Prefix: prefix}); found || err != nil {
@@ -50,7 +50,7 @@ func TestPrefixInRedisWithAComment(t *testing.T) {
 	if err := openWith("--redis-prefix", prefix); err != nil || strings.Contains(log.Take(), "comment") {
 		t.Errorf("with the flag: %v, or a warning", err)
 	}
-	if err := openWith(); err != nil || !strings.Contains(log.String(), "stop all servers with this prefix") {
+	if err := openWith(); err != nil || !strings.Contains(log.String(), "stop all servers that use this prefix") {
 		t.Errorf("with locks in Redis: %v; logged %s", err, log.String())
 	}
 }

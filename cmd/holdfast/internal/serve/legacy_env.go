@@ -97,8 +97,8 @@ func (c *Command) checkLegacyLocation(ctx context.Context, log *slog.Logger) err
 		return err
 	}
 	names := strings.Join(ignored, ", ")
-	return exit.UsageError(fmt.Sprintf("%s: would keep the locks in %s, but there are locks in %s: earlier releases ignore this variable. "+
-		"To go on with those locks, remove the variable. To begin without them, stop all servers that use them, and write the name without %s",
+	return exit.UsageError(fmt.Sprintf("%s: selects %s, but there are locks in %s, because earlier releases ignored this variable. "+
+		"To keep those locks, remove the variable. To start without them, stop all servers that use them and rename the variable without %s",
 		names, chosen, legacy, settings.Prefix))
 }
 
@@ -112,11 +112,11 @@ func (loc storeLocation) hasState(ctx context.Context, log *slog.Logger, chosen 
 	}
 	log = log.With("place", loc.String())
 	if loc.server == chosen.server {
-		return hasRedisState(ctx, log, loc.redis, "waiting for Redis, to see whether there is a state in the place that earlier releases use")
+		return hasRedisState(ctx, log, loc.redis, "waiting for Redis to check for state in the location that earlier releases used")
 	}
 	found, err := redisstore.Exists(ctx, loc.redis)
 	if err != nil && ctx.Err() == nil {
-		log.Info("earlier releases would use another place, which does not answer", "error", err)
+		log.Info("earlier releases would use another Redis server, which is unreachable", "error", err)
 	}
 	return found && err == nil, context.Cause(ctx)
 }

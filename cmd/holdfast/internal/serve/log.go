@@ -14,9 +14,9 @@ import (
 )
 
 type logging struct {
-	LogLevel  logLevel  `group:"log" default:"info" placeholder:"LEVEL" complete:"debug,info,warn,error" variable:"LOG_LEVEL" help:"Lowest level to log: debug, info, warn or error. Audit lines are always logged. (default ${default})"`
-	LogFormat logFormat `group:"log" placeholder:"FORMAT" complete:"text,json" variable:"LOG_FORMAT" help:"text or json. (default: text on a terminal, otherwise json)"`
-	AccessLog bool      `group:"log" variable:"ACCESS_LOG" help:"Log every request at level info."`
+	LogLevel  logLevel  `group:"log" default:"info" placeholder:"LEVEL" complete:"debug,info,warn,error" variable:"LOG_LEVEL" help:"Minimum level to log: debug, info, warn or error. Audit records are always logged. (default ${default})"`
+	LogFormat logFormat `group:"log" placeholder:"FORMAT" complete:"text,json" variable:"LOG_FORMAT" help:"Log format: text or json. (default: text on a terminal, otherwise json)"`
+	AccessLog bool      `group:"log" variable:"ACCESS_LOG" help:"Log every request at the info level."`
 }
 
 type logLevel slog.Level
@@ -59,7 +59,7 @@ func (l *logging) openLog(out *os.File) (*slog.Logger, *logOutput) {
 	lines := &logOutput{journal: isJournal(out)}
 	lines.Queue = logs.NewQueue(out, func(report io.Writer, dropped uint64) {
 		log := slog.New(logHandler(lines.withPriority(report, slog.LevelWarn), format, minLevel))
-		log.Warn("log lines were dropped, because what reads the log had stopped", "lines", dropped)
+		log.Warn("log lines were dropped, because the log reader had stalled", "lines", dropped)
 	})
 	handler := logs.ByLevel(func(level slog.Level) slog.Handler {
 		return logHandler(lines.writer(level), format, minLevel)

@@ -44,7 +44,7 @@ func warnLoopbackNames(log *slog.Logger, names map[string]string, lookup func(ho
 		}
 		addresses, err := lookup(host)
 		if err == nil && len(addresses) > 0 && !slices.ContainsFunc(addresses, func(ip net.IP) bool { return !ip.IsLoopback() }) {
-			log.Warn("no other machine can connect, since this name means only this machine here (see /etc/hosts): listen at 0.0.0.0",
+			log.Warn("other machines cannot connect, because this name resolves to a loopback address (see /etc/hosts); listen on 0.0.0.0 instead",
 				"setting", setting, "name", host, "address", addresses[0].String())
 		}
 	}

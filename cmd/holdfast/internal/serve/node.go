@@ -59,9 +59,9 @@ func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Co
 		switch isLoopback := certs.IsLoopbackHost(host); {
 		case isLoopback && !authenticates:
 		case isLoopback, c.PeerInsecure:
-			log.Warn("insecure: everyone who reaches the port for nodes can change everything", "address", host)
+			log.Warn("insecure: anyone who can reach the peer port has full control of the cluster", "address", host)
 		default:
-			return nil, exit.UsageError(fmt.Sprintf("--peer-addr (PEER_ADDR): everyone who reaches %s could take part in the cluster: "+
+			return nil, exit.UsageError(fmt.Sprintf("--peer-addr (PEER_ADDR): anyone who can reach %s could join the cluster: "+
 				"set --peer-cert, --peer-key and --peer-ca, or --peer-insecure (PEER_INSECURE=true)", host))
 		}
 		return nil, nil
@@ -71,7 +71,7 @@ func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Co
 	if err != nil {
 		return nil, exit.UsageError("--peer-cert, --peer-key, --peer-ca: " + settings.AddPermissionHint(err).Error())
 	}
-	reloadOnChange(ctx, log, "certificates for nodes", seen, source)
+	reloadOnChange(ctx, log, "peer certificates", seen, source)
 	return source.Peer, nil
 }
 
@@ -81,7 +81,7 @@ func warnPeerNameMismatch(log *slog.Logger, secure *tls.Config, address string) 
 	host, _, _ := net.SplitHostPort(address) // already checked by raftstore.Node.Valid
 	leaf := secure.Certificates[0].Leaf
 	if err := leaf.VerifyHostname(host); err != nil {
-		log.Warn("the other nodes refuse the certificate in --peer-cert, which is not for the host in --peer-addr", "host", host, "error", err)
+		log.Warn("other nodes will reject --peer-cert, because it is not valid for the host in --peer-addr", "host", host, "error", err)
 	}
 }
 
@@ -148,9 +148,9 @@ func (c *Command) Node(ctx context.Context, url string, log *slog.Logger) (*raft
 	case c.clusterSetting() == "":
 		return nil, nil
 	case c.NodeID == "":
-		return nil, exit.UsageError("--node-id (NODE_ID): a node of a cluster needs an id; only a node has " + c.clusterSetting())
+		return nil, exit.UsageError("--node-id (NODE_ID): a cluster node requires an ID, and this server is a node because it sets " + c.clusterSetting())
 	case c.PeerAddr == "":
-		return nil, exit.UsageError("--peer-addr (PEER_ADDR): a node of a cluster needs an address HOST:PORT for the other nodes")
+		return nil, exit.UsageError("--peer-addr (PEER_ADDR): a cluster node requires a HOST:PORT address that other nodes can connect to")
 	case c.ElectionTimeout < 50*time.Millisecond || c.ElectionTimeout > time.Minute:
 		return nil, exit.UsageError(fmt.Sprintf("--election-timeout (ELECTION_TIMEOUT): must be between 50ms and 1m, not %s", c.ElectionTimeout))
 	}
@@ -192,8 +192,8 @@ func (c *Command) checkUnexpanded() error {
 		"--join (JOIN)": c.Join, "--first-node (FIRST_NODE)": c.FirstNode, "--advertise (ADVERTISE)": c.Advertise,
 	} {
 		if strings.Contains(string(value), "$(") {
-			return exit.UsageError(fmt.Sprintf("%s: a variable in %q was not replaced: Kubernetes replaces $(NAME) "+
-				"only if NAME is above this setting in the list env", name, value))
+			return exit.UsageError(fmt.Sprintf("%s: a variable in %q was not expanded: Kubernetes expands $(NAME) "+
+				"only if NAME is defined earlier in the env list", name, value))
 		}
 	}
 	return nil

@@ -20,8 +20,8 @@ func TestPeerPortWithoutTLSNeedsLoopbackOrAFlag(t *testing.T) {
 		{"localhost:7000", false, "", ""},
 		{"127.0.0.1:7000", true, "", ""},
 		{"0.0.0.0:7000", false, "--peer-insecure", ""},
-		{"0.0.0.0:7000", true, "", "everyone who reaches the port for nodes"},
-		{"", false, "10.0.0.7 could take part", ""},
+		{"0.0.0.0:7000", true, "", "anyone who can reach the peer port"},
+		{"", false, "10.0.0.7 could join the cluster", ""},
 	} {
 		var log strings.Builder
 		c := Command{nodeSettings: nodeSettings{PeerAddr: "10.0.0.7:7000", PeerListen: test.listen}}
@@ -52,7 +52,7 @@ func TestCertificateForAnotherPeerAddressIsLogged(t *testing.T) {
 	for address, warns := range map[string]bool{"n1.test:7000": false, "10.0.0.7:7000": false, "n2.test:7000": true, "10.0.0.8:7000": true} {
 		var log strings.Builder
 		warnPeerNameMismatch(slog.New(slog.NewTextHandler(&log, nil)), &tls.Config{Certificates: []tls.Certificate{certificate}}, address)
-		if warned := strings.Contains(log.String(), "not for the host in --peer-addr"); warned != warns {
+		if warned := strings.Contains(log.String(), "not valid for the host in --peer-addr"); warned != warns {
 			t.Errorf("%s: logged %q, want a warning: %v", address, &log, warns)
 		}
 	}

@@ -55,14 +55,14 @@ func (c *Command) serveRedis(server *redisapi.Server, listener net.Listener, log
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := server.Serve(busypoll.Listener(listener, c.BusyPoll)); err != nil {
-			log.Error("Redis clients are not served any more", "error", err)
+			log.Error("stopped serving Redis clients", "error", err)
 		}
 	})
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		if err := server.Shutdown(ctx); err != nil {
-			log.Warn("Redis clients were cut off", "error", err)
+			log.Warn("Redis clients were disconnected before their commands finished", "error", err)
 		}
 		serving.Wait()
 	}

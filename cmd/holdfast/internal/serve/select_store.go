@@ -82,18 +82,18 @@ func (c *Command) warnUnusedSettings(log *slog.Logger, line *kong.Context) {
 	}
 	chosen := c.chosenStore()
 	if chosen != onDisk && given("data-dir") {
-		log.Warn("--data-dir is not used: other settings choose the store; --store disk keeps the state on disk")
+		log.Warn("--data-dir is ignored because other settings select a different store; use --store disk to keep the state on disk")
 	}
 	if chosen != inMemory && given("no-redis") {
-		log.Warn("-N is not used: --store (HOLDFAST_STORE) chooses the store")
+		log.Warn("-N is ignored because --store (HOLDFAST_STORE) selects the store")
 	}
 	for _, wrong := range c.sources.Misspellings(line, os.Environ()) {
-		log.Warn("this variable is not a setting, and has no effect", "name", wrong.Name, "source", wrong.Source, "did you mean", wrong.Setting)
+		log.Warn("this variable is not a setting and has no effect", "name", wrong.Name, "source", wrong.Source, "did you mean", wrong.Setting)
 	}
 	if len(c.sources.WrongCase) > 0 {
-		log.Warn("names in .env are not used: settings are written in capitals, with _ between words", "names", c.sources.WrongCase)
+		log.Warn("names in .env are ignored: setting names are uppercase, with underscores between words", "names", c.sources.WrongCase)
 	}
 	if lines := c.sources.IgnoredLines(); len(lines) > 0 {
-		log.Warn("lines of .env set nothing: a setting is written NAME=value", "lines", lines[:min(len(lines), maxIgnoredLines)], "count", len(lines))
+		log.Warn("lines in .env are ignored: settings must have the form NAME=value", "lines", lines[:min(len(lines), maxIgnoredLines)], "count", len(lines))
 	}
 }

@@ -77,7 +77,7 @@ func (c *Command) bootstrapCheck(self *selfProbe, log *slog.Logger) (func(contex
 			}
 			if other := header.Get(firstNodeHeader); other != "" && other != self.firstNodeID {
 				if warned != server {
-					log.Warn("another server is the first node, too, so neither begins a cluster: give each node its own --node-id, and all the same --first-node",
+					log.Warn("another server also claims to be the first node, so neither will create a cluster; give each node a unique --node-id and the same --first-node",
 						"url", server, "node", string(c.NodeID))
 					warned = server
 				}
@@ -136,7 +136,7 @@ func (c *Command) checkJoin(ctx context.Context, node *raftstore.Node, self *sel
 			return nil
 		case !logged:
 			self.joining.Store(!isOwnURL)
-			log.Info("waiting for a node of the cluster to join, which may be this one", "url", server)
+			log.Info("waiting for a node of the cluster to join; the --join URL may lead to this node", "url", server)
 			logged = true
 		}
 		if !timing.Sleep(ctx, 100*time.Millisecond) {

@@ -196,10 +196,10 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 	watching.Go(func() { expiries.warn(ctx, log) })
 	select {
 	case err := <-served:
-		return fmt.Errorf("cannot go on serving: %w", err)
+		return fmt.Errorf("cannot continue serving: %w", err)
 	case err := <-store.failed:
 		// Exit directly, because a graceful shutdown would block forever on the failed store.
-		os.Exit(exit.Status(end(lines, fmt.Errorf("the store cannot go on: %w", err))))
+		os.Exit(exit.Status(end(lines, fmt.Errorf("the store has failed: %w", err))))
 	case <-ctx.Done():
 	}
 
@@ -220,7 +220,7 @@ func shutDown(log *slog.Logger, server *httpserver.Server, store *store, reason 
 	ctx, cancel := context.WithTimeout(context.Background(), StopTimeout)
 	defer cancel()
 	if err := server.Shutdown(ctx); err != nil {
-		log.Warn("requests were cut off", "error", err)
+		log.Warn("in-flight requests were aborted at shutdown", "error", err)
 	}
 }
 
@@ -287,9 +287,9 @@ func (c *Command) listen() (*listen.Listener, error) {
 		if half, ok := errors.AsType[*listen.HalfTakenError](err); ok {
 			return nil, fmt.Errorf("cannot listen: %w (-p, --port; -H, --host)", half)
 		}
-		err = fmt.Errorf("cannot listen: port %d on %s is taken by another process; choose another with -p (--port)", c.Port, c.Host)
+		err = fmt.Errorf("cannot listen: port %d on %s is in use by another process; choose another with -p (--port)", c.Port, c.Host)
 	case errors.Is(err, syscall.EACCES):
-		err = fmt.Errorf("cannot listen: no permission to use port %d; choose another with -p (--port), or let the unit of systemd allow it: see systemctl cat holdfast", c.Port)
+		err = fmt.Errorf("cannot listen: no permission to use port %d; choose another with -p (--port), or allow the port in the systemd unit (see systemctl cat holdfast)", c.Port)
 	default:
 		err = fmt.Errorf("cannot listen on %s: %w", c.address(), err)
 	}

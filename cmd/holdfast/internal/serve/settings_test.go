@@ -186,7 +186,7 @@ func TestWrongValues(t *testing.T) {
 		realPort  = "must be a whole number from 1 to 65535, not "
 		expiry    = "must be a whole number of milliseconds from 1 to 86400000, or a duration such as 5s, not "
 		bindGrace = "must be a duration from 1ms to 24h, such as 5s, not "
-		hostOnly  = "must be one name or address, without a port, not "
+		hostOnly  = "must be a single host name or IP address without a port, not "
 	)
 	for _, row := range []struct{ flag, variable, value, want string }{
 		{"--port", "PORT", "abc", anyPort + `"abc"`},
@@ -207,11 +207,11 @@ func TestWrongValues(t *testing.T) {
 		{"--bind-grace", "BIND_GRACE", "5000", bindGrace + `"5000"`},
 		{"--host", "HOST", "localhost:3000", hostOnly + `"localhost:3000"`},
 		{"--host", "HOST", "http://localhost", hostOnly + `"http://localhost"`},
-		{"--redis-host", "REDIS_HOST", "redis://:secret@h", "must be one name or address, without a port, a user or a password"},
+		{"--redis-host", "REDIS_HOST", "redis://:secret@h", "must be a single host name or IP address, without a port, user or password"},
 		{"--redis-host", "REDIS_HOST", "[::1]:6379", hostOnly + `"[::1]:6379"`},
 		{"--redis-host", "REDIS_HOST", "$REDIS", hostOnly + `"$REDIS"`},
-		{"--redis-prefix", "REDIS_PREFIX", "a{b", `must be 1 to 64 bytes, and no braces, not "a{b"`},
-		{"--redis-prefix", "REDIS_PREFIX", strings.Repeat("c", 65), `must be 1 to 64 bytes, and no braces, not "` + strings.Repeat("c", 65) + `"`},
+		{"--redis-prefix", "REDIS_PREFIX", "a{b", `must be 1 to 64 bytes without braces, not "a{b"`},
+		{"--redis-prefix", "REDIS_PREFIX", strings.Repeat("c", 65), `must be 1 to 64 bytes without braces, not "` + strings.Repeat("c", 65) + `"`},
 		{"--log-level", "LOG_LEVEL", "loud", `must be debug, info, warn or error, not "loud"`},
 		{"--log-level", "LOG_LEVEL", "INFO+1", `must be debug, info, warn or error, not "INFO+1"`},
 		{"--store", "HOLDFAST_STORE", "file", `must be disk, memory or redis, not "file"`},
@@ -354,7 +354,7 @@ func TestUnusableDotenv(t *testing.T) {
 		"PORT=1\nREDIS_HOST=x${NONE}": "--redis-host: REDIS_HOST in .env, line 2: ${NONE} has no value, neither from a line above nor from the environment; in single quotes a $ stays as it is",
 		"DATA_DIR=caf\xe9":            "--data-dir: DATA_DIR in .env, line 1: the value is not valid UTF-8: save the file as UTF-8",
 		"REDIS_HOST:redis":            "--redis-host: REDIS_HOST in .env, line 1: the line sets nothing: write NAME=value, or a space after the colon",
-		"PORT=1\nH\x00O\x00":          "cannot be read: a part of the text is encoded as UTF-16, as >> of PowerShell appends it; save it as UTF-8",
+		"PORT=1\nH\x00O\x00":          "cannot be read: part of the file is encoded as UTF-16, probably appended with >> in PowerShell; save it as UTF-8",
 	} {
 		_, err := parseServe(t, nil, nil, text)
 		if err == nil || !strings.HasSuffix(settings.Explain(err).Error(), want) || exit.Status(err) != exit.Usage {
@@ -389,7 +389,7 @@ func TestQuotesAndBlanksAroundValues(t *testing.T) {
 		{"--data-dir", "DATA_DIR", " "},
 	} {
 		_, err := parseServe(t, nil, map[string]string{row.variable: row.value}, "")
-		want := fmt.Sprintf("%s: %s in the environment: the value %q has quotes or spaces around it: remove them, or pass %[1]s if they belong to it", row.flag, row.variable, row.value)
+		want := fmt.Sprintf("%s: %s in the environment: the value %q has surrounding quotes or spaces; remove them, or use %[1]s if they are part of the value", row.flag, row.variable, row.value)
 		if err == nil || err.Error() != want || exit.Status(err) != exit.Usage {
 			t.Errorf("%s=%s: got %v\nwant %s", row.variable, row.value, err, want)
 		}

@@ -57,7 +57,7 @@ type store struct {
 func (c *Command) openStore(ctx context.Context, log *slog.Logger, self *selfProbe) (*store, error) {
 	chosen := c.chosenStore()
 	if node := c.clusterSetting(); node != "" && chosen != onDisk {
-		return nil, exit.UsageError(node + ": only servers that keep their state on disk are nodes of a cluster, and --store, -N or a Redis setting says otherwise; --store disk chooses the disk")
+		return nil, exit.UsageError(node + ": a cluster node requires the disk store, but --store, -N or a Redis setting selects another; use --store disk")
 	}
 	c.warnRedisVariables(log) // warn before anything can block on Redis
 	if err := c.checkLegacyLocation(ctx, log); err != nil {
@@ -77,7 +77,7 @@ func (c *Command) openStore(ctx context.Context, log *slog.Logger, self *selfPro
 func openMemory(limits *limitSettings, log *slog.Logger) (*store, error) {
 	service := memory.New(limits.historyBytes())
 	if !service.VersionsGrow() {
-		log.Warn("the wall clock is wrong, so versions may be lower than before the last restart; start the server once the clock is right", "clock", time.Now().UTC())
+		log.Warn("the wall clock is wrong, so fencing tokens may be lower than before the last restart; restart the server after correcting the clock", "clock", time.Now().UTC())
 	}
 	service.SetLimits(limits.storeLimits())
 	locks := func(context.Context) (stats.Locks, error) { return service.Stats(), nil }

@@ -34,7 +34,7 @@ func readDotenv(path string, environment func(string) string) (dotenv.File, erro
 		text, err = textfile.Decode(text)
 	}
 	if err == nil && bytes.IndexByte(text, 0) >= 0 {
-		err = errors.New("a part of the text is encoded as UTF-16, as >> of PowerShell appends it; save it as UTF-8")
+		err = errors.New("part of the file is encoded as UTF-16, probably appended with >> in PowerShell; save it as UTF-8")
 	}
 	if err != nil {
 		return dotenv.File{}, &dotenvError{exit.UsageError(fmt.Sprintf("%s cannot be read: %v", path, err))}

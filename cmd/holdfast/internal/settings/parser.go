@@ -131,7 +131,7 @@ func explainFlag(parse *kong.ParseError) error {
 	case len(suggestions) > 0:
 		return exit.UsageError(fmt.Sprintf("unknown flag %s, did you mean %s?", flag, strings.Join(suggestions, " or ")))
 	case flag == "-k" && slices.ContainsFunc(command.Positional, func(p *kong.Positional) bool { return p.Name == "key" }):
-		return exit.UsageError(fmt.Sprintf("unknown flag -k: a key needs none, as in %s KEY", command.FullPath()))
+		return exit.UsageError(fmt.Sprintf("unknown flag -k: pass the key as an argument, as in %s KEY", command.FullPath()))
 	case len(flag) == len("-k"):
 		return exit.UsageError(fmt.Sprintf("unknown flag %s; %s --help lists all flags", flag, command.FullPath()))
 	}

@@ -34,6 +34,6 @@ func AddPermissionHint(err error) error {
 	if _, err := os.Stat(paths); errors.Is(err, fs.ErrPermission) {
 		paths = filepath.Dir(paths) + " " + paths
 	}
-	return fmt.Errorf("%w; this process runs as the user %s: let its group read the file, with chgrp %s %s && chmod g+rX %[4]s",
+	return fmt.Errorf("%w; this process runs as user %s; to give its group read access, run chgrp %s %s && chmod g+rX %[4]s",
 		err, u.Username, group, paths)
 }

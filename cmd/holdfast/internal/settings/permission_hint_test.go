@@ -13,7 +13,7 @@ import (
 func TestFileWithoutPermissionSaysHowToReadIt(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "auth.json")
 	err := AddPermissionHint(&fs.PathError{Op: "open", Path: path, Err: syscall.EACCES})
-	if runtime.GOOS != "windows" && (!strings.Contains(err.Error(), "runs as the user ") || !strings.HasSuffix(err.Error(), " && chmod g+rX "+path)) {
+	if runtime.GOOS != "windows" && (!strings.Contains(err.Error(), "runs as user ") || !strings.HasSuffix(err.Error(), " && chmod g+rX "+path)) {
 		t.Errorf("got %v, want the user and the command", err)
 	}
 	missing := &fs.PathError{Op: "open", Path: path, Err: syscall.ENOENT}

@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/access/secret"
 )
 
-var errSecret = errors.New("the value looks like a private key, an access token or a URL with a password, which does not belong here")
+var errSecret = errors.New("the value looks like a private key, an access token or a URL with a password, which is not allowed here")
 
 // checkNoSecret returns an error if value looks like a secret and flag takes an address, a node ID
 // or a directory. Such values are logged, sent to DNS servers and shown to clients. Flags that name

@@ -51,9 +51,9 @@ func (h *Host) UnmarshalText(text []byte) error {
 	case s == "":
 		return ErrEmpty
 	case strings.Contains(s, "@"): // do not quote the value, which may include a password
-		return errors.New("must be one name or address, without a port, a user or a password")
+		return errors.New("must be a single host name or IP address, without a port, user or password")
 	case strings.ContainsAny(s, "/,?# ${}\"'`"), err != nil && strings.Contains(s, ":"):
-		return fmt.Errorf("must be one name or address, without a port, not %q", text)
+		return fmt.Errorf("must be a single host name or IP address without a port, not %q", text)
 	}
 	*h = Host(s)
 	return nil
@@ -76,7 +76,7 @@ const maxKeyPrefix = 64
 func (k *KeyPrefix) UnmarshalText(text []byte) error {
 	other := func(r rune) bool { return r == '{' || r == '}' || !unicode.IsPrint(r) }
 	if len(text) == 0 || len(text) > maxKeyPrefix || !utf8.Valid(text) || bytes.ContainsFunc(text, other) {
-		return fmt.Errorf("must be 1 to %d bytes, and no braces, not %q", maxKeyPrefix, text)
+		return fmt.Errorf("must be 1 to %d bytes without braces, not %q", maxKeyPrefix, text)
 	}
 	*k = KeyPrefix(text)
 	return nil

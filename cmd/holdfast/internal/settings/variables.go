@@ -92,7 +92,7 @@ func sameValue(flag *kong.Flag, a, b resolvedValue) bool {
 func fromEnvironment(flag *kong.Flag, name, text string) resolvedValue {
 	value, err := flagValue(flag, text)
 	if _, commented := dotenv.WithoutComment(value); commented && err == nil && !flag.Tag.Has(exactTag) && !fileExists(value) {
-		err = errors.New("the value has a comment, which belongs on a line of its own")
+		err = errors.New("the value contains an inline comment; move the comment to its own line")
 	}
 	return resolvedValue{Environment, name, name + " in the environment", value, err}
 }
@@ -116,7 +116,7 @@ func flagValue(flag *kong.Flag, text string) (string, error) {
 	value := clientenv.Unquote(text)
 	switch {
 	case value != text && flag.Tag.Has(exactTag):
-		return "", fmt.Errorf("the value %q has quotes or spaces around it: remove them, or pass --%s if they belong to it", text, flag.Name)
+		return "", fmt.Errorf("the value %q has surrounding quotes or spaces; remove them, or use --%s if they are part of the value", text, flag.Name)
 	case isPort(flag) && serviceLinkAddress.MatchString(value):
 		return "", nil
 	}
