@@ -157,6 +157,7 @@ func TestSummaryListsFailedJobsFirst(t *testing.T) {
 	}{
 		{holdfast.JobsRequest{}, "[c/eu d b a], 2 of 4 failing"},
 		{holdfast.JobsRequest{Limit: 1}, "[c/eu], 2 of 4 failing"},
+		{holdfast.JobsRequest{Limit: 3}, "[c/eu d b], 2 of 4 failing"},
 		{holdfast.JobsRequest{Prefix: "a"}, "[a], 0 of 1 failing"},
 		{holdfast.JobsRequest{Prefix: "a/"}, "[], 0 of 0 failing"},
 	} {

@@ -25,9 +25,6 @@ func Summarize(scan Scan, req holdfast.JobsRequest, visible func(key string) boo
 		_, markOfMark := runKey(run)
 		return run != "" && !markOfMark && strings.HasPrefix(run, req.Prefix) && visible(run) && visible(key)
 	})
-	slices.SortFunc(all, func(a, b *latest) int {
-		return cmp.Or(cmp.Compare(rank(a.outcome()), rank(b.outcome())), strings.Compare(a.name, b.name))
-	})
 
 	result := holdfast.Jobs{Now: now.UTC(), Total: len(all), Jobs: []holdfast.Job{}}
 	for _, job := range all {
@@ -35,12 +32,30 @@ func Summarize(scan Scan, req holdfast.JobsRequest, visible func(key string) boo
 			result.Failing++
 		}
 	}
-	all = all[:min(len(all), req.Limit)]
+	all = firstJobs(all, req.Limit)
 	resolve(scan, all, visible)
 	for _, job := range all {
 		result.Jobs = append(result.Jobs, job.summary(now))
 	}
 	return result
+}
+
+// firstJobs returns the first limit jobs in the order of a summary. It avoids sorting all of them,
+// because keys such as event/ID/handle make every run a job of its own.
+func firstJobs(all []*latest, limit int) []*latest {
+	compare := func(a, b *latest) int {
+		return cmp.Or(cmp.Compare(rank(a.outcome()), rank(b.outcome())), strings.Compare(a.name, b.name))
+	}
+	first := make([]*latest, 0, limit+1)
+	for _, job := range all {
+		if len(first) == limit && compare(job, first[limit-1]) > 0 {
+			continue
+		}
+		i, _ := slices.BinarySearchFunc(first, job, compare)
+		first = slices.Insert(first, i, job)
+		first = first[:min(len(first), limit)]
+	}
+	return first
 }
 
 // rank orders outcomes by how much attention they need.
