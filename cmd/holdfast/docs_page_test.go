@@ -22,7 +22,6 @@ type block struct {
 	hidden   bool   // it is a comment with commands
 	script   string // the file below scriptDir that holds the hidden commands, or empty
 	terminal bool   // its commands run in the background
-	usage    bool   // it has the syntax of commands
 	file     string // the name of the file whose content it is, or empty
 	shorter  string // "B for A": replace A by B; or empty
 }
@@ -32,7 +31,7 @@ type block struct {
 const scriptDir = "testdata/manual"
 
 var (
-	wholeComment = regexp.MustCompile(`(?s)<!--\s*(run|script|in another terminal|file|shorter|usage)\b:?\s*(.*?)\s*-->`)
+	wholeComment = regexp.MustCompile(`(?s)<!--\s*(run|script|in another terminal|file|shorter)\b:?\s*(.*?)\s*-->`)
 	fence        = regexp.MustCompile("^ {0,3}```+ *([a-z]*)")
 )
 
@@ -55,7 +54,7 @@ func parsePage(text string) (*page, error) {
 	lines := strings.Split(text, "\n")
 	var about block // the instructions for the next block
 	add := func(b *block) {
-		b.terminal, b.usage, b.file, b.shorter = about.terminal, about.usage, about.file, about.shorter
+		b.terminal, b.file, b.shorter = about.terminal, about.file, about.shorter
 		about = block{}
 		p.blocks = append(p.blocks, b)
 	}
@@ -72,7 +71,7 @@ func parsePage(text string) (*page, error) {
 			if said == nil {
 				continue // not for the test
 			}
-			if (said[2] == "") != (said[1] == "in another terminal" || said[1] == "usage") {
+			if (said[2] == "") != (said[1] == "in another terminal") {
 				return nil, fmt.Errorf("%d: an invalid comment %q", begin+1, said[1])
 			}
 			switch said[1] {
@@ -91,8 +90,6 @@ func parsePage(text string) (*page, error) {
 				about = block{line: begin + 1, file: said[2]}
 			case "shorter":
 				about = block{line: begin + 1, shorter: said[2]}
-			case "usage":
-				about = block{line: begin + 1, usage: true}
 			}
 		case fence.MatchString(line):
 			b := &block{line: i + 1, info: fence.FindStringSubmatch(line)[1]}
@@ -144,7 +141,7 @@ var looksLikeCommand = regexp.MustCompile(`^\s*([A-Z_]+=\S* )*(sudo )?((\S*/)?ho
 
 // fault explains why the block cannot be tested, or returns "" if it can.
 func (b *block) fault() string {
-	if b.hidden || b.usage || b.file != "" {
+	if b.hidden || b.file != "" {
 		return ""
 	}
 	if instead, long, ok := strings.Cut(b.shorter, " for "); b.shorter != "" && (!ok || instead == "" || !strings.Contains(strings.Join(b.text, "\n"), long)) {

@@ -40,6 +40,9 @@ func TestDocumentedCommands(t *testing.T) {
 	needs.Integration(t)
 	t.Parallel()
 	for _, p := range docsPages(t) {
+		if p.path == cliReference {
+			continue // TestEveryCommandHasAnExampleThatParses checks its examples at their source
+		}
 		name := strings.TrimPrefix(p.path, "../../")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

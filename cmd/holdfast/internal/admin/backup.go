@@ -33,7 +33,7 @@ serving requests during the backup. The exit status is 1 if the backup is incomp
 Use "holdfast restore" to create a data directory from the backup.
 
 If a cluster has permanently lost its quorum, stop a surviving node and back it up
-with --data-dir.
+with --data-dir. If its disk is full or read-only, the data is first copied to $TMPDIR.
 
 Examples:
 
@@ -77,6 +77,12 @@ func (Restore) Help() string {
 	return `Creates the data directory for a single server. Every lock in the backup is held
 again, with its full TTL. Changes made after the backup are lost. New fencing tokens
 are higher than all earlier ones, so protected resources still reject stale owners.
+They start at the current time in microseconds, or at the backup's last fencing token
+plus 2^40, whichever is higher.
+
+The file must contain exactly one complete backup, and the directory must be empty except
+for "lost+found". If a restore is interrupted, the server refuses to start with that
+directory.
 
 Examples:
 

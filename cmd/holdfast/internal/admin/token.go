@@ -28,6 +28,7 @@ type Token struct {
 func (Token) Help() string {
 	return `The auth file lists the clients that may use a server, and their permissions. Pass it
 to "holdfast serve" as --auth-file. A running server applies changes within a second.
+The subcommands update the file atomically.
 
 Examples:
 

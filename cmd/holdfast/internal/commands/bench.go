@@ -32,6 +32,9 @@ func (Bench) Help() string {
 string, so they do not conflict with real locks, but the load slows down the server's
 other clients. The exit status is 1 if any request fails.
 
+In the results, a pair is one lock and its unlock. Failed requests are counted by error
+code; "not_held" means that a lock expired before it was released.
+
 Examples:
 
     holdfast bench --clients 64 --duration 5s

@@ -38,12 +38,14 @@ func (Force) Help() string {
 	return `Releases every lock on the key and prints the former owners. The next waiter then gets
 the key. A former owner may still be using the resource; only a resource that checks
 fencing tokens will reject it. If the key is not locked, a message on stderr says so and
-the exit status is still 0.
+the exit status is still 0. If the access token has the list permission on the key, locks
+that are granted after this command starts are kept.
 
 With --uid-prefix, releases all locks of a dead process. The locks are first listed on
 stderr, and on a terminal you are asked to confirm. Locks that are renewed in the
 meantime are kept, as are other owners' shared locks on the same keys. End the prefix
-with a slash, because web-1/4 also matches web-1/47/.
+with a slash, because web-1/4 also matches web-1/47/. A uid starts with the host name and
+the process ID, unless the program chose its own.
 
 Examples:
 

@@ -28,11 +28,12 @@ type Watch struct {
 func (Watch) Help() string {
 	return `Prints one line per event: the server's timestamp, the event type, the lock token (or
 the key, for a waiting request), the uid, and details. The types are granted, extended,
-released, expired, forced, waiting and cancelled.
+released, expired, forced, waiting and cancelled. With --json, each line is the data of
+one event from GET /events, together with its ID.
 
-After a lost connection, the stream resumes where it stopped. A "gap" line marks missed
-events. The command runs until it is interrupted, or exits with status 69 if no server
-is available for the duration of --patience.
+After a lost connection, the stream resumes where it stopped, on the next server if
+necessary. A "gap" line marks missed events. The command runs until it is interrupted, or
+exits with status 69 if no server is available for the duration of --patience.
 
 Examples:
 

@@ -45,12 +45,6 @@ type Command struct {
 func (Command) Help() string {
 	return `Waits for the lock, runs the command while renewing the lock, and then releases it.
 
-Examples:
-
-    holdfast run -k backup -- ./backup.sh
-    holdfast run -k deploy --wait 5m --note 'release 1.4' -- ./deploy.sh
-    holdfast run -k report/2026-03-01 --done 1d -- ./report.sh
-
 The exit status is the command's own, or 128 plus the number of the signal that killed
 it. Otherwise it is 69 if no server is available, 75 if the lock was not acquired, 76
 if the lock was lost, and 77 if the run was skipped because of --done or --collapse.
@@ -68,7 +62,13 @@ The command receives these environment variables:
     HOLDFAST_VERSION   the fencing token
     HOLDFAST_TOKEN_n   the lock token (KEY@VERSION) of the nth key, from 1
     HOLDFAST_SLOT      the slot number, with --slots
-    HOLDFAST_WITHIN    the owners of all enclosing runs, for deadlock detection`
+    HOLDFAST_WITHIN    the owners of all enclosing runs, for deadlock detection
+
+Examples:
+
+    holdfast run -k backup -- ./backup.sh
+    holdfast run -k deploy --wait 5m --note 'release 1.4' -- ./deploy.sh
+    holdfast run -k report/2026-03-01 --done 1d -- ./report.sh`
 }
 
 // Fence implements "holdfast fence". It runs a command that uses a file, unless an owner with a
@@ -86,7 +86,11 @@ fencing token has already been used with the file, it exits with status 76 and d
 run the command. Otherwise the exit status is the command's own.
 
 Commands for the same file run one at a time, and no server is contacted. For a
-read-modify-write cycle, run the read through "holdfast fence" too.
+read-modify-write cycle, run the read through "holdfast fence" too. The command replaces
+the holdfast process.
+
+FILE.version stores the highest fencing token, and FILE.lock makes commands wait for each
+other. Do not delete these files, or a stale owner could be accepted again.
 
 Examples:
 

@@ -89,7 +89,7 @@ type Command struct {
 }
 
 func (Command) Help() string {
-	return `Each setting can be given as a flag, as the environment variable shown in brackets, or
+	return `Each setting can be given as a flag, as the environment variable listed with it, or
 as a NAME=value line in the file .env in the working directory. Flags override the
 environment, and the environment overrides .env. An empty variable counts as unset.
 Every variable also works with the prefix HOLDFAST_, as in HOLDFAST_PORT.
