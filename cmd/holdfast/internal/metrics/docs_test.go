@@ -95,6 +95,27 @@ func TestOnlyExistingMetricsAreUsed(t *testing.T) {
 	}
 }
 
+// Every alert rule refers to its own entry in docs/alerts.md, and every entry there has a rule.
+func TestEveryAlertHasRunbookEntry(t *testing.T) {
+	var entries []string
+	for _, heading := range regexp.MustCompile(`(?m)^#+ (Holdfast\w+)$`).FindAllStringSubmatch(document(t, "alerts.md"), -1) {
+		entries = append(entries, heading[1])
+	}
+	var alerts []string
+	for _, rule := range strings.Split(document(t, "alerts.yml"), "- alert: ")[1:] {
+		name, _, _ := strings.Cut(rule, "\n")
+		alerts = append(alerts, name)
+		if want := "runbook: docs/alerts.md#" + strings.ToLower(name) + "\n"; !strings.Contains(rule, want) {
+			t.Errorf("the rule %s lacks the annotation %q", name, want)
+		}
+	}
+	slices.Sort(entries)
+	slices.Sort(alerts)
+	if len(alerts) == 0 || !slices.Equal(entries, alerts) {
+		t.Errorf("docs/alerts.md has entries for\n%v\nwant one for each rule in docs/alerts.yml:\n%v", entries, alerts)
+	}
+}
+
 // Grafana can import the dashboard, and it shows every metric.
 func TestDashboard(t *testing.T) {
 	var dashboard struct {

@@ -97,61 +97,61 @@ tests:
     alert_rule_test:
       - eval_time: 1h
         alertname: HoldfastServerDown
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: a}, exp_annotations: {summary: "a does not answer: check whether the server runs, and its log"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: a}, exp_annotations: {runbook: "docs/alerts.md#holdfastserverdown", summary: "Prometheus cannot scrape a. Check that the server is running, and read its log."}}]
       - eval_time: 1h
         alertname: HoldfastNobodyReady
-        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {summary: "No server of holdfast can serve, so no lock is granted: /readyz and the logs of the servers say why"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastnobodyready", summary: "No server in holdfast is ready, so no locks can be granted. Check /readyz and the server logs."}}]
       - eval_time: 1h
         alertname: HoldfastMajorityLost
-        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {summary: "No lock is granted, since the nodes of holdfast have no majority: of the 2 that are needed, only 1 can be reached. These are away: b since 1970-01-01 00:10:00 +0000 UTC; c since 1970-01-01 00:11:00 +0000 UTC; start them"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastmajoritylost", summary: "The cluster holdfast has lost quorum, so no locks can be granted. It needs 2 nodes, but only 1 can be reached. Start the unreachable nodes: b since 1970-01-01 00:10:00 +0000 UTC; c since 1970-01-01 00:11:00 +0000 UTC;"}}]
       - eval_time: 1h
         alertname: HoldfastNotReady
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: a}, exp_annotations: {summary: "a runs, but cannot serve: /readyz and its log say why"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: a}, exp_annotations: {runbook: "docs/alerts.md#holdfastnotready", summary: "a is running but not ready. Check /readyz and the server log."}}]
       - eval_time: 1h
         alertname: HoldfastCertificateExpires
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: a, file: server.pem}, exp_annotations: {summary: "The certificate in server.pem of a expires soon, or has expired: replace the file"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: a, file: server.pem}, exp_annotations: {runbook: "docs/alerts.md#holdfastcertificateexpires", summary: "The certificate in server.pem on a expires soon or has expired. Replace the file."}}]
       - eval_time: 1h
         alertname: HoldfastSplit
-        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {summary: "2 servers of holdfast do not share their locks, so two owners can hold the same key: use only one of them, or one cluster"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastsplit", summary: "2 servers in holdfast grant locks independently, so two owners can hold the same key. Keep only one server or cluster."}}]
       - eval_time: 1h
         alertname: HoldfastNodesRefuse
-        exp_alerts: [{exp_labels: {severity: critical, job: holdfast, instance: a}, exp_annotations: {summary: "a cannot open new connections to the other nodes of its cluster, and only old ones go on: its log says whether a certificate, a firewall or something else is the cause"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: holdfast, instance: a}, exp_annotations: {runbook: "docs/alerts.md#holdfastnodesrefuse", summary: "a cannot open new connections to other nodes, although existing connections still work. Check its log for a certificate or firewall problem."}}]
       - eval_time: 1h
         alertname: HoldfastNodesAway
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast}, exp_annotations: {summary: "2 nodes of holdfast do not answer the others, whose logs say which ones, and since when: start them, or remove those that are gone for good, before a majority is lost"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastnodesaway", summary: "Unreachable nodes in holdfast: 2. Start them, or remove those that will not return, before the cluster loses quorum."}}]
       - eval_time: 1h
         alertname: HoldfastLeaderUnsteady
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast}, exp_annotations: {summary: "The leader of holdfast changes too often: check the disks, the network and the processor load of the nodes"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastleaderunsteady", summary: "The leader of holdfast is changing too often. Check the disks, network and CPU load of the nodes."}}]
       - eval_time: 1h
         alertname: HoldfastDiskSlow
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: a}, exp_annotations: {summary: "The disk of a takes 497.5ms for a write (p99), which delays every lock: use a faster disk, or move other load away"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: a}, exp_annotations: {runbook: "docs/alerts.md#holdfastdiskslow", summary: "Disk writes on a take 497.5ms (p99), which delays every lock. Use a faster disk, or move other workloads off it."}}]
       - eval_time: 1h
         alertname: HoldfastNodeBehind
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: b}, exp_annotations: {summary: "b is 240000 log entries behind, so it cannot replace a failed node yet: if the number does not fall, check its log, disk and network"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: b}, exp_annotations: {runbook: "docs/alerts.md#holdfastnodebehind", summary: "b is 240000 log entries behind and cannot yet replace a failed node. If the lag does not shrink, check its log, disk and network."}}]
       - eval_time: 1h
         alertname: HoldfastRedisFails
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: a}, exp_annotations: {summary: "Calls from a to Redis fail: check whether Redis runs and can be reached; the log of the server has the error"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, instance: a}, exp_annotations: {runbook: "docs/alerts.md#holdfastredisfails", summary: "Calls from a to Redis are failing. Check the server log, and that Redis is running and reachable."}}]
       - eval_time: 1h
         alertname: HoldfastRedisFull
-        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {summary: "The Redis of holdfast is full, so no lock is granted: raise its maxmemory, or remove other data from it"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastredisfull", summary: "The Redis backend of holdfast is full, so no new locks can be granted. Raise maxmemory, or remove other data from Redis."}}]
       - eval_time: 1h
         alertname: HoldfastUnavailable
-        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {summary: "50% of the requests to holdfast are answered with 503: /readyz and the logs of the servers say why"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastunavailable", summary: "50% of requests to holdfast are failing with status 503. Check /readyz and the server logs."}}]
       - eval_time: 1h
         alertname: HoldfastLocksSlow
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast}, exp_annotations: {summary: "A lock without wait takes 995ms (p99): check the disks or Redis, the network and the processor load of the servers"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastlocksslow", summary: "Lock requests that do not wait take 995ms (p99). Check the disks or Redis, the network, and the CPU load of the servers."}}]
       - eval_time: 1h
         alertname: HoldfastLineStuck
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast}, exp_annotations: {summary: "A lock request has waited for 2h 0m 0s: holdfast ls --waited shows who holds the key, and the queue"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastlinestuck", summary: "A lock request has been waiting for 2h 0m 0s. Run 'holdfast ls --waited' to see the owner and the queue."}}]
       - eval_time: 1h
         alertname: HoldfastOwnersDie
-        exp_alerts: [{exp_labels: {severity: info, job: holdfast}, exp_annotations: {summary: "50% of the holds expire before they are unlocked: look for clients that crash or do not unlock, and for an exp that is too short"}}]
+        exp_alerts: [{exp_labels: {severity: info, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastownersdie", summary: "50% of locks expire instead of being unlocked. Look for clients that crash or do not unlock, and for TTLs that are too short."}}]
       - eval_time: 1h
         alertname: HoldfastDeadlocks
-        exp_alerts: [{exp_labels: {severity: info, job: holdfast}, exp_annotations: {summary: "Lock requests are refused because of deadlocks: lock all keys in one request, or in the same order everywhere"}}]
+        exp_alerts: [{exp_labels: {severity: info, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastdeadlocks", summary: "Lock requests were rejected because they would deadlock. Lock all keys in one request, or always in the same order."}}]
       - eval_time: 1h
         alertname: HoldfastForced
-        exp_alerts: [{exp_labels: {severity: info, job: holdfast}, exp_annotations: {summary: "Holds were released by force: the audit line in the log has the caller and the reason"}}]
+        exp_alerts: [{exp_labels: {severity: info, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastforced", summary: "Locks were force-released. The audit line in the server log shows who did it and why."}}]
   - name: no server answers
     interval: 15s
     input_series:
@@ -162,7 +162,7 @@ tests:
     alert_rule_test:
       - eval_time: 1m
         alertname: HoldfastNobodyReady
-        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {summary: "No server of holdfast can serve, so no lock is granted: /readyz and the logs of the servers say why"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastnobodyready", summary: "No server in holdfast is ready, so no locks can be granted. Check /readyz and the server logs."}}]
       - {eval_time: 2m, alertname: HoldfastGone}
   - name: all targets have vanished, as deleted pods do
     interval: 15s
@@ -181,9 +181,9 @@ tests:
         alertname: HoldfastGone
         exp_alerts:
           - exp_labels: {severity: critical, job: holdfast}
-            exp_annotations: {summary: "Prometheus finds no server of holdfast any more, but did within the last day: check whether the pods or machines still exist"}
+            exp_annotations: {runbook: "docs/alerts.md#holdfastgone", summary: "All servers in holdfast have disappeared from the Prometheus targets. Check that the pods or machines still exist."}
           - exp_labels: {severity: critical, job: kubernetes-pods, namespace: one}
-            exp_annotations: {summary: "Prometheus finds no server of kubernetes-pods in namespace one any more, but did within the last day: check whether the pods or machines still exist"}
+            exp_annotations: {runbook: "docs/alerts.md#holdfastgone", summary: "All servers in kubernetes-pods in namespace one have disappeared from the Prometheus targets. Check that the pods or machines still exist."}
       - {<<: *gone, eval_time: 4h}
   - name: one of two does not answer
     interval: 15s
@@ -203,7 +203,7 @@ tests:
     alert_rule_test:
       - eval_time: 2m
         alertname: HoldfastSplit
-        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {summary: "2 servers of holdfast do not share their locks, so two owners can hold the same key: use only one of them, or one cluster"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: holdfast}, exp_annotations: {runbook: "docs/alerts.md#holdfastsplit", summary: "2 servers in holdfast grant locks independently, so two owners can hold the same key. Keep only one server or cluster."}}]
   - name: two clusters in Kubernetes, scraped by their annotations
     interval: 15s
     input_series:
@@ -219,10 +219,10 @@ tests:
       - {eval_time: 2m, alertname: HoldfastSplit}
       - eval_time: 1m
         alertname: HoldfastServerDown
-        exp_alerts: [{exp_labels: {severity: warning, job: kubernetes-pods, app: holdfast, namespace: one, instance: b}, exp_annotations: {summary: "b does not answer: check whether the server runs, and its log"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: kubernetes-pods, app: holdfast, namespace: one, instance: b}, exp_annotations: {runbook: "docs/alerts.md#holdfastserverdown", summary: "Prometheus cannot scrape b. Check that the server is running, and read its log."}}]
       - eval_time: 1m
         alertname: HoldfastNobodyReady
-        exp_alerts: [{exp_labels: {severity: critical, job: kubernetes-pods, namespace: two}, exp_annotations: {summary: "No server of kubernetes-pods in namespace two can serve, so no lock is granted: /readyz and the logs of the servers say why"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: kubernetes-pods, namespace: two}, exp_annotations: {runbook: "docs/alerts.md#holdfastnobodyready", summary: "No server in kubernetes-pods in namespace two is ready, so no locks can be granted. Check /readyz and the server logs."}}]
   - name: one cluster in Kubernetes that has become two
     interval: 15s
     input_series:
@@ -231,7 +231,7 @@ tests:
     alert_rule_test:
       - eval_time: 2m
         alertname: HoldfastSplit
-        exp_alerts: [{exp_labels: {severity: critical, job: kubernetes-pods, namespace: one}, exp_annotations: {summary: "2 servers of kubernetes-pods in namespace one do not share their locks, so two owners can hold the same key: use only one of them, or one cluster"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: kubernetes-pods, namespace: one}, exp_annotations: {runbook: "docs/alerts.md#holdfastsplit", summary: "2 servers in kubernetes-pods in namespace one grant locks independently, so two owners can hold the same key. Keep only one server or cluster."}}]
   - name: half of the nodes of one of two clusters are away
     interval: 15s
     input_series:
@@ -244,7 +244,7 @@ tests:
     alert_rule_test:
       - eval_time: 2m
         alertname: HoldfastMajorityLost
-        exp_alerts: [{exp_labels: {severity: critical, job: holdfast, namespace: one}, exp_annotations: {summary: "No lock is granted, since the nodes of holdfast in namespace one have no majority: of the 3 that are needed, only 2 can be reached. These are away: b since 1970-01-01 00:00:00 +0000 UTC; c since 1970-01-01 00:00:15 +0000 UTC; start them"}}]
+        exp_alerts: [{exp_labels: {severity: critical, job: holdfast, namespace: one}, exp_annotations: {runbook: "docs/alerts.md#holdfastmajoritylost", summary: "The cluster holdfast in namespace one has lost quorum, so no locks can be granted. It needs 3 nodes, but only 2 can be reached. Start the unreachable nodes: b since 1970-01-01 00:00:00 +0000 UTC; c since 1970-01-01 00:00:15 +0000 UTC;"}}]
   - name: a job fails under two leaders of a cluster, which raises one alert
     interval: 1m
     input_series:
@@ -259,10 +259,10 @@ tests:
       - {eval_time: 29m, alertname: HoldfastJobFailed}
       - eval_time: 30m
         alertname: HoldfastJobFailed
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: failed}, exp_annotations: {summary: "A job under report/ has the outcome failed: holdfast jobs report/ shows the machine, and whether a later run succeeded"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: failed}, exp_annotations: {runbook: "docs/alerts.md#holdfastjobfailed", summary: "A job run under report/ ended with the outcome failed. Run 'holdfast jobs report/' to see the machine and whether a later run succeeded."}}]
       - eval_time: 33m
         alertname: HoldfastJobFailed
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: failed}, exp_annotations: {summary: "A job under report/ has the outcome failed: holdfast jobs report/ shows the machine, and whether a later run succeeded"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: failed}, exp_annotations: {runbook: "docs/alerts.md#holdfastjobfailed", summary: "A job run under report/ ended with the outcome failed. Run 'holdfast jobs report/' to see the machine and whether a later run succeeded."}}]
       - {eval_time: 50m, alertname: HoldfastJobFailed}
   - name: a run is lost before the first scrape of a new server
     interval: 1m
@@ -272,7 +272,7 @@ tests:
     alert_rule_test:
       - eval_time: 30m
         alertname: HoldfastJobFailed
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: lost}, exp_annotations: {summary: "A job under report/ has the outcome lost: holdfast jobs report/ shows the machine, and whether a later run succeeded"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: lost}, exp_annotations: {runbook: "docs/alerts.md#holdfastjobfailed", summary: "A job run under report/ ended with the outcome lost. Run 'holdfast jobs report/' to see the machine and whether a later run succeeded."}}]
       - {eval_time: 50m, alertname: HoldfastJobFailed}
   - name: a job fails right after a restart, which leaves the counter unchanged
     interval: 1m
@@ -283,7 +283,7 @@ tests:
       - {eval_time: 29m, alertname: HoldfastJobFailed}
       - eval_time: 30m
         alertname: HoldfastJobFailed
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: failed}, exp_annotations: {summary: "A job under report/ has the outcome failed: holdfast jobs report/ shows the machine, and whether a later run succeeded"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/, outcome: failed}, exp_annotations: {runbook: "docs/alerts.md#holdfastjobfailed", summary: "A job run under report/ ended with the outcome failed. Run 'holdfast jobs report/' to see the machine and whether a later run succeeded."}}]
       - {eval_time: 50m, alertname: HoldfastJobFailed}
   - name: a server with an old failure is scraped again after a gap
     interval: 1m
@@ -305,7 +305,7 @@ tests:
       - {eval_time: 59m, alertname: HoldfastJobOverdue}
       - eval_time: 1h6m
         alertname: HoldfastJobOverdue
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/}, exp_annotations: {summary: "No job under report/ has succeeded in 26 hours: holdfast jobs report/ shows the last run; if it is old, check the scheduler"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/}, exp_annotations: {runbook: "docs/alerts.md#holdfastjoboverdue", summary: "No job under report/ has succeeded in 26 hours. Run 'holdfast jobs report/', and check the scheduler if there is no recent run."}}]
   - name: a job never starts
     interval: 1m
     input_series:
@@ -314,7 +314,7 @@ tests:
       - {eval_time: 4m, alertname: HoldfastJobOverdue}
       - eval_time: 6m
         alertname: HoldfastJobOverdue
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/}, exp_annotations: {summary: "No job under report/ has succeeded in 26 hours: holdfast jobs report/ shows the last run; if it is old, check the scheduler"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/}, exp_annotations: {runbook: "docs/alerts.md#holdfastjoboverdue", summary: "No job under report/ has succeeded in 26 hours. Run 'holdfast jobs report/', and check the scheduler if there is no recent run."}}]
   - name: the history drops the last success
     interval: 1m
     input_series:
@@ -324,4 +324,4 @@ tests:
       - {eval_time: 10m, alertname: HoldfastJobOverdue}
       - eval_time: 20m
         alertname: HoldfastJobOverdue
-        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/}, exp_annotations: {summary: "No job under report/ has succeeded in 26 hours: holdfast jobs report/ shows the last run; if it is old, check the scheduler"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: holdfast, prefix: report/}, exp_annotations: {runbook: "docs/alerts.md#holdfastjoboverdue", summary: "No job under report/ has succeeded in 26 hours. Run 'holdfast jobs report/', and check the scheduler if there is no recent run."}}]
