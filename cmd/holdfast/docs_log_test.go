@@ -11,11 +11,12 @@ import (
 
 var (
 	logLine   = regexp.MustCompile(`[lL]og(?:ger)?\.(Info|Warn|Error)\("([^"]+)"(?: ?\+ ?\w+ ?\+ ?"([^"]*)")?`)
-	logTable  = regexp.MustCompile(`(?s)\| line \| what to do \|\n(.*?)(?:\n\n|\z)`)
+	logTable  = regexp.MustCompile(`(?s)\| Log message \| What to do \|\n.*?(?:\n\n|\z)`)
 	firstCell = regexp.MustCompile(`(?m)^\| (.*?) \|`)
 )
 
-// The table of log lines in docs/troubleshooting.md has only lines of the source, and all of its errors.
+// The tables in docs/troubleshooting.md list only log messages that exist in the source, and they
+// include every message that is logged as an error.
 func TestLogLinesAreDocumented(t *testing.T) {
 	levels := map[string]string{} // by the line, with "…" for its values
 	for _, dir := range []string{"cmd/holdfast", "internal"} {
@@ -40,12 +41,12 @@ func TestLogLinesAreDocumented(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	table := logTable.FindStringSubmatch(readFile(t, "docs/troubleshooting.md"))
-	if table == nil || len(levels) < 20 {
-		t.Fatalf("got the table %v and %d log lines, want both", table, len(levels))
+	tables := logTable.FindAllString(readFile(t, "docs/troubleshooting.md"), -1)
+	if len(tables) == 0 || len(levels) < 20 {
+		t.Fatalf("got %d tables and %d log lines, want both", len(tables), len(levels))
 	}
 	documented := map[string]bool{}
-	for _, cell := range firstCell.FindAllStringSubmatch(table[1], -1) {
+	for _, cell := range firstCell.FindAllStringSubmatch(strings.Join(tables, "\n"), -1) {
 		for _, span := range codeSpan.FindAllStringSubmatch(cell[1], -1) {
 			shown := regexp.MustCompile("^" + strings.NewReplacer(" …", ".*", "…", ".*").Replace(regexp.QuoteMeta(span[1])) + "$")
 			is := false
