@@ -52,6 +52,10 @@ var (
 	matcher  = regexp.MustCompile(`(\w+)\s*(?:=|!)`)
 )
 
+// notMetrics lists the names in the manual that only look like metrics: an SQL table, a Python
+// package and an HAProxy backend.
+var notMetrics = []string{"holdfast_fence", "holdfast_lock", "holdfast_redis"}
+
 // base is the name of the metric that a series belongs to.
 func base(series string, all map[string]string) string {
 	for _, part := range []string{"_bucket", "_sum", "_count"} {
@@ -80,7 +84,7 @@ func TestOnlyExistingMetricsAreUsed(t *testing.T) {
 			t.Errorf("%s uses no metric", name)
 		}
 		for _, series := range used {
-			if all[base(series, all)] == "" && series != "holdfast_fence" && series != "holdfast_lock" { // a table of package fence, and a package of Python
+			if all[base(series, all)] == "" && !slices.Contains(notMetrics, series) {
 				t.Errorf("%s uses %s, which does not exist", name, series)
 			}
 		}
