@@ -97,6 +97,41 @@ class OnceTest(OnceCase):
         ((outcome, failure, _),) = self.outcomes()
         self.assertEqual((outcome, failure), ("failed", "KeyError"))
 
+    def test_failure_is_recorded_through_another_server(self):
+        proxy = Proxy(self.server.port)
+        self.addCleanup(proxy.close)
+        locks = Client([proxy.url, self.server.url])
+        with self.assertRaises(KeyError), self.once(locks):
+            proxy.refuses = True
+            proxy.cut()
+            raise KeyError
+        ((outcome, failure, _),) = self.outcomes()
+        self.assertEqual((outcome, failure), ("failed", "KeyError"))
+
+    def test_async_run_does_not_wait_for_a_connection_to_record(self):
+        connect = _loops.Loop._connect
+        channels, ended, hanging = [], [], []
+
+        async def hang_once(loop, server):
+            if ended and not hanging:
+                hanging.append(server)
+                await asyncio.Event().wait()
+            channels.append(await connect(loop, server))
+            return channels[-1]
+
+        async def run():
+            async with asyncio.timeout(30), self.once():
+                ended.append(True)
+                for channel in channels:
+                    channel.close(ConnectionError("it was idle"))
+                raise KeyError
+
+        with mock.patch.object(_loops.Loop, "_connect", hang_once):
+            with self.assertRaises(KeyError):
+                asyncio.run(run())
+        self.assertEqual(len(hanging), 1)
+        self.assert_free(self.key)
+
     def test_job_is_repeated_when_done_has_passed(self):
         for _ in range(2):
             with self.locks.once(self.key, done=0.2):
