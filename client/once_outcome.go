@@ -53,6 +53,8 @@ func (c *Client) recordOutcome(ctx context.Context, held *Held, note string) {
 	if held.Err() != nil {
 		return // The lock is lost, or the servers are unreachable.
 	}
+	// After the caller's deadline, the request has so little time that a timeout proves no outage.
+	pastDeadline := ctx.Err() == context.DeadlineExceeded
 	ctx, cancel := c.unlockContext(ctx, jobs.NoteTimeout)
 	defer cancel()
 	sent, tokens := monotonic.Now(), held.Tokens()
@@ -61,7 +63,7 @@ func (c *Client) recordOutcome(ctx context.Context, held *Held, note string) {
 		patience:    -1,
 	})
 	switch {
-	case !rpc.Responded(ctx, err):
+	case !rpc.Responded(ctx, err) && !pastDeadline:
 		c.recordOutage(sent) // The time spent here counts against the timeout of the unlock.
 	case err == nil && !slices.Equal(grant.Tokens, tokens):
 		// The lock had been force-released, so the request has created a new hold.
