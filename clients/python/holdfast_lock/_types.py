@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
 Mode = Literal["exclusive", "shared"]
-Sort = Literal["key", "held", "exp", "queue"]
+Sort = Literal["key", "held", "exp", "queue", "problems"]
 
 
 @dataclass(frozen=True, slots=True)
