@@ -23,7 +23,7 @@ type wakeUp chan struct{}
 // blockingPop returns the handler for a command such as BLPOP, whose arguments are keys followed by
 // a timeout in seconds. Within MULTI, the command does not block. from selects the keys to wait on.
 // pop makes one attempt to take an element, and returns nil or nilArray if there is none.
-func blockingPop(from keySpec, pop func(tx *txn, keys []string) (reply, error)) func(*session, *job, []string) reply {
+func blockingPop(waitKeys keySpec, pop func(tx *txn, keys []string) (reply, error)) func(*session, *job, []string) reply {
 	return func(s *session, j *job, args []string) reply {
 		keys := args[:len(args)-1]
 		seconds, err := readTimeout(args[len(args)-1])
@@ -40,7 +40,7 @@ func blockingPop(from keySpec, pop func(tx *txn, keys []string) (reply, error)) 
 		j.keys, j.barrier, j.waits = one.keys, true, true
 		try := s.withRetries(j, one)
 		j.run = func() (reply, holdfast.UnlockRequest) {
-			woken, lists := make(wakeUp, 1), from.of(j.keys)
+			woken, lists := make(wakeUp, 1), waitKeys.of(j.keys)
 			defer s.server.broker.queueFor(lists, woken)()
 			var over <-chan time.Time
 			if seconds > 0 {

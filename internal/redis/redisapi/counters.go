@@ -82,7 +82,7 @@ func decrementBy(tx *txn, args []string) (reply, error) {
 }
 
 // addToCounter adds by to the counter at key and returns the new value. The TTL is unchanged.
-func (tx *txn) addToCounter(key string, by int64) (reply, error) {
+func (tx *txn) addToCounter(key string, delta int64) (reply, error) {
 	e, err := tx.load(key)
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func (tx *txn) addToCounter(key string, by int64) (reply, error) {
 			return nil, err
 		}
 	}
-	if n, err = sum(n, by); err != nil {
+	if n, err = sum(n, delta); err != nil {
 		return nil, err
 	}
 	if !e.exists {

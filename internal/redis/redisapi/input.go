@@ -35,9 +35,9 @@ type input struct {
 }
 
 // expect must be called before batch runs. more says whether further input has already been read.
-func (i *input) expect(batch []*job, more bool) {
+func (i *input) expect(batch []*job, moreInput bool) {
 	var unqueued int32
-	if more {
+	if moreInput {
 		unqueued++
 	}
 	for _, j := range batch {

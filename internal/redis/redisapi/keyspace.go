@@ -89,7 +89,7 @@ func keyeventChannel(database int, event string) string {
 
 // locks returns the names of the locks that s follows if it names a single key, as
 // __keyspace@*__:job does, and nil otherwise. happens is false if no notification can ever match s.
-func (s subscription) locks() (names []string, happens bool) {
+func (s subscription) locks() (names []string, canMatch bool) {
 	begin, key, complete := strings.Cut(s.name, ":")
 	if s.pattern && !complete {
 		return nil, true
@@ -97,23 +97,23 @@ func (s subscription) locks() (names []string, happens bool) {
 	named := !s.pattern || strings.HasPrefix(begin, "__keyspace") && !strings.ContainsAny(key, globChars)
 	for database := range databases {
 		for _, event := range keyspaceEvents {
-			happens = happens || matches(s.name, keyeventChannel(database, event))
+			canMatch = canMatch || matches(s.name, keyeventChannel(database, event))
 		}
 		if channel := keyspaceChannel(database, ""); begin+":" == channel || s.pattern && matches(begin+":", channel) {
-			happens = true
+			canMatch = true
 			if named {
 				names = append(names, lockKey(database, key))
 			}
 		}
 	}
-	return names, happens
+	return names, canMatch
 }
 
 // mayFollowKeys returns an error if the subscription can never receive a notification, or if it
 // names a single key that caller is not permitted to lock.
 func mayFollowKeys(caller *auth.Caller, to subscription) error {
-	locks, happens := to.locks()
-	if !happens {
+	locks, canMatch := to.locks()
+	if !canMatch {
 		return errNoSuchEvent
 	}
 	var rejected error

@@ -100,12 +100,12 @@ var plainNames = storeapi.Scope{{Prefix: keyMark, Allowed: false}, {Prefix: "", 
 
 // appendListed appends the locks whose names start with start. Unless start is itself an encoded
 // name, it skips the encoded names, which include all keys of other databases.
-func (tx *txn) appendListed(locks []listedLock, start, prefix string) ([]listedLock, error) {
+func (tx *txn) appendListed(locks []listedLock, namePrefix, prefix string) ([]listedLock, error) {
 	var scope storeapi.Scope
-	if !strings.HasPrefix(start, keyMark) {
+	if !strings.HasPrefix(namePrefix, keyMark) {
 		scope = plainNames
 	}
-	req := holdfast.ListRequest{Prefix: start, Limit: holdfast.MaxPage, Waiters: 1}
+	req := holdfast.ListRequest{Prefix: namePrefix, Limit: holdfast.MaxPage, Waiters: 1}
 	for lock, err := range scope.Locks(tx.ctx, tx.server.service, req) {
 		if err != nil {
 			return nil, err

@@ -21,15 +21,15 @@ func (s *session) failTransaction() {
 }
 
 // sameAs reports whether e and before found the lock in the same state.
-func (e *entry) sameAs(before *entry) bool {
-	return e.uid == before.uid && e.version == before.version && e.before == before.before
+func (e *entry) sameAs(other *entry) bool {
+	return e.uid == other.uid && e.version == other.version && e.before == other.before
 }
 
 // hasRead reports whether before is not empty and tx has read each of its locks in the same state.
-func (tx *txn) hasRead(before []*entry) bool {
-	return len(before) > 0 && !slices.ContainsFunc(before, func(one *entry) bool {
-		e := tx.cached(one.key)
-		return e == nil || !e.sameAs(one)
+func (tx *txn) hasRead(previousReads []*entry) bool {
+	return len(previousReads) > 0 && !slices.ContainsFunc(previousReads, func(previous *entry) bool {
+		e := tx.cached(previous.key)
+		return e == nil || !e.sameAs(previous)
 	})
 }
 

@@ -80,9 +80,9 @@ type ticket struct {
 
 // begin waits for earlier commands that name any of the keys of one, which is the step of j. The
 // caller must call end on the returned ticket.
-func (o *order) begin(ctx context.Context, from *input, j *job, one step) ticket {
-	t := ticket{order: o, from: from, values: one.values, changes: one.effect == changes}
-	if len(one.keys) == 0 || one.effect == reads {
+func (o *order) begin(ctx context.Context, from *input, j *job, st step) ticket {
+	t := ticket{order: o, from: from, values: st.values, changes: st.effect == changes}
+	if len(st.keys) == 0 || st.effect == reads {
 		return t
 	}
 	if !t.changes {
@@ -91,7 +91,7 @@ func (o *order) begin(ctx context.Context, from *input, j *job, one step) ticket
 			return t
 		}
 	}
-	t.names = lists.Map(one.keys, func(key string) latch.Name { return latch.NameOf(key) })
+	t.names = lists.Map(st.keys, func(key string) latch.Name { return latch.NameOf(key) })
 	t.enqueue()
 	from.markQueued(j)
 	t.await(ctx)

@@ -175,32 +175,32 @@ func (s *Server) Serve(l net.Listener) error {
 }
 
 // serveConn starts serving accepted, or rejects it if there are too many connections.
-func (s *Server) serveConn(accepted net.Conn) {
+func (s *Server) serveConn(conn net.Conn) {
 	leave := func() {}
 	if s.options.Enter != nil {
 		var tooMany string
-		leave, tooMany = s.options.Enter(accepted.RemoteAddr().String())
+		leave, tooMany = s.options.Enter(conn.RemoteAddr().String())
 		if tooMany != "" {
 			if s.options.TLS == nil {
-				accepted.SetWriteDeadline(time.Now().Add(time.Second))
-				accepted.Write(appendReply(nil, 2, errorReply("ERR max number of clients reached: "+tooMany)))
+				conn.SetWriteDeadline(time.Now().Add(time.Second))
+				conn.Write(appendReply(nil, 2, errorReply("ERR max number of clients reached: "+tooMany)))
 			}
-			accepted.Close()
+			conn.Close()
 			return
 		}
 	}
-	c := newConnection(s, accepted)
+	c := newConnection(s, conn)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped.Err() != nil {
-		accepted.Close()
+		conn.Close()
 		leave()
 		return
 	}
 	s.connections[c] = struct{}{}
 	s.running.Go(func() {
 		defer leave()
-		defer accepted.Close()
+		defer conn.Close()
 		defer func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()

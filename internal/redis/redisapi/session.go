@@ -187,11 +187,11 @@ var txnPool = sync.Pool{New: func() any { return new(txn) }}
 
 // withRetries returns a function that runs one in a txn and commits it. The function starts over if
 // a lock has changed since it was read.
-func (s *session) withRetries(j *job, one step) func() (reply, holdfast.UnlockRequest) {
+func (s *session) withRetries(j *job, st step) func() (reply, holdfast.UnlockRequest) {
 	access, database := s.access, s.database
-	j.needsLatch = one.effect == changes && len(one.keys) > 0
+	j.needsLatch = st.effect == changes && len(st.keys) > 0
 	return func() (reply, holdfast.UnlockRequest) {
-		ticket := s.server.order.begin(access.ctx, &s.input, j, one)
+		ticket := s.server.order.begin(access.ctx, &s.input, j, st)
 		defer ticket.end()
 		tx := txnPool.Get().(*txn)
 		defer func() {
@@ -200,10 +200,10 @@ func (s *session) withRetries(j *job, one step) func() (reply, holdfast.UnlockRe
 		}()
 		var known attempt
 		for range maxAttempts {
-			*tx = txn{access: access, database: database, blind: one.blind, attempt: known}
-			result, err := reply(nil), tx.prefetch(one.keys)
+			*tx = txn{access: access, database: database, blind: st.blind, attempt: known}
+			result, err := reply(nil), tx.prefetch(st.keys)
 			if holdfast.ErrorCode(err) != holdfast.CodeUnavailable { // other errors matter only if the key is used
-				result, err = one.run(tx)
+				result, err = st.run(tx)
 			}
 			err = tx.finish(err, &ticket)
 			switch err {

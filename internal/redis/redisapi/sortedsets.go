@@ -43,11 +43,11 @@ func readAddOptions(args []string) (o options, pairs []string, err error) {
 
 // mayAdd reports whether the ZADD flags in o allow a member to be given score. before is the
 // existing member, or nil.
-func mayAdd(o options, before *member, score float64) bool {
-	if before == nil {
+func mayAdd(o options, existing *member, score float64) bool {
+	if existing == nil {
 		return !o["XX"]
 	}
-	return !o["NX"] && !(o["GT"] && score <= before.score()) && !(o["LT"] && score >= before.score())
+	return !o["NX"] && !(o["GT"] && score <= existing.score()) && !(o["LT"] && score >= existing.score())
 }
 
 // addScores implements ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...].

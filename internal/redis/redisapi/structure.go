@@ -86,40 +86,40 @@ func (tx *txn) members(key, kind string) (*entry, []member, error) {
 
 // setMembers replaces the members of e with all, and deletes the key if all is empty. An existing
 // structure keeps its TTL, and a new one gets the default.
-func (tx *txn) setMembers(e *entry, kind string, all []member) error {
+func (tx *txn) setMembers(e *entry, kind string, members []member) error {
 	err := e.checkWritable()
 	switch {
-	case len(all) == 0 && (err != nil || !e.exists): // it was already empty
+	case len(members) == 0 && (err != nil || !e.exists): // it was already empty
 		return nil
-	case len(all) == 0:
+	case len(members) == 0:
 		return e.remove()
 	case err != nil:
 		return err
 	}
 	text := append([]byte(keyMark), kind...)
 	if kind == sortedSet {
-		slices.SortFunc(all, func(a, b member) int {
+		slices.SortFunc(members, func(a, b member) int {
 			return cmp.Or(cmp.Compare(a.score(), b.score()), strings.Compare(a.name, b.name))
 		})
 		text = append(text, ' ')
 		text = append(text, tx.clockOf(e)...)
 	}
 	head := len(text)
-	for _, m := range all {
+	for _, m := range members {
 		text = appendEscaped(append(text, ' '), m.name, "% ")
 		if kind == hash || kind == sortedSet {
 			text = appendEscaped(append(text, '='), m.value, "% =")
 		}
 	}
-	if kind == sortedSet && e.exists && strings.HasSuffix(e.value, string(text[head:])) && strings.Count(e.value, " ") == len(all)+1 {
+	if kind == sortedSet && e.exists && strings.HasSuffix(e.value, string(text[head:])) && strings.Count(e.value, " ") == len(members)+1 {
 		return nil // only the clock would change
 	}
 	if len(text) > holdfast.MaxNote {
 		return redislua.Unsupportedf("no room for %d members: they take %d bytes, and a lock has room for %d. For more owners, use shared "+
-			"locks over HTTP. "+redislua.OtherData, len(all), len(text), holdfast.MaxNote)
+			"locks over HTTP. "+redislua.OtherData, len(members), len(text), holdfast.MaxNote)
 	}
 	if !e.exists {
-		if _, name, _ := redisKey(e.key); jobQueues.MatchString(kind + " " + name + " " + all[0].name) {
+		if _, name, _ := redisKey(e.key); jobQueues.MatchString(kind + " " + name + " " + members[0].name) {
 			return redislua.Unsupportedf("'%s' is about the jobs of a queue. "+redislua.OtherData, excerpt(name))
 		}
 		e.exp = tx.defaultTTL()
@@ -159,12 +159,12 @@ func indexOf(all []member, name string) int {
 }
 
 // put adds a member to all, or replaces its value if it exists.
-func put(all []member, name, value string) []member {
-	if i := indexOf(all, name); i >= 0 {
-		all[i].value = value
-		return all
+func put(members []member, name, value string) []member {
+	if i := indexOf(members, name); i >= 0 {
+		members[i].value = value
+		return members
 	}
-	return append(all, member{name, value})
+	return append(members, member{name, value})
 }
 
 // removeIf removes the members for which remove returns true, and returns how many it removed.
@@ -185,10 +185,10 @@ func removeMembers(kind string) func(*txn, []string) (reply, error) {
 
 // readCommand returns the implementation of a read-only command for structures of type kind. result
 // computes the reply from the members and from the arguments after the key.
-func readCommand(kind string, result func(all []member, args []string) reply) func(*txn, []string) (reply, error) {
+func readCommand(kind string, makeReply func(all []member, args []string) reply) func(*txn, []string) (reply, error) {
 	return func(tx *txn, args []string) (reply, error) {
 		_, all, err := tx.members(args[0], kind)
-		return result(all, args[1:]), err
+		return makeReply(all, args[1:]), err
 	}
 }
 

@@ -165,13 +165,13 @@ func (s *subscriber) close() {
 
 // subscriptions returns the handler for word, which is subscribe, unsubscribe, psubscribe or
 // punsubscribe.
-func subscriptions(word string) func(*session, *job, []string) reply {
-	pattern, ends := strings.HasPrefix(word, "p"), strings.HasSuffix(word, "unsubscribe")
+func subscriptions(commandName string) func(*session, *job, []string) reply {
+	pattern, ends := strings.HasPrefix(commandName, "p"), strings.HasSuffix(commandName, "unsubscribe")
 	return func(s *session, j *job, names []string) reply {
 		j.barrier = true
 		if s.queued != nil {
 			s.failTransaction()
-			return errorf("%s is not allowed in transactions", strings.ToUpper(word))
+			return errorf("%s is not allowed in transactions", strings.ToUpper(commandName))
 		}
 		if s.subscriber == nil {
 			s.subscriber = newSubscriber(s.server.broker, s.server.options.Keyring, s.input.conn, s.protocol)
@@ -191,7 +191,7 @@ func subscriptions(word string) func(*session, *job, []string) reply {
 		}
 		results := multiReply{}
 		if len(names) == 0 {
-			results = append(results, push{word, nil, count(r.count())})
+			results = append(results, push{commandName, nil, count(r.count())})
 		}
 		for _, name := range names {
 			if one := (subscription{name, pattern}); ends {
@@ -200,7 +200,7 @@ func subscriptions(word string) func(*session, *job, []string) reply {
 				results = append(results, toErrorReply(err))
 				continue
 			}
-			results = append(results, push{word, name, count(r.count())})
+			results = append(results, push{commandName, name, count(r.count())})
 		}
 		return results
 	}

@@ -11,9 +11,9 @@ import (
 // transact applies the changes of tx in one atomic call of the service, provided that nothing it
 // has read has changed. read are the unchanged entries, free those to acquire, and held those to
 // renew or release.
-func (tx *txn) transact(read, free, held []*entry) error {
+func (tx *txn) transact(toCompare, toAcquire, toChange []*entry) error {
 	ctx := tx.lockCtx
-	if !slices.ContainsFunc(free, (*entry).isLock) && slices.ContainsFunc(held, (*entry).isLock) && !slices.ContainsFunc(held, (*entry).hasNewOwner) {
+	if !slices.ContainsFunc(toAcquire, (*entry).isLock) && slices.ContainsFunc(toChange, (*entry).isLock) && !slices.ContainsFunc(toChange, (*entry).hasNewOwner) {
 		// The new keys are only markers (see isLock). Write them even if the client has
 		// disconnected, because it may retry and look for them.
 		ctx = tx.ctx
@@ -22,15 +22,15 @@ func (tx *txn) transact(read, free, held []*entry) error {
 	if tx.floorKey != "" {
 		t.Floor = tx.token
 	}
-	for _, e := range read {
+	for _, e := range toCompare {
 		if !e.held || e.uid != "" { // skip keys that are reserved for a waiter
 			t.Changes = append(t.Changes, storeapi.Update{UID: e.uid, Token: holdfast.Token{Key: e.key, Version: e.version}, Note: e.note})
 		}
 	}
-	for _, e := range free {
+	for _, e := range toAcquire {
 		t.Changes = append(t.Changes, storeapi.Update{Token: holdfast.Token{Key: e.key}, NewNote: e.newNote(), Exp: e.exp})
 	}
-	t.Changes = append(t.Changes, lists.Map(held, (*entry).update)...)
+	t.Changes = append(t.Changes, lists.Map(toChange, (*entry).update)...)
 	if err := t.CheckSize(); err != nil {
 		return err
 	}

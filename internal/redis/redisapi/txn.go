@@ -89,7 +89,7 @@ type attempt struct {
 	// the commit raises the version counter to the token.
 	floorKey string
 
-	plain []*entry // the entries of an attempt in which the token prevented acquiring a lock
+	tokenBlockedReads []*entry // the entries of an attempt in which the token prevented acquiring a lock
 
 	// rejected contains the keys that could not be acquired. The value is true if the key is
 	// reserved for a waiter, in which case it may appear to be free.
@@ -300,9 +300,9 @@ func (tx *txn) finish(err error, ticket *ticket) error {
 	}
 	switch increments := tx.incrementsToken(); {
 	case !increments && tx.token != 0 && tx.incrementsCounter():
-		tx.token, tx.floorKey, tx.plain = 0, "", tx.entries
+		tx.token, tx.floorKey, tx.tokenBlockedReads = 0, "", tx.entries
 		return errAgain
-	case increments && tx.token == 0 && !tx.hasRead(tx.plain):
+	case increments && tx.token == 0 && !tx.hasRead(tx.tokenBlockedReads):
 		tx.token, tx.floorKey, err = tx.newToken()
 		return cmp.Or(err, errAgain)
 	}

@@ -142,13 +142,13 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 // It also grows by half of the time that passes, so that restoring the same backup again does not
 // reissue the tokens of the first restore. Growing at the full rate would keep the counter ahead of
 // the clock even for old backups, and the clock could then not protect against a later rollback.
-func restoredVersion(last uint64, now time.Time) uint64 {
-	floor := last + restoreVersionGap
+func restoredVersion(lastVersion uint64, now time.Time) uint64 {
+	floor := lastVersion + restoreVersionGap
 	clock := now.UnixMicro()
-	if clock <= int64(last) || clock >= engine.MaxClock {
+	if clock <= int64(lastVersion) || clock >= engine.MaxClock {
 		return floor
 	}
-	elapsed := uint64(clock) - last
+	elapsed := uint64(clock) - lastVersion
 	return max(floor+elapsed/2, uint64(clock))
 }
 

@@ -43,24 +43,24 @@ func (m *membership) bootstrap(ctx context.Context) (*disk.Identity, error) {
 	if err != nil {
 		return nil, disk.Damaged(m.store.options.Dir, err)
 	}
-	founder := &disk.Identity{Cluster: name, ID: m.store.options.Node.ID, Founder: true, Empty: empty}
-	m.store.options.Logger.Info("beginning a cluster, since there is none to join", "node", founder.ID, "cluster", founder.Cluster)
-	return founder, founder.Write(m.store.options.Dir)
+	identity := &disk.Identity{Cluster: name, ID: m.store.options.Node.ID, Bootstrapped: true, Empty: empty}
+	m.store.options.Logger.Info("beginning a cluster, since there is none to join", "node", identity.ID, "cluster", identity.Cluster)
+	return identity, identity.Write(m.store.options.Dir)
 }
 
 // resumeBootstrap handles the restart of a founder. If its log is empty, or another cluster has
 // claimed the node in the past, it listens for an existing cluster again, as on the first start.
 func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) (*disk.Identity, error) {
-	if m.store.disk.Last > 0 && found.Rival == "" {
+	if m.store.disk.Last > 0 && found.ClaimedBy == "" {
 		return found, nil
 	}
 	if err := m.checkNoCluster(ctx, m.store.disk.Last == 0); err != nil {
 		return nil, err
 	}
-	if found.Rival == "" {
+	if found.ClaimedBy == "" {
 		return found, nil
 	}
-	found.Rival = ""
+	found.ClaimedBy = ""
 	return found, found.Write(m.store.options.Dir)
 }
 
@@ -70,23 +70,23 @@ func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) 
 func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 	node, dir := m.store.options.Node, m.store.options.Dir
 	m.store.options.Logger.Info("listening for an existing cluster before beginning a new one", "node", node.ID, "for", node.bootstrapWait().String())
-	call, err := m.store.peers.AwaitHandshake(ctx, node.bootstrapWait())
+	handshake, err := m.store.peers.AwaitHandshake(ctx, node.bootstrapWait())
 	switch {
-	case err != nil || call == nil:
+	case err != nil || handshake == nil:
 		return err
-	case call.To != node.ID:
+	case handshake.To != node.ID:
 		return fmt.Errorf("node %s of cluster %s calls this node: it knows the address %s as that of node %s; "+
 			"remove that one first (holdfast cluster remove %[4]s), or choose another address; to join that cluster, use --join",
-			call.From, call.Cluster, node.PeerAddr, call.To)
+			handshake.From, handshake.Cluster, node.PeerAddr, handshake.To)
 	case !empty:
-		return errTwoClusters(call, dir)
+		return errTwoClusters(handshake, dir)
 	}
-	lost := &disk.Identity{Cluster: call.Cluster, ID: node.ID}
+	lost := &disk.Identity{Cluster: handshake.Cluster, ID: node.ID}
 	if err := lost.Write(dir); err != nil {
 		return err
 	}
 	return fmt.Errorf("node %s of cluster %s calls this node: %s; then start this one with --join. "+
-		"If that cluster is given up, stop its nodes and delete %s", call.From, call.Cluster, emptyVoterMessage(node.ID, node.PeerAddr), dir)
+		"If that cluster is given up, stop its nodes and delete %s", handshake.From, handshake.Cluster, emptyVoterMessage(node.ID, node.PeerAddr), dir)
 }
 
 // emptyVoterMessage explains why a node with a voter's ID and an empty disk is rejected. Such a
@@ -98,32 +98,32 @@ func emptyVoterMessage(id, address string) string {
 
 // errTwoClusters returns the error for a node that has its own state and is claimed as a member by
 // a different cluster.
-func errTwoClusters(call *peers.Handshake, dir string) error {
+func errTwoClusters(handshake *peers.Handshake, dir string) error {
 	return fmt.Errorf("two clusters have a node %s: node %s of cluster %s calls this one, which has begun a cluster of its own in %s. "+
 		"Give up one of them: stop the nodes of that cluster; or remove this node there (holdfast cluster remove %[1]s), "+
-		"and start it with --join and an empty data directory", call.To, call.From, call.Cluster, dir)
+		"and start it with --join and an empty data directory", handshake.To, handshake.From, handshake.Cluster, dir)
 }
 
 // handleOtherCluster is called when a node of a different cluster connects. If this node
 // bootstrapped from an empty disk and is still the only member, the other cluster is the original
 // one and merely missed the listening period, so the store fails. Once this cluster has more
 // members, both clusters keep running and reject each other's connections.
-func (m *membership) handleOtherCluster(call *peers.Handshake) {
-	if !m.yieldsTo(call, m.identity) {
+func (m *membership) handleOtherCluster(handshake *peers.Handshake) {
+	if !m.yieldsTo(handshake, m.identity) {
 		return
 	}
-	m.rivalOnce.Do(func() {
-		rival := *m.identity
-		rival.Rival = call.Cluster
-		if err := m.writeIdentity(&rival); err != nil {
+	m.otherClusterOnce.Do(func() {
+		claimed := *m.identity
+		claimed.ClaimedBy = handshake.Cluster
+		if err := m.writeIdentity(&claimed); err != nil {
 			m.store.options.Logger.Warn("the call of another cluster could not be noted", "error", err)
 		}
-		m.store.fail(errTwoClusters(call, m.store.options.Dir))
+		m.store.fail(errTwoClusters(handshake, m.store.options.Dir))
 	})
 }
 
 // yieldsTo reports whether the node with identity i must shut down when it receives the given
 // handshake from another cluster.
-func (m *membership) yieldsTo(call *peers.Handshake, i *disk.Identity) bool {
-	return call.To == i.ID && i.Founder && i.Empty && len(m.servers()) == 1
+func (m *membership) yieldsTo(handshake *peers.Handshake, identity *disk.Identity) bool {
+	return handshake.To == identity.ID && identity.Bootstrapped && identity.Empty && len(m.servers()) == 1
 }

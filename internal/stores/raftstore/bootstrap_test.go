@@ -84,7 +84,7 @@ func TestInterruptedBootstrapListensAgain(t *testing.T) {
 		err = d.Close()
 	}
 	if err == nil {
-		err = (&disk.Identity{Cluster: "another", ID: "a", Founder: true, Empty: true}).Write(a.options.Dir)
+		err = (&disk.Identity{Cluster: "another", ID: "a", Bootstrapped: true, Empty: true}).Write(a.options.Dir)
 	}
 	if err != nil {
 		t.Fatal(err)

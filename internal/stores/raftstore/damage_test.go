@@ -92,7 +92,7 @@ func TestLogWithoutItsMetadataIsNotBegunAnew(t *testing.T) {
 	open(t, fresh)
 
 	node := t.TempDir()
-	if err := (&disk.Identity{Cluster: "C", ID: "a", Founder: true}).Write(node); err != nil {
+	if err := (&disk.Identity{Cluster: "C", ID: "a", Bootstrapped: true}).Write(node); err != nil {
 		t.Fatal(err)
 	}
 	wantDamaged(t, node, "only the identity of a node")

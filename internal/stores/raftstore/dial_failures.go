@@ -74,9 +74,9 @@ func (s *Store) probeLeaderDials() {
 
 // recordDialFailures updates the leader's dial failure after a round of term requests. unconfirmed
 // means that the round did not reach a quorum.
-func (s *Store) recordDialFailures(unconfirmed bool, others []*confirmer) {
+func (s *Store) recordDialFailures(noQuorum bool, others []*confirmer) {
 	reason := ""
-	if unconfirmed {
+	if noQuorum {
 		s.confirmations.mu.Lock()
 		for _, other := range others {
 			if other.err != nil && other.failedRound > other.confirmedRound {

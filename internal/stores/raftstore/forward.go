@@ -29,15 +29,15 @@ func callLeader[T any](ctx context.Context, s *Store, r request, call func(leade
 
 // resumeLeaderCall is callLeader for a request whose first attempt may already be in flight at this
 // node. If sent is not nil, it returns the result of that attempt.
-func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, sent func() (T, error), call func(leader) (T, error)) (result T, err error) {
+func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, firstAttempt func() (T, error), call func(leader) (T, error)) (result T, err error) {
 	r.arrived = cmp.Or(r.arrived, time.Now())
 	a := retryState{sequencer: sequencer{s: s, r: &r, guard: latch.FromContext(ctx)}, since: r.arrived}
 	defer func() { err = a.end(ctx, err) }()
 	for {
 		l, changed := s.currentLeader()
 		attempt := call
-		if first := sent; first != nil {
-			l, attempt, sent = s.asLeader(), func(leader) (T, error) { return first() }, nil
+		if first := firstAttempt; first != nil {
+			l, attempt, firstAttempt = s.asLeader(), func(leader) (T, error) { return first() }, nil
 		} else if l != nil && a.needed(l) {
 			if err = a.begin(ctx); err != nil {
 				return result, markUnknownIf(err, a.unknown)
@@ -73,7 +73,7 @@ type retryState struct {
 
 // shouldRetry reports whether to retry after an attempt at l that lasted took and returned err. If
 // not, it also returns the error for the caller.
-func (a *retryState) shouldRetry(ctx context.Context, l leader, took time.Duration, err error) (retry bool, _ error) {
+func (a *retryState) shouldRetry(ctx context.Context, l leader, elapsed time.Duration, err error) (retry bool, _ error) {
 	timeout := a.s.options.Timeout
 	apiErr, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || apiErr.Code != holdfast.CodeUnavailable {
@@ -81,10 +81,10 @@ func (a *retryState) shouldRetry(ctx context.Context, l leader, took time.Durati
 		// the outcome of an earlier attempt unknown, unless this attempt lasted long enough to have
 		// reached a leader.
 		gaveUp := err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx))
-		return false, markUnknownIf(err, a.unknown && gaveUp && took < timeout)
+		return false, markUnknownIf(err, a.unknown && gaveUp && elapsed < timeout)
 	}
 	a.unknown = a.unknown || apiErr.OutcomeUnknown
-	if took > timeout {
+	if elapsed > timeout {
 		a.since = time.Now()
 	}
 	switch {
@@ -130,11 +130,11 @@ func (s *Store) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Gr
 
 // resumeLock sends a lock request to the leader; see resumeLeaderCall for sent. Each attempt waits
 // only for the part of req.Wait that has not elapsed since began.
-func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, began time.Time, sent func() (holdfast.Grant, error)) (holdfast.Grant, error) {
+func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, startTime time.Time, firstAttempt func() (holdfast.Grant, error)) (holdfast.Grant, error) {
 	wait := req.Wait
-	r := request{arrived: began, idempotent: true, wait: wait, holds: latch.ForKeys(req.UID, req.Keys)}
-	return resumeLeaderCall(ctx, s, r, sent, func(l leader) (holdfast.Grant, error) {
-		req.Wait = max(0, wait-time.Since(began).Truncate(time.Millisecond))
+	r := request{arrived: startTime, idempotent: true, wait: wait, holds: latch.ForKeys(req.UID, req.Keys)}
+	return resumeLeaderCall(ctx, s, r, firstAttempt, func(l leader) (holdfast.Grant, error) {
+		req.Wait = max(0, wait-time.Since(startTime).Truncate(time.Millisecond))
 		return l.Lock(ctx, req)
 	})
 }

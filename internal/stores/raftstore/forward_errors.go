@@ -44,12 +44,12 @@ func (l *nodeClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (ho
 // cancellationError returns the error to report for a forwarded call that returned err. If the call
 // failed and ctx was canceled with a *holdfast.Error as its cause, the result is that cause, or a
 // copy with OutcomeUnknown set if unknown is true. In every other case the result is err.
-func cancellationError(ctx context.Context, err error, unknown bool) error {
+func cancellationError(ctx context.Context, err error, outcomeUnknown bool) error {
 	cause, ok := context.Cause(ctx).(*holdfast.Error)
 	switch {
 	case err == nil || !ok:
 		return err
-	case !unknown:
+	case !outcomeUnknown:
 		return cause
 	}
 	marked := *cause

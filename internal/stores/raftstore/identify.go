@@ -19,15 +19,15 @@ func (m *membership) identify(ctx context.Context, found *disk.Identity) (*disk.
 	switch {
 	case found != nil && found.Removed:
 		return nil, errRemoved(found)
-	case found != nil && node.Join != nil && found.ID != node.ID && !found.Founder && !found.Admitted && m.store.disk.Last == 0:
+	case found != nil && node.Join != nil && found.ID != node.ID && !found.Bootstrapped && !found.Admitted && m.store.disk.Last == 0:
 		// The node never became a member under its previous ID, so it may change the ID.
 		return m.beginJoin(ctx)
 	case found != nil && found.ID != node.ID:
 		return nil, fmt.Errorf("the data directory %s belongs to node %s, not to %s", dir, found.ID, node.ID)
-	case found != nil && !found.Founder && len(m.store.disk.Members) == 0 && node.Join == nil:
+	case found != nil && !found.Bootstrapped && len(m.store.disk.Members) == 0 && node.Join == nil:
 		return nil, fmt.Errorf("node %s has not joined its cluster yet; tell it which node to ask (--join http://HOST:PORT)", found.ID)
 	case found != nil:
-		if err := m.checkCluster(ctx, found); err != nil || !found.Founder {
+		if err := m.checkCluster(ctx, found); err != nil || !found.Bootstrapped {
 			return found, err
 		}
 		return m.resumeBootstrap(ctx, found)

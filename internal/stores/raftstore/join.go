@@ -41,11 +41,11 @@ func (m *membership) admission() (since uint64, admitted bool) {
 
 // recordAdmission persists that this node is a member from log index since, and allows it to take
 // part in Raft.
-func (m *membership) recordAdmission(since uint64) error {
+func (m *membership) recordAdmission(sinceIndex uint64) error {
 	if m.admitted.Load() {
 		return nil
 	}
-	m.identity.Admitted, m.identity.Since = true, since
+	m.identity.Admitted, m.identity.Since = true, sinceIndex
 	if err := m.writeIdentity(m.identity); err != nil {
 		return err
 	}

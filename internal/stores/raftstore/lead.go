@@ -132,10 +132,10 @@ func (s *Store) watchLeader(self raft.ServerID) {
 }
 
 // logLeader returns the current leader and logs it, unless it is self or was already logged.
-func (s *Store) logLeader(self, logged raft.ServerID) raft.ServerID {
+func (s *Store) logLeader(self, lastLogged raft.ServerID) raft.ServerID {
 	_, leader := s.raft.LeaderWithID()
 	switch {
-	case leader == logged || leader == self:
+	case leader == lastLogged || leader == self:
 	case leader == "":
 		s.options.Logger.Warn("no leader is known", "term", s.raft.CurrentTerm())
 	default:
@@ -195,15 +195,15 @@ func (s *Store) barrier(ctx context.Context) error {
 // campaignIfLeaderExited is called when the connection to the node with ID ended has closed and
 // cannot be reopened. If that node was the leader and stays silent, this node starts an election.
 // Voters stagger their attempts in ID order to avoid split votes.
-func (s *Store) campaignIfLeaderExited(ctx context.Context, ended string) {
-	if _, leader := s.raft.LeaderWithID(); string(leader) != ended || !s.members.isVoter() {
+func (s *Store) campaignIfLeaderExited(ctx context.Context, peerID string) {
+	if _, leader := s.raft.LeaderWithID(); string(leader) != peerID || !s.members.isVoter() {
 		return
 	}
 	// The delay exceeds the heartbeat interval, so a live leader is heard before it ends.
 	stagger := s.options.Node.electionTimeout() / 4
 	began, wait := time.Now(), stagger
 	for _, other := range otherVoters(s.members.servers(), s.members.identity.ID) {
-		if string(other.ID) != ended && string(other.ID) < s.members.identity.ID {
+		if string(other.ID) != peerID && string(other.ID) < s.members.identity.ID {
 			wait += stagger
 		}
 	}
@@ -211,10 +211,10 @@ func (s *Store) campaignIfLeaderExited(ctx context.Context, ended string) {
 		return
 	}
 	_, leader := s.raft.LeaderWithID()
-	hasLeader := leader != "" && string(leader) != ended
+	hasLeader := leader != "" && string(leader) != peerID
 	if hasLeader || s.raft.LastContact().After(began) || s.raft.State() != raft.Follower || !s.members.enableElections() {
 		return
 	}
-	s.options.Logger.Info("the leader has closed its connections, and is silent; standing for election", "leader", ended)
+	s.options.Logger.Info("the leader has closed its connections, and is silent; standing for election", "leader", peerID)
 	s.transport.Campaign()
 }

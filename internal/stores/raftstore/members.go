@@ -35,7 +35,7 @@ type membership struct {
 	changing chan struct{}  // mutex for membership changes; see lock
 	health   peerHealth
 
-	rivalOnce sync.Once // makes handleOtherCluster fail the store only once
+	otherClusterOnce sync.Once // makes handleOtherCluster fail the store only once
 }
 
 // servers returns the members in this node's latest Raft configuration.
@@ -56,7 +56,7 @@ type byMember[T any] map[raft.ServerAddress]struct {
 // update reconciles the map with members and returns their values in the same order. It calls begin
 // to create the value for each new member. The context passed to begin is canceled when ctx is
 // done, or when a later update omits the member because it was removed or changed its address.
-func (b *byMember[T]) update(ctx context.Context, members []raft.Server, begin func(context.Context, raft.Server) T) []T {
+func (b *byMember[T]) update(ctx context.Context, members []raft.Server, newValue func(context.Context, raft.Server) T) []T {
 	left := *b
 	*b = make(byMember[T], len(members))
 	values := make([]T, len(members))
@@ -65,7 +65,7 @@ func (b *byMember[T]) update(ctx context.Context, members []raft.Server, begin f
 		if !known {
 			var own context.Context
 			own, v.stop = context.WithCancel(ctx)
-			v.value = begin(own, member)
+			v.value = newValue(own, member)
 		}
 		delete(left, member.Address)
 		(*b)[member.Address], values[i] = v, v.value
@@ -220,26 +220,26 @@ func (m *membership) admit(q peers.Request) peers.Response {
 
 // rejectionReason returns why the join request q must be rejected, or "" if it is acceptable. If ok
 // is true, known is the existing member with the same ID.
-func (m *membership) rejectionReason(q peers.Request, known raft.Server, ok bool) string {
+func (m *membership) rejectionReason(q peers.Request, existing raft.Server, isMember bool) string {
 	if q.Level < max(m.store.engine.Level(), m.store.minClusterLevel()) {
 		return fmt.Sprintf("node %s runs an earlier version of holdfast, which cannot read the state of the cluster; start it with the version of the other nodes", q.ID)
 	}
 	for _, member := range m.servers() {
-		if _, address := peers.SplitAddress(member.Address); address == q.Peer && string(member.ID) != q.ID && !(ok && m.isUnreachable(member)) {
+		if _, address := peers.SplitAddress(member.Address); address == q.Peer && string(member.ID) != q.ID && !(isMember && m.isUnreachable(member)) {
 			return fmt.Sprintf("node %s has the address %s already", member.ID, q.Peer)
 		}
 	}
-	if !ok && q.EmptyDisk {
+	if !isMember && q.EmptyDisk {
 		return ""
 	}
-	if !ok {
+	if !isMember {
 		return fmt.Sprintf("node %s was removed from it; to let it join again, start it with an empty data directory", q.ID)
 	}
-	_, address := peers.SplitAddress(known.Address)
-	if q.EmptyDisk && known.Suffrage == raft.Voter {
+	_, address := peers.SplitAddress(existing.Address)
+	if q.EmptyDisk && existing.Suffrage == raft.Voter {
 		return emptyVoterMessage(q.ID, address)
 	}
-	if address != q.Peer && !m.isUnreachable(known) {
+	if address != q.Peer && !m.isUnreachable(existing) {
 		return fmt.Sprintf("there is a node %s in the cluster already, and it answers at %s", q.ID, address)
 	}
 	return ""

@@ -235,23 +235,23 @@ func (s *Store) rejectQueuedIfStopped() {
 }
 
 // result unpacks a and returns p to the pool if nothing else can refer to it.
-func (s *Store) result(p *proposal, a outcome) (engine.Result, error) {
+func (s *Store) result(p *proposal, out outcome) (engine.Result, error) {
 	if p.state.Load() == completed && !p.late {
 		p.cmd, p.applied = table.Command{}, outcome{}
 		s.proposals.Put(p)
 	}
-	return a.result, a.err
+	return out.result, out.err
 }
 
 // respond delivers a to the caller of p. If the caller has already timed out, respond revokes the
 // command's effects instead.
-func (s *Store) respond(p *proposal, a outcome) {
+func (s *Store) respond(p *proposal, out outcome) {
 	p.untrack()
 	switch {
 	case p.state.CompareAndSwap(pending, completed):
-		p.done <- a
-	case a.err == nil:
-		result := a.result // capturing a would move it to the heap on every call
+		p.done <- out
+	case out.err == nil:
+		result := out.result // capturing a would move it to the heap on every call
 		s.running.Go(func() { s.local.Abandon(&p.cmd, result) })
 	}
 }

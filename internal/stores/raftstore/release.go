@@ -37,7 +37,7 @@ func isUnknown(err error) bool {
 // release sends an unlock to the leader and retries until it gets a response. Holds released by an
 // attempt whose response was lost are added to req.Returned. If the first attempt is already in
 // flight, sent returns its result; otherwise sent is nil.
-func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began time.Time, sent func() ([]string, error)) ([]string, error) {
+func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began time.Time, firstAttempt func() ([]string, error)) ([]string, error) {
 	req, err := req.Normal()
 	if err != nil {
 		return nil, err
@@ -47,13 +47,13 @@ func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began t
 	defer cancel()
 	r := request{arrived: began, idempotent: true, holds: latch.ForTokens(req.UID, req.Tokens)}
 	r.releases = func() []lateRelease { return []lateRelease{{UnlockRequest: detachedCopy(req)}} }
-	return resumeLeaderCall(ctx, s, r, sent, func(l leader) ([]string, error) { return l.Unlock(ctx, req) })
+	return resumeLeaderCall(ctx, s, r, firstAttempt, func(l leader) ([]string, error) { return l.Unlock(ctx, req) })
 }
 
 // releaseOnSingleNode is the fast path of release for a single node. It calls first, and falls back
 // to release only if that attempt must be retried.
-func (s *Store) releaseOnSingleNode(ctx context.Context, req holdfast.UnlockRequest, began time.Time, first func() ([]string, error)) ([]string, error) {
-	keys, err := first()
+func (s *Store) releaseOnSingleNode(ctx context.Context, req holdfast.UnlockRequest, began time.Time, firstAttempt func() ([]string, error)) ([]string, error) {
+	keys, err := firstAttempt()
 	if err == nil || holdfast.ErrorCode(err) != holdfast.CodeUnavailable && ctx.Err() == nil {
 		return keys, err
 	}
@@ -88,12 +88,12 @@ func lateReleases(updates []storeapi.Update) []lateRelease {
 // releaseLater retries req for up to backgroundReleaseTimeout. Later requests at this node for the
 // same holds wait behind its latch. Holds that their owner has renewed through another node since
 // arrived are not released.
-func (s *Store) releaseLater(req lateRelease, arrived time.Time, turn *latch.Guard) {
+func (s *Store) releaseLater(req lateRelease, arrivedAt time.Time, turn *latch.Guard) {
 	ctx, cancel := context.WithTimeout(s.ctx, backgroundReleaseTimeout)
 	defer cancel()
 	for ctx.Err() == nil && !s.route.isClosed() {
 		l, changed := s.currentLeader()
-		if l != nil && turn.Acquire(ctx, backgroundReleaseTimeout) == nil && s.releaseAtLeader(ctx, req, arrived) {
+		if l != nil && turn.Acquire(ctx, backgroundReleaseTimeout) == nil && s.releaseAtLeader(ctx, req, arrivedAt) {
 			return
 		}
 		select {
@@ -134,14 +134,14 @@ func (s *Store) sendHoldsToLeader(ctx context.Context, holds []holdfast.Token, n
 
 // releaseUnlessRenewed runs on the leader and applies a release that arrived ago before now. It
 // skips holds that their owner has extended or locked again since then.
-func (s *Store) releaseUnlessRenewed(ctx context.Context, req lateRelease, ago time.Duration) error {
+func (s *Store) releaseUnlessRenewed(ctx context.Context, req lateRelease, age time.Duration) error {
 	if !s.leading.Load() {
 		return errNoLeader()
 	}
 	unlock := table.Command{Op: table.Unlock, UID: req.UID, Tokens: req.Tokens}
 	s.pendingReleases.add(&unlock, 1) // route extensions through the log, behind this release
 	defer s.pendingReleases.add(&unlock, -1)
-	req.Tokens = s.engine.NotRenewedSince(req.UID, req.Tokens, time.Now().Add(-ago))
+	req.Tokens = s.engine.NotRenewedSince(req.UID, req.Tokens, time.Now().Add(-age))
 	if len(req.Tokens) == 0 {
 		return nil
 	}

@@ -174,10 +174,10 @@ func (s *Store) revokeInherited(q peers.Request) peers.Response {
 // and this node's current term. A leader commits an entry before it serves, so the log contains an
 // entry from every term that had a serving leader. The result is false if the log cannot prove the
 // succession.
-func (s *Store) directlyFollowsTerm(earlier uint64) bool {
+func (s *Store) directlyFollowsTerm(formerTerm uint64) bool {
 	term := s.term.Load()
-	if term <= earlier+1 {
-		return term == earlier+1
+	if term <= formerTerm+1 {
+		return term == formerTerm+1
 	}
 	first, err := s.disk.Log.FirstIndex()
 	last, lastErr := s.disk.Log.LastIndex()
@@ -193,6 +193,6 @@ func (s *Store) directlyFollowsTerm(earlier uint64) bool {
 		return entry.Term
 	}
 	n := int(last - first + 1)
-	i := sort.Search(n, func(i int) bool { return termAt(i) > earlier })
+	i := sort.Search(n, func(i int) bool { return termAt(i) > formerTerm })
 	return 0 < i && i < n && termAt(i) == term && readable
 }

@@ -19,15 +19,15 @@ type writeTimes struct {
 
 // observe takes the current histogram and returns the average latency since the previous call.
 // became reports whether the disk has just changed from fast to slow.
-func (d *writeTimes) observe(now stats.Distribution) (average time.Duration, became bool) {
+func (d *writeTimes) observe(now stats.Distribution) (average time.Duration, becameSlow bool) {
 	writes := now.Count() - d.before.Count()
 	if writes == 0 {
 		return 0, false
 	}
 	average = time.Duration((now.Sum - d.before.Sum) / int64(writes))
-	became = average > slowAverage && !d.slow
+	becameSlow = average > slowAverage && !d.slow
 	d.slow, d.before = average > slowAverage, now
-	return average, became
+	return average, becameSlow
 }
 
 // watchDiskTime logs a warning each time the disk becomes slow.

@@ -99,7 +99,7 @@ func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 	config := s.config(raft.ServerID(node.ID))
 	timeout := node.electionTimeout()
 	config.LeaderLeaseTimeout = timeout
-	s.members.admitted.Store(identity.Founder || identity.Admitted || len(s.disk.Members) > 0)
+	s.members.admitted.Store(identity.Bootstrapped || identity.Admitted || len(s.disk.Members) > 0)
 	mayCampaign := s.members.admitted.Load() && s.disk.Last >= identity.Since // the condition of logHasAdmission
 	if !mayCampaign {
 		timeout = disabledElectionTimeout
@@ -120,10 +120,10 @@ func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 	s.transport = transport
 	self := raft.Server{ID: config.LocalID, Address: s.peers.Self()}
 	members := s.disk.Members
-	if mayCampaign && len(members) == 1 && (members[0].ID == singleNodeID && identity.Founder || members[0].ID == self.ID && members[0].Address != self.Address) {
+	if mayCampaign && len(members) == 1 && (members[0].ID == singleNodeID && identity.Bootstrapped || members[0].ID == self.ID && members[0].Address != self.Address) {
 		err = s.renameMember(config, transport, self)
 	}
-	if err == nil && identity.Founder {
+	if err == nil && identity.Bootstrapped {
 		err = s.run(config, transport, self)
 	} else if err == nil {
 		err = s.run(config, transport)
@@ -183,7 +183,7 @@ type raftDeps struct {
 
 // run starts Raft. If the directory has no state, run bootstraps a cluster of founders. If there
 // are no founders either, the node waits for a leader to send it the log.
-func (s *Store) run(config *raft.Config, transport raft.Transport, founders ...raft.Server) error {
+func (s *Store) run(config *raft.Config, transport raft.Transport, initialMembers ...raft.Server) error {
 	cache, err := raftfix.NewLog(s.ctx, s.options.Logger, s.disk.Log)
 	if err != nil {
 		return err
@@ -192,7 +192,7 @@ func (s *Store) run(config *raft.Config, transport raft.Transport, founders ...r
 	if err != nil {
 		return fmt.Errorf("the data directory cannot be read: %w", err)
 	}
-	if known && len(founders) > 0 && s.disk.Last == 0 {
+	if known && len(initialMembers) > 0 && s.disk.Last == 0 {
 		if s.disk.Terms.Current() > firstTerm {
 			return disk.Damaged(s.options.Dir, errors.New("its log is gone"))
 		}
@@ -204,8 +204,8 @@ func (s *Store) run(config *raft.Config, transport raft.Transport, founders ...r
 		}
 		known = false
 	}
-	if !known && len(founders) > 0 {
-		err := raft.BootstrapCluster(config, cache, s.disk.Terms, s.disk.Snapshots, transport, raft.Configuration{Servers: founders})
+	if !known && len(initialMembers) > 0 {
+		err := raft.BootstrapCluster(config, cache, s.disk.Terms, s.disk.Snapshots, transport, raft.Configuration{Servers: initialMembers})
 		if err != nil {
 			return disk.BootstrapError(err)
 		}

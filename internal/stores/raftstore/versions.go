@@ -35,13 +35,13 @@ var firstRelease = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 
 // versions holds the state that decides when to raise the fencing tokens.
 type versions struct {
-	raised           atomic.Pointer[raise] // the last raise applied by this process
-	latest           atomic.Int64          // latest plausible entry time in Unix milliseconds; zero if unknown
-	clockImplausible bool                  // the warning has been logged; owned by writeEntries
+	lastRaise        atomic.Pointer[versionRaise] // the last raise applied by this process
+	latest           atomic.Int64                 // latest plausible entry time in Unix milliseconds; zero if unknown
+	clockImplausible bool                         // the warning has been logged; owned by writeEntries
 }
 
 // raise records an applied RaiseVersion command.
-type raise struct {
+type versionRaise struct {
 	term  uint64 // term of the entry
 	floor uint64
 }
@@ -49,7 +49,7 @@ type raise struct {
 // applied records the time of entry and, if floor is not zero, the raise that it contains.
 func (v *versions) applied(entry *raft.Log, floor uint64) {
 	if floor != 0 {
-		v.raised.Store(&raise{entry.Term, floor})
+		v.lastRaise.Store(&versionRaise{entry.Term, floor})
 	}
 	if now := appendTime(entry); now > v.latest.Load() && v.plausible(now) {
 		v.latest.Store(now)
@@ -68,7 +68,7 @@ func (v *versions) plausible(now int64) bool {
 // if no raise is due.
 func (s *Store) floorAt(now time.Time) uint64 {
 	v, clock := &s.versions, now.UnixMicro()
-	last := v.raised.Load()
+	last := v.lastRaise.Load()
 	if last != nil && last.term == s.raft.CurrentTerm() && clock < int64(last.floor)+raiseInterval.Microseconds() {
 		return 0
 	}

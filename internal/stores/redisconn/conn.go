@@ -184,10 +184,10 @@ const resubscribePause = 100 * time.Millisecond
 // Subscribe calls receive for each message on channel until ctx is done, and resubscribes whenever
 // the connection is lost. It calls subscribed after each successful subscription; messages
 // published before then may have been missed. Neither callback may block on Redis.
-func (c *Conn) Subscribe(ctx context.Context, channel string, subscribed func(), receive func(message string)) {
+func (c *Conn) Subscribe(ctx context.Context, channel string, onSubscribed func(), receive func(message string)) {
 	ctx = rueidis.WithOnSubscriptionHook(ctx, func(s rueidis.PubSubSubscription) {
 		if s.Kind == "subscribe" {
-			subscribed()
+			onSubscribed()
 		}
 	})
 	for ctx.Err() == nil {

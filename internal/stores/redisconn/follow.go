@@ -20,14 +20,14 @@ const followPeriod = 2 * time.Second
 // The check is needed because a former primary may not know that it has been replaced, in which
 // case it keeps its connections open and continues to accept writes. The check uses a separate
 // connection, so that subscribers miss no events while the primary is unchanged.
-func (c *Conn) FollowURL(ctx context.Context, log *slog.Logger, timeout time.Duration, moved func()) {
+func (c *Conn) FollowURL(ctx context.Context, log *slog.Logger, timeout time.Duration, onMoved func()) {
 	if !c.option.ForceSingleClient {
 		return // rueidis finds the primary through Sentinel or the cluster
 	}
 	for timing.Sleep(ctx, followPeriod) {
 		if c.hasMoved(ctx, timeout) {
 			c.onFormerPrimary.Store(true)
-			moved()
+			onMoved()
 			log.Warn("the Redis URL leads to another process of Redis than before: connecting to that", "redis", c.Addresses())
 		}
 	}

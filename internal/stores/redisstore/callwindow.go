@@ -38,14 +38,14 @@ type redisClock struct {
 // observe records that TIME returned clock at some local time between sent and received. If that is
 // consistent with the previous bounds, it narrows them. Otherwise the clock has been set or belongs
 // to another machine, and the previous bounds are discarded.
-func (c *redisClock) observe(clock, sent, received int64) {
+func (c *redisClock) observe(reading, sentAt, receivedAt int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	low, high := clock-received, clock-sent
-	if before, after := c.bounds(received); c.known && low <= after && before <= high {
+	low, high := reading-receivedAt, reading-sentAt
+	if before, after := c.bounds(receivedAt); c.known && low <= after && before <= high {
 		low, high = max(low, before), min(high, after)
 	}
-	c.known, c.low, c.high, c.at = true, low, high, received
+	c.known, c.low, c.high, c.at = true, low, high, receivedAt
 }
 
 // bounds returns low and high, widened for the drift until now. Clocks are assumed to drift apart
@@ -105,15 +105,15 @@ func (s *Store) micros(at time.Time) int64 { return at.Sub(s.start).Microseconds
 
 // observeClock records the Redis time from a reply that has just arrived. sent is when the script
 // was sent.
-func (s *Store) observeClock(clock int64, sent time.Time) {
-	s.clock.observe(clock, s.micros(sent), s.micros(time.Now()))
+func (s *Store) observeClock(clock int64, sentAt time.Time) {
+	s.clock.observe(clock, s.micros(sentAt), s.micros(time.Now()))
 }
 
 // timeAt converts the local time at to the earliest and latest possible Redis time, in µs.
-func (s *Store) timeAt(at time.Time) (earliest, latest int64) {
+func (s *Store) timeAt(local time.Time) (earliest, latest int64) {
 	s.clock.mu.Lock()
 	defer s.clock.mu.Unlock()
-	return s.clock.low + s.micros(at), s.clock.high + s.micros(at)
+	return s.clock.low + s.micros(local), s.clock.high + s.micros(local)
 }
 
 // redisTime returns the estimated Redis time in Unix milliseconds, or the local time if there is no

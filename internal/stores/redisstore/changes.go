@@ -101,10 +101,10 @@ func (k changeKind) grants() bool { return k == granted || k == regranted }
 // add records the changes of a script that was sent at sent and whose reply arrived at repliedAt.
 // It returns false, and records nothing, if the log has been read for a replay since the script was
 // sent.
-func (c *changeLog) add(sent, repliedAt int64, all ...change) bool {
+func (c *changeLog) add(sentAt, repliedAt int64, all ...change) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if sent <= c.replayedAt {
+	if sentAt <= c.replayedAt {
 		return false
 	}
 	if repliedAt-c.rotatedAt > grantRetention.Microseconds() || len(c.current) >= maxChanges {
@@ -182,11 +182,11 @@ func (c *changeLog) toReplay(counter uint64, now int64) []change {
 	c.replayedAt = now
 	// Redis is known to have a change made after since, so it also has every change that was
 	// acknowledged before then.
-	since := c.replicatedUntil
+	cutoff := c.replicatedUntil
 	shortened := map[holdfast.Token]int64{}
 	c.each(func(change *change) {
 		if change.kind == granted && change.hold.Version <= counter {
-			since = max(since, change.requestedAt)
+			cutoff = max(cutoff, change.requestedAt)
 		}
 		if change.kind == updated && change.update.shortens {
 			shortened[change.token()] = change.requestedAt
@@ -195,7 +195,7 @@ func (c *changeLog) toReplay(counter uint64, now int64) []change {
 	var ends, others []change
 	c.each(func(change *change) {
 		switch {
-		case change.repliedAt < since, change.kind == withdrawn:
+		case change.repliedAt < cutoff, change.kind == withdrawn:
 		case change.kind.grants() && c.confirmedAt-change.repliedAt > grantRetention.Microseconds():
 		case change.kind == updated && change.update.number <= counter:
 		case change.kind == revoked:
@@ -229,11 +229,11 @@ func (c *changeLog) grantedKeys() []string {
 }
 
 // forgetGrants excludes from replay the grants of keys that were acknowledged earlier than before.
-func (c *changeLog) forgetGrants(keys map[string]bool, before int64) {
+func (c *changeLog) forgetGrants(keys map[string]bool, cutoff int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.each(func(change *change) {
-		if change.kind.grants() && change.repliedAt < before && keys[change.hold.Key] {
+		if change.kind.grants() && change.repliedAt < cutoff && keys[change.hold.Key] {
 			change.kind = withdrawn
 		}
 	})
@@ -289,20 +289,20 @@ func (c *changeLog) each(do func(*change)) {
 // recordChanges logs the changes of a script whose reply has just arrived. sent is when the script
 // was sent. It returns false if the changes have missed a replay, in which case the failover may
 // have lost them.
-func (s *Store) recordChanges(sent time.Time, all ...change) bool {
-	return s.changes.add(s.micros(sent), s.micros(time.Now()), all...)
+func (s *Store) recordChanges(sentAt time.Time, all ...change) bool {
+	return s.changes.add(s.micros(sentAt), s.micros(time.Now()), all...)
 }
 
 // recordOrReplay logs the changes of a script so that they survive the next failover. sent is when
 // the script was sent. If the reply may have come from the old primary and has missed the replay,
 // recordOrReplay replays the changes itself. It returns an error with an unknown outcome if that
 // fails, for example because another owner has acquired one of the keys.
-func (s *Store) recordOrReplay(sent time.Time, all ...change) error {
+func (s *Store) recordOrReplay(sentAt time.Time, all ...change) error {
 	ctx := s.window().ctx
 	for i := range all {
-		all[i].requestedAt, all[i].repliedAt = cmp.Or(all[i].requestedAt, s.micros(sent)), s.micros(time.Now())
+		all[i].requestedAt, all[i].repliedAt = cmp.Or(all[i].requestedAt, s.micros(sentAt)), s.micros(time.Now())
 	}
-	for !s.recordChanges(sent, all...) {
+	for !s.recordChanges(sentAt, all...) {
 		t, err := s.awaitTerm(context.Background(), ctx)
 		if err != nil {
 			return holdfast.Unknown(err)
@@ -315,7 +315,7 @@ func (s *Store) recordOrReplay(sent time.Time, all ...change) error {
 		case reply.lost > 0: // another client may have seen the change
 			return holdfast.Unknown(errRestoring)
 		case reply.state == "open":
-			sent = resent
+			sentAt = resent
 		case !timing.Sleep(ctx, termPause): // this connection is to another Redis process
 			return holdfast.Unknown(errRestoring)
 		}
@@ -327,18 +327,18 @@ func (s *Store) recordOrReplay(sent time.Time, all ...change) error {
 // and sent is when the script that returned the grant was sent. fresh is the version of the new
 // holds, or 0 if there are none; see claim.lua. On error, recordGrant revokes the grant, and the
 // caller must not deliver it.
-func (s *Store) recordGrant(req *holdfast.LockRequest, tokens []holdfast.Token, fresh int64, requestedAt, sent time.Time) error {
+func (s *Store) recordGrant(req *holdfast.LockRequest, tokens []holdfast.Token, newVersion int64, requestedAt, sentAt time.Time) error {
 	all := make([]change, len(tokens))
 	for i, token := range tokens {
 		ask := &req.Keys[i]
 		all[i] = change{kind: regranted, requestedAt: s.micros(requestedAt), hold: holdfast.Hold{
 			Key: token.Key, UID: req.UID, Mode: ask.Mode, Limit: ask.Limit, Version: token.Version, Exp: req.Exp, Note: req.Note,
 		}}
-		if fresh < 0 || token.Version == uint64(fresh) {
+		if newVersion < 0 || token.Version == uint64(newVersion) {
 			all[i].kind = granted
 		}
 	}
-	err := s.recordOrReplay(sent, all...)
+	err := s.recordOrReplay(sentAt, all...)
 	if err != nil {
 		_, _ = s.revokeGrant(req.UID, tokens) // retries in the background on failure
 	}

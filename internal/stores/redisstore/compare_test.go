@@ -645,15 +645,15 @@ func (p *pair) leave() {
 	if w == nil {
 		return
 	}
-	why := rapid.SampledFrom([]string{"gone", "gone", "over", "look"}).Draw(p.t, "why")
+	reason := rapid.SampledFrom([]string{"gone", "gone", "over", "look"}).Draw(p.t, "why")
 	ticket := w.tickets[server]
 	cmd := table.Command{Op: table.Cancel, Position: position, AsOf: p.table.Applied()}
-	stays := why == "look" || len(w.tickets) > 1
+	stays := reason == "look" || len(w.tickets) > 1
 	switch {
 	case w.grant == nil && stays:
 		cmd.AsOf = 0 // so that the table only names the blockers
-	case w.grant != nil && why == "over":
-		p.compareClaim(w, server, p.run(p.redis.scripts.leave, w.position, server, ticket, why))
+	case w.grant != nil && reason == "over":
+		p.compareClaim(w, server, p.run(p.redis.scripts.leave, w.position, server, ticket, reason))
 		return
 	case w.grant != nil && (stays || w.claimed):
 		cmd = table.Command{Op: table.Revoke, UID: w.grant.UID}
@@ -665,11 +665,11 @@ func (p *pair) leave() {
 		}
 		p.giveUp(w.grant.UID, w.fresh, true)
 	}
-	if why != "look" {
+	if reason != "look" {
 		delete(w.tickets, server)
 	}
 	out := p.apply(cmd)
-	reply := p.run(p.redis.scripts.leave, w.position, server, ticket, why)
+	reply := p.run(p.redis.scripts.leave, w.position, server, ticket, reason)
 	switch {
 	case w.grant == nil:
 		want := statusLeft
@@ -679,11 +679,11 @@ func (p *pair) leave() {
 		if status(reply) != want {
 			p.t.Fatalf("leave %d: got %v, want %s", position, reply, want)
 		}
-		if why != "gone" { // otherwise the answer has no blockers
+		if reason != "gone" { // otherwise the answer has no blockers
 			p.compareBlockers(out.Blockers, reply[1:])
 		}
-	case why == "look" && status(reply) != statusWaiting, why == "gone" && status(reply) != statusGone:
-		p.t.Fatalf("%s at %d: %v", why, position, reply)
+	case reason == "look" && status(reply) != statusWaiting, reason == "gone" && status(reply) != statusGone:
+		p.t.Fatalf("%s at %d: %v", reason, position, reply)
 	}
 	p.compareEvents(out.Events)
 }

@@ -57,7 +57,7 @@ func (s *Store) afterGracePeriod(f func(closed bool)) {
 
 // reserve detaches a request whose client may reconnect, and keeps its queue position for the grace
 // period. It calls left if the client does not return and the waiter leaves the queue.
-func (q *waiters) reserve(w *waiter, left func()) {
+func (q *waiters) reserve(w *waiter, onLeave func()) {
 	q.mu.Lock()
 	w.requests--
 	switch {
@@ -85,7 +85,7 @@ func (q *waiters) reserve(w *waiter, left func()) {
 			var reply []rueidis.RedisMessage
 			reply, err = q.store.run(context.Background(), q.store.scripts.leave, position, q.store.id, "-"+w.ticket, "gone")
 			if status(reply) == statusLeft {
-				left()
+				onLeave()
 			}
 		}
 		if err != nil {
@@ -139,8 +139,8 @@ const uncounted = "-1"
 
 // setGrant stores a claimed grant in w. sent is when the claim was sent, and clients is the number
 // of requests that will receive the grant. The caller must hold q.mu.
-func (q *waiters) setGrant(w *waiter, reply []rueidis.RedisMessage, sent time.Time, clients int) {
-	w.grant, w.claimedAt = reply, sent
+func (q *waiters) setGrant(w *waiter, reply []rueidis.RedisMessage, sentAt time.Time, clients int) {
+	w.grant, w.claimedAt = reply, sentAt
 	args := revocation(w.uid, w.asks, reply)
 	if args == nil {
 		return // readGrant reports the error

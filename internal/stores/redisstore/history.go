@@ -17,25 +17,25 @@ import (
 
 // addToHistory records the outcome of a lock request. queued is when the request joined the queue;
 // it is zero if the request was never queued or is still in the queue.
-func (s *Store) addToHistory(req *holdfast.LockRequest, grant holdfast.Grant, err error, requestedAt, queued time.Time) {
-	if !queued.IsZero() && err != storeapi.ErrMayReconnect {
-		waited := time.Since(queued)
+func (s *Store) addToHistory(req *holdfast.LockRequest, grant holdfast.Grant, err error, requestedAt, queuedAt time.Time) {
+	if !queuedAt.IsZero() && err != storeapi.ErrMayReconnect {
+		waited := time.Since(queuedAt)
 		for i := range req.Keys {
 			s.counts.ByPrefix.Add(req.Keys[i].Key, waited)
 		}
 	}
 	if err == nil {
-		s.past.Locked(req, grant.Tokens, requestedAt, queued)
+		s.past.Locked(req, grant.Tokens, requestedAt, queuedAt)
 		return
 	}
 	rejection, rejected := errors.AsType[*holdfast.Error](err)
 	switch {
 	case rejected && rejection.Code == holdfast.CodeDeadlock:
 		s.past.Deadlock(rejection.Cycle)
-	case queued.IsZero() || err == storeapi.ErrMayReconnect || rejected && rejection.Code == holdfast.CodeUnavailable:
+	case queuedAt.IsZero() || err == storeapi.ErrMayReconnect || rejected && rejection.Code == holdfast.CodeUnavailable:
 		// The request never waited, or it may still be queued.
 	default:
-		s.past.Abandoned(req, queued)
+		s.past.Abandoned(req, queuedAt)
 	}
 }
 
@@ -68,7 +68,7 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	asked := uint64(0)
 	if page.WantsCurrent() {
 		asked = s.past.BeginScan()
-		err := s.eachPresent(ctx, req, visible, func(lock *holdfast.Lock) {
+		err := s.eachCurrentLock(ctx, req, visible, func(lock *holdfast.Lock) {
 			now := s.redisTime()
 			for i := range lock.Waiters {
 				w := &lock.Waiters[i]
@@ -96,7 +96,7 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 
 // eachPresent calls yield with the current state of each key that matches req and is within
 // visible.
-func (s *Store) eachPresent(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope, yield func(*holdfast.Lock)) error {
+func (s *Store) eachCurrentLock(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope, yield func(*holdfast.Lock)) error {
 	if req.Key != "" {
 		lock, err := s.GetLimited(ctx, req.Key, holdfast.MaxPage)
 		if err == nil {

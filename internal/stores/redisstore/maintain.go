@@ -99,7 +99,7 @@ func (s *Store) setUnavailable(err error) {
 // tickAll connects if necessary, advances the lease clock, starts a new term if the Redis process
 // has changed, and runs tick until no work is due. All of this works even if Redis is out of
 // memory; its error is then returned as full.
-func (s *Store) tickAll(ctx context.Context) (full, err error) {
+func (s *Store) tickAll(ctx context.Context) (errFull, err error) {
 	age := "0"
 	if now := time.Now(); now.Sub(s.agedAt) >= heartbeatPeriod {
 		age, s.agedAt = "1", now
@@ -186,16 +186,16 @@ func (s *Store) tick(ctx context.Context, age string) (t tickReply, err error) {
 }
 
 // signOffTimeout limits how long a stopping server waits for Redis to remove its heartbeat.
-const signOffTimeout = 250 * time.Millisecond
+const removeHeartbeatTimeout = 250 * time.Millisecond
 
 // signOff removes the heartbeat of this server from Redis, so that the other servers do not wait for
 // it after a failover.
-func (s *Store) signOff() {
+func (s *Store) removeHeartbeat() {
 	client := s.conn.Client()
 	if client == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), signOffTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), removeHeartbeatTimeout)
 	defer cancel()
 	err := client.Do(ctx, client.B().Zrem().Key(s.keys[0]+"present").Member(s.id).Build()).Error()
 	if err != nil {

@@ -179,8 +179,8 @@ func (s *Store) awaitedKeys(ctx context.Context, uid, prefix string) ([]string, 
 
 // appendAwaited appends the REST and KEY… arguments of list.lua to args. keys must be sorted; up to
 // limit of those that sort after the key after are appended.
-func appendAwaited(args, keys []string, after string, limit int) []string {
-	first, found := slices.BinarySearch(keys, after)
+func appendAwaited(args, keys []string, cursor string, limit int) []string {
+	first, found := slices.BinarySearch(keys, cursor)
 	if found {
 		first++
 	}

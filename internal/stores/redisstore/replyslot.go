@@ -93,16 +93,16 @@ func (s *Store) runSavingReply(ctx context.Context, w *window, script *script, a
 // revokeLost fetches the reply saved in lost as soon as Redis is reachable, and revokes the grants
 // in it. revocations must return the arguments of revoke.lua for each of those grants. If lost is
 // nil, revokeLost does nothing.
-func (s *Store) revokeLost(lost *replySlot, revocations func(reply rueidis.RedisMessage) [][]string) {
-	if lost == nil {
+func (s *Store) revokeLost(slot *replySlot, revocations func(reply rueidis.RedisMessage) [][]string) {
+	if slot == nil {
 		return
 	}
 	s.retryInBackground(func() error {
-		reply, err := s.runAny(context.Background(), s.scripts.kept, []string{s.repliesKey, lost.String()})
+		reply, err := s.runAny(context.Background(), s.scripts.kept, []string{s.repliesKey, slot.String()})
 		if err != nil {
 			return err
 		}
-		s.replySlots.put(lost, reply)
+		s.replySlots.put(slot, reply)
 		for _, args := range revocations(reply) {
 			if args != nil && args[3] != uncounted { // another response may deliver an uncounted grant
 				_, _ = s.revoke(args) // retries in the background on failure

@@ -131,9 +131,9 @@ func (s *Store) replayChanges(ctx context.Context, name string) (done bool, err 
 
 // beginTerm makes s.restoration.next the current term, which unblocks all calls. sent is when the
 // last heartbeat was sent.
-func (s *Store) beginTerm(sent time.Time) {
+func (s *Store) beginTerm(sentAt time.Time) {
 	r := &s.restoration
-	r.next.confirmed.Store(s.micros(sent))
+	r.next.confirmed.Store(s.micros(sentAt))
 	r.next.begun.Store(s.micros(time.Now()))
 	s.term.Store(r.next)
 	r.evaluate = true

@@ -30,20 +30,20 @@ func newCounts() *counts {
 }
 
 // roundTrip records the latency of a command that was sent at began and returned err.
-func (c *counts) roundTrip(began time.Time, err error) {
+func (c *counts) roundTrip(sentAt time.Time, err error) {
 	if err != nil && !rueidis.IsRedisNil(err) {
-		c.failed.AddSince(began)
+		c.failed.AddSince(sentAt)
 	} else {
-		c.answered.AddSince(began)
+		c.answered.AddSince(sentAt)
 	}
 }
 
 // waited records the duration of a wait that started at since.
-func (c *counts) waited(since time.Time, outcome string) {
+func (c *counts) waited(startedAt time.Time, outcome string) {
 	if outcome == statusGranted {
-		c.Waited.AddSince(since)
+		c.Waited.AddSince(startedAt)
 	} else {
-		c.Abandoned.AddSince(since)
+		c.Abandoned.AddSince(startedAt)
 	}
 }
 

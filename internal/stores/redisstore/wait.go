@@ -79,7 +79,7 @@ func (s *Store) receiveWakeups(ctx context.Context) {
 
 // lockWaiting runs lock.lua and, if the request is queued, waits for the grant. Once the request is
 // queued, lockWaiting releases its latch and sets *since to the start of the wait.
-func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, args []string, guard *latch.Guard, since *time.Time) (holdfast.Grant, error) {
+func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, args []string, guard *latch.Guard, queuedAt *time.Time) (holdfast.Grant, error) {
 	if !q.store.addTask() {
 		return holdfast.Grant{}, errClosed()
 	}
@@ -108,7 +108,7 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 		}
 		if !queued {
 			waited, _ := reply[3].AsInt64() // time already spent waiting at another server
-			queued, *since = true, sent.Add(-time.Duration(waited)*time.Millisecond)
+			queued, *queuedAt = true, sent.Add(-time.Duration(waited)*time.Millisecond)
 		}
 		guard.Release()
 		if !q.setPosition(w, &req, reply) {
@@ -117,11 +117,11 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 		if !q.store.recordChanges(sent) { // the position may predate a failover
 			q.store.reconcileSoon()
 		}
-		began := *since
+		began := *queuedAt
 		outcome, reply, err := q.awaitGrant(ctx, w, timeout, func() { q.store.addToHistory(&req, holdfast.Grant{}, context.Canceled, sent, began) })
 		q.store.counts.waited(w.since, outcome)
 		if outcome == statusStays {
-			*since = time.Time{} // the waiter is still queued
+			*queuedAt = time.Time{} // the waiter is still queued
 		}
 		switch {
 		case err != nil:
@@ -228,7 +228,7 @@ func (w *waiter) wake() {
 //
 // If ctx was canceled with [storeapi.ErrMayReconnect], the position is reserved for the grace
 // period instead, and left is called if the waiter leaves the queue afterwards.
-func (q *waiters) awaitGrant(ctx context.Context, w *waiter, timeout <-chan time.Time, left func()) (string, []rueidis.RedisMessage, error) {
+func (q *waiters) awaitGrant(ctx context.Context, w *waiter, timeout <-chan time.Time, onLeave func()) (string, []rueidis.RedisMessage, error) {
 	for {
 		q.mu.Lock()
 		woken := w.woken
@@ -242,7 +242,7 @@ func (q *waiters) awaitGrant(ctx context.Context, w *waiter, timeout <-chan time
 			return q.stopWaiting(w)
 		}
 		if context.Cause(ctx) == storeapi.ErrMayReconnect {
-			q.reserve(w, left)
+			q.reserve(w, onLeave)
 			return "", nil, storeapi.ErrMayReconnect
 		}
 		if ctx.Err() != nil {
@@ -361,7 +361,7 @@ func (w *waiter) outcome() (string, []rueidis.RedisMessage, error) {
 // leave detaches a request because its client has disconnected (why is "gone") or its wait has
 // timed out (why is "over"). After a timeout, the reply is either a last-moment grant or the list
 // of blockers. The waiter leaves the queue if it has no other requests.
-func (q *waiters) leave(ctx context.Context, w *waiter, why string) (string, []rueidis.RedisMessage, error) {
+func (q *waiters) leave(ctx context.Context, w *waiter, reason string) (string, []rueidis.RedisMessage, error) {
 	q.mu.Lock()
 	w.requests--
 	if w.ended {
@@ -370,28 +370,28 @@ func (q *waiters) leave(ctx context.Context, w *waiter, why string) (string, []r
 	}
 	if w.requests == 0 {
 		q.end(w)
-	} else if why == "gone" {
+	} else if reason == "gone" {
 		q.mu.Unlock()
 		return statusStays, nil, nil
 	} else {
-		why = "look"
+		reason = "look"
 		w.timedOut++
 	}
 	position := w.position
 	q.mu.Unlock()
 	q.leaving <- struct{}{}
 	sent := time.Now()
-	reply, err := q.runClaim(w, q.store.scripts.leave, position, q.store.id, w.ticket, why)
+	reply, err := q.runClaim(w, q.store.scripts.leave, position, q.store.id, w.ticket, reason)
 	<-q.leaving
 	outcome := status(reply)
 	if err != nil {
 		q.store.reconcileSoon() // the waiter may still be queued
-	} else if why == "look" && outcome == statusWaiting { // there is a grant to claim
+	} else if reason == "look" && outcome == statusWaiting { // there is a grant to claim
 		outcome, reply, err = q.claim(ctx, w)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if why == "look" {
+	if reason == "look" {
 		w.timedOut--
 		if w.grant != nil {
 			return statusGranted, w.grant, nil

@@ -102,13 +102,13 @@ func (d *Disk) ReadSnapshot(snapshot *raft.SnapshotMeta) (*table.Table, error) {
 
 // EachEntry calls visit for each log entry in order, starting at index from. It stops at the first
 // error.
-func (d *Disk) EachEntry(from uint64, visit func(*raft.Log) error) error {
+func (d *Disk) EachEntry(startIndex uint64, visit func(*raft.Log) error) error {
 	first, err := d.Log.FirstIndex()
 	last, lastErr := d.Log.LastIndex()
 	if err := cmp.Or(err, lastErr); err != nil {
 		return err
 	}
-	for index := max(from, first, 1); index <= last; index++ {
+	for index := max(startIndex, first, 1); index <= last; index++ {
 		var entry raft.Log
 		err := d.Log.GetLog(index, &entry)
 		if err == nil {

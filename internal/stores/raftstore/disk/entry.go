@@ -28,8 +28,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type EntryWriter struct{ entry, message []byte }
 
 // NewEntry starts an entry. commands is the expected number of commands, used to size the buffer.
-func NewEntry(process, number uint64, commands int) *EntryWriter {
-	entry := append(make([]byte, 0, 64+128*commands), EntryVersion)
+func NewEntry(process, number uint64, numCommands int) *EntryWriter {
+	entry := append(make([]byte, 0, 64+128*numCommands), EntryVersion)
 	entry = binary.LittleEndian.AppendUint64(entry, process)
 	return &EntryWriter{entry: binary.AppendUvarint(entry, number)}
 }

@@ -18,14 +18,14 @@ import (
 // Damaged wraps err, which made the file or directory where unusable, and adds advice for the
 // operator. Environmental causes, such as a full disk, get specific advice. Any other cause is
 // treated as corruption, which means that this node's state is lost.
-func Damaged(where string, err error) error {
+func Damaged(path string, err error) error {
 	if errors.Is(err, table.ErrNewer) {
-		return fmt.Errorf("%s cannot be used: %w", where, err)
+		return fmt.Errorf("%s cannot be used: %w", path, err)
 	}
 	remedy := "restore a backup into another directory, or, in a cluster, remove this node and let it join again with an empty one"
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		remedy = permissionRemedy(where)
+		remedy = permissionRemedy(path)
 	case isFull(err):
 		remedy = "make room on its disk, and start again: nothing is lost"
 	case errors.Is(err, syscall.EROFS):
@@ -36,13 +36,13 @@ func Damaged(where string, err error) error {
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		remedy = "raise the limit on open files, and start again: nothing is lost"
 	}
-	return fmt.Errorf("%s cannot be used: %w; %s", where, err, remedy)
+	return fmt.Errorf("%s cannot be used: %w; %s", path, err, remedy)
 }
 
 // unusable returns the error for a failed operation on the data directory. done is the operation's
 // past participle, such as "read".
-func unusable(dir, done string, err error) error {
-	err = fmt.Errorf("the data directory cannot be %s: %w", done, err)
+func unusable(dir, participle string, err error) error {
+	err = fmt.Errorf("the data directory cannot be %s: %w", participle, err)
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("%w; %s", err, permissionRemedy(dir))
 	}

@@ -13,14 +13,14 @@ import (
 
 // Identity records which node and cluster a data directory belongs to. A single node has none.
 type Identity struct {
-	Cluster  string `json:"cluster"`            // name of the cluster
-	ID       string `json:"id"`                 // ID of the node
-	Founder  bool   `json:"founder,omitempty"`  // the node bootstrapped the cluster
-	Admitted bool   `json:"admitted,omitempty"` // the cluster has admitted the node
-	Since    uint64 `json:"since,omitempty"`    // log index from which an admitted node is a member
-	Removed  bool   `json:"removed,omitempty"`  // the node was removed from the cluster
-	Empty    bool   `json:"empty,omitempty"`    // the founder bootstrapped from an empty disk
-	Rival    string `json:"rival,omitempty"`    // another cluster that claims the founder as a member
+	Cluster      string `json:"cluster"`            // name of the cluster
+	ID           string `json:"id"`                 // ID of the node
+	Bootstrapped bool   `json:"founder,omitempty"`  // the node bootstrapped the cluster
+	Admitted     bool   `json:"admitted,omitempty"` // the cluster has admitted the node
+	Since        uint64 `json:"since,omitempty"`    // log index from which an admitted node is a member
+	Removed      bool   `json:"removed,omitempty"`  // the node was removed from the cluster
+	Empty        bool   `json:"empty,omitempty"`    // the founder bootstrapped from an empty disk
+	ClaimedBy    string `json:"rival,omitempty"`    // another cluster that claims the founder as a member
 }
 
 // identityFile is the name of the identity's file in the data directory.

@@ -106,9 +106,9 @@ type Stall struct {
 // Observe takes a sample and returns how long the operation has been observed so far. It must be
 // called about once per interval. current identifies the running operation, and is zero if there is
 // none.
-func (s *Stall) Observe(current int64, now time.Time, interval time.Duration) time.Duration {
-	if current == 0 || current != s.current {
-		s.current, s.seen = current, 0
+func (s *Stall) Observe(operationID int64, now time.Time, interval time.Duration) time.Duration {
+	if operationID == 0 || operationID != s.current {
+		s.current, s.seen = operationID, 0
 	} else {
 		s.seen += min(now.Sub(s.last), 2*interval)
 	}

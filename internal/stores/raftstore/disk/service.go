@@ -37,12 +37,12 @@ func (d *Disk) Service(identity *Identity) (string, error) {
 
 // NameService returns a single server's service name. If there is none yet, it stores restored, or
 // a new random name if restored is empty.
-func (d *Disk) NameService(restored string) (string, error) {
+func (d *Disk) NameService(restoredName string) (string, error) {
 	name, err := d.Service(nil)
 	if err != nil || name != "" {
 		return name, err
 	}
-	name = cmp.Or(restored, newName())
+	name = cmp.Or(restoredName, newName())
 	if err := d.Stable.Set(keyService, []byte(name)); err != nil {
 		return "", err
 	}

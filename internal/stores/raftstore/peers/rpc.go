@@ -53,8 +53,8 @@ const (
 
 // NewReleaseRequest returns an OpRelease request for an unlock that arrived ago before now.
 // [Request.Unlock] is the inverse.
-func NewReleaseRequest(req holdfast.UnlockRequest, ago time.Duration) Request {
-	return Request{Op: OpRelease, UID: req.UID, Tokens: req.Tokens, Age: ago}
+func NewReleaseRequest(req holdfast.UnlockRequest, age time.Duration) Request {
+	return Request{Op: OpRelease, UID: req.UID, Tokens: req.Tokens, Age: age}
 }
 
 // Unlock returns the unlock that an OpRelease request carries.
@@ -113,8 +113,8 @@ func (c *RPCConn) call(q Request) (r Response, err error) {
 
 // AwaitClose waits until the peer closes the connection or the deadline until passes, and reports
 // whether the connection was closed. It must not be called while an RPC is in flight.
-func (c *RPCConn) AwaitClose(until time.Time) bool {
-	c.conn.SetReadDeadline(until)
+func (c *RPCConn) AwaitClose(deadline time.Time) bool {
+	c.conn.SetReadDeadline(deadline)
 	_, err := c.lines.Peek(1)
 	return !errors.Is(err, os.ErrDeadlineExceeded)
 }

@@ -40,7 +40,7 @@ func (f *repeatFilter) isRepeated(_ hclog.Level, message string, args ...any) bo
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	if addr, ok := f.logged[message]; ok && now.Sub(addr) < repeatInterval {
+	if loggedAt, ok := f.logged[message]; ok && now.Sub(loggedAt) < repeatInterval {
 		return true
 	}
 	f.logged[message] = now

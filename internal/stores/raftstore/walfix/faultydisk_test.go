@@ -41,12 +41,12 @@ type faultyFile struct {
 	files *faultyFiles
 }
 
-func (f *faultyFile) WriteAt(b []byte, at int64) (int, error) {
+func (f *faultyFile) WriteAt(b []byte, offset int64) (int, error) {
 	if f.files.write {
-		n, _ := f.WritableFile.WriteAt(b[:len(b)/2], at) // as far as there was room
+		n, _ := f.WritableFile.WriteAt(b[:len(b)/2], offset) // as far as there was room
 		return n, syscall.ENOSPC
 	}
-	return f.WritableFile.WriteAt(b, at)
+	return f.WritableFile.WriteAt(b, offset)
 }
 
 func (f *faultyFile) Sync() error {

@@ -115,12 +115,12 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 
 // zeroRange durably overwrites length bytes at offset at with zeros. A torn write must be erased
 // because raft-wal treats a segment as sealed if it finds part of the sealing write.
-func zeroRange(name string, at, length int) error {
+func zeroRange(name string, offset, length int) error {
 	file, err := os.OpenFile(name, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	_, err = file.WriteAt(make([]byte, length), int64(at))
+	_, err = file.WriteAt(make([]byte, length), int64(offset))
 	return errors.Join(err, durable.Sync(file), file.Close())
 }
 

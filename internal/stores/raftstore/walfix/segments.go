@@ -75,11 +75,11 @@ func (s segmentFiler) Delete(base, id uint64) error {
 // succeeds without writing anything, and the next start finds a corrupt log. After a failed seal,
 // the next write therefore erases the partial seal and reopens the file.
 type tailSegment struct {
-	filer    segmentFiler
-	info     types.SegmentInfo
-	current  atomic.Pointer[types.SegmentWriter] // nil until the file is created
-	replaced []types.SegmentWriter               // previous writers, which readers may still be using
-	unsealed bool                                // the last seal failed
+	filer      segmentFiler
+	info       types.SegmentInfo
+	current    atomic.Pointer[types.SegmentWriter] // nil until the file is created
+	replaced   []types.SegmentWriter               // previous writers, which readers may still be using
+	sealFailed bool                                // the last seal failed
 }
 
 // writer returns the segment's writer, creating or repairing the file first if necessary. raft-wal
@@ -93,7 +93,7 @@ func (t *tailSegment) writer() (types.SegmentWriter, error) {
 		}
 		return created, err
 	}
-	if t.unsealed {
+	if t.sealFailed {
 		if err := removeSeal(filepath.Join(t.filer.dir, segment.FileName(t.info))); err != nil {
 			return nil, err
 		}
@@ -101,7 +101,7 @@ func (t *tailSegment) writer() (types.SegmentWriter, error) {
 			return nil, err
 		}
 		t.replaced = append(t.replaced, *current)
-		t.unsealed = false
+		t.sealFailed = false
 	}
 	return *t.current.Load(), nil
 }
@@ -129,7 +129,7 @@ func (t *tailSegment) ForceSeal() (uint64, error) {
 		return 0, err
 	}
 	index, err := file.ForceSeal()
-	t.unsealed = err != nil
+	t.sealFailed = err != nil
 	return index, err
 }
 

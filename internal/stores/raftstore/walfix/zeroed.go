@@ -48,13 +48,13 @@ type zeroedFile struct {
 }
 
 // WriteAt writes p at offset at. There must be no data beyond that offset.
-func (f *zeroedFile) WriteAt(p []byte, at int64) (int, error) {
-	if end := at + int64(len(p)); end > f.ready {
+func (f *zeroedFile) WriteAt(p []byte, offset int64) (int, error) {
+	if end := offset + int64(len(p)); end > f.ready {
 		f.ready = min(f.size, (end/zeroAhead+1)*zeroAhead)
 		if end < f.ready {
 			// Zeroing is only an optimization. If the disk is failing, the real write reports it.
 			_, _ = f.WritableFile.WriteAt(zeros[:f.ready-end], end)
 		}
 	}
-	return f.WritableFile.WriteAt(p, at)
+	return f.WritableFile.WriteAt(p, offset)
 }

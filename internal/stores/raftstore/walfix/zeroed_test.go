@@ -37,12 +37,12 @@ type recordedFile struct {
 	files *recordedFiles
 }
 
-func (f *recordedFile) WriteAt(p []byte, at int64) (int, error) {
+func (f *recordedFile) WriteAt(p []byte, offset int64) (int, error) {
 	if f.files.refuse && !bytes.ContainsFunc(p, func(r rune) bool { return r != 0 }) {
 		return 0, errors.New("no zeros")
 	}
-	f.files.writes = append(f.files.writes, piece{at, int64(len(p))})
-	return f.WritableFile.WriteAt(p, at)
+	f.files.writes = append(f.files.writes, piece{offset, int64(len(p))})
+	return f.WritableFile.WriteAt(p, offset)
 }
 
 // wantWrites checks which writes reach the disk for one write to the file.
