@@ -21,8 +21,9 @@ const pollInterval = time.Second
 type wakeUp chan struct{}
 
 // blockingPop returns the handler for a command such as BLPOP, whose arguments are keys followed by
-// a timeout in seconds. Within MULTI, the command does not block. from selects the keys to wait on.
-// pop makes one attempt to take an element, and returns nil or nilArray if there is none.
+// a timeout in seconds. Within MULTI, the command does not block. waitKeys selects the keys to wait
+// on. The pop function makes one attempt to take an element, and returns nil or nilArray if there
+// is none.
 func blockingPop(waitKeys keySpec, pop func(tx *txn, keys []string) (reply, error)) func(*session, *job, []string) reply {
 	return func(s *session, j *job, args []string) reply {
 		keys := args[:len(args)-1]
@@ -97,8 +98,9 @@ func popFirst(left bool) func(*txn, []string) (reply, error) {
 	}
 }
 
-// queueFor queues client for elements of lists until leave is called. As in Redis, the client that
-// has waited longest gets the next element. Each server keeps its own queues.
+// queueFor adds client to the wait queue of each of the given lists, and returns a function that
+// removes it again. As in Redis, the client that has waited longest gets the next element. Each
+// server keeps its own queues.
 func (b *broker) queueFor(lists []string, client wakeUp) (leave func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -21,7 +21,9 @@ type command struct {
 type keySpec int
 
 const (
-	noKey keySpec = iota // if the command still depends on locks, session.step must set anyKey
+	// noKey means that no argument is a key. If such a command still depends on locks, as KEYS
+	// does, session.step must set anyKey for it.
+	noKey keySpec = iota
 	firstIsKey
 	allAreKeys
 	keysAndValues // keys alternate with values

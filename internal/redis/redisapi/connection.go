@@ -25,17 +25,22 @@ const (
 // connection serves one client. Commands that arrive together form a batch. The commands of a batch
 // run concurrently unless they name the same key, and their replies are sent in order.
 type connection struct {
-	server      *Server
-	conn        net.Conn // outbox, or a TLS connection on top of it
-	outbox      *outbox
-	number      int64 // sequence number, used as the client ID
-	reader      *reader
-	out         []byte // replies to be written
-	received    int    // number of commands read so far
-	deadlineFor int    // received+1 when the read deadline was set; 0 if there is no deadline
-	grants      delivery.Ledger
-	writeErr    error // the first write error; later replies are dropped
-	progress    progress
+	server   *Server
+	conn     net.Conn // outbox, or a TLS connection on top of it
+	outbox   *outbox
+	number   int64 // sequence number, used as the client ID
+	reader   *reader
+	out      []byte // replies to be written
+	received int    // number of commands read so far
+
+	// deadlineFor identifies the command that the read deadline applies to, so that fill sets the
+	// deadline only once per command. It is the command's number, counting from 1, or 0 if there is
+	// no deadline.
+	deadlineFor int
+
+	grants   delivery.Ledger
+	writeErr error // the first write error; later replies are dropped
+	progress progress
 	*session
 }
 
@@ -149,7 +154,9 @@ func (c *connection) fill() error {
 		}
 		c.conn.SetReadDeadline(until)
 		if c.server.stopped.Err() != nil {
-			return os.ErrDeadlineExceeded // this call has overwritten the deadline that Shutdown set
+			// Shutdown interrupts reads by setting a past deadline, which the call above may just
+			// have overwritten.
+			return os.ErrDeadlineExceeded
 		}
 	}
 	c.reader.maxBytes = maxCommand
@@ -163,7 +170,8 @@ func (c *connection) fill() error {
 // hasMore reports whether input that follows the current batch has been read from the socket.
 func (c *connection) hasMore() bool {
 	if len(c.reader.rest) == 0 && c.server.options.TLS != nil && c.input.arrivals != nil {
-		// TLS may have buffered more records. An error means that it has none; a real error recurs
+		// The TLS layer may have buffered more records, so read without touching the socket. The
+		// error can be ignored: it normally means that nothing is buffered, and a real error recurs
 		// in the next fill.
 		c.outbox.paused = true
 		_ = c.reader.fill()

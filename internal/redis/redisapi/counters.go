@@ -14,8 +14,8 @@ import (
 
 // Programs use counters for the readers of a read-write lock, or as countdown latches. Some scripts
 // also increment a counter while they acquire a lock, and return its value as a fencing token. In
-// Redis such a counter never expires. Here it does, and would restart at 1, so its values are taken
-// from the lock versions, which only increase; see [txn.newToken].
+// Redis such a counter never expires. Here every key expires, so the counter would restart at 1.
+// Its values are therefore taken from the lock versions, which only increase; see [txn.newToken].
 
 // parseInteger parses text as strictly as Redis does: it rejects a plus sign and leading zeros.
 func parseInteger(text string) (int64, error) {
@@ -81,7 +81,7 @@ func decrementBy(tx *txn, args []string) (reply, error) {
 	return tx.addToCounter(args[0], -by)
 }
 
-// addToCounter adds by to the counter at key and returns the new value. The TTL is unchanged.
+// addToCounter adds delta to the counter at key and returns the new value. The TTL is unchanged.
 func (tx *txn) addToCounter(key string, delta int64) (reply, error) {
 	e, err := tx.load(key)
 	if err != nil {
@@ -114,10 +114,12 @@ func (tx *txn) incrementsCounter() bool {
 	return slices.ContainsFunc(tx.entries, func(e *entry) bool { return e.incremented && e.exists && e.noTTL })
 }
 
-// incrementsToken reports whether tx has run INCR on a counter without a TTL and also acquires or
-// renews a lock, which marks the counter as a fencing token. A script that acquires its lock only
-// while the counter is small, to limit the number of owners, acquires nothing once it is given a
-// token. Its counter therefore stays an ordinary one; see finish.
+// incrementsToken reports whether tx uses a counter as a fencing token. That is assumed if tx has
+// run INCR on a counter without a TTL and also acquires or renews a lock.
+//
+// A script that limits the number of owners can look the same, because it increments a counter and
+// acquires its lock while the count is small. finish tells the two apart: once INCR returns a large
+// token, such a script acquires nothing, so its counter stays an ordinary one.
 func (tx *txn) incrementsToken() bool {
 	return tx.incrementsCounter() &&
 		slices.ContainsFunc(tx.entries, func(e *entry) bool { return !e.counted && (e.change() == acquired || e.change() == renewed) })
@@ -130,9 +132,9 @@ const versionLockTTL = 30 * time.Second
 // versions is finite, and a client can set a counter to any value.
 const maxTokenLead = 1 << 16
 
-// newToken returns a fencing token for the counters that tx has incremented. It obtains a fresh
-// version by locking a unique key, so every later version is higher, and so is every token issued
-// after a counter has expired.
+// newToken returns a fencing token for the counters that tx has incremented. The token is a fresh
+// version, which newToken obtains by locking a unique key. Versions only increase, so later tokens
+// are higher even if the counter expires in between.
 //
 // Clients that increment a counter without acquiring its lock may have pushed it past that version.
 // The token is then the counter's next value, and floorKey is the counter's key.

@@ -10,17 +10,20 @@ import (
 )
 
 // Every lock expires, even if it was set without a TTL. Commands such as EXPIRE NX must still treat
-// such a lock as having no TTL, so the server has to recognize it later.
+// such a lock as having no TTL, so the server has to recognize it later. It does so in two ways:
 //
-// A new lock without a TTL is recognized by the TTL that it is given, which is noTTLOffset shorter
-// than the default. No program requests that exact value. When an existing lock loses its TTL, its
-// note is marked instead. Servers built from commit 6b439c89 or earlier do not know the mark for
+//   - A new lock without a TTL is given a TTL that is noTTLOffset shorter than the default. No
+//     program requests that exact value.
+//   - When an existing lock loses its TTL, a mark is added to its note.
+//
+// A mark can be stale. Servers built from commit 6b439c89 or earlier do not know the mark for
 // hashes, sorted sets, sets and lists, and leave it in place when they set a TTL. A mark therefore
-// counts only if the lock expires no earlier than a new lock without a TTL would.
+// counts only if the lock's age and remaining TTL add up to at least the TTL of a new lock without
+// one.
 const (
 	noTTLOffset = 7 * time.Millisecond
-	// persistOffset is added to the TTL of a lock that loses its TTL but keeps its value, so that
-	// subscribers do not receive a "set" event.
+	// persistOffset is added to the TTL of a lock that loses its TTL but keeps its value.
+	// redisEvents recognizes the resulting TTL, and does not send subscribers a "set" event for it.
 	persistOffset   = time.Millisecond
 	noTTLTolerance  = 2 * time.Millisecond // allows for rounding
 	markedTolerance = time.Second          // allows for delays between measurements on a busy server
@@ -32,10 +35,10 @@ const (
 	infiniteTTL = 365 * 24 * time.Hour // programs use a TTL this long, or longer, to mean no TTL
 )
 
-// The note of a hash, sorted set, set or list is marked differently, because Base64 would reduce
-// its capacity: one ASCII character is percent-encoded although it need not be. Servers of all
-// versions decode that to the same value. New structures are marked too, because a busy server may
-// not measure their TTL precisely enough.
+// The note of a structure (a hash, sorted set, set or list) cannot use noTTLSuffix, because Base64
+// would reduce its capacity. It is marked by percent-encoding one ASCII character that needs no
+// encoding. Servers of all versions decode that to the same value. New structures are marked too,
+// because a busy server may not measure their TTL precisely enough to recognize noTTLOffset.
 var (
 	needlessEscape = regexp.MustCompile(`%(?:2[1-46-9A-F]|3[0-9A-CEF]|[4-6][0-9A-F]|7[0-9A-E])`)
 	beforeMark     = regexp.MustCompile(`^redis-(?:zset \S+|hash|set|list) (?:%..|[ =]|[^!-~])*`)
@@ -91,9 +94,9 @@ func (e *entry) newNote() string {
 	return noteOf(e.value)
 }
 
-// renewStructures renews every structure without a TTL that tx has written, so that a client group
-// or a semaphore lives for as long as it is used. Plain locks are not renewed, so that they expire
-// if their owner dies.
+// renewStructures renews every structure without a TTL that tx has written. Structures such as the
+// owners of a semaphore thus live for as long as they are used. Plain locks are not renewed, so
+// that they expire if their owner dies.
 func (tx *txn) renewStructures() {
 	for _, e := range tx.entries {
 		if e.held && e.exists && e.noTTL && e.exp == 0 && (e.value != e.before || e.written) && isStructure(e.value) {

@@ -16,12 +16,13 @@ func NewTracker() *arrival.Tracker {
 }
 
 // input tells other connections whether this one has received commands that may change a held lock
-// and have not yet queued for their latches. Commands that acquire a lock wait for those; see
-// order.go.
+// but have not yet queued for their latches. A command that acquires a lock waits until such
+// commands have queued; see order.go.
 //
-// They do not wait for a command that is stuck behind an earlier command of the same connection
-// that is waiting for the store, unless the client has closed the connection. Otherwise every
-// client that pipelines would add the time of its commits to the latency of all other clients.
+// There is one exception. A command may be stuck behind an earlier command of its own connection,
+// which is waiting for the store. Other connections do not wait for a stuck command, because every
+// client that pipelines would then add the time of its commits to the latency of all other clients.
+// They do wait for it if its client has closed the connection.
 type input struct {
 	conn     net.Conn      // nil in some tests
 	arrivals *arrival.Conn // nil if the connection is not tracked
@@ -29,12 +30,14 @@ type input struct {
 	caughtUp atomic.Bool  // catchUp has waited since the last read
 	unqueued atomic.Int32 // jobs in the batch that have yet to queue, plus one if more input follows
 
-	// starting counts the jobs that have started but have not yet queued for their latches, minus
-	// one while the connection's goroutine is in whileBusy.
+	// starting counts the jobs that have started but have not yet queued for their latches.
+	// whileBusy subtracts one more, so the count drops below zero once all those jobs have queued
+	// and the connection is only waiting for them. The connection is then marked as busy.
 	starting atomic.Int32
 }
 
-// expect must be called before batch runs. more says whether further input has already been read.
+// expect must be called before batch runs. moreInput reports whether input that follows the batch
+// has already been read.
 func (i *input) expect(batch []*job, moreInput bool) {
 	var unqueued int32
 	if moreInput {

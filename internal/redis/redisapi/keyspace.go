@@ -87,8 +87,9 @@ func keyeventChannel(database int, event string) string {
 	return keyeventPrefix + strconv.Itoa(database) + "__:" + event
 }
 
-// locks returns the names of the locks that s follows if it names a single key, as
-// __keyspace@*__:job does, and nil otherwise. happens is false if no notification can ever match s.
+// locks returns the lock names that s follows if s names a single key, as __keyspace@*__:job does.
+// There is one name per matching database. For a broader subscription, names is nil. canMatch is
+// false if no notification can ever match s.
 func (s subscription) locks() (names []string, canMatch bool) {
 	begin, key, complete := strings.Cut(s.name, ":")
 	if s.pattern && !complete {

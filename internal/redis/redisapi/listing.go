@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// maxListed limits the keys that KEYS and SCAN examine, which are those that start with the literal
-// prefix of the pattern. Both commands return all matches in one reply.
+// maxListed limits how many keys KEYS and SCAN examine. They examine every key that starts with the
+// literal prefix of the pattern, and return all matches in one reply.
 const maxListed = 10_000
 
 // scan implements SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]. Cursor 0 returns all keys,
@@ -98,8 +98,9 @@ func (tx *txn) listed(prefix string) ([]listedLock, error) {
 // plainNames is the set of lock names that are not encoded; see keyMark.
 var plainNames = storeapi.Scope{{Prefix: keyMark, Allowed: false}, {Prefix: "", Allowed: true}}
 
-// appendListed appends the locks whose names start with start. Unless start is itself an encoded
-// name, it skips the encoded names, which include all keys of other databases.
+// appendListed appends the locks whose names start with namePrefix. If namePrefix is not encoded
+// (see keyMark), it skips the encoded names, which include all keys of other databases. prefix is
+// the corresponding Redis key prefix, for the error message.
 func (tx *txn) appendListed(locks []listedLock, namePrefix, prefix string) ([]listedLock, error) {
 	var scope storeapi.Scope
 	if !strings.HasPrefix(namePrefix, keyMark) {
@@ -124,8 +125,8 @@ func (tx *txn) appendListed(locks []listedLock, namePrefix, prefix string) ([]li
 const globChars = `*?[\` // the metacharacters of glob patterns
 
 // literalPrefix returns the prefix shared by all keys that match pattern. The prefix stops before
-// any byte that is not valid UTF-8, because in a key that byte may start a valid character, which
-// is encoded differently.
+// any byte that is not valid UTF-8. On its own, such a byte would be percent-encoded in the lock
+// name. In a matching key, it may be the start of a valid character, which is not encoded.
 func literalPrefix(pattern string) string {
 	end := strings.IndexFunc(pattern, func(r rune) bool { return strings.ContainsRune(globChars, r) || r == utf8.RuneError })
 	if end < 0 {

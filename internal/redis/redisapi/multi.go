@@ -20,12 +20,14 @@ func (s *session) failTransaction() {
 	}
 }
 
-// sameAs reports whether e and before found the lock in the same state.
+// sameAs reports whether e and other found the lock in the same state when they were read.
 func (e *entry) sameAs(other *entry) bool {
 	return e.uid == other.uid && e.version == other.version && e.before == other.before
 }
 
-// hasRead reports whether before is not empty and tx has read each of its locks in the same state.
+// hasRead reports whether tx has read the same lock states as an earlier attempt, whose entries are
+// previousReads. Every lock in previousReads must have been read by tx too, with the same owner,
+// version and value. The result is false if previousReads is empty.
 func (tx *txn) hasRead(previousReads []*entry) bool {
 	return len(previousReads) > 0 && !slices.ContainsFunc(previousReads, func(previous *entry) bool {
 		e := tx.cached(previous.key)

@@ -14,9 +14,10 @@ import (
 )
 
 // Redis runs commands in the order in which they arrive, across all connections. Programs rely on
-// that: they send a release without waiting for the reply, acquire the same lock with the same
-// value over another connection, and must not lose it when the release runs. This server reads its
-// connections concurrently, so it protects such programs with three rules:
+// that. For example, a program sends a release without waiting for the reply, and then acquires the
+// same lock with the same value over another connection. If the release ran second, it would end
+// the new lock. This server reads its connections concurrently, so it protects such programs with
+// three rules:
 //
 //  1. A command that can change a held lock holds a latch on its keys, from its first read until
 //     its change has been applied. Commands that only try to acquire a lock wait for the latch,
@@ -61,8 +62,9 @@ type order struct {
 	latches  latch.Manager
 	yielding latch.Manager // the commands that have yielded, sorted by rule 3
 
-	// begun counts how often commands that can change a held lock have acquired a latch. Keys are
-	// mapped to counters by hash.
+	// begun counts, per key, how often a command that can change a held lock has acquired the
+	// latch. A command that yields compares the counts to learn whether its reads may be stale.
+	// Keys are mapped to counters by hash.
 	begun [1 << 10]atomic.Uint32
 }
 
@@ -75,11 +77,11 @@ type ticket struct {
 	changes bool         // whether the command can change a held lock
 	guard   *latch.Guard // nil if no later command has to wait
 	yielded bool         // whether yield has been called
-	rank    *latch.Guard // position in order.yielding; nil unless the command has stepped back
+	rank    *latch.Guard // position in order.yielding; nil unless yield had to wait
 }
 
-// begin waits for earlier commands that name any of the keys of one, which is the step of j. The
-// caller must call end on the returned ticket.
+// begin waits for earlier commands that name any of the keys of st, which is the step that j runs.
+// The caller must call end on the returned ticket.
 func (o *order) begin(ctx context.Context, from *input, j *job, st step) ticket {
 	t := ticket{order: o, from: from, values: st.values, changes: st.effect == changes}
 	if len(st.keys) == 0 || st.effect == reads {
@@ -164,8 +166,8 @@ func (t *ticket) yield(ctx context.Context, ttl time.Duration) bool {
 		stepBack()
 	}
 
-	// By the time the latch is acquired again, every earlier command has either run or taken its
-	// rank.
+	// Queue for the latch again. By the time it is acquired, every earlier command has either run
+	// or is itself queued in order.yielding.
 	t.enqueue()
 	t.await(ctx)
 	if !t.rank.IsFirst() {
@@ -193,10 +195,11 @@ func (t *ticket) end() {
 	t.rank.Release()
 }
 
-// reliesOnLock reports whether tx acquires, renews or confirms a lock, and returns the shortest TTL
-// that it sets. The TTL is zero if tx also releases a lock, or changes one without setting a TTL. A
-// script confirms a lock if it changes nothing and finds that the lock's value is one of its
-// arguments.
+// reliesOnLock reports whether tx acquires, renews or confirms a lock. A script confirms a lock if
+// it changes nothing and finds that the lock's value is one of its arguments.
+//
+// ttl is the shortest TTL that tx sets. It is zero if tx also releases a lock, or changes one
+// without setting a TTL.
 func (tx *txn) reliesOnLock(arguments []string) (ttl time.Duration, relies bool) {
 	changed, confirmed := false, false
 	for _, e := range tx.entries {

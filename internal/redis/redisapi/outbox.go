@@ -31,10 +31,14 @@ type outbox struct {
 	hangup.Counter
 	unread *atomic.Int64 // bytes in the queues of all clients
 
-	paused   bool        // makes Read fail with a timeout instead of reading
-	written  uint64      // total bytes passed to Write
-	direct   atomic.Bool // Write is writing to the socket itself
-	queueing atomic.Bool // flush is running, and owns failure
+	paused  bool        // makes Read fail with a timeout instead of reading
+	written uint64      // total bytes passed to Write
+	direct  atomic.Bool // Write is writing to the socket itself
+
+	// queueing is set while flush is running. During that time, only flush may set the failure
+	// field.
+	queueing atomic.Bool
+
 	received atomic.Bool // the client has sent data since push last checked
 
 	mu      sync.Mutex

@@ -75,9 +75,9 @@ type Options struct {
 	// serially instead of in separate goroutines.
 	NonBlocking bool
 
-	// Enter is called for each new connection. It admits the connection and returns leave, which is
-	// called when the connection ends, or it rejects the connection with a reason in tooMany. If
-	// Enter is nil, all connections are admitted.
+	// Enter is called for each new connection. To admit the connection, it returns a leave
+	// function, which is called when the connection ends. To reject the connection, it returns the
+	// reason in tooMany. If Enter is nil, all connections are admitted.
 	Enter func(address string) (leave func(), tooMany string)
 
 	// Outage returns how long the service has been unavailable, or 0 if it is available. If Outage
@@ -174,7 +174,7 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 }
 
-// serveConn starts serving accepted, or rejects it if there are too many connections.
+// serveConn starts serving conn, or rejects it if there are too many connections.
 func (s *Server) serveConn(conn net.Conn) {
 	leave := func() {}
 	if s.options.Enter != nil {

@@ -161,14 +161,17 @@ func (s *session) step(name string, args []string) (step, error) {
 	if isScript(name) {
 		return s.scriptStep(name, args)
 	}
-	if h, own := handlers[name]; own { // only between MULTI and EXEC
+	// A session command such as SELECT gets here only when it is queued between MULTI and EXEC.
+	if h, own := handlers[name]; own {
 		return step{run: func(*txn) (reply, error) { return h.run(s, new(job), args), nil }}, nil
 	}
 	c, err := lookupCommand(name, args)
 	if err != nil {
 		return step{}, err
 	}
-	anyKey := name == "KEYS" || name == "SCAN" || name == "PUBLISH" // a message may announce a release
+	// These commands have no key arguments but must still run after earlier commands. For PUBLISH,
+	// that is because the message may announce a release.
+	anyKey := name == "KEYS" || name == "SCAN" || name == "PUBLISH"
 	keys := s.names(c.keys.of(args))
 	return step{keys: keys, effect: c.effect.with(args), anyKey: anyKey, blind: true, run: func(tx *txn) (reply, error) { return c.run(tx, args) }}, nil
 }
@@ -185,8 +188,8 @@ const maxAttempts = 20
 // txnPool recycles txns, which would otherwise be a command's largest allocation.
 var txnPool = sync.Pool{New: func() any { return new(txn) }}
 
-// withRetries returns a function that runs one in a txn and commits it. The function starts over if
-// a lock has changed since it was read.
+// withRetries returns a function that runs the step st in a txn and commits it. The function starts
+// over if a lock has changed since it was read.
 func (s *session) withRetries(j *job, st step) func() (reply, holdfast.UnlockRequest) {
 	access, database := s.access, s.database
 	j.needsLatch = st.effect == changes && len(st.keys) > 0
@@ -202,7 +205,9 @@ func (s *session) withRetries(j *job, st step) func() (reply, holdfast.UnlockReq
 		for range maxAttempts {
 			*tx = txn{access: access, database: database, blind: st.blind, attempt: known}
 			result, err := reply(nil), tx.prefetch(st.keys)
-			if holdfast.ErrorCode(err) != holdfast.CodeUnavailable { // other errors matter only if the key is used
+			// Ignore prefetch errors other than an outage. An error such as a missing permission
+			// matters only if the command uses that key, and it then occurs again.
+			if holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 				result, err = st.run(tx)
 			}
 			err = tx.finish(err, &ticket)

@@ -133,9 +133,9 @@ func set(tx *txn, args []string) (reply, error) {
 	return ok, err
 }
 
-// heldByAnother reports whether setting e to value would overwrite another client's lock. It would
-// not if the value is unchanged, which is how an owner renews its lock, or if the txn has already
-// read the value.
+// heldByAnother reports whether setting e to value would overwrite another client's lock. Two cases
+// do not count as overwriting: the value is unchanged, which is how an owner renews its lock, or
+// the txn has already read the value, and so has had the chance to check the owner.
 func (e *entry) heldByAnother(value string) bool { return e.held && !e.compared && e.value != value }
 
 func setNX(tx *txn, args []string) (reply, error) {

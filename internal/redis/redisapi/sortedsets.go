@@ -14,8 +14,8 @@ import (
 // This file implements the sorted set commands. Lock libraries use a sorted set for the owners of a
 // lock, with each owner's expiry time as its score.
 
-// score returns the score of m. A malformed score, which only SET with a forged value can store,
-// counts as 0, and one that is out of range as infinite.
+// score returns the score of m. A malformed score counts as 0; it can occur only if a client has
+// forged a sorted set with SET. A score that is out of range counts as infinite.
 func (m *member) score() float64 {
 	score, err := strconv.ParseFloat(m.value, 64)
 	if errors.Is(err, strconv.ErrSyntax) {
@@ -41,8 +41,8 @@ func readAddOptions(args []string) (o options, pairs []string, err error) {
 	return o, pairs, err
 }
 
-// mayAdd reports whether the ZADD flags in o allow a member to be given score. before is the
-// existing member, or nil.
+// mayAdd reports whether the ZADD flags in o allow a member to be given score. existing is the
+// member's current state, or nil if it is not in the set.
 func mayAdd(o options, existing *member, score float64) bool {
 	if existing == nil {
 		return !o["XX"]

@@ -30,10 +30,12 @@ const (
 	plainText = "string"
 )
 
-// jobQueues matches "TYPE KEY FIRST-MEMBER" for the keys that Sidekiq, Resque, RQ and Celery write
-// before they enqueue the first job, or when they schedule one. These writes are rejected, because
-// the jobs may be small enough to fit in a lock, and would then be lost when it expires. A
-// semaphore may have a matching name, but not a matching member.
+// jobQueues recognizes the keys that the job queues Sidekiq, Resque, RQ and Celery write before
+// they enqueue their first job, or when they schedule one. These writes are rejected, because the
+// jobs may be small enough to fit in a lock, and would then be lost when it expires.
+//
+// The expression is matched against "TYPE KEY FIRST-MEMBER". The member is included because a
+// semaphore may have the same key as a job schedule, but its members are not JSON objects.
 var jobQueues = regexp.MustCompile(`^set (.*:)?queues |^set _kombu\.binding\.|^zset (.*:)?schedule \{`)
 
 const errWrongType = errorReply("WRONGTYPE Operation against a key holding the wrong kind of value")
@@ -84,7 +86,7 @@ func (tx *txn) members(key, kind string) (*entry, []member, error) {
 	return e, all, nil
 }
 
-// setMembers replaces the members of e with all, and deletes the key if all is empty. An existing
+// setMembers replaces the members of e, and deletes the key if there are none. An existing
 // structure keeps its TTL, and a new one gets the default.
 func (tx *txn) setMembers(e *entry, kind string, members []member) error {
 	err := e.checkWritable()
@@ -125,7 +127,9 @@ func (tx *txn) setMembers(e *entry, kind string, members []member) error {
 		e.exp = tx.defaultTTL()
 		e.claimed = kind == hash || kind == sortedSet // these types list the owners of a lock
 		if kind == listType {
-			tx.messages = append(tx.messages, message{channel: pushChannel + e.key}) // clients block only on empty lists
+			// Wake the blocked clients. They block only on empty lists, so only a new list needs
+			// this.
+			tx.messages = append(tx.messages, message{channel: pushChannel + e.key})
 		}
 	}
 	e.exists, e.value = true, string(text)
@@ -158,7 +162,7 @@ func indexOf(all []member, name string) int {
 	return slices.IndexFunc(all, func(m member) bool { return m.name == name })
 }
 
-// put adds a member to all, or replaces its value if it exists.
+// put adds a member with the given name and value to members, or replaces its value if it exists.
 func put(members []member, name, value string) []member {
 	if i := indexOf(members, name); i >= 0 {
 		members[i].value = value
@@ -183,8 +187,8 @@ func removeMembers(kind string) func(*txn, []string) (reply, error) {
 	}
 }
 
-// readCommand returns the implementation of a read-only command for structures of type kind. result
-// computes the reply from the members and from the arguments after the key.
+// readCommand returns the implementation of a read-only command for structures of type kind.
+// makeReply computes the reply from the members and from the arguments after the key.
 func readCommand(kind string, makeReply func(all []member, args []string) reply) func(*txn, []string) (reply, error) {
 	return func(tx *txn, args []string) (reply, error) {
 		_, all, err := tx.members(args[0], kind)

@@ -163,7 +163,7 @@ func (s *subscriber) close() {
 	}
 }
 
-// subscriptions returns the handler for word, which is subscribe, unsubscribe, psubscribe or
+// subscriptions returns the handler for commandName, which is subscribe, unsubscribe, psubscribe or
 // punsubscribe.
 func subscriptions(commandName string) func(*session, *job, []string) reply {
 	pattern, ends := strings.HasPrefix(commandName, "p"), strings.HasSuffix(commandName, "unsubscribe")

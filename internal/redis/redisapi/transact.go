@@ -9,13 +9,13 @@ import (
 )
 
 // transact applies the changes of tx in one atomic call of the service, provided that nothing it
-// has read has changed. read are the unchanged entries, free those to acquire, and held those to
-// renew or release.
+// has read has changed. toCompare are the entries that were only read, toAcquire the free keys to
+// lock, and toChange the held locks to renew or release.
 func (tx *txn) transact(toCompare, toAcquire, toChange []*entry) error {
 	ctx := tx.lockCtx
 	if !slices.ContainsFunc(toAcquire, (*entry).isLock) && slices.ContainsFunc(toChange, (*entry).isLock) && !slices.ContainsFunc(toChange, (*entry).hasNewOwner) {
-		// The new keys are only markers (see isLock). Write them even if the client has
-		// disconnected, because it may retry and look for them.
+		// The txn changes a held lock, and the keys that it creates are only markers (see isLock).
+		// Write them even if the client has disconnected, because it may retry and look for them.
 		ctx = tx.ctx
 	}
 	t := storeapi.Transaction{Owner: tx.newUID(), Keep: ctx == tx.ctx}
@@ -63,8 +63,8 @@ func (tx *txn) changeHeld(entries []*entry) error {
 	if slices.ContainsFunc(entries, (*entry).hasNewOwner) {
 		ctx = tx.lockCtx
 	}
-	// Owner acquires nothing, but a leader built from commit 6b439c89 rejects a transaction without
-	// one.
+	// The transaction acquires nothing and so needs no Owner, but a leader built from commit
+	// 6b439c89 rejects a transaction without one.
 	done, err := tx.server.service.Transact(ctx, storeapi.Transaction{Owner: tx.newUID(), Changes: lists.Map(entries, (*entry).update), Keep: true})
 	if err == nil && !done.Done {
 		return errChanged

@@ -41,7 +41,8 @@ func (a *access) uidPrefix() string {
 // mayRead returns an error if the client is permitted neither to lock nor to list key.
 func (a *access) mayRead(key string) error { return mayUse(a.caller, auth.Lock|auth.List, key) }
 
-// mayUse is like caller.Key, but allows everything if caller is nil, as it is without an auth file.
+// mayUse is like caller.AuthorizeKey, but allows everything if caller is nil, as it is without an
+// auth file.
 func mayUse(caller *auth.Caller, verbs auth.Verbs, key string) error {
 	if caller == nil {
 		return nil
@@ -89,7 +90,10 @@ type attempt struct {
 	// the commit raises the version counter to the token.
 	floorKey string
 
-	tokenBlockedReads []*entry // the entries of an attempt in which the token prevented acquiring a lock
+	// tokenBlockedReads holds the entries of an attempt that was given a token for its counter and
+	// then acquired no lock. While later attempts read the same states, the counter is treated as
+	// an ordinary one; see incrementsToken.
+	tokenBlockedReads []*entry
 
 	// rejected contains the keys that could not be acquired. The value is true if the key is
 	// reserved for a waiter, in which case it may appear to be free.
@@ -158,7 +162,9 @@ func (tx *txn) loadName(key string) (*entry, error) {
 // prefetch reads a snapshot of keys, which the txn is about to access.
 func (tx *txn) prefetch(keys []string) error {
 	if len(keys) < 2 || len(keys) > holdfast.MaxKeys || tx.entries != nil || tx.snapshot != nil {
-		return nil // isTorn detects inconsistent reads in this case
+		// Skip the snapshot. If the keys are then read one by one, isTorn detects possibly
+		// inconsistent reads.
+		return nil
 	}
 	return tx.readSnapshot(keys)
 }
@@ -181,9 +187,10 @@ func (tx *txn) readSnapshot(keys []string) error {
 	return nil
 }
 
-// isTorn reports whether the result of tx, which ended with err, may be based on an inconsistent
-// view: its keys were read at different times, and no commit will validate them, because tx either
-// changes nothing or has failed with an error reply.
+// isTorn reports whether the result of tx may be based on an inconsistent view of its keys. err is
+// the error of its commands. The view may be inconsistent if the keys were read at different times.
+// A commit would validate those reads, but there is none if tx changes nothing or has failed with
+// an error reply.
 func (tx *txn) isTorn(err error) bool {
 	if tx.separateReads == 0 || len(tx.entries) < 2 || len(tx.entries) > holdfast.MaxKeys {
 		return false
@@ -285,8 +292,8 @@ var (
 	errAgain   = errors.New("more is known now")  // the next attempt has more information; see [attempt]
 )
 
-// finish commits tx and publishes its messages, unless err, the result of its commands, is non-nil.
-// It returns errChanged or errAgain if the commands must be run again.
+// finish commits tx and publishes its messages. err is the error of its commands; if it is not nil,
+// nothing is committed. finish returns errChanged or errAgain if the commands must be run again.
 func (tx *txn) finish(err error, ticket *ticket) error {
 	if tx.isTorn(err) {
 		return cmp.Or(tx.readSnapshot(lists.Map(tx.entries, func(e *entry) string { return e.key })), errAgain)
@@ -328,7 +335,8 @@ func (tx *txn) commit() error {
 	switch {
 	case len(rest) == 0:
 		return nil
-	case tx.floorKey != "": // only Transact can raise the version counter
+	// Skip the single-key shortcuts below, because only transact can raise the version counter.
+	case tx.floorKey != "":
 	case one && len(free) == 1:
 		return tx.acquire(free[0])
 	case one:
@@ -337,7 +345,7 @@ func (tx *txn) commit() error {
 	return tx.transact(read, free, held)
 }
 
-// split divides entries after the leading run whose change is kind.
+// split returns the leading entries whose change equals kind, and the remaining entries.
 func split(entries []*entry, kind change) (same, rest []*entry) {
 	n := 0
 	for n < len(entries) && entries[n].change() == kind {

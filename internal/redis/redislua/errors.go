@@ -100,7 +100,8 @@ func (e *evaluator) catch(run func() value) (result value, failure *luaError) {
 	return run(), nil
 }
 
-// callProtected calls a value on behalf of pcall or xpcall, and catches its error.
+// callProtected calls the Lua value in its first argument on behalf of pcall or xpcall, and catches
+// any error.
 func (e *evaluator) callProtected(called value, args []value) (value, *luaError) {
 	return e.catch(func() value {
 		e.enterFunction()

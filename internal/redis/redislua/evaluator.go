@@ -57,9 +57,9 @@ func (s *scope) find(name string) *value {
 	return nil
 }
 
-// evaluator is the state of one run of a script. As in text/template, errors unwind by panicking.
-// The panic value is an [Error] or a [*luaError], which the script can catch with pcall, or an
-// aborted, which it cannot. Run converts all of them to errors.
+// evaluator is the state of one run of a script. As in text/template, errors unwind by panicking. A
+// script can catch a panic with pcall if its value is an [Error] or a [*luaError], but not if its
+// value is of type [aborted]. Run converts all three to errors.
 type evaluator struct {
 	do     Do
 	steps  int

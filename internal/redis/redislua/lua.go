@@ -83,7 +83,7 @@ func (e *evaluator) number(arg value) float64 {
 
 func (e *evaluator) integer(arg value) float64 { return math.Trunc(e.number(arg)) }
 
-// integerOr is like integer, but returns otherwise if arg is nil.
+// integerOr is like integer, but returns fallback if arg is nil.
 func (e *evaluator) integerOr(arg value, fallback float64) float64 {
 	if arg == nil {
 		return fallback

@@ -20,9 +20,13 @@ import (
 )
 
 const (
-	maxScript  = 16 << 10  // bytes in one script
-	maxScripts = 512 << 10 // bytes of source per cache generation; parsed, up to 40 times more
-	scriptCost = 256       // bytes of overhead charged for each cached script
+	maxScript = 16 << 10 // bytes in one script
+
+	// maxScripts limits the bytes of source in one generation of a Cache. The parsed scripts take
+	// up to 40 times as much memory.
+	maxScripts = 512 << 10
+
+	scriptCost = 256 // bytes of overhead charged for each cached script
 )
 
 // Script is a parsed script. It can be run any number of times, including concurrently.

@@ -87,7 +87,9 @@ func unpack(e *evaluator, args []value) value {
 	first, last := e.integerOr(at(args, 1), 1), e.integerOr(at(args, 2), float64(len(t.items)))
 	e.check(last-first < maxSteps, "too many results to unpack")
 	var values []value
-	for i := 0.0; i <= last-first; i++ { // count from 0, because incrementing a float above 2^53 has no effect
+	// Count from 0 and not from first. Incrementing a float above 2^53 has no effect, so the loop
+	// would never end.
+	for i := 0.0; i <= last-first; i++ {
 		values = append(values, t.get(first+i))
 	}
 	e.allocate(16 * len(values))

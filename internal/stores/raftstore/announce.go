@@ -73,7 +73,7 @@ func (s *Store) Announce(ctx context.Context, message []byte) bool {
 }
 
 // announceTo sends message to node, retrying for up to announceTimeout until the node responds. It
-// reports whether the response was true.
+// reports whether the node's announcement handler returned true.
 func (s *Store) announceTo(node *nodeClient, message []byte) bool {
 	ctx, cancel := context.WithTimeout(node.closing, announceTimeout)
 	defer cancel()

@@ -14,7 +14,8 @@ import (
 // encode serializes the commands of b as the data of one log entry.
 func (s *Store) encode(b *pendingEntry) []byte {
 	entry := disk.NewEntry(s.disk.Process, b.number, len(b.proposals))
-	at, set := b.startedAt.UnixMilli(), b.clockSet // stored only in the first command
+	// The time and the clock steps are stored only in the entry's first command.
+	at, set := b.startedAt.UnixMilli(), b.clockSet
 	if b.floor != 0 {
 		entry.Add(&table.Command{Op: table.RaiseVersion, Floor: b.floor, Time: at, ClockSteps: set})
 		at, set = 0, 0
@@ -73,7 +74,8 @@ func (m stateMachine) Apply(entry *raft.Log) any {
 }
 
 // appendTime returns when the leader appended entry, in Unix milliseconds, or zero if that is
-// unknown. It substitutes for [table.Command.Time] in entries written by releases up to ab2d4f92.
+// unknown. Releases up to commit ab2d4f92 did not store [table.Command.Time], so Apply uses the
+// append time for their entries.
 func appendTime(entry *raft.Log) int64 {
 	if entry.AppendedAt.IsZero() {
 		return 0
@@ -84,8 +86,9 @@ func appendTime(entry *raft.Log) int64 {
 // applyOwn applies an entry that this process proposed and completes its proposals.
 //
 // If this node is no longer the leader, locks, extensions and transactions fail with an unknown
-// outcome, and their clients must retry at the new leader. The new leader may have started the TTLs
-// earlier, so the holds could already have expired there.
+// outcome, and their clients must retry at the new leader. Reporting success would be unsafe: the
+// new leader may have applied the entry and started its TTLs some time ago, so the holds could
+// already have expired there.
 func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 	leads := m.s.raft.State() == raft.Leader
 	now := b.startedAt.UnixMilli()
@@ -121,8 +124,9 @@ func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 }
 
 // appendedAsLeader reports whether this node appended entry during its most recent term as leader.
-// If Apply has to decode such an entry, its proposals have already failed, so none of its grants
-// was delivered.
+//
+// Apply normally finds the proposals of such an entry in memory. If it has to decode the entry
+// instead, the proposals have already failed, so no client has received the entry's grants.
 func (m stateMachine) appendedAsLeader(entry *raft.Log) bool {
 	return m.s.peers != nil && entry.Term > 0 && entry.Term == m.s.term.Load()
 }

@@ -19,7 +19,8 @@ import (
 )
 
 // restoreVersionGap is added to the last fencing token of a backup on restore. It exceeds the
-// number of tokens that the original service can have issued after the backup (rule 5).
+// number of tokens that the original service can have issued after the backup, so fencing tokens
+// keep increasing (rule 5).
 const restoreVersionGap = 1 << 40
 
 // Backup confirms that this node is the leader and writes its state to w; see [Store.Backup].
@@ -135,13 +136,16 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	return nil
 }
 
-// restoredVersion returns the value at which the version counter continues if a backup whose last
-// version is last is restored at the time now.
+// restoredVersion returns the value at which the version counter continues when a backup is
+// restored at the time now. lastVersion is the highest fencing token in the backup.
 //
-// The result is at least last plus restoreVersionGap, and at least the wall clock in microseconds.
-// It also grows by half of the time that passes, so that restoring the same backup again does not
-// reissue the tokens of the first restore. Growing at the full rate would keep the counter ahead of
-// the clock even for old backups, and the clock could then not protect against a later rollback.
+// The result is at least lastVersion plus restoreVersionGap, and at least the wall clock in
+// microseconds. It also grows by half of the time that has passed since the backup, so that
+// restoring the same backup again does not reissue the tokens of the first restore.
+//
+// Growing at the full rate would keep the counter ahead of the wall clock even for old backups.
+// Raising the counter to the wall clock (see versions.go) would then have no effect, and would not
+// protect against a later rollback of the disk.
 func restoredVersion(lastVersion uint64, now time.Time) uint64 {
 	floor := lastVersion + restoreVersionGap
 	clock := now.UnixMicro()
@@ -159,5 +163,6 @@ func IsEmpty(dir string) (bool, error) { return disk.IsEmpty(dir) }
 // [Node.Join].
 func IsNode(dir string) bool {
 	identity, err := disk.ReadIdentity(dir)
-	return identity != nil || err != nil // Open will report the error
+	// An unreadable identity counts as a node, so that Open runs and reports the error.
+	return identity != nil || err != nil
 }

@@ -10,10 +10,10 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// A node that starts with an empty disk and no Join setting bootstraps a new cluster. However, it
-// might be the founder of an existing cluster that has lost its disk, and a second cluster would
-// grant locks that the first has already granted to other owners. The members of an existing
-// cluster keep trying to connect to the node, so it listens for them before it bootstraps.
+// A node that starts with an empty disk and no Join setting bootstraps a new cluster. However, the
+// node may have bootstrapped a cluster before and then lost its disk. A second cluster would grant
+// locks that the first has already granted to other owners. The members of an existing cluster keep
+// trying to connect to the node, so it listens for them before it bootstraps.
 //
 // The existing cluster may be down or partitioned during that wait and connect only later. In that
 // case the new cluster shuts down, provided that it still has only one member.
@@ -32,8 +32,8 @@ func (n *Node) bootstrapWait() time.Duration {
 	return cmp.Or(n.bootstrapWaitOverride, max(bootstrapTimeouts*n.electionTimeout(), minBootstrapWait))
 }
 
-// bootstrap makes this node the founder of a new cluster. It fails if an existing cluster connects
-// during the listening period.
+// bootstrap creates a new cluster with this node as its first member. It fails if an existing
+// cluster connects during the listening period.
 func (m *membership) bootstrap(ctx context.Context) (*disk.Identity, error) {
 	empty := m.store.disk.Last == 0
 	if err := m.checkNoCluster(ctx, empty); err != nil {
@@ -48,8 +48,9 @@ func (m *membership) bootstrap(ctx context.Context) (*disk.Identity, error) {
 	return identity, identity.Write(m.store.options.Dir)
 }
 
-// resumeBootstrap handles the restart of a founder. If its log is empty, or another cluster has
-// claimed the node in the past, it listens for an existing cluster again, as on the first start.
+// resumeBootstrap handles the restart of the node that bootstrapped its cluster. If the log is
+// empty, or another cluster has claimed the node as a member in the past, the node listens for an
+// existing cluster again, as on the first start.
 func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) (*disk.Identity, error) {
 	if m.store.disk.Last > 0 && found.ClaimedBy == "" {
 		return found, nil
@@ -64,9 +65,12 @@ func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) 
 	return found, found.Write(m.store.options.Dir)
 }
 
-// checkNoCluster listens for an existing cluster and returns an error if one connects. If the data
-// directory is empty, it is permanently assigned to that cluster. This keeps the node from
-// bootstrapping later, when the cluster has removed it and stopped connecting.
+// checkNoCluster listens for an existing cluster and returns an error if one connects.
+//
+// If the data directory is empty and the cluster addresses this node by its ID, checkNoCluster also
+// writes an identity that assigns the directory to that cluster. Without the identity, a later
+// start could bootstrap after all, because the cluster stops connecting once it has removed the
+// node.
 func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 	node, dir := m.store.options.Node, m.store.options.Dir
 	m.store.options.Logger.Info("listening for an existing cluster before beginning a new one", "node", node.ID, "for", node.bootstrapWait().String())
@@ -104,10 +108,18 @@ func errTwoClusters(handshake *peers.Handshake, dir string) error {
 		"and start it with --join and an empty data directory", handshake.To, handshake.From, handshake.Cluster, dir)
 }
 
-// handleOtherCluster is called when a node of a different cluster connects. If this node
-// bootstrapped from an empty disk and is still the only member, the other cluster is the original
-// one and merely missed the listening period, so the store fails. Once this cluster has more
-// members, both clusters keep running and reject each other's connections.
+// handleOtherCluster is called when a node of a different cluster connects. It fails the store if
+// all of the following are true (see yieldsTo):
+//
+//   - The handshake is addressed to this node's ID, so the other cluster counts it as a member.
+//   - This node bootstrapped its own cluster from an empty disk.
+//   - This node is still the only member of its own cluster.
+//
+// Together they mean that this node belonged to the other cluster and lost its disk. It
+// bootstrapped only because the other cluster did not connect during the listening period. The
+// claim is recorded in the identity, so that the next start listens for that cluster again.
+//
+// In every other case, both clusters keep running and reject each other's connections.
 func (m *membership) handleOtherCluster(handshake *peers.Handshake) {
 	if !m.yieldsTo(handshake, m.identity) {
 		return
@@ -122,8 +134,8 @@ func (m *membership) handleOtherCluster(handshake *peers.Handshake) {
 	})
 }
 
-// yieldsTo reports whether the node with identity i must shut down when it receives the given
-// handshake from another cluster.
+// yieldsTo reports whether this node must shut down after receiving handshake from another cluster.
+// See handleOtherCluster for the conditions.
 func (m *membership) yieldsTo(handshake *peers.Handshake, identity *disk.Identity) bool {
 	return handshake.To == identity.ID && identity.Bootstrapped && identity.Empty && len(m.servers()) == 1
 }

@@ -110,7 +110,9 @@ func (s *Store) handlePeerRequest(q peers.Request) peers.Response {
 		return s.members.isMember(q.ID)
 	case peers.OpTerm:
 		if !s.members.logHasAdmission() {
-			return peers.Response{Error: raftfix.ErrNotAdmitted.Error(), Retry: true} // it may have seen a later term before losing its disk
+			// This node's term proves nothing yet: it may have seen a later term before it lost its
+			// disk.
+			return peers.Response{Error: raftfix.ErrNotAdmitted.Error(), Retry: true}
 		}
 		return peers.Response{Term: s.raft.CurrentTerm()}
 	case peers.OpRevoke:

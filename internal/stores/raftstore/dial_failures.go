@@ -53,7 +53,8 @@ func (s *Store) probeLeaderDials() {
 		leader, id := s.raft.LeaderWithID()
 		if string(id) == s.members.identity.ID {
 			failures = 0
-			continue // the leader uses recordDialFailures instead
+			// The leader does not probe. It detects failures in recordDialFailures.
+			continue
 		}
 		var err error
 		if leader != "" {
@@ -72,8 +73,8 @@ func (s *Store) probeLeaderDials() {
 	}
 }
 
-// recordDialFailures updates the leader's dial failure after a round of term requests. unconfirmed
-// means that the round did not reach a quorum.
+// recordDialFailures updates s.dialFailure on the leader, after it has asked the other voters for
+// their terms. noQuorum is true if too few of them confirmed the leader's term.
 func (s *Store) recordDialFailures(noQuorum bool, others []*confirmer) {
 	reason := ""
 	if noQuorum {

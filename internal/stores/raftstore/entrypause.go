@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// slowWrite is the write latency from which pausing pays off. On a faster disk, the clients'
-	// next requests would arrive too late.
+	// slowWrite is the lowest write latency at which an entryPause pays off. The pause lasts half
+	// as long as a write, so on a faster disk it would end before the clients' next requests
+	// arrive.
 	slowWrite = time.Millisecond
 
 	// stalledWrite is the longest time that the next entry waits for the previous one on a slow
@@ -45,7 +46,8 @@ func (p *entryPause) recordWrite(took time.Duration) { p.lastWrite.Store(int64(t
 // until the previous one has completed.
 func (p *entryPause) slow() bool { return time.Duration(p.lastWrite.Load()) >= slowWrite }
 
-// begin starts a new entry, for which expected commands are anticipated.
+// begin starts a new entry. The expected argument is the number of commands that the entry should
+// wait for.
 func (p *entryPause) begin(expected int) {
 	if p.timeout != nil { // the previous entry filled up during its pause
 		p.end(p.expected)

@@ -27,8 +27,9 @@ func callLeader[T any](ctx context.Context, s *Store, r request, call func(leade
 	return resumeLeaderCall(ctx, s, r, nil, call)
 }
 
-// resumeLeaderCall is callLeader for a request whose first attempt may already be in flight at this
-// node. If sent is not nil, it returns the result of that attempt.
+// resumeLeaderCall is like callLeader, but the request's first attempt may already be in flight at
+// this node. In that case, firstAttempt is a function that waits for the attempt and returns its
+// result. Otherwise firstAttempt is nil.
 func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, firstAttempt func() (T, error), call func(leader) (T, error)) (result T, err error) {
 	r.arrived = cmp.Or(r.arrived, time.Now())
 	a := retryState{sequencer: sequencer{s: s, r: &r, guard: latch.FromContext(ctx)}, since: r.arrived}
@@ -71,15 +72,17 @@ type retryState struct {
 	since   time.Time // start of the retry timeout: the arrival, or the end of a long attempt
 }
 
-// shouldRetry reports whether to retry after an attempt at l that lasted took and returned err. If
-// not, it also returns the error for the caller.
+// shouldRetry reports whether to retry a request. The last attempt was sent to l, and returned err
+// after the time elapsed. If the request must not be retried, shouldRetry also returns the error
+// for the caller.
 func (a *retryState) shouldRetry(ctx context.Context, l leader, elapsed time.Duration, err error) (retry bool, _ error) {
 	timeout := a.s.options.Timeout
 	apiErr, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || apiErr.Code != holdfast.CodeUnavailable {
-		// If ctx is done, err may be its cause, which can also be a *holdfast.Error. That leaves
-		// the outcome of an earlier attempt unknown, unless this attempt lasted long enough to have
-		// reached a leader.
+		// A response from the leader settles the outcome of earlier attempts. However, err may only
+		// be the cause of ctx, which can also be a *holdfast.Error. An unknown outcome then stays
+		// unknown. The exception is an attempt that lasted at least the timeout, which is long
+		// enough to have reached a leader.
 		gaveUp := err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx))
 		return false, markUnknownIf(err, a.unknown && gaveUp && elapsed < timeout)
 	}
@@ -128,8 +131,8 @@ func (s *Store) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Gr
 	return s.resumeLock(ctx, req, time.Now(), nil)
 }
 
-// resumeLock sends a lock request to the leader; see resumeLeaderCall for sent. Each attempt waits
-// only for the part of req.Wait that has not elapsed since began.
+// resumeLock sends a lock request to the leader; see resumeLeaderCall for firstAttempt. Each
+// attempt waits only for the part of req.Wait that has not elapsed since startTime.
 func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, startTime time.Time, firstAttempt func() (holdfast.Grant, error)) (holdfast.Grant, error) {
 	wait := req.Wait
 	r := request{arrived: startTime, idempotent: true, wait: wait, holds: latch.ForKeys(req.UID, req.Keys)}
@@ -182,7 +185,8 @@ func (s *Store) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (stor
 	}
 	var turn *latch.Guard
 	if s.peers != nil {
-		turn = s.latches.Enqueue(began, holds()...) // see sequencer.needed
+		// In a cluster, a release always takes its latch; sequencer.needed explains why.
+		turn = s.latches.Enqueue(began, holds()...)
 	}
 	return storeapi.Call[[]string]{Receive: func(ctx context.Context) (unlock storeapi.Call[[]string], err error) {
 		if turn == nil {

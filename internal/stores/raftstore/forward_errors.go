@@ -8,10 +8,11 @@ import (
 	"holdfast/internal/wire"
 )
 
-// A nodeClient sends requests on behalf of other owners. An owner may retry through another node
-// and then hold the keys, so the client must not withdraw or release anything in the background.
-// Instead it tells the store which outcomes are unknown. The leader cleans up an abandoned request
-// when it notices the closed connection, or else the hold expires.
+// A nodeClient sends requests on behalf of the owners whose requests this node forwards. An
+// ordinary client withdraws a failed lock request in the background, or releases its keys. A
+// nodeClient must not, because the owner may have retried through another node and may now hold
+// those keys. Instead it tells the store which outcomes are unknown. The leader cleans up an
+// abandoned request when it notices the closed connection, or else the hold expires.
 
 // forwardingTransport is the transport of a nodeClient. It disables the client's own cleanup.
 type forwardingTransport struct{ *http.Transport }
@@ -42,8 +43,9 @@ func (l *nodeClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (ho
 }
 
 // cancellationError returns the error to report for a forwarded call that returned err. If the call
-// failed and ctx was canceled with a *holdfast.Error as its cause, the result is that cause, or a
-// copy with OutcomeUnknown set if unknown is true. In every other case the result is err.
+// failed and ctx was canceled with a *holdfast.Error as its cause, the result is that cause. If
+// outcomeUnknown is also true, the result is a copy of the cause that is marked as an unknown
+// outcome. In every other case the result is err.
 func cancellationError(ctx context.Context, err error, outcomeUnknown bool) error {
 	cause, ok := context.Cause(ctx).(*holdfast.Error)
 	switch {

@@ -62,7 +62,8 @@ func (m *membership) beginJoin(ctx context.Context) (*disk.Identity, error) {
 	return joining, joining.Write(m.store.options.Dir)
 }
 
-// checkCluster returns an error if --join leads to a different cluster than the one in found.
+// checkCluster returns an error if --join leads to a different cluster than the one that the data
+// directory belongs to.
 //
 // If the node's own cluster has other members, the mismatch is only logged: the server in --join
 // may be a former member that lost its disk and bootstrapped a new cluster while the others were
@@ -110,7 +111,9 @@ func (m *membership) clusterToJoin(ctx context.Context) (string, error) {
 				"begins it once all other servers in --join wait, too", "servers",
 				strings.TrimPrefix(m.store.options.Node.Join.String(), "client of "), "error", err)
 		}
-		timing.Sleep(ctx, joinInterval) // a server that is also waiting rejects the call immediately
+		// Avoid a busy loop: a server that is itself waiting for a cluster rejects the call
+		// immediately.
+		timing.Sleep(ctx, joinInterval)
 	}
 }
 

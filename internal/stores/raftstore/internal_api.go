@@ -48,8 +48,9 @@ func (l LocalLeader) update(ctx context.Context, updates []storeapi.Update) (boo
 	return t.Done, err
 }
 
-// leaderHandler adapts call to an HTTP handler that only the leader serves. The request body is the
-// JSON encoding of Q, and the response body that of A. name labels decoding errors.
+// leaderHandler adapts the function call to an HTTP handler that only the leader serves. The
+// request body is decoded from JSON into a Q, and the resulting A is sent as JSON. Decoding errors
+// are prefixed with name.
 func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Context, Q) (A, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var request Q
@@ -67,7 +68,8 @@ func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Conte
 			writeError(w, err)
 			return
 		}
-		text, _ := json.Marshal(response) // not an Encoder: peers expect no newline after a bool
+		// An Encoder would append a newline, which other nodes do not expect after a bool.
+		text, _ := json.Marshal(response)
 		w.Write(text)
 	}
 }
@@ -97,8 +99,9 @@ func (l *nodeClient) post(ctx context.Context, path string, body any) (data []by
 	return data, response.StatusCode, nil
 }
 
-// errNoTransactions means that a leader running release 6b439c89 rejected a transaction because it
-// cannot raise the table's level yet. It does so only when every node is reachable.
+// errNoTransactions means that a leader running release 6b439c89 has rejected a transaction. That
+// release must raise the table's level before its first transaction, and can raise it only when
+// every node is reachable.
 var errNoTransactions = errors.New("the leader does not accept transactions yet")
 
 // postJSON calls post and decodes the JSON response into result.

@@ -39,8 +39,8 @@ func (m *membership) admission() (since uint64, admitted bool) {
 	return m.identity.Since, true
 }
 
-// recordAdmission persists that this node is a member from log index since, and allows it to take
-// part in Raft.
+// recordAdmission persists that this node is a member from the log entry at sinceIndex onward, and
+// allows the node to take part in Raft.
 func (m *membership) recordAdmission(sinceIndex uint64) error {
 	if m.admitted.Load() {
 		return nil
@@ -56,10 +56,11 @@ func (m *membership) recordAdmission(sinceIndex uint64) error {
 // A newly admitted node receives the log from the beginning. In those early entries, a previous
 // node with the same ID may be a voter, perhaps the only one. Raft would treat that configuration
 // as current and let this node elect itself as soon as the leader is silent. Elections are
-// therefore disabled until the log reaches the admission entry.
+// therefore disabled until the log reaches the entry that admitted this node.
 //
-// The node does not vote before then either. A candidate unaware of the previous node's removal
-// would count the vote, although entries that the previous node acknowledged may be missing here.
+// The node does not vote before then either. A candidate that is unaware of the previous node's
+// removal would take the vote for the previous node's. The candidate could then win without entries
+// that the previous node acknowledged, because this node may not have them yet.
 
 // disabledElectionTimeout is an election timeout so long that it never expires in practice.
 const disabledElectionTimeout = 1000 * time.Hour
@@ -170,8 +171,8 @@ func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
 	if !m.enableElections() {
 		return nil, err
 	}
-	// A member whose address changed hears nothing from the leader, but its log lists the other
-	// members, so it needs no --join.
+	// This node may have changed its address, in which case the leader cannot reach it. Its log
+	// still lists the other members, so it can ask them even without --join.
 	others := lists.Map(m.others(), func(member raft.Server) raft.ServerAddress { return member.Address })
 	if len(others) > 0 {
 		err = nil

@@ -28,7 +28,9 @@ func (s *Store) watchLeadership() {
 			}
 		case <-dataDirLost:
 			dataDirLost = nil
-			if s.leading.Load() { // restart, so that queued requests are not granted
+			// Restart the leader's duties, so that takeOver drops the queued requests before they
+			// can be granted.
+			if s.leading.Load() {
 				stop()
 				stop = s.takeOver()
 			}
@@ -45,8 +47,8 @@ func (s *Store) takeOver() (stop func()) {
 	done.Go(func() {
 		defer s.leading.Store(false) // in case stop ran before leading was set
 		// Every change that an earlier leader acknowledged is in the log, and it is in the table
-		// once the barrier has been applied. This holds only for the current term, because another
-		// node may lead between two terms of this one.
+		// once the barrier has been applied. Each term needs its own barrier, because another node
+		// may have led since this node's previous term.
 		term, began := s.raft.CurrentTerm(), time.Now()
 		for {
 			err := s.barrier(ctx)
@@ -131,7 +133,8 @@ func (s *Store) watchLeader(self raft.ServerID) {
 	})
 }
 
-// logLeader returns the current leader and logs it, unless it is self or was already logged.
+// logLeader returns the ID of the current leader. It also logs the ID, unless it equals self or
+// lastLogged.
 func (s *Store) logLeader(self, lastLogged raft.ServerID) raft.ServerID {
 	_, leader := s.raft.LeaderWithID()
 	switch {
@@ -192,14 +195,15 @@ func (s *Store) barrier(ctx context.Context) error {
 // ones. Followers detect that immediately and need not wait for the election timeout. The timeout
 // still covers a failure of the leader's machine or network.
 
-// campaignIfLeaderExited is called when the connection to the node with ID ended has closed and
-// cannot be reopened. If that node was the leader and stays silent, this node starts an election.
-// Voters stagger their attempts in ID order to avoid split votes.
+// campaignIfLeaderExited is called when the connection to the node peerID has closed and cannot be
+// reopened. If that node was the leader and stays silent, this node starts an election. Voters
+// stagger their attempts in ID order to avoid split votes.
 func (s *Store) campaignIfLeaderExited(ctx context.Context, peerID string) {
 	if _, leader := s.raft.LeaderWithID(); string(leader) != peerID || !s.members.isVoter() {
 		return
 	}
-	// The delay exceeds the heartbeat interval, so a live leader is heard before it ends.
+	// The wait is longer than the heartbeat interval, so a leader that is still alive sends a
+	// heartbeat in the meantime.
 	stagger := s.options.Node.electionTimeout() / 4
 	began, wait := time.Now(), stagger
 	for _, other := range otherVoters(s.members.servers(), s.members.identity.ID) {

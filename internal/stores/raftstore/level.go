@@ -32,8 +32,8 @@ func (s *Store) minClusterLevel() table.Level {
 	return table.Level2
 }
 
-// failIfPeerTooOld fails the store if r shows that node runs a release below minClusterLevel, with
-// which this one cannot interoperate.
+// failIfPeerTooOld fails the store if the response r shows that the given node supports less than
+// minClusterLevel. This release cannot interoperate with such a node.
 func (s *Store) failIfPeerTooOld(node string, r peers.Response) {
 	if r.Error == "" && r.Level < s.minClusterLevel() {
 		s.fail(fmt.Errorf("node %s runs a version of holdfast from before 6b439c89, and this one cannot run beside it: upgrade it to that version first, "+

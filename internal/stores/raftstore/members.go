@@ -53,9 +53,10 @@ type byMember[T any] map[raft.ServerAddress]struct {
 	stop  context.CancelFunc
 }
 
-// update reconciles the map with members and returns their values in the same order. It calls begin
-// to create the value for each new member. The context passed to begin is canceled when ctx is
-// done, or when a later update omits the member because it was removed or changed its address.
+// update reconciles the map with members and returns their values in the same order. It calls
+// newValue to create the value for each new member. The context passed to newValue is canceled when
+// ctx is done, or when a later update omits the member because it was removed or changed its
+// address.
 func (b *byMember[T]) update(ctx context.Context, members []raft.Server, newValue func(context.Context, raft.Server) T) []T {
 	left := *b
 	*b = make(byMember[T], len(members))
@@ -151,7 +152,7 @@ func (l LocalLeader) RemoveNode(ctx context.Context, id string) error {
 // checkMajorityWithout returns an error unless a quorum of the remaining voters would be reachable
 // after removing node id. Without that quorum the change could not commit, and the cluster could
 // not even admit a replacement. The error is CodeUnavailable if the cluster already lacks a quorum,
-// and CodeInvalid if the removal would cause the loss.
+// and CodeInvalid if only the removal would leave it without one.
 func (m *membership) checkMajorityWithout(ctx context.Context, id string) error {
 	voters := otherVoters(m.servers(), m.identity.ID)
 	replies := m.queryStates(ctx, voters)
@@ -218,8 +219,9 @@ func (m *membership) admit(q peers.Request) peers.Response {
 	return peers.Response{Last: m.store.raft.LastIndex(), Since: m.store.raft.CommitIndex()}
 }
 
-// rejectionReason returns why the join request q must be rejected, or "" if it is acceptable. If ok
-// is true, known is the existing member with the same ID.
+// rejectionReason returns why the join request q must be rejected, or "" if it is acceptable.
+// isMember reports whether the cluster already has a member with the requested ID, and existing is
+// that member.
 func (m *membership) rejectionReason(q peers.Request, existing raft.Server, isMember bool) string {
 	if q.Level < max(m.store.engine.Level(), m.store.minClusterLevel()) {
 		return fmt.Sprintf("node %s runs an earlier version of holdfast, which cannot read the state of the cluster; start it with the version of the other nodes", q.ID)
@@ -267,9 +269,9 @@ func (m *membership) isMember(id string) peers.Response {
 	return peers.Response{Member: in}
 }
 
-// lock blocks other membership changes until free is called. It first waits for any change in
-// progress, whose effect is uncertain until it finishes. It returns nil if this node is not the
-// leader.
+// lock acquires the mutex for membership changes and returns a function that releases it. Callers
+// that only read the membership need it too, because the effect of a change in progress is
+// uncertain until the change finishes. lock returns nil if this node is not the leader.
 func (m *membership) lock() (free func()) {
 	select {
 	case m.changing <- struct{}{}:

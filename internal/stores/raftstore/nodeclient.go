@@ -37,8 +37,8 @@ func newNodeClient(p *peers.Port, node raft.ServerAddress) *nodeClient {
 	l.closing, l.stop = context.WithCancel(context.Background())
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			// Let close abort the dial: a paused node accepts the connection but never completes
-			// the handshake.
+			// Abort the dial when the client is closed. Otherwise it could hang, because a paused
+			// node accepts the connection but never completes the handshake.
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			defer context.AfterFunc(l.closing, cancel)()
@@ -51,7 +51,8 @@ func newNodeClient(p *peers.Port, node raft.ServerAddress) *nodeClient {
 			l.conns.Store(added, nil)
 			if l.closing.Err() != nil { // close may have missed this connection
 				added.Close()
-				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: net.ErrClosed} // "dial" means that nothing was sent
+				// The operation "dial" tells the caller that no request was sent.
+				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: net.ErrClosed}
 			}
 			return added, nil
 		},

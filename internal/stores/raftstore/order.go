@@ -43,8 +43,9 @@ func (e *pendingReleases) add(cmd *table.Command, n int32) {
 // contains reports whether a command in flight may end or shorten uid's hold on key.
 func (e *pendingReleases) contains(uid, key string) bool { return e.counter(uid, key).Load() > 0 }
 
-// queuedAfter is how long after sending a waiting lock request is assumed to be in the leader's
-// queue. Its latch is then released, so that it does not block the owner's later requests.
+// queuedAfter is the time after which a lock request that waits for its keys is assumed to have
+// reached the leader's queue. The request's latch is then released, so that it does not block the
+// owner's later requests.
 const queuedAfter = 100 * time.Millisecond
 
 // request describes how callLeader orders and retries a request.
@@ -61,14 +62,14 @@ type request struct {
 	releases func() []lateRelease
 }
 
-// mustWait reports whether an earlier request has latched one of holds. A new request must then
-// wait even if this node is the leader.
+// mustWait reports whether an earlier request has the latch of any of the given holds. A new
+// request for them must then wait, even if this node is the leader.
 func (s *Store) mustWait(holds latch.NamesFunc) bool {
 	return s.latches.AnyInUse() && s.latches.InUse(holds()...)
 }
 
-// canSkipRouting reports whether a request for holds can go straight to the local service: this is
-// a single node, and no earlier request has latched them.
+// canSkipRouting reports whether a request for the given holds can go straight to the local
+// service. It can if this is a single node and no earlier request has latched any of them.
 func (s *Store) canSkipRouting(holds latch.NamesFunc) bool {
 	return s.peers == nil && !s.mustWait(holds)
 }
@@ -92,10 +93,14 @@ type sequencer struct {
 	queued *time.Timer // releases the latch after queuedAfter; nil until begin sets it
 }
 
-// needed reports whether the request must take its latch before it is sent to l. A local leader's
-// log preserves the order by itself, unless earlier requests have not reached the log yet. In a
-// cluster, a release always takes the latch, so that later requests cannot reach the next leader
-// first if this node loses leadership.
+// needed reports whether the request must take its latch before it is sent to the leader l.
+//
+// A forwarded request always needs the latch. If this node is the leader, its log preserves the
+// order, so the latch is needed in only two cases:
+//
+//   - Earlier requests hold latches and have not reached the log yet.
+//   - The request is a release in a cluster. If this node loses leadership, later requests must
+//     not reach the next leader before the release does.
 func (t *sequencer) needed(l leader) bool {
 	if t.r.holds == nil {
 		return false

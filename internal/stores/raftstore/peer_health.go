@@ -50,7 +50,7 @@ type voterHealth struct {
 	lastResponse     time.Time // initially the time of the first ping
 	err              error     // result of the last ping
 	unreachable      bool
-	unreachableSince time.Time // lastResponse when unreachable was last set
+	unreachableSince time.Time // value of lastResponse when it became unreachable
 }
 
 // unreachable returns the unreachable voters, sorted by ID, and the total number of voters.

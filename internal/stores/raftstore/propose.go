@@ -18,11 +18,19 @@ import (
 )
 
 const (
-	queueLength       = 4096 // commands; callers block when the queue is full
-	maxEntryCommands  = 512  // maximum number of commands in one entry
-	maxEntryKeys      = 4096 // an entry is full at this many keys; the log cannot read entries over 64 MiB
-	manyCommands      = 16   // completing this many commands costs more than waking a goroutine
-	maxPendingEntries = 2    // one entry is written while another is being completed or gathered
+	queueLength      = 4096 // capacity of the command queue; callers block when it is full
+	maxEntryCommands = 512  // maximum number of commands in one entry
+
+	// maxEntryKeys is the number of keys at which an entry is full. It bounds the entry's size,
+	// because the log cannot read entries over 64 MiB.
+	maxEntryKeys = 4096
+
+	// manyCommands is the number of commands from which an entry counts as large. Completing that
+	// many costs more than starting a goroutine to do it.
+	manyCommands = 16
+
+	// maxPendingEntries lets one entry be written while another is being completed or gathered.
+	maxPendingEntries = 2
 )
 
 // replicatedLog implements the engine's log interface by proposing commands to Raft.
@@ -109,13 +117,15 @@ func (l replicatedLog) Propose(ctx context.Context, cmd table.Command) (engine.R
 			return r, nil
 		}
 	}
-	term := l.s.term.Load() // must be read before the table
+	// Read the term before the table. If the term is the same after Verify, this node was the
+	// leader the whole time, so the table was current when rejectLocally read it.
+	term := l.s.term.Load()
 	if r, rejected := l.s.rejectLocally(&cmd); rejected {
 		if err := l.Verify(ctx); err != nil {
 			return engine.Result{}, err
 		}
 		if l.s.term.Load() == term {
-			return r, nil // the term is unchanged, so the table was current when it was read
+			return r, nil
 		}
 	}
 	if l.s.outOfVersions(&cmd) {
@@ -127,7 +137,9 @@ func (l replicatedLog) Propose(ctx context.Context, cmd table.Command) (engine.R
 // rejectLocally reports whether a Lock command can be rejected from the current table, without a
 // log entry. It returns false while any command in flight might change the outcome.
 func (s *Store) rejectLocally(cmd *table.Command) (engine.Result, bool) {
-	if s.inFlight.Load() > 0 { // must be read before the table
+	// Read inFlight before the table, or a command could be applied between the two reads and be
+	// missed by both.
+	if s.inFlight.Load() > 0 {
 		return engine.Result{}, false
 	}
 	return s.engine.RejectLocally(cmd)
@@ -184,8 +196,9 @@ func (s *Store) newProposal(cmd table.Command) *proposal {
 	}
 	p.cmd = cmd
 	p.state.Store(pending)
-	// A Lock that does not wait cannot make another request grantable, so it is not tracked. If it
-	// were, polling clients would force each other's rejections into the log.
+	// A Lock that does not wait frees no key, so it cannot turn a rejection by rejectLocally into a
+	// grant and need not be tracked. Tracking it would disable rejectLocally while it is in flight,
+	// so polling clients would force each other's rejections into the log.
 	p.tracked = cmd.Op != table.Lock || cmd.Wait
 	if p.tracked {
 		s.inFlight.Add(1)
@@ -204,8 +217,8 @@ func (p *proposal) untrack() {
 }
 
 // propose writes cmd to the log and returns the result of applying it. Once the command is queued,
-// propose ignores ctx and waits for up to Options.Timeout. That lets the caller revoke an unwanted
-// grant immediately, before it requests another key.
+// propose ignores ctx and waits for up to Options.Timeout. A caller whose client has left thus
+// still learns about the grant, and can revoke it before it requests another key.
 func (s *Store) propose(ctx context.Context, cmd table.Command) (engine.Result, error) {
 	p := s.newProposal(cmd)
 	select {
@@ -234,7 +247,8 @@ func (s *Store) rejectQueuedIfStopped() {
 	}
 }
 
-// result unpacks a and returns p to the pool if nothing else can refer to it.
+// result returns the result and the error in out. It also returns p to the pool if nothing else can
+// refer to p.
 func (s *Store) result(p *proposal, out outcome) (engine.Result, error) {
 	if p.state.Load() == completed && !p.late {
 		p.cmd, p.applied = table.Command{}, outcome{}
@@ -243,15 +257,17 @@ func (s *Store) result(p *proposal, out outcome) (engine.Result, error) {
 	return out.result, out.err
 }
 
-// respond delivers a to the caller of p. If the caller has already timed out, respond revokes the
-// command's effects instead.
+// respond delivers out to the caller that is waiting for p. If the caller has already timed out,
+// respond revokes the command's effects instead.
 func (s *Store) respond(p *proposal, out outcome) {
 	p.untrack()
 	switch {
 	case p.state.CompareAndSwap(pending, completed):
 		p.done <- out
 	case out.err == nil:
-		result := out.result // capturing a would move it to the heap on every call
+		// Copy the result, because capturing out in the closure would move it to the heap on every
+		// call.
+		result := out.result
 		s.running.Go(func() { s.local.Abandon(&p.cmd, result) })
 	}
 }
@@ -327,10 +343,10 @@ func (s *Store) writeEntries() {
 	earlier.claim()
 	var pause entryPause
 	for {
-		// On a single node, Raft would write the next entry before applying the previous one. After
-		// a large entry, wait until its application starts, so that it overlaps with the next
-		// write. On a slow disk, also wait so that the previous entry's clients can join the next
-		// one.
+		// On a single node, Raft would write the next entry before it applies the previous one.
+		// Wait until Raft starts applying the previous entry in two cases. If that entry is large,
+		// applying it then overlaps with the next write. If the disk is slow, that entry's clients
+		// get the chance to join the next entry.
 		expected := 0
 		if many := len(earlier.proposals) >= manyCommands; s.peers == nil && (many || pause.slow()) {
 			var stalled <-chan time.Time

@@ -94,7 +94,9 @@ type confirmations struct {
 	nodes   byMember[*confirmer]
 	changed chan struct{} // closed when the next response or failure is recorded
 
-	byEntry bool // the last round had no quorum, so use a barrier; owned by confirmLeadership
+	// byEntry is set if the last round had no quorum. The next confirmation then commits a barrier
+	// entry without waiting for the round. Only confirmLeadership uses the field.
+	byEntry bool
 }
 
 // confirmer is the state of one other voter, which a pollTerm goroutine keeps up to date.
@@ -201,8 +203,9 @@ func otherVoters(members []raft.Server, self string) []raft.Server {
 	return slices.DeleteFunc(slices.Clone(members), func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == self })
 }
 
-// count returns how many of others have confirmed term since round started, and how many have
-// confirmed it or still could. changed is closed when the counts may have changed.
+// count tallies the responses of the other voters. confirmed is the number of voters that have
+// reported term in the given round or a later one. possible also includes the voters whose response
+// is still outstanding. The channel changed is closed when the counts may have changed.
 func (c *confirmations) count(others []*confirmer, round, term uint64) (confirmed, possible int, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -35,8 +35,7 @@ func isUnknown(err error) bool {
 }
 
 // release sends an unlock to the leader and retries until it gets a response. Holds released by an
-// attempt whose response was lost are added to req.Returned. If the first attempt is already in
-// flight, sent returns its result; otherwise sent is nil.
+// attempt whose response was lost are added to req.Returned. See resumeLeaderCall for firstAttempt.
 func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began time.Time, firstAttempt func() ([]string, error)) ([]string, error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -50,8 +49,8 @@ func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began t
 	return resumeLeaderCall(ctx, s, r, firstAttempt, func(l leader) ([]string, error) { return l.Unlock(ctx, req) })
 }
 
-// releaseOnSingleNode is the fast path of release for a single node. It calls first, and falls back
-// to release only if that attempt must be retried.
+// releaseOnSingleNode is the fast path of release for a single node. It calls firstAttempt, and
+// falls back to release only if that attempt must be retried.
 func (s *Store) releaseOnSingleNode(ctx context.Context, req holdfast.UnlockRequest, began time.Time, firstAttempt func() ([]string, error)) ([]string, error) {
 	keys, err := firstAttempt()
 	if err == nil || holdfast.ErrorCode(err) != holdfast.CodeUnavailable && ctx.Err() == nil {
@@ -86,8 +85,8 @@ func lateReleases(updates []storeapi.Update) []lateRelease {
 }
 
 // releaseLater retries req for up to backgroundReleaseTimeout. Later requests at this node for the
-// same holds wait behind its latch. Holds that their owner has renewed through another node since
-// arrived are not released.
+// same holds wait behind its latch. arrivedAt is when the original request reached this node. A
+// hold is not released if its owner has renewed it through another node since then.
 func (s *Store) releaseLater(req lateRelease, arrivedAt time.Time, turn *latch.Guard) {
 	ctx, cancel := context.WithTimeout(s.ctx, backgroundReleaseTimeout)
 	defer cancel()
@@ -132,8 +131,9 @@ func (s *Store) sendHoldsToLeader(ctx context.Context, holds []holdfast.Token, n
 	return true
 }
 
-// releaseUnlessRenewed runs on the leader and applies a release that arrived ago before now. It
-// skips holds that their owner has extended or locked again since then.
+// releaseUnlessRenewed runs on the leader and applies a delayed release. age is the time since the
+// original request arrived. Holds that their owner has extended or locked again in that time are
+// not released.
 func (s *Store) releaseUnlessRenewed(ctx context.Context, req lateRelease, age time.Duration) error {
 	if !s.leading.Load() {
 		return errNoLeader()

@@ -77,9 +77,10 @@ const (
 // Term returns the most recent term in which this node served as the leader.
 func (l replicatedLog) Term() uint64 { return l.s.term.Load() }
 
-// RevokeAtNextLeader asks the next leader to revoke the holds of an undelivered grant, which
-// unconfirmed returns. It does so only if this node's leadership of term has ended or ends within
-// stepDownTimeout. Otherwise the local engine retries the revocation.
+// RevokeAtNextLeader asks the next leader to revoke an undelivered grant that this node made as the
+// leader of term. It calls the function unconfirmed to get the holds to revoke. If this node still
+// leads that term after stepDownTimeout, nothing is sent, and the local engine retries the
+// revocation instead.
 func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token) {
 	s := l.s
 	if s.peers == nil || s.ctx.Err() != nil {
@@ -104,10 +105,11 @@ func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed f
 // A hold is never revoked once its owner knows about it, whatever the order of events:
 //
 //   - This node delivered none of the holds while it was the leader. The only exception is a
-//     last-moment extension of all of an owner's holds, which the lease clock records.
-//   - The next leader counts every response that delivers such a hold, including forwarded
-//     ones, and then keeps the hold. A response after the revocation carries a different
-//     fencing token or none.
+//     last-moment extension of all of an owner's holds. The lease clock records such an
+//     extension, and those holds are not revoked.
+//   - The next leader keeps a hold once any of its responses has delivered the hold, including a
+//     response to a forwarded request. If the owner asks only after the revocation, it gets a
+//     different fencing token or none.
 //   - Subsequent leaders never revoke the hold, because a predecessor may have delivered it;
 //     see directlyFollowsTerm.
 func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
@@ -121,7 +123,8 @@ func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
 				return // this node is the leader again
 			}
 		}
-		for { // the grace period starts only when clients can reach a leader
+		// Wait for a leader, because the grace period starts only when clients can reach one.
+		for {
 			if leader, _ := s.raft.LeaderWithID(); leader != "" {
 				break
 			}
@@ -170,8 +173,8 @@ func (s *Store) revokeInherited(q peers.Request) peers.Response {
 	return peers.Response{}
 }
 
-// directlyFollowsTerm reports whether no other node served as the leader between the term earlier
-// and this node's current term. A leader commits an entry before it serves, so the log contains an
+// directlyFollowsTerm reports whether no other node served as the leader between formerTerm and
+// this node's current term. A leader commits an entry before it serves, so the log contains an
 // entry from every term that had a serving leader. The result is false if the log cannot prove the
 // succession.
 func (s *Store) directlyFollowsTerm(formerTerm uint64) bool {

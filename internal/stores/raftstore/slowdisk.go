@@ -18,7 +18,7 @@ type writeTimes struct {
 }
 
 // observe takes the current histogram and returns the average latency since the previous call.
-// became reports whether the disk has just changed from fast to slow.
+// becameSlow reports whether the disk has just changed from fast to slow.
 func (d *writeTimes) observe(now stats.Distribution) (average time.Duration, becameSlow bool) {
 	writes := now.Count() - d.before.Count()
 	if writes == 0 {

@@ -65,7 +65,9 @@ func (s *Store) reconfigure(change func(*raft.ReloadableConfig)) error {
 
 // Snapshot captures the table without blocking; see [table.Snapshot]. Persist does the writing.
 func (m stateMachine) Snapshot() (raft.FSMSnapshot, error) {
-	if m.s.disk.IsLost() { // Raft would write and prune files in whatever directory is now at the path
+	// If the data directory is lost, Raft would write and prune files in whatever directory is now
+	// at its path.
+	if m.s.disk.IsLost() {
 		return nil, errDataDirLost()
 	}
 	return snapshot{m.s.engine.Snapshot(), m.s.disk.Log.SnapshotTaken(), m.s.writeHistory}, nil

@@ -181,8 +181,9 @@ type raftDeps struct {
 	transport raft.Transport
 }
 
-// run starts Raft. If the directory has no state, run bootstraps a cluster of founders. If there
-// are no founders either, the node waits for a leader to send it the log.
+// run starts Raft. If the directory has no state, run bootstraps a cluster that consists of
+// initialMembers. If there are no initialMembers either, the node waits for a leader to send it the
+// log.
 func (s *Store) run(config *raft.Config, transport raft.Transport, initialMembers ...raft.Server) error {
 	cache, err := raftfix.NewLog(s.ctx, s.options.Logger, s.disk.Log)
 	if err != nil {

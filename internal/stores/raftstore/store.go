@@ -156,11 +156,11 @@ type Node struct {
 	Join *client.Client
 
 	// JoinEach holds a separate client for each server in Join. A node that finds no leader uses
-	// them to discover the members' current addresses.
+	// these clients to discover the members' current addresses.
 	JoinEach []*client.Client
 
-	// First lets this node bootstrap the cluster once every server in JoinEach is also waiting for
-	// one. It must be set on at most one node.
+	// First lets this node bootstrap the cluster once every server in JoinEach has reported that
+	// it, too, is waiting for a cluster to join. First must be set on at most one node.
 	First bool
 
 	// OnWaiting, if not nil, is called after each attempt to find the cluster to join. Its argument

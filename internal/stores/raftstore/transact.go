@@ -14,7 +14,7 @@ import (
 
 // Transact implements [storeapi.Store]. A follower forwards the transaction to the leader. An
 // attempt with an unknown outcome is retried only if isRetryable allows it. If the request fails,
-// its independentReleases continue in the background, like an unlock.
+// the releases that independentReleases selects are retried in the background, like an unlock.
 func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	r := request{arrived: time.Now(), idempotent: isRetryable(t.Changes), holds: latch.ForUpdates(t.Changes)}
 	if releases := independentReleases(&t); len(releases) > 0 {
@@ -42,12 +42,13 @@ func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.
 	return callLeader(ctx, s, r, call)
 }
 
-// isRetryable reports whether a retry could tell from the state if an earlier attempt succeeded.
+// isRetryable reports whether a retry could tell from the current holds whether an earlier attempt
+// succeeded.
 //
 // A transaction never takes effect twice, because it changes the values that it compares. However,
 // a changed note does not show who changed it: two clients may both increment a counter from 1 to
-// 2. A transaction that replaces a note is therefore retryable only if it also creates a hold,
-// whose unique owner identifies the author.
+// 2. A transaction that replaces a note is therefore retryable only if it also creates a hold. That
+// hold's owner is unique, and shows whose transaction took effect.
 func isRetryable(changes []storeapi.Update) bool {
 	replaces := func(u storeapi.Update) bool { return u.UID != "" && u.NewNote != "" }
 	return slices.ContainsFunc(changes, storeapi.Update.CreatesHold) || !slices.ContainsFunc(changes, replaces)
@@ -73,10 +74,10 @@ func independentReleases(t *storeapi.Transaction) []storeapi.Update {
 	return releases
 }
 
-// resolveEarlierAttempt determines the outcome of a transaction whose retry failed its comparison
-// after an attempt with an unknown outcome. Either that attempt took effect or another client got
-// there first. If the current state matches the effect of t, the transaction succeeded. Otherwise
-// the outcome remains unknown.
+// resolveEarlierAttempt determines the outcome of t after one attempt had an unknown outcome and
+// the retry failed its comparison. Either the earlier attempt took effect, or another client
+// changed the keys first. If the current state matches the effect of t, the transaction succeeded.
+// Otherwise the outcome remains unknown.
 func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transaction) (storeapi.TransactionResult, error) {
 	keys := lists.Map(t.Changes, func(u storeapi.Update) string { return u.Token.Key })
 	var states []holdfast.Lock
@@ -95,7 +96,9 @@ func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transactio
 			return taken && h.UID == t.Owner || h.UID == u.UID && h.Version == u.Token.Version && (u.Release || h.Note == cmp.Or(u.NewNote, u.Note))
 		})
 		switch {
-		case u.UID == "" && !taken: // t only required a free key, which may have been locked since
+		// There is nothing to check: t only required this key to be free, and it may have been
+		// locked since.
+		case u.UID == "" && !taken:
 		case (held >= 0) == u.Release:
 			return storeapi.TransactionResult{}, errEarlierAttempt()
 		case taken:
@@ -130,10 +133,11 @@ func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (sto
 	return result, err
 }
 
-// transactAsUpdate sends t as an update to a leader running release 6b439c89 that has rejected it
-// as a transaction. Such a leader still accepts updates of existing holds, so Redis clients can
-// renew and release their locks while one node is down during a rolling upgrade. It does not apply
-// several updates atomically, so t must contain exactly one change.
+// transactAsUpdate is the fallback for errNoTransactions: it sends t to updatePath instead. A
+// leader running release 6b439c89 accepts updates of existing holds even when it rejects
+// transactions. Redis clients can therefore renew and release their locks while one node is down
+// during a rolling upgrade. That leader does not apply several updates atomically, so t must
+// contain exactly one change.
 func (r remoteLeader) transactAsUpdate(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	if len(t.Changes) != 1 || t.Changes[0].UID == "" || t.Floor > 0 {
 		return storeapi.TransactionResult{}, holdfast.Unavailable(nil,

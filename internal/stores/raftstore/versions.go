@@ -20,12 +20,13 @@ import (
 // entry that is being written anyway, so it precedes every grant and costs no extra write.
 
 const (
-	// raiseInterval is the minimum time between raises within a term. Periodic raises are needed
-	// because a machine restored together with its memory starts no new term; only its clock moves.
+	// raiseInterval is the minimum time between two raises of the counter within a term. One raise
+	// per term is not enough: a virtual machine that is restored together with its memory continues
+	// in the same term, and only its wall clock shows that time has passed.
 	raiseInterval = time.Second
 
-	// maxClockLead is how far the wall clock may be ahead of the last entry and still be trusted. A
-	// raise cannot be undone, so a clock that may be wrong is ignored.
+	// maxClockLead is how far the wall clock may be ahead of the last entry and still be trusted.
+	// The counter can never be lowered again, so a clock that may be wrong is ignored.
 	maxClockLead = 365 * 24 * time.Hour
 )
 
@@ -33,20 +34,21 @@ const (
 // clock battery boot in 1970 or 2000.
 var firstRelease = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 
-// versions holds the state that decides when to raise the fencing tokens.
+// versions holds the state that decides when to raise the fencing token counter.
 type versions struct {
-	lastRaise        atomic.Pointer[versionRaise] // the last raise applied by this process
+	lastRaise        atomic.Pointer[versionRaise] // last RaiseVersion applied by this process
 	latest           atomic.Int64                 // latest plausible entry time in Unix milliseconds; zero if unknown
 	clockImplausible bool                         // the warning has been logged; owned by writeEntries
 }
 
-// raise records an applied RaiseVersion command.
+// versionRaise records a RaiseVersion command that has been applied.
 type versionRaise struct {
 	term  uint64 // term of the entry
 	floor uint64
 }
 
-// applied records the time of entry and, if floor is not zero, the raise that it contains.
+// applied records the time at which entry was appended. If floor is not zero, it also records that
+// the entry raised the counter to floor.
 func (v *versions) applied(entry *raft.Log, floor uint64) {
 	if floor != 0 {
 		v.lastRaise.Store(&versionRaise{entry.Term, floor})
@@ -56,16 +58,16 @@ func (v *versions) applied(entry *raft.Log, floor uint64) {
 	}
 }
 
-// plausible reports whether now, in Unix milliseconds, is at most maxClockLead after the last entry
-// or the build time of this binary, whichever is later. Without a valid entry time, every value is
-// plausible.
+// plausible reports whether the wall clock reading now, in Unix milliseconds, can be trusted. It
+// may be at most maxClockLead after the time of the last entry or the build time of this binary,
+// whichever is later. Without a valid entry time, every reading is plausible.
 func (v *versions) plausible(now int64) bool {
 	latest := v.latest.Load()
 	return latest < firstRelease || now <= max(latest, engine.BuildTime().UnixMilli())+maxClockLead.Milliseconds()
 }
 
-// floorAt returns the value to which an entry written at now must raise the fencing tokens, or zero
-// if no raise is due.
+// floorAt returns the value to which an entry must raise the fencing token counter if it is written
+// at the time now. It returns zero if no raise is due.
 func (s *Store) floorAt(now time.Time) uint64 {
 	v, clock := &s.versions, now.UnixMicro()
 	last := v.lastRaise.Load()

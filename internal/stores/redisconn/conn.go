@@ -140,9 +140,9 @@ func (c *Conn) Close() {
 	}
 }
 
-// formerPrimary lists the prefixes of the errors with which a demoted primary rejects calls: in
-// general, while it is disconnected from the new primary, and while it loads the new primary's
-// data.
+// formerPrimary lists the prefixes of the errors with which a demoted primary rejects calls. It
+// normally replies READONLY. It replies MASTERDOWN while it is disconnected from the new primary,
+// and LOADING while it loads the new primary's data.
 var formerPrimary = []string{"READONLY", "MASTERDOWN", "LOADING"}
 
 // ObserveError must be called with the error of every command. If err shows that the server is no
@@ -182,7 +182,7 @@ func (c *Conn) LeaveFormerPrimary(ctx context.Context) {
 const resubscribePause = 100 * time.Millisecond
 
 // Subscribe calls receive for each message on channel until ctx is done, and resubscribes whenever
-// the connection is lost. It calls subscribed after each successful subscription; messages
+// the connection is lost. It calls onSubscribed after each successful subscription; messages
 // published before then may have been missed. Neither callback may block on Redis.
 func (c *Conn) Subscribe(ctx context.Context, channel string, onSubscribed func(), receive func(message string)) {
 	ctx = rueidis.WithOnSubscriptionHook(ctx, func(s rueidis.PubSubSubscription) {

@@ -14,7 +14,7 @@ import (
 const followPeriod = 2 * time.Second
 
 // FollowURL periodically checks whether the host of a single-server URL now leads to a different
-// primary, until ctx is done. If it does, FollowURL calls moved, and the next
+// primary, until ctx is done. If it does, FollowURL calls onMoved, and the next
 // [Conn.LeaveFormerPrimary] reconnects.
 //
 // The check is needed because a former primary may not know that it has been replaced, in which

@@ -11,7 +11,7 @@ import (
 // nodeDialer returns a TLS dial function for cluster nodes, sentinels, and the primary that the
 // sentinels report. By default these servers announce IP addresses, whereas their certificates
 // contain host names. When dialing an IP address, the function therefore also accepts a certificate
-// for any of hosts.
+// for any of the given hosts, which are those in the URL.
 func nodeDialer(hosts []string) func(context.Context, string, *net.Dialer, *tls.Config) (net.Conn, error) {
 	return func(ctx context.Context, address string, dialer *net.Dialer, config *tls.Config) (net.Conn, error) {
 		host, _, err := net.SplitHostPort(address)

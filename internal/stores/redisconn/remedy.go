@@ -30,8 +30,9 @@ var remedies = []struct{ prefix, remedy string }{
 	{"READONLY", "point the Redis URL at the primary, unless a failover is in progress"},
 }
 
-// firstConnectError is a failure to connect to a Redis that was never reached. Only then does a
-// closed or silent connection suggest a wrong URL scheme rather than an outage.
+// firstConnectError is a failure to connect to a Redis that was never reached. In that case, a
+// closed or silent connection suggests a wrong URL scheme. After an earlier success, it suggests an
+// outage.
 type firstConnectError struct {
 	error
 	tls bool // the URL asks for TLS

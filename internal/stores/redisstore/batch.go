@@ -92,7 +92,9 @@ func (s *Store) sendBatches() {
 			args = appendToBatch(args, r.lock, r.args)
 		}
 		reply, err := s.runBatch(batch, args)
-		counter := int64(0) // the version counter at the time of each request
+		// counter tracks the value that the version counter had when Redis handled each request. It
+		// starts at the last element of the reply, and each grant advances it.
+		counter := int64(0)
 		if err == nil {
 			counter, err = reply[len(batch)].AsInt64()
 		}
@@ -115,7 +117,9 @@ func (s *Store) sendBatches() {
 func (s *Store) runBatch(batch []*fastRequest, args []string) ([]rueidis.RedisMessage, error) {
 	w := batch[0].window
 	if now := time.Now(); now.Sub(w.start) > w.sharedFor {
-		later := *w // same deadline, but the time limits are recomputed from now
+		// The window is too old to use as it is. Keep its deadline, but recompute the range of
+		// Redis time in which the script may start.
+		later := *w
 		s.setTimes(&later, now, false)
 		w = &later
 	}

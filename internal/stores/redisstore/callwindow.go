@@ -18,9 +18,10 @@ import (
 // window (lua/in_time.lua). The server reports an unknown outcome only after the window has closed.
 
 const (
-	// maxStartDelay is how long after it was sent a script may start, in addition to two round
-	// trips. If the script arrives later, the server resends it with all of the call's remaining
-	// time. Keeping the first window short means that scripts from a dead server almost never run.
+	// maxStartDelay limits how late a script may start. The first attempt must start within
+	// maxStartDelay plus two round trips of being sent. If it arrives later, the server resends it
+	// with all of the call's remaining time. Keeping the first window short means that scripts from
+	// a dead server almost never run.
 	maxStartDelay = 100 * time.Millisecond
 
 	// clockMargin is the largest jump of the Redis clock that has no effect on scripts.
@@ -35,9 +36,10 @@ type redisClock struct {
 	at        int64 // when the bounds were computed; see Store.micros
 }
 
-// observe records that TIME returned clock at some local time between sent and received. If that is
-// consistent with the previous bounds, it narrows them. Otherwise the clock has been set or belongs
-// to another machine, and the previous bounds are discarded.
+// observe records a reading of the Redis clock, which Redis took at some moment between the local
+// times sentAt and receivedAt. If the reading is consistent with the previous bounds, it narrows
+// them. Otherwise the clock has been set or belongs to another machine, and the previous bounds are
+// discarded.
 func (c *redisClock) observe(reading, sentAt, receivedAt int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -48,8 +50,8 @@ func (c *redisClock) observe(reading, sentAt, receivedAt int64) {
 	c.known, c.low, c.high, c.at = true, low, high, receivedAt
 }
 
-// bounds returns low and high, widened for the drift until now. Clocks are assumed to drift apart
-// by less than 0.1%. The caller must hold c.mu.
+// bounds returns c.low and c.high, widened by the drift that may have accumulated by the local time
+// now. Clocks are assumed to drift apart by less than 0.1%. The caller must hold c.mu.
 func (c *redisClock) bounds(now int64) (low, high int64) {
 	drift := max(0, now-c.at) / 1000
 	return c.low - drift, c.high + drift
@@ -82,13 +84,16 @@ func (s *Store) window() *window {
 	return w
 }
 
-// setTimes computes w.from and w.to for a script that is sent at now or later. A first attempt must
-// start within about maxStartDelay, whereas a retry may start until the call's deadline.
+// setTimes computes w.from and w.to for a script that will be sent no earlier than the local time
+// now. A first attempt must start within about maxStartDelay, whereas a retry may start until the
+// call's deadline.
 func (s *Store) setTimes(w *window, now time.Time, retry bool) {
 	c := &s.clock
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.known { // the first script is rejected as late, and its reply contains the time
+	// Without an estimate of the Redis clock, send an empty window. Redis rejects the script as
+	// late, and its reply contains the current time.
+	if !c.known {
 		w.from, w.to = "0", "0"
 		return
 	}
@@ -103,13 +108,13 @@ func (s *Store) setTimes(w *window, now time.Time, retry bool) {
 // micros converts a local time to µs since the store was opened.
 func (s *Store) micros(at time.Time) int64 { return at.Sub(s.start).Microseconds() }
 
-// observeClock records the Redis time from a reply that has just arrived. sent is when the script
+// observeClock records the Redis time from a reply that has just arrived. sentAt is when the script
 // was sent.
 func (s *Store) observeClock(clock int64, sentAt time.Time) {
 	s.clock.observe(clock, s.micros(sentAt), s.micros(time.Now()))
 }
 
-// timeAt converts the local time at to the earliest and latest possible Redis time, in µs.
+// timeAt converts a local time to the earliest and latest possible Redis time, in µs.
 func (s *Store) timeAt(local time.Time) (earliest, latest int64) {
 	s.clock.mu.Lock()
 	defer s.clock.mu.Unlock()
@@ -142,7 +147,8 @@ func (s *Store) retryWindow(w *window, reply []rueidis.RedisMessage, sent time.T
 	s.observeClock(f.number(), sent)
 	s.sharedWindow.CompareAndSwap(w, nil)
 	now := time.Now()
-	if w.deadline.Sub(now) <= clockMargin { // see setTimes
+	// setTimes ends a window clockMargin before the deadline, so the new window would be empty.
+	if w.deadline.Sub(now) <= clockMargin {
 		return nil
 	}
 	next := *w

@@ -17,12 +17,15 @@ import (
 // changeLog records the recent changes to holds that were made through this server. If Redis fails
 // over to a replica that lacks them, the server replays them; see restore.go. All times are in µs
 // since the store was opened.
+//
+// The log is kept in generations. New changes are appended to the current generation, and rotate
+// periodically starts a new one.
 type changeLog struct {
 	mu                sync.Mutex
 	current, previous []change // the last two generations, in reply order
 	older             []change // earlier generations, without their grants
 	rotatedAt         int64    // when current last became previous
-	confirmedAt       int64    // changes age only up to this time; see expire
+	confirmedAt       int64    // ages are measured from this time; see expire
 	// replayedAt is when the log was last read for a replay. A script that was sent before then may
 	// have been run by the old primary.
 	replayedAt int64
@@ -73,8 +76,11 @@ const (
 	extended
 	updated // a transaction set the value or the TTL
 	ended
-	revoked   // a grant was revoked; only Redis knows which holds that ended
-	withdrawn // a grant not to replay: it was undelivered, or its hold is known to be gone
+	revoked // a grant was revoked; only Redis knows which holds that ended
+
+	// withdrawn marks a grant that must not be replayed, because it was undelivered or its hold is
+	// known to be gone.
+	withdrawn
 )
 
 // String returns the KIND argument of lua/term.lua.
@@ -83,13 +89,14 @@ func (k changeKind) String() string {
 }
 
 const (
-	// grantRetention is the age up to which grants are replayed, unless more than maxChanges
-	// changes have followed.
+	// grantRetention is how long a grant remains eligible for replay. Under heavy load a grant is
+	// dropped sooner, once more than maxChanges changes have followed it.
 	grantRetention = 10 * time.Second
 	maxChanges     = 1 << 15
 
-	// changeRetention is how long all other changes are kept. It is longer because one server may
-	// grant a hold and another end it, and the grant must not be replayed without its end.
+	// changeRetention is how long changes other than grants are kept. It is longer than
+	// grantRetention because one server may grant a hold and another server end it. For as long as
+	// the first server can replay the grant, the second must be able to replay the end.
 	changeRetention = 3 * grantRetention
 
 	maxHeartbeats = int(changeRetention / heartbeatPeriod)
@@ -98,7 +105,7 @@ const (
 // grants reports whether replaying a change of this kind can create a hold.
 func (k changeKind) grants() bool { return k == granted || k == regranted }
 
-// add records the changes of a script that was sent at sent and whose reply arrived at repliedAt.
+// add records the changes of a script that was sent at sentAt and whose reply arrived at repliedAt.
 // It returns false, and records nothing, if the log has been read for a replay since the script was
 // sent.
 func (c *changeLog) add(sentAt, repliedAt int64, all ...change) bool {
@@ -147,7 +154,9 @@ func (c *changeLog) expire(beat heartbeat) {
 	}
 	c.heartbeats = append(c.heartbeats, beat)
 	if c.replayedAt > 0 && beat.sent-c.replayedAt < grantRetention.Microseconds() {
-		return // the replay has written the changes again, so the next failover may lose them too
+		// Do not age the changes yet. A recent replay has written them to the new primary, whose
+		// replicas may not have them, so another failover could lose them again.
+		return
 	}
 	c.confirmedAt = beat.sent
 	if beat.sent-c.rotatedAt > grantRetention.Microseconds() {
@@ -161,8 +170,9 @@ func (c *changeLog) expire(beat heartbeat) {
 	}
 }
 
-// foundHeartbeat records the latest heartbeat of this server that a new primary has. clock is the
-// Redis time of that heartbeat. The next call of toReplay omits the changes that precede it.
+// foundHeartbeat records which of this server's heartbeats was the last to reach the new primary.
+// clock is the Redis time of that heartbeat. The new primary has all changes that precede the
+// heartbeat, so the next call of toReplay omits them.
 func (c *changeLog) foundHeartbeat(clock int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -174,14 +184,15 @@ func (c *changeLog) foundHeartbeat(clock int64) {
 	}
 }
 
-// toReplay returns the changes that may be missing from a Redis whose version counter is at
-// counter. Changes that end holds come first.
+// toReplay returns the changes that may be missing from the new primary. The counter argument is
+// that primary's version counter. Changes that end holds come first in the result.
 func (c *changeLog) toReplay(counter uint64, now int64) []change {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.replayedAt = now
-	// Redis is known to have a change made after since, so it also has every change that was
-	// acknowledged before then.
+	// Replication preserves order. If the new primary has a heartbeat or a grant that was sent at
+	// some time, it also has every change that was acknowledged earlier. cutoff is the latest such
+	// time.
 	cutoff := c.replicatedUntil
 	shortened := map[holdfast.Token]int64{}
 	c.each(func(change *change) {
@@ -205,7 +216,9 @@ func (c *changeLog) toReplay(counter uint64, now int64) []change {
 		case change.kind == ended:
 			ends = append(ends, *change)
 		case (change.kind == extended || change.kind == regranted) && change.repliedAt < shortened[change.token()]:
-			superseded := *change // its TTL must not undo the later, shorter one
+			// Replay the change without its TTL, which would undo the shorter TTL that a later
+			// transaction has set.
+			superseded := *change
 			superseded.hold.Exp = 0
 			others = append(others, superseded)
 		default:
@@ -228,7 +241,8 @@ func (c *changeLog) grantedKeys() []string {
 	return keys
 }
 
-// forgetGrants excludes from replay the grants of keys that were acknowledged earlier than before.
+// forgetGrants excludes from replay the grants of the given keys that were acknowledged before
+// cutoff.
 func (c *changeLog) forgetGrants(keys map[string]bool, cutoff int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -261,7 +275,8 @@ func (c *changeLog) withdraw(uid string, tokens []holdfast.Token) {
 }
 
 // delivered reports whether this server has delivered a grant whose new holds have the given
-// version. After a failover, Redis may have the grant but not the claim that followed it.
+// version. Redis cannot always tell: after a failover, it may have the grant but not the claim that
+// this server made before delivering it.
 func (c *changeLog) delivered(version string) (found bool) {
 	n, _ := strconv.ParseUint(version, 10, 64)
 	c.mu.Lock()
@@ -286,17 +301,19 @@ func (c *changeLog) each(do func(*change)) {
 	}
 }
 
-// recordChanges logs the changes of a script whose reply has just arrived. sent is when the script
-// was sent. It returns false if the changes have missed a replay, in which case the failover may
-// have lost them.
+// recordChanges logs the changes of a script whose reply has just arrived. sentAt is when the
+// script was sent. It returns false if a replay has started since then. That replay did not include
+// the changes, so the failover may have lost them.
 func (s *Store) recordChanges(sentAt time.Time, all ...change) bool {
 	return s.changes.add(s.micros(sentAt), s.micros(time.Now()), all...)
 }
 
-// recordOrReplay logs the changes of a script so that they survive the next failover. sent is when
-// the script was sent. If the reply may have come from the old primary and has missed the replay,
-// recordOrReplay replays the changes itself. It returns an error with an unknown outcome if that
-// fails, for example because another owner has acquired one of the keys.
+// recordOrReplay logs the changes of a script so that they survive the next failover. sentAt is
+// when the script was sent.
+//
+// If a replay has started since then, the reply may have come from the old primary, and the replay
+// did not include the changes. recordOrReplay then replays them itself. If that fails, for example
+// because another owner has acquired one of the keys, it returns an error with an unknown outcome.
 func (s *Store) recordOrReplay(sentAt time.Time, all ...change) error {
 	ctx := s.window().ctx
 	for i := range all {
@@ -312,7 +329,9 @@ func (s *Store) recordOrReplay(sentAt time.Time, all ...change) error {
 		switch {
 		case err != nil:
 			return holdfast.Unknown(err)
-		case reply.lost > 0: // another client may have seen the change
+		// The new primary could not apply a change. The outcome is unknown and not a failure,
+		// because another client may have seen the change on the old primary.
+		case reply.lost > 0:
 			return holdfast.Unknown(errRestoring)
 		case reply.state == "open":
 			sentAt = resent
@@ -324,9 +343,9 @@ func (s *Store) recordOrReplay(sentAt time.Time, all ...change) error {
 }
 
 // recordGrant logs a grant with recordOrReplay. requestedAt is when req was first sent to Redis,
-// and sent is when the script that returned the grant was sent. fresh is the version of the new
-// holds, or 0 if there are none; see claim.lua. On error, recordGrant revokes the grant, and the
-// caller must not deliver it.
+// and sentAt is when the script that returned the grant was sent. newVersion is the version of the
+// holds that the grant created, or 0 if it created none; claim.lua calls it "fresh". On error,
+// recordGrant revokes the grant, and the caller must not deliver it.
 func (s *Store) recordGrant(req *holdfast.LockRequest, tokens []holdfast.Token, newVersion int64, requestedAt, sentAt time.Time) error {
 	all := make([]change, len(tokens))
 	for i, token := range tokens {

@@ -35,7 +35,7 @@ func (s *Store) addTask() bool {
 }
 
 // afterGracePeriod calls f in the background after Options.GracePeriod. If the store stops before
-// then, f is called immediately, with closed set to true.
+// then, f is called immediately. Its argument reports whether the store has stopped.
 func (s *Store) afterGracePeriod(f func(closed bool)) {
 	if !s.addTask() {
 		f(true)
@@ -46,8 +46,8 @@ func (s *Store) afterGracePeriod(f func(closed bool)) {
 		select {
 		case <-s.after(s.options.GracePeriod):
 			f(false)
-			// Tick now: revoking an upgrade restores a shared hold, which may expire before the
-			// next heartbeat.
+			// Run maintenance now. If f has revoked an upgrade, the shared hold is back, and it may
+			// expire before the next heartbeat.
 			s.expiresIn(0)
 		case <-s.closing:
 			f(true)
@@ -56,7 +56,7 @@ func (s *Store) afterGracePeriod(f func(closed bool)) {
 }
 
 // reserve detaches a request whose client may reconnect, and keeps its queue position for the grace
-// period. It calls left if the client does not return and the waiter leaves the queue.
+// period. It calls onLeave if the client does not return and the waiter leaves the queue.
 func (q *waiters) reserve(w *waiter, onLeave func()) {
 	q.mu.Lock()
 	w.requests--
@@ -133,12 +133,13 @@ func revocation(uid, asks string, reply []rueidis.RedisMessage) []string {
 	return args
 }
 
-// uncounted takes the place of the new holds' version in a reply of claim.lua when other servers
-// also deliver the grant and Redis does not count the deliveries.
+// uncounted is a special value in a reply of claim.lua, in the place of the new holds' version. It
+// means that other servers also deliver the grant, and that Redis does not know how many responses
+// do so. Such a grant cannot be revoked.
 const uncounted = "-1"
 
-// setGrant stores a claimed grant in w. sent is when the claim was sent, and clients is the number
-// of requests that will receive the grant. The caller must hold q.mu.
+// setGrant stores a claimed grant in w. sentAt is when the claim was sent, and the clients argument
+// is the number of requests that will receive the grant. The caller must hold q.mu.
 func (q *waiters) setGrant(w *waiter, reply []rueidis.RedisMessage, sentAt time.Time, clients int) {
 	w.grant, w.claimedAt = reply, sentAt
 	args := revocation(w.uid, w.asks, reply)
@@ -160,8 +161,9 @@ func (q *waiters) setGrant(w *waiter, reply []rueidis.RedisMessage, sentAt time.
 	}
 }
 
-// revokeInBackground revokes the grant of w on behalf of a request that returns a different result.
-// It may be called only within lockWaiting, whose entry in Store.tasks keeps Close waiting.
+// revokeInBackground revokes the grant of w, for a request that was counted as a recipient of the
+// grant but will not deliver it. It may be called only during lockWaiting, which is registered in
+// Store.tasks and so keeps Close from finishing before the revocation has been added.
 func (q *waiters) revokeInBackground(w *waiter) {
 	q.store.tasks.Go(func() { _, _ = q.store.revokeGrant(w.uid, w.tokens) })
 }
@@ -179,10 +181,12 @@ func (s *Store) revokeUndelivered(ctx context.Context, args []string) error {
 	return cancellationError(ctx)
 }
 
-// cancellationError returns the error for a request that left the queue because ctx is done. If the
-// server itself canceled ctx, the client is still connected and relies on the error. The outcome is
-// then reported as unknown, because Redis may have reserved the position or its grant if this
-// server was recently declared dead.
+// cancellationError returns the error for a request that left the queue because ctx is done.
+//
+// If the server itself canceled ctx, the client is still connected and acts on the error, so the
+// error must not promise too much. Other servers may recently have declared this one dead, in which
+// case Redis still reserves the position or its grant. The outcome is therefore reported as
+// unknown.
 func cancellationError(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	if holdfast.ErrorCode(cause) == holdfast.CodeUnavailable {
@@ -207,7 +211,8 @@ func (s *Store) revoke(args []string) (storeapi.RevokeResult, error) {
 	if status(reply) != "certain" {
 		return storeapi.RevokeUnknown, nil
 	}
-	return storeapi.StillHeld, nil // also returned if no hold remains
+	// The script does not say whether any hold remains, so report the more cautious result.
+	return storeapi.StillHeld, nil
 }
 
 // retryRevoke retries, in the background, a revocation that Redis may have missed or lost.

@@ -22,7 +22,11 @@ const argReturnRecords = "tell"
 
 // fastReply is the reply of lock_fast.lua or unlock_fast.lua.
 type fastReply struct {
-	number int64  // a new hold's version, the version counter after a release, or a code below
+
+	// number is the version of a new hold, the version counter after a release, or one of the
+	// status codes below.
+	number int64
+
 	record string // the released hold, if requested with argReturnRecords
 }
 
@@ -73,7 +77,8 @@ func readRecord(key, record string, now int64) (*table.Past, bool) {
 	// For an upgraded hold, Redis keeps the start time of the shared hold. The version is a
 	// timestamp, so it tells when the upgrade happened.
 	p.Since = max(p.Since, int64(p.Version/1000))
-	// If versions are ahead of the clock, the start time is too. Use the last renewal instead.
+	// The start time can be in the future if versions are ahead of the clock. Use the time of the
+	// last renewal instead.
 	if p.Since > now {
 		p.Since, p.TwoClocks = min(now, float(8)/1000-p.Exp.Milliseconds()), true
 	}
@@ -110,9 +115,12 @@ func (s *Store) readRecords(reply []rueidis.RedisMessage, keyOf func(i int) stri
 	return ended, nil
 }
 
-// followEnds adds to the history the holds that end without a call to this server, until ctx is
-// done. Redis publishes these ends to all servers (see ending in lua/head.lua), unless the script
-// is from commit 7561f031 or earlier. followEnds calls subscribed once the subscription is active.
+// followEnds records in the history the holds that end without a call to this server, such as
+// expired ones. It runs until ctx is done, and calls the function subscribed once the subscription
+// is active.
+//
+// Redis publishes these ends to all servers; see the function "ending" in lua/head.lua. Scripts
+// from commit 7561f031 or earlier do not publish them.
 func (s *Store) followEnds(ctx context.Context, subscribed func()) {
 	if !s.past.Enabled() {
 		subscribed()

@@ -69,7 +69,9 @@ func (s *Store) addWatcher(ctx context.Context) error {
 		w.done.Go(func() {
 			s.conn.Subscribe(run, s.keys[1], func() {
 				w.mu.Lock()
-				s.raiseFloor() // must precede Interrupt, after which the feed may resume at another ID
+				// Record the feed's next ID before Interrupt, after which the feed may resume at
+				// another ID.
+				s.raiseFloor()
 				w.mu.Unlock()
 				s.feed.Interrupt()
 				w.done.Go(func() { s.resumeFeed(run) })
@@ -97,8 +99,9 @@ func (s *Store) addWatcher(ctx context.Context) error {
 	return err
 }
 
-// startNow waits until the feed has caught up with Redis, because earlier events may still be in
-// flight. Unless req.After is already set, it returns req adjusted to start after those events.
+// startNow makes a new watch start at the present moment. Events that Redis has already published
+// may still be in flight, so startNow waits until the feed has received them. It returns req with
+// After set to the last of those events, unless req.After was already set.
 func (s *Store) startNow(ctx context.Context, req holdfast.WatchRequest) (holdfast.WatchRequest, error) {
 	now, err := s.tick(ctx, "0")
 	if err != nil {

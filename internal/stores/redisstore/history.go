@@ -15,8 +15,8 @@ import (
 // server keeps in memory the locks that its own clients have acquired and released. Current holds
 // are read from Redis, so they include those of all servers.
 
-// addToHistory records the outcome of a lock request. queued is when the request joined the queue;
-// it is zero if the request was never queued or is still in the queue.
+// addToHistory records the outcome of a lock request. queuedAt is when the request joined the
+// queue. It is zero if the request was never queued or is still in the queue.
 func (s *Store) addToHistory(req *holdfast.LockRequest, grant holdfast.Grant, err error, requestedAt, queuedAt time.Time) {
 	if !queuedAt.IsZero() && err != storeapi.ErrMayReconnect {
 		waited := time.Since(queuedAt)
@@ -94,8 +94,8 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	return h, err
 }
 
-// eachPresent calls yield with the current state of each key that matches req and is within
-// visible.
+// eachCurrentLock calls yield with the current state of each key that matches req and that the
+// caller is allowed to see.
 func (s *Store) eachCurrentLock(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope, yield func(*holdfast.Lock)) error {
 	if req.Key != "" {
 		lock, err := s.GetLimited(ctx, req.Key, holdfast.MaxPage)
@@ -107,8 +107,8 @@ func (s *Store) eachCurrentLock(ctx context.Context, req holdfast.HistoryRequest
 	return s.eachListed(ctx, holdfast.ListRequest{Prefix: req.Prefix, UID: req.UID, Limit: holdfast.MaxPage, Waiters: holdfast.MaxPage}, visible, yield)
 }
 
-// eachListed calls yield with the current state of each key that matches list and is within
-// visible.
+// eachListed calls yield with the current state of each key that matches the list request and that
+// the caller is allowed to see.
 func (s *Store) eachListed(ctx context.Context, list holdfast.ListRequest, visible storeapi.Scope, yield func(*holdfast.Lock)) error {
 	for lock, err := range visible.Locks(ctx, s, list) {
 		if err != nil {

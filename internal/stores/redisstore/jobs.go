@@ -12,8 +12,8 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// maxListedForJobs limits how many locked keys a summary of jobs reads from Redis. Every successful
-// run leaves a done mark, so there can be very many.
+// maxListedForJobs limits how many locked keys a summary of jobs reads from Redis. There can be
+// very many, because every successful job run leaves a lock behind that records its completion.
 const maxListedForJobs = 5 * holdfast.MaxPage
 
 // Jobs implements [storeapi.Store]. The result is partial: it covers this server's history, and
@@ -92,8 +92,9 @@ func (s *Store) annotateRuns(ctx context.Context, page *holdfast.History, visibl
 // JobCounter returns the counter of job runs, for setting its prefixes.
 func (s *Store) JobCounter() *jobs.Counter { return s.past.JobCounter() }
 
-// JobStats returns the metrics of job runs for the prefixes of JobCounter. Successes from before
-// this server started are known only from the done marks that were still in Redis at the first call.
+// JobStats returns the metrics of job runs for the prefixes of JobCounter. A run that succeeded
+// before this server started is known only if the lock that records its completion was still in
+// Redis at the first call.
 func (s *Store) JobStats(ctx context.Context) []jobs.Stats {
 	return s.JobCounter().Read(func(prefix string) (jobs.Scan, error) { return s.scanCurrent(ctx, prefix, nil) })
 }

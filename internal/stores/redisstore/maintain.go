@@ -53,7 +53,8 @@ func (s *Store) refresh(ctx context.Context) error {
 		s.restoration.missedRedis = true
 	}
 	s.conn.LeaveFormerPrimary(ctx)
-	if err == nil || !errors.Is(ctx.Err(), context.Canceled) { // otherwise the store is being closed
+	// Do not report an outage if the call failed only because the store is being closed.
+	if err == nil || !errors.Is(ctx.Err(), context.Canceled) {
 		s.setUnavailable(err)
 	}
 	if err == nil {
@@ -98,7 +99,7 @@ func (s *Store) setUnavailable(err error) {
 
 // tickAll connects if necessary, advances the lease clock, starts a new term if the Redis process
 // has changed, and runs tick until no work is due. All of this works even if Redis is out of
-// memory; its error is then returned as full.
+// memory, in which case errFull is Redis's out-of-memory error.
 func (s *Store) tickAll(ctx context.Context) (errFull, err error) {
 	age := "0"
 	if now := time.Now(); now.Sub(s.agedAt) >= heartbeatPeriod {
@@ -185,11 +186,11 @@ func (s *Store) tick(ctx context.Context, age string) (t tickReply, err error) {
 	return t, nil
 }
 
-// signOffTimeout limits how long a stopping server waits for Redis to remove its heartbeat.
+// removeHeartbeatTimeout limits how long a stopping server waits for Redis to remove its heartbeat.
 const removeHeartbeatTimeout = 250 * time.Millisecond
 
-// signOff removes the heartbeat of this server from Redis, so that the other servers do not wait for
-// it after a failover.
+// removeHeartbeat removes the heartbeat of this server from Redis, so that the other servers do not
+// wait for this one after a failover.
 func (s *Store) removeHeartbeat() {
 	client := s.conn.Client()
 	if client == nil {
@@ -203,8 +204,8 @@ func (s *Store) removeHeartbeat() {
 	}
 }
 
-// expiresIn makes maintain tick in at most ms milliseconds, typically because a hold expires then.
-// It ignores negative values.
+// expiresIn schedules the next round of maintenance for at most ms milliseconds from now, typically
+// because a hold expires then. It ignores negative values.
 func (s *Store) expiresIn(ms int64) {
 	if ms < 0 {
 		return

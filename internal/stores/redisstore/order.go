@@ -27,8 +27,9 @@ func (s *Store) Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Toke
 	return guard.Attach, guard.Release
 }
 
-// acquireLatch queues a call for the latch on holds if the call can end them (mayEnd), or if an
-// earlier call has the latch. Otherwise it returns nil.
+// acquireLatch queues a call for the latch on the given holds, and returns its guard. A call needs
+// the latch if it can end the holds (mayEnd), or if an earlier call has the latch. Otherwise
+// acquireLatch returns nil.
 func (s *Store) acquireLatch(mayEnd bool, holds latch.NamesFunc) *latch.Guard {
 	if !mayEnd && !s.latches.AnyInUse() {
 		return nil

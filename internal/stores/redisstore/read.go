@@ -177,8 +177,8 @@ func (s *Store) awaitedKeys(ctx context.Context, uid, prefix string) ([]string, 
 	return slices.Compact(keys), nil
 }
 
-// appendAwaited appends the REST and KEY… arguments of list.lua to args. keys must be sorted; up to
-// limit of those that sort after the key after are appended.
+// appendAwaited appends the REST and KEY… arguments of list.lua to args. The keys must be sorted.
+// It appends at most limit keys, starting with the first one that sorts after cursor.
 func appendAwaited(args, keys []string, cursor string, limit int) []string {
 	first, found := slices.BinarySearch(keys, cursor)
 	if found {
@@ -261,7 +261,9 @@ func addHolders(lock *holdfast.Lock, held *fields) {
 			Exp: held.millis(), Held: held.millis(), Note: held.text(), Heard: held.millis(),
 		}
 		exp := held.millis()
-		h.Due = cmp.Or((exp/3 - h.Heard).Truncate(time.Millisecond), -time.Millisecond) // zero would mean unknown
+		// A Due of zero means "unknown", so a renewal that is due right now is reported as 1 ms
+		// overdue.
+		h.Due = cmp.Or((exp/3 - h.Heard).Truncate(time.Millisecond), -time.Millisecond)
 		lock.Holders = append(lock.Holders, h)
 	}
 }

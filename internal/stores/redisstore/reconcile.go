@@ -21,8 +21,8 @@ func (s *Store) reconcileSoon() {
 // declare this one dead, or when the reply to a queued request is lost.
 func (q *waiters) reconcile(ctx context.Context) {
 	orphans, missing, ok := q.compare(ctx)
-	// A waiter that Redis has lost finds out when it tries to claim its grant, and then resends its
-	// request.
+	// Wake the waiters that Redis has lost. Each one tries to claim its grant, learns that it is no
+	// longer queued, and resends its request.
 	for _, w := range missing {
 		q.wake(w.ticket)
 	}
@@ -76,9 +76,10 @@ func (q *waiters) positions(ctx context.Context) (all []rueidis.RedisMessage, er
 }
 
 // compare compares the local waiters with Redis, and wakes those that may have missed their grant.
-// It returns the orphans, and copies of the waiters that are missing from Redis. ok is false if
-// Redis did not reply or if the store has stopped; a stopped store leaves its positions for clients
-// that reconnect.
+// It returns the orphans, and copies of the waiters that are missing from Redis.
+//
+// ok is false if Redis did not reply. It is also false if the store has stopped, because a stopped
+// store must leave its positions in Redis for clients that reconnect.
 func (q *waiters) compare(ctx context.Context) (found []orphan, missing []waiter, ok bool) {
 	q.mu.Lock()
 	if q.store.stopping() {

@@ -18,8 +18,8 @@ type replySlots struct {
 	newest int64 // the highest version seen in any reply
 }
 
-// replySlot is a hash field for one saved reply. calls counts how often the field has been reused,
-// which distinguishes the current reply from a stale one.
+// replySlot is a hash field for one saved reply. Its calls counter is incremented whenever the
+// field is reused, which distinguishes the current reply from a stale one.
 type replySlot struct {
 	field string
 	calls int
@@ -90,9 +90,9 @@ func (s *Store) runSavingReply(ctx context.Context, w *window, script *script, a
 	return reply, nil, err
 }
 
-// revokeLost fetches the reply saved in lost as soon as Redis is reachable, and revokes the grants
-// in it. revocations must return the arguments of revoke.lua for each of those grants. If lost is
-// nil, revokeLost does nothing.
+// revokeLost handles a script whose reply was lost. As soon as Redis is reachable, it fetches the
+// copy of the reply from slot and revokes the grants in it. The revocations function must return
+// the arguments of revoke.lua for each of those grants. If slot is nil, revokeLost does nothing.
 func (s *Store) revokeLost(slot *replySlot, revocations func(reply rueidis.RedisMessage) [][]string) {
 	if slot == nil {
 		return

@@ -12,9 +12,10 @@ import (
 )
 
 // After a failover, the new primary may lack the most recent changes, so each server replays its
-// own changes before any other script runs (see term.go). Redis grants nothing during a fixed
-// pause, nor while a server is making progress with its replay. It waits only briefly for a silent
-// server (lua/term.lua). Afterwards, waiting requests are evaluated again.
+// own changes before any other script runs (see term.go). Redis grants nothing during a fixed pause
+// after the failover, and for as long as some server is making progress with its replay. It waits
+// only briefly for a server that does not respond (lua/term.lua). Afterwards, waiting requests are
+// evaluated again.
 
 // restoration is the state of the transition from one term to the next. Only maintain uses it.
 type restoration struct {
@@ -25,10 +26,11 @@ type restoration struct {
 	late      bool  // the term was opened before this server finished its replay
 	evaluate  bool  // the waiters still need to be evaluated
 
-	// A failed replay resumes where it stopped, because all servers are waiting for it.
-	replaying string // the term for which lost was computed; "" if no replay is in progress
-	replayed  int    // the number of changes in lost that Redis has received
-	tooLate   int64  // the number of these that Redis could not apply
+	// The next three fields let a failed replay resume where it stopped. Starting over would take
+	// too long, because all servers are waiting for the replay.
+	replaying string // the term that r.lost was computed for; "" if no replay is in progress
+	replayed  int    // how many of the changes in r.lost Redis has received
+	tooLate   int64  // how many of those Redis could not apply
 
 	// missedRedis is set once Redis has been unavailable. If Redis is empty after that, it may have
 	// restarted, and other servers may be about to replay their changes.
@@ -129,7 +131,7 @@ func (s *Store) replayChanges(ctx context.Context, name string) (done bool, err 
 	return true, nil
 }
 
-// beginTerm makes s.restoration.next the current term, which unblocks all calls. sent is when the
+// beginTerm makes s.restoration.next the current term, which unblocks all calls. sentAt is when the
 // last heartbeat was sent.
 func (s *Store) beginTerm(sentAt time.Time) {
 	r := &s.restoration
@@ -142,7 +144,9 @@ func (s *Store) beginTerm(sentAt time.Time) {
 		switch c := &r.lost[i]; {
 		case c.kind == revoked:
 			s.retryRevoke(*c.revocation)
-		case c.kind == ended && r.late: // the owner may have requested the hold again
+		// The term opened before this end was replayed, so the owner may since have requested the
+		// hold again. retryUnlock releases the hold only if the owner has not.
+		case c.kind == ended && r.late:
 			token := holdfast.Token{Key: c.hold.Key, Version: c.hold.Version}
 			s.retryUnlock(holdfast.UnlockRequest{UID: c.hold.UID, Tokens: []holdfast.Token{token}}, s.start.Add(time.Duration(c.requestedAt)*time.Microsecond), false)
 		}
@@ -186,8 +190,9 @@ func (s *Store) runTerm(ctx context.Context, name, step string, changes []change
 	return termState{f.text(), uint64(f.number()), f.number(), f.number()}, err
 }
 
-// restore repairs the queues in Redis before term opens: it removes requests that have left, and
-// re-adds those that the failover lost. It does nothing if the store has stopped.
+// restore repairs the queues in Redis before the given term opens. It removes the requests whose
+// clients have left, and re-adds those that the failover lost. It does nothing if the store has
+// stopped.
 func (q *waiters) restore(ctx context.Context, term string) error {
 	orphans, missing, _ := q.compare(ctx)
 	var args []string

@@ -16,8 +16,9 @@ const (
 	// retryInterval is the delay before each attempt of a task, including the first.
 	retryInterval = 250 * time.Millisecond
 
-	// maxRetryTasks limits the unfinished tasks; further ones are dropped. In an outage, only the
-	// earliest scripts are likely to have reached Redis.
+	// maxRetryTasks limits the unfinished tasks. Further tasks are dropped, not the oldest ones: in
+	// an outage, only the earliest scripts are likely to have reached Redis and to need cleaning
+	// up.
 	maxRetryTasks = 10_000
 )
 

@@ -18,10 +18,14 @@ func (s *Store) Revoke(_ context.Context, uid string, tokens []holdfast.Token) (
 	return s.revokeGrant(uid, tokens)
 }
 
-// newHoldsOnly restricts args, the arguments of revoke.lua, to the holds that the grant created.
-// The result is what to replay on a new primary whose version counter is at counter, or nil if
-// there is nothing to replay. The grant's other holds are omitted because the new primary may never
-// have counted this delivery of them, and so must not subtract it.
+// newHoldsOnly adapts a revocation for replay on a new primary. args are the arguments of
+// revoke.lua, and counter is the new primary's version counter. The result revokes only the holds
+// that the grant created. It is nil if the grant created none, or if the new primary never received
+// the grant.
+//
+// The grant may also have returned holds that the owner already had. Redis counts the responses
+// that deliver each hold, and a revocation decrements that count. The new primary may never have
+// counted this response, so those holds are left alone.
 func newHoldsOnly(args []string, counter uint64) []string {
 	fresh, _ := strconv.ParseUint(args[3], 10, 64)
 	if fresh == 0 || fresh > counter {
@@ -67,10 +71,11 @@ func (s *Store) revokeGrant(uid string, tokens []holdfast.Token) (storeapi.Revok
 // need an entry.
 //
 // Redis counts how many responses deliver each hold. However, when several clients wait for one
-// queue position at this server, the server claims the grant once and delivers it to all of them.
-// The additional clients are counted here as spare, and only the last client to withdraw decrements
-// the count in Redis. All responses are equivalent, so it does not matter which client is last, or
-// whether the owner also received the tokens in another response.
+// queue position at this server, the server claims the grant once and delivers it to all of them,
+// so Redis counts only one response. The additional clients are counted in grantInfo.spare, and
+// only the last client to withdraw decrements the count in Redis. All responses are equivalent, so
+// it does not matter which client is last, or whether the owner also received the tokens in another
+// response.
 type grantInfos struct {
 	mu     sync.Mutex
 	grants map[string]grantInfo // by grantID
@@ -118,8 +123,8 @@ func (a *grantInfos) add(uid string, tokens []holdfast.Token, info grantInfo) {
 	}
 }
 
-// withdraw returns the entry for a grant that a client withdraws. If the entry has spare clients,
-// withdraw then decrements their number.
+// withdraw returns the entry for a grant that a client withdraws. If its spare count is positive,
+// withdraw decrements the stored count; the result has the count from before.
 func (a *grantInfos) withdraw(uid string, tokens []holdfast.Token) grantInfo {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -29,7 +29,7 @@ func newCounts() *counts {
 	return &counts{stats.NewCounts(), stats.NewHistogram(stats.Latencies), stats.NewHistogram(stats.Latencies)}
 }
 
-// roundTrip records the latency of a command that was sent at began and returned err.
+// roundTrip records the latency of a command that was sent at sentAt and returned err.
 func (c *counts) roundTrip(sentAt time.Time, err error) {
 	if err != nil && !rueidis.IsRedisNil(err) {
 		c.failed.AddSince(sentAt)
@@ -38,7 +38,7 @@ func (c *counts) roundTrip(sentAt time.Time, err error) {
 	}
 }
 
-// waited records the duration of a wait that started at since.
+// waited records the duration of a wait that began at startedAt.
 func (c *counts) waited(startedAt time.Time, outcome string) {
 	if outcome == statusGranted {
 		c.Waited.AddSince(startedAt)
@@ -47,9 +47,10 @@ func (c *counts) waited(startedAt time.Time, outcome string) {
 	}
 }
 
-// released counts an unlocked hold and records how long it was held. The version is the Redis time
-// of the grant in µs, unless versions are ahead of the clock. The duration therefore needs no extra
-// request, and its error is the skew between the two clocks.
+// released counts an unlocked hold and records how long it was held. A version is normally the
+// Redis time of the grant in µs, so the duration can be computed without asking Redis. It is off by
+// the skew between the two clocks. If versions are ahead of the local clock, no duration is
+// recorded.
 func (c *counts) released(token holdfast.Token) {
 	c.Releases.Add(1)
 	if held := time.Now().UnixMicro() - int64(token.Version); held >= 0 {

@@ -67,8 +67,9 @@ type termRecord struct {
 	begun int64 // term.begun; 0 if no script was sent in a term
 }
 
-// awaitTerm returns the current term, waiting for the next one if none is open. caller is the
-// context of the call and is used only for its values; ctx limits the wait.
+// awaitTerm returns the current term, waiting for the next one if none is open. It takes two
+// contexts: ctx limits the wait, and caller is the original context of the call, which is used only
+// for its values.
 func (s *Store) awaitTerm(caller, ctx context.Context) (*term, error) {
 	for {
 		t := s.term.Load()
@@ -114,7 +115,9 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 		if !isUnknownScript(result.Error()) {
 			return result
 		}
-		if tries > 1 { // this connection is to a process other than the primary
+		// Redis still does not know the script after it was loaded, so this connection leads to a
+		// process other than the primary.
+		if tries > 1 {
 			s.conn.MarkFormerPrimary()
 			s.expiresIn(0)
 			timing.Sleep(ctx, termPause)
@@ -168,10 +171,12 @@ func (s *Store) noTermError() error {
 	return errRestoring
 }
 
-// load loads scripts for t if the process of t is still the primary, and otherwise ends the term.
-// It does nothing if the first script is already loaded, unless reload is set. The check and the
-// loading must use the same connection. That requires a dedicated one, so calls of load are
-// serialized.
+// load loads the given scripts for the term t, after confirming that the Redis process of t is
+// still the primary. If it is not, load ends the term. It does nothing if the first script is
+// already loaded, unless reload is set.
+//
+// The confirmation and the loading must reach the same process, so they share a dedicated
+// connection. Calls of load are serialized, so that they do not each need a connection.
 func (s *Store) load(ctx context.Context, client rueidis.Client, t *term, reload bool, scripts ...*script) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

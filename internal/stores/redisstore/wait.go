@@ -61,9 +61,12 @@ const (
 	statusStays   = "stays"   // other requests still wait at the position
 )
 
-// receiveWakeups handles this server's wake-up channel until ctx is done. A message is the ticket
-// of a granted waiter, "+" and the ms until a hold expires, or "!" and a response to an
-// announcement.
+// receiveWakeups handles this server's wake-up channel until ctx is done. There are three kinds of
+// messages:
+//
+//   - "TICKET": the waiter with this ticket has been granted.
+//   - "+MS": a hold expires in MS milliseconds.
+//   - "!RESPONSE": another server responds to an announcement.
 func (s *Store) receiveWakeups(ctx context.Context) {
 	s.conn.Subscribe(ctx, s.keys[0]+"wake:"+s.id, s.reconcileSoon, func(message string) {
 		left, expires := strings.CutPrefix(message, "+")
@@ -78,7 +81,7 @@ func (s *Store) receiveWakeups(ctx context.Context) {
 }
 
 // lockWaiting runs lock.lua and, if the request is queued, waits for the grant. Once the request is
-// queued, lockWaiting releases its latch and sets *since to the start of the wait.
+// queued, lockWaiting releases its latch and sets *queuedAt to the start of the wait.
 func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, args []string, guard *latch.Guard, queuedAt *time.Time) (holdfast.Grant, error) {
 	if !q.store.addTask() {
 		return holdfast.Grant{}, errClosed()
@@ -87,7 +90,9 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 
 	deadline := time.Now().Add(req.Wait)
 	timeout := time.After(req.Wait)
-	queued := false // once true, the request may have been granted and its hold may have expired
+	// Once the request has been queued, later errors have an unknown outcome: it may have been
+	// granted, and its hold may even have expired.
+	queued := false
 	for {
 		w := q.attach(request{req.UID, encodeAsks(req)})
 		args[3] = q.store.id + " " + w.ticket + " " + millis(q.store.options.GracePeriod)
@@ -114,7 +119,9 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 		if !q.setPosition(w, &req, reply) {
 			continue
 		}
-		if !q.store.recordChanges(sent) { // the position may predate a failover
+		// There is no change to record. The call only checks whether a failover has happened since
+		// the script was sent, in which case Redis may have lost the position.
+		if !q.store.recordChanges(sent) {
 			q.store.reconcileSoon()
 		}
 		began := *queuedAt
@@ -185,9 +192,11 @@ func (q *waiters) end(w *waiter) {
 	delete(q.byTicket, w.ticket)
 }
 
-// setPosition records the queue position in reply. If w has ended in the meantime without a grant
-// for that position, setPosition detaches the request and returns false, and the caller must resend
-// the request.
+// setPosition stores in w the queue position from reply, and returns true.
+//
+// The waiter may have ended while the script was running. Unless it ended with a grant for this
+// position, setPosition then detaches the request and returns false, and the caller must resend the
+// request.
 func (q *waiters) setPosition(w *waiter, req *holdfast.LockRequest, reply []rueidis.RedisMessage) bool {
 	position, _ := reply[1].ToString()
 	if ms, err := reply[2].AsInt64(); err == nil {
@@ -227,7 +236,8 @@ func (w *waiter) wake() {
 // If that was the last request, the waiter leaves the queue and any undelivered grant is revoked.
 //
 // If ctx was canceled with [storeapi.ErrMayReconnect], the position is reserved for the grace
-// period instead, and left is called if the waiter leaves the queue afterwards.
+// period instead. If the client does not return in that time, the waiter leaves the queue and
+// onLeave is called.
 func (q *waiters) awaitGrant(ctx context.Context, w *waiter, timeout <-chan time.Time, onLeave func()) (string, []rueidis.RedisMessage, error) {
 	for {
 		q.mu.Lock()
@@ -358,9 +368,9 @@ func (w *waiter) outcome() (string, []rueidis.RedisMessage, error) {
 	return statusGranted, w.grant, nil
 }
 
-// leave detaches a request because its client has disconnected (why is "gone") or its wait has
-// timed out (why is "over"). After a timeout, the reply is either a last-moment grant or the list
-// of blockers. The waiter leaves the queue if it has no other requests.
+// leave detaches a request from w. reason is "gone" if the client has disconnected, and "over" if
+// the wait has timed out. After a timeout, the reply is either a last-moment grant or the list of
+// blockers. The waiter leaves the queue if it has no other requests.
 func (q *waiters) leave(ctx context.Context, w *waiter, reason string) (string, []rueidis.RedisMessage, error) {
 	q.mu.Lock()
 	w.requests--

@@ -100,7 +100,7 @@ func (d *Disk) ReadSnapshot(snapshot *raft.SnapshotMeta) (*table.Table, error) {
 	return table.ReadSnapshotForReplay(file)
 }
 
-// EachEntry calls visit for each log entry in order, starting at index from. It stops at the first
+// EachEntry calls visit for each log entry in order, starting at startIndex. It stops at the first
 // error.
 func (d *Disk) EachEntry(startIndex uint64, visit func(*raft.Log) error) error {
 	first, err := d.Log.FirstIndex()
@@ -122,7 +122,8 @@ func (d *Disk) EachEntry(startIndex uint64, visit func(*raft.Log) error) error {
 }
 
 // checkMetadata returns an error if the log's metadata file is missing although other files show
-// that it once existed. raft-wal would start a new log and delete the old segments.
+// that it once existed. Without this check, raft-wal would start a new log and delete the old
+// segments.
 func checkMetadata(logDir string) error {
 	if _, err := os.Stat(filepath.Join(logDir, metadb.FileName)); !errors.Is(err, os.ErrNotExist) {
 		return err

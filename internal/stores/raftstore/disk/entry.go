@@ -11,9 +11,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// EntryVersion is the format version of a log entry. An entry that raises the table's level is
-// written with version EntryVersion + level, so that binaries without support for that level reject
-// the log. The layout is:
+// EntryVersion is the format version of a log entry. An entry that raises the table's feature level
+// ([table.Level]) is written with version EntryVersion + level, so that binaries without support
+// for that level reject the log. The layout is:
 //
 //	1 byte     format version
 //	8 bytes    random ID of the process that wrote the entry
@@ -27,7 +27,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // EntryWriter encodes one log entry. Create it with [NewEntry].
 type EntryWriter struct{ entry, message []byte }
 
-// NewEntry starts an entry. commands is the expected number of commands, used to size the buffer.
+// NewEntry starts an entry with the given process ID and sequence number. numCommands is the
+// expected number of commands, which sizes the buffer.
 func NewEntry(process, number uint64, numCommands int) *EntryWriter {
 	entry := append(make([]byte, 0, 64+128*numCommands), EntryVersion)
 	entry = binary.LittleEndian.AppendUint64(entry, process)

@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Damaged wraps err, which made the file or directory where unusable, and adds advice for the
+// Damaged returns an error which says that err has made path unusable, with advice for the
 // operator. Environmental causes, such as a full disk, get specific advice. Any other cause is
 // treated as corruption, which means that this node's state is lost.
 func Damaged(path string, err error) error {
@@ -39,8 +39,8 @@ func Damaged(path string, err error) error {
 	return fmt.Errorf("%s cannot be used: %w; %s", path, err, remedy)
 }
 
-// unusable returns the error for a failed operation on the data directory. done is the operation's
-// past participle, such as "read".
+// unusable returns the error for a failed operation on the data directory. participle completes the
+// message "the data directory cannot be ...", for example with "read".
 func unusable(dir, participle string, err error) error {
 	err = fmt.Errorf("the data directory cannot be %s: %w", participle, err)
 	if errors.Is(err, fs.ErrPermission) {

@@ -15,12 +15,12 @@ import (
 type Identity struct {
 	Cluster      string `json:"cluster"`            // name of the cluster
 	ID           string `json:"id"`                 // ID of the node
-	Bootstrapped bool   `json:"founder,omitempty"`  // the node bootstrapped the cluster
+	Bootstrapped bool   `json:"founder,omitempty"`  // this node created the cluster
 	Admitted     bool   `json:"admitted,omitempty"` // the cluster has admitted the node
 	Since        uint64 `json:"since,omitempty"`    // log index from which an admitted node is a member
 	Removed      bool   `json:"removed,omitempty"`  // the node was removed from the cluster
-	Empty        bool   `json:"empty,omitempty"`    // the founder bootstrapped from an empty disk
-	ClaimedBy    string `json:"rival,omitempty"`    // another cluster that claims the founder as a member
+	Empty        bool   `json:"empty,omitempty"`    // this node created the cluster from an empty disk
+	ClaimedBy    string `json:"rival,omitempty"`    // another cluster that counts this node as a member
 }
 
 // identityFile is the name of the identity's file in the data directory.

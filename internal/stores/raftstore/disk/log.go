@@ -103,9 +103,9 @@ type Stall struct {
 	seen    time.Duration
 }
 
-// Observe takes a sample and returns how long the operation has been observed so far. It must be
-// called about once per interval. current identifies the running operation, and is zero if there is
-// none.
+// Observe takes a sample and returns how long the running operation has been observed so far. It
+// must be called about once per interval. operationID identifies the running operation, and is zero
+// if there is none.
 func (s *Stall) Observe(operationID int64, now time.Time, interval time.Duration) time.Duration {
 	if operationID == 0 || operationID != s.current {
 		s.current, s.seen = operationID, 0

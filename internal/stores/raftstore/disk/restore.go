@@ -47,7 +47,8 @@ func EndRestore(dir string) error {
 // checkRestored returns an error if dir contains an unfinished restore.
 func checkRestored(dir string) error {
 	switch _, err := os.Stat(filepath.Join(dir, restoringFile)); {
-	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ENOTDIR): // MkdirAll reports ENOTDIR more clearly
+	// ENOTDIR is ignored here because the caller's MkdirAll reports it more clearly.
+	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return nil
 	case err != nil:
 		return unusable(dir, "read", err)

@@ -35,8 +35,9 @@ func (d *Disk) Service(identity *Identity) (string, error) {
 	return string(name), err
 }
 
-// NameService returns a single server's service name. If there is none yet, it stores restored, or
-// a new random name if restored is empty.
+// NameService returns a single server's service name. If there is none yet, it stores and returns
+// restoredName, the name from a backup. If restoredName is empty as well, it generates a random
+// name.
 func (d *Disk) NameService(restoredName string) (string, error) {
 	name, err := d.Service(nil)
 	if err != nil || name != "" {

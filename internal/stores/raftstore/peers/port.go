@@ -25,7 +25,7 @@ type Port struct {
 	options     Options
 	cluster, id string // this node's cluster and ID; see Identify
 
-	raft           *listener // raft and api receive the connections for their purpose
+	raft           *listener // receives the ForRaft connections; api receives ForAPI
 	api            *listener
 	handler        func(Request) Response
 	rpcCtx         context.Context  // RPCs are served until it is done

@@ -36,8 +36,8 @@ func (t *Transport) withoutCompacted(req *raft.AppendEntriesRequest) *raft.Appen
 	return &rest
 }
 
-// capCommitIndex limits the commit index of req to the last entry that req proves the follower
-// shares with the leader. That is the last entry in the message, or the preceding entry if the
+// capCommitIndex limits the commit index of req to the last entry that the follower is known to
+// share with the leader. That is the last entry in the message, or the preceding entry if the
 // message is empty ("index of last new entry" in figure 2 of the Raft paper).
 //
 // hashicorp/raft v1.7.3 commits up to the end of the follower's log instead. The log may end with

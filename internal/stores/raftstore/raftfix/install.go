@@ -54,8 +54,8 @@ func (t *Transport) hasSnapshot(req *raft.InstallSnapshotRequest) (bool, error) 
 		return false, missing
 	}
 	if missing == nil {
-		// The leader's entry at this index is committed, so the local one and its successors are
-		// not.
+		// The local entry at this index differs from the leader's, which is committed. The local
+		// entry and all later ones were therefore never committed, and can be deleted.
 		err = t.options.Log.DeleteRange(req.LastLogIndex, last)
 	}
 	t.options.Conflict(last, req.LastLogIndex)

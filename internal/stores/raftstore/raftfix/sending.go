@@ -95,14 +95,17 @@ func (p Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appen
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-// messageBytes limits the entry data in one message, unless the first entry alone is larger. A
-// message can reach 2 MiB, so a link needs 4 Mbit/s to deliver it within MessageTimeout.
+// messageBytes limits the entry data in one message. The first entry is always sent, even if it is
+// larger, so a message can reach 2 MiB. A link needs 4 Mbit/s to deliver such a message within
+// MessageTimeout.
 const messageBytes = 1 << 20
 
-// shorten truncates the entries of req to messageBytes. hashicorp/raft v1.7.3 sends up to 64
-// entries of any size under a fixed timeout, so a follower on a slow link might never catch up.
-// Modifying req in place is enough, because Raft resumes after the last entry that req contains
-// when the call returns.
+// shorten drops whole entries from the end of req until the data of the remaining ones fits in
+// messageBytes. It always keeps the first entry, however large.
+//
+// hashicorp/raft v1.7.3 sends up to 64 entries of any size under a fixed timeout, so a follower on
+// a slow link might never catch up. The dropped entries are not lost: Raft looks at req after the
+// call, and starts its next message after the last entry that req still contains.
 func shorten(req *raft.AppendEntriesRequest) {
 	bytes := 0
 	for i, entry := range req.Entries {
@@ -114,9 +117,9 @@ func shorten(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// HasLaterTerm reports whether command refers to an entry with a later term than its sender's. No
-// legitimate leader has such an entry, so the message comes from a deposed leader running a release
-// without maySend.
+// HasLaterTerm reports whether the Raft message command refers to an entry whose term is later than
+// the sender's term. No legitimate leader has such an entry. The message therefore comes from a
+// deposed leader that runs an older release, which lacks the check in maySend.
 func HasLaterTerm(command any) bool {
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:

@@ -35,7 +35,8 @@ func OpenSnapshots(dir string, logger *slog.Logger) (raft.SnapshotStore, error) 
 func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, transport raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, transport)
 	if err != nil {
-		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-*", term, index))) // the ID ends in a timestamp
+		// The snapshot's ID ends in a timestamp that is unknown here, hence the wildcard.
+		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-*", term, index)))
 	}
 	return snapshotSink{sink, s}, nil
 }

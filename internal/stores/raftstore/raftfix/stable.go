@@ -54,9 +54,11 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	return nil
 }
 
-// mustWrite retries write, on Raft's main goroutine, until it succeeds. If closing is done first,
-// Raft can neither continue nor be given the error, on which it might panic. mustWrite then exits
-// the goroutine, which was about to be shut down anyway.
+// mustWrite calls write until it succeeds. It runs on Raft's main goroutine.
+//
+// If the store shuts down first (closing is done), mustWrite must not return: Raft cannot continue
+// without the write, and might panic on an error. mustWrite exits the goroutine instead, which was
+// about to be shut down anyway.
 func mustWrite(closing context.Context, logger *slog.Logger, write func() error) {
 	if durable.Retry(closing, logger, write) != nil {
 		runtime.Goexit()

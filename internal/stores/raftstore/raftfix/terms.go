@@ -48,7 +48,9 @@ func (t *Terms) SetUint64(key []byte, value uint64) error {
 		return t.StableStore.SetUint64(key, value)
 	}
 	if value == t.term.Load() {
-		return nil // the heartbeat handler gets here while withTerm holds the lock
+		// Return without locking. The heartbeat handler rewrites the current term from within
+		// withTerm, which already holds the lock.
+		return nil
 	}
 	t.lock <- struct{}{}
 	defer func() { <-t.lock }()

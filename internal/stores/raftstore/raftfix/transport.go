@@ -42,8 +42,9 @@ type Options struct {
 	// log has reached index since.
 	Admission func() (since uint64, admitted bool)
 
-	// Conflict is called when the log entries from index snapshot to last turn out never to have
-	// been committed. Raft cannot continue without a restart.
+	// Conflict is called when the tail of the log turns out never to have been committed. Its
+	// arguments are the index of the last log entry and the index of the leader's snapshot, at
+	// which the tail starts. Raft cannot continue without a restart.
 	Conflict func(last, snapshot uint64)
 
 	// CommitStalled reports whether this leader has been unable to commit for too long. It may be

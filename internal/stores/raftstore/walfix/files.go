@@ -19,8 +19,11 @@ func logFiles() types.VFS {
 	return unsyncedFiles{fs.New()}
 }
 
-// syncedFiles syncs the directory along with each sync of a new file until that succeeds once.
-// raft-wal v0.4.2 tries only once, so a power failure could lose a file with acknowledged entries.
+// syncedFiles is a file system that makes the directory entries of new files durable. Each Sync of
+// such a file also syncs its directory, until one directory sync has succeeded.
+//
+// raft-wal v0.4.2 syncs the directory only during the file's first Sync, even if that attempt
+// fails. A power failure could then lose the whole file, including acknowledged entries.
 type syncedFiles struct{ *fs.FS }
 
 func (d syncedFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {

@@ -37,9 +37,9 @@ type metaStore struct {
 // CommitState persists the list of segments.
 //
 // When a segment is full, raft-wal v0.4.2 seals it, records the seal and starts the next segment.
-// If recording fails, it keeps using the sealed segment, which rejects all entries, until a
-// restart. CommitState therefore retries that write until it succeeds. Other writes may safely
-// fail, because they precede the change that they record.
+// If recording the seal fails, raft-wal keeps using the sealed segment, which rejects all entries
+// until a restart. CommitState therefore retries that write until it succeeds. Other metadata
+// writes may safely fail, because raft-wal makes them before the change that they record.
 func (m *metaStore) CommitState(state types.PersistentState) error {
 	write := m.write
 	if write == nil {
@@ -71,7 +71,9 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	}()
 	state, err = m.BoltMetaDB.Load(dir)
 	if !durable.SyncsDirs && errors.Is(err, fs.ErrPermission) {
-		state, err = m.BoltMetaDB.Load(dir) // the first call created the file and failed only to sync dir
+		// On Windows, the first call created the file and failed only to sync the directory. The
+		// second call finds the file.
+		state, err = m.BoltMetaDB.Load(dir)
 	}
 	if err != nil || len(state.Segments) == 0 {
 		return state, err
@@ -113,7 +115,7 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	return state, m.BoltMetaDB.CommitState(state)
 }
 
-// zeroRange durably overwrites length bytes at offset at with zeros. A torn write must be erased
+// zeroRange durably overwrites length bytes at offset with zeros. A torn write must be erased
 // because raft-wal treats a segment as sealed if it finds part of the sealing write.
 func zeroRange(name string, offset, length int) error {
 	file, err := os.OpenFile(name, os.O_WRONLY, 0)

@@ -67,19 +67,19 @@ func (s segmentFiler) Delete(base, id uint64) error {
 	return err
 }
 
-// tailSegment is the segment to which entries are appended. It appears empty until its file could
-// be created.
+// tailSegment is the segment to which entries are appended. If its file could not be created yet,
+// it behaves like an empty segment.
 //
 // It also recovers from a failed seal. raft-wal seals the segment before truncating its tail, and
-// v0.4.2 treats a failed seal as written. The segment then rejects all entries, a second seal
-// succeeds without writing anything, and the next start finds a corrupt log. After a failed seal,
-// the next write therefore erases the partial seal and reopens the file.
+// v0.4.2 treats a failed seal as written. The segment would then reject all entries, a second seal
+// would succeed without writing anything, and the next start would find a corrupt log. After a
+// failed seal, the next write therefore erases the partial seal and reopens the file.
 type tailSegment struct {
 	filer      segmentFiler
 	info       types.SegmentInfo
 	current    atomic.Pointer[types.SegmentWriter] // nil until the file is created
 	replaced   []types.SegmentWriter               // previous writers, which readers may still be using
-	sealFailed bool                                // the last seal failed
+	sealFailed bool                                // the last ForceSeal failed and must be undone
 }
 
 // writer returns the segment's writer, creating or repairing the file first if necessary. raft-wal

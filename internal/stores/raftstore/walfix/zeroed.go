@@ -47,7 +47,7 @@ type zeroedFile struct {
 	ready int64 // end of the region that contains data or explicit zeros
 }
 
-// WriteAt writes p at offset at. There must be no data beyond that offset.
+// WriteAt writes p at offset. The file must have no data beyond offset.
 func (f *zeroedFile) WriteAt(p []byte, offset int64) (int, error) {
 	if end := offset + int64(len(p)); end > f.ready {
 		f.ready = min(f.size, (end/zeroAhead+1)*zeroAhead)

@@ -26,7 +26,9 @@ func newLock(key string) store.Locker {
 	return lock
 }
 
-// next has another client wait for a lock that is held, and fails if it does not get the lock soon after the call of end.
+// next makes a second client wait for key, which must be locked, and then calls the function end to
+// free it. It returns the second client's lock, and exits with an error if that client does not get
+// the lock soon.
 func next(key string, end func()) store.Locker {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
