@@ -1,5 +1,5 @@
 #!/bin/sh
-# Tests clients/typescript against a real server. Without Node it is skipped, except in
+# Tests clients/typescript against a real server, and lints the web UI. Without Node it is skipped, except in
 # make test-all.
 set -eu
 
@@ -14,3 +14,6 @@ fi
 cd "$(dirname "$0")/../clients/typescript"
 npm ci --silent --ignore-scripts # `npm test` builds the client
 npm test --silent
+eslint=$PWD/node_modules/.bin/eslint
+cd ../../internal/http/ui
+"$eslint" page

@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// runModule runs a script with Node that imports modules of the page.
+// runModule runs script with Node.js and returns its output. The script can import the UI's
+// modules.
 func runModule(t *testing.T, script string) string {
 	t.Helper()
 	command := exec.Command(needs.Program(t, "nodejs", "node"), "--input-type=module", "-e", script)

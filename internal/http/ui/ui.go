@@ -1,9 +1,7 @@
-// Package ui has the files of the web page that shows the locks of a server;
-// docs/web-ui.md describes it.
+// Package ui embeds the files of the web UI, which docs/web-ui.md describes.
 //
-// The directory page has plain HTML, CSS and JavaScript modules, which are embedded
-// without a build step. The page uses only the API in openapi.yaml, so this package
-// knows nothing of the service.
+// The directory page holds plain HTML, CSS and JavaScript modules that need no build step. The UI
+// uses only the API in openapi.yaml, so this package does not depend on the lock service.
 package ui
 
 import (
@@ -18,10 +16,9 @@ import (
 //go:embed page
 var embedded embed.FS
 
-// Header is sent with every file. It makes the browser run and load nothing but these
-// files, whatever text is on the page, and refuse to show them in a frame. The browser
-// asks each time whether a file has changed, so that the page always fits its server.
-// Header must not be changed.
+// Header contains the response headers for every file. They forbid the browser to run or load
+// anything but these files, and to show the UI in a frame. They also make it revalidate each file
+// on every use, so that the UI always matches its server. Callers must not modify Header.
 var Header = http.Header{
 	"Content-Security-Policy": {"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"},
@@ -32,10 +29,10 @@ var Header = http.Header{
 	"Cache-Control":                {"no-cache"},
 }
 
-// File is one file of the page. Its content must not be changed.
+// File is one file of the web UI. Callers must not modify Content.
 type File struct {
 	Type    string // the value of Content-Type
-	ETag    string // in quotes
+	ETag    string // includes the quotes
 	Content []byte
 }
 
@@ -46,14 +43,14 @@ var types = map[string]string{
 	".svg":  "image/svg+xml",
 }
 
-// Files has all files by their names, such as index.html.
+// Files maps the name of each file, such as index.html, to the file.
 var Files = load()
 
 func load() map[string]File {
 	files := make(map[string]File)
 	entries, err := fs.ReadDir(embedded, "page")
 	if err != nil {
-		panic(err) // the page is not in the binary
+		panic(err) // unreachable: the directory is embedded at build time
 	}
 	for _, entry := range entries {
 		content, err := embedded.ReadFile("page/" + entry.Name())

@@ -33,7 +33,7 @@ func serve(t *testing.T) *testServer {
 	return &testServer{t: t, url: server.URL}
 }
 
-// get requests a file, as a browser does unless header says otherwise.
+// get requests path as a browser would. header lists names and values that override the defaults.
 func (s *testServer) get(path string, header ...string) (*http.Response, string) {
 	s.t.Helper()
 	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, s.url+path, nil)
@@ -76,10 +76,11 @@ func TestPageIsSentToBrowsersOnly(t *testing.T) {
 	}
 }
 
-// file matches references to other files in HTML, CSS and JavaScript.
-var file = regexp.MustCompile(`(?:href|src)="([^"#]+)"|from "\./([^"]+)"`)
+// file matches the files that HTML and JavaScript load. It does not match links to other routes.
+var file = regexp.MustCompile(`<(?:link|script|img) [^>]*(?:href|src)="([^"#]+)"|from "\./([^"]+)"`)
 
-// walk returns every file that the page refers to, directly or not, by its path.
+// walk fetches every file that the UI loads, directly or indirectly, and returns the responses by
+// path.
 func walk(s *testServer) map[string]*http.Response {
 	found := map[string]*http.Response{}
 	for next := []string{"/"}; len(next) > 0; {

@@ -24,14 +24,13 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// timeout is how long a test waits for something that must happen.
+// timeout is how long a test waits for an expected result.
 const timeout = 30 * time.Second
 
-// browsers are names under which Chromium is installed.
+// browsers lists the command names under which Chromium may be installed.
 var browsers = []string{"chromium", "chromium-browser", "google-chrome"}
 
-// browser is the one browser of all tests; each has a tab and a profile of its
-// own in it.
+// browser is the Chromium instance that all tests share. Each test gets its own tab and profile.
 var browser struct {
 	sync.Once
 	context.Context
@@ -60,8 +59,9 @@ func startBrowser(path string) {
 	_, browser.err = chromedp.Run(browser.Context, chromedp.Title())
 }
 
-// tab is the page in a browser. Its test fails if the page sends a request to another host, violates
-// its own policy, throws an error, or runs a script from a name or a note.
+// tab is a browser tab that shows the web UI. Its test fails if the UI contacts another host,
+// violates its Content-Security-Policy, throws an exception, or runs a script contained in a name
+// or note.
 type tab struct {
 	t      testing.TB
 	server *testServer
@@ -69,21 +69,21 @@ type tab struct {
 
 	mu       sync.Mutex
 	asked    []string // the paths and queries of all requests
-	refused  []string // those of answers with a status of 400 or more, which the browser logs as errors
+	refused  []string // the URLs and statuses of error responses
 	problems []string
 }
 
-// screen is the screen of a browser, with the preferences of its user.
+// screen describes the viewport and the user's display preferences.
 type screen struct {
 	width, height int64
 	dark          bool
 	reducedMotion bool
-	hash          string // of the address to open
+	hash          string // appended to the server's URL, usually a fragment
 }
 
 var desktop = screen{width: 1280, height: 900}
 
-// browse opens the page of a server.
+// browse opens the server's web UI in a new tab.
 func (s *testServer) browse(l screen) *tab {
 	s.t.Helper()
 	path := needs.Program(s.t, "chromium", browsers...)
@@ -118,7 +118,7 @@ func (s *testServer) browse(l screen) *tab {
 	return p
 }
 
-// send sends a command to the browser.
+// send sends a DevTools command to the browser, and fails the test on an error.
 func send[P, R any](p *tab, command cdp.Command[P, R], params P) {
 	p.t.Helper()
 	if _, err := chromedp.Call(p.ctx, command, params); err != nil {
@@ -126,7 +126,7 @@ func send[P, R any](p *tab, command cdp.Command[P, R], params P) {
 	}
 }
 
-// run carries out an action in the tab, and returns its result.
+// run performs action in the tab and returns its result.
 func run[T any](p *tab, action chromedp.Action[T]) T {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.ctx, 2*timeout)
@@ -138,8 +138,8 @@ func run[T any](p *tab, action chromedp.Action[T]) T {
 	return value
 }
 
-// watchPolicy reports violations of the page's policy on the console. Scripts in names and notes call
-// ran, which reports them too.
+// watchPolicy logs violations of the Content-Security-Policy to the console. It also defines ran,
+// which the scripts in test names and notes call to reveal that they were executed.
 const watchPolicy = `
 addEventListener("securitypolicyviolation", (e) => console.error("policy: " + e.violatedDirective + " " + e.blockedURI));
 window.ran = (what) => console.error("ran: " + what);`
@@ -151,7 +151,7 @@ func (p *tab) record(event any) {
 	switch e := event.(type) {
 	case *network.EventRequestWillBeSent:
 		if strings.HasPrefix(e.Request.URL, "data:") {
-			return // a picture in a control of the browser
+			return // an image in a built-in control
 		}
 		asked, err := url.Parse(e.Request.URL)
 		if err != nil || asked.Host != p.server.address {
@@ -194,7 +194,7 @@ func (p *tab) reportProblems() {
 	}
 }
 
-// requests returns the requests so far that begin with prefix, such as "GET /locks?".
+// requests returns the requests sent so far that start with prefix, such as "GET /locks?".
 func (p *tab) requests(prefix string) (found []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -212,13 +212,13 @@ func (p *tab) js(expression string) string {
 	return string(run(p, chromedp.Evaluate[[]byte](expression)))
 }
 
-// want waits until an expression has this value, in JSON.
+// want waits until the JSON encoding of expression's value equals want.
 func (p *tab) want(expression, want string) {
 	p.t.Helper()
 	p.waitUntil(expression, func(got string) bool { return got == want }, want)
 }
 
-// wantText waits until an expression is this text.
+// wantText waits until expression evaluates to the string want.
 func (p *tab) wantText(expression, want string) {
 	p.t.Helper()
 	p.waitUntil(expression, func(got string) bool {
@@ -227,7 +227,7 @@ func (p *tab) wantText(expression, want string) {
 	}, want)
 }
 
-// wantShown waits until the visible text of an element contains all of these.
+// wantShown waits until the visible text of the element with the given id contains each of texts.
 func (p *tab) wantShown(id string, texts ...string) {
 	p.t.Helper()
 	for _, text := range texts {
@@ -238,7 +238,8 @@ func (p *tab) wantShown(id string, texts ...string) {
 	}
 }
 
-// waitUntil evaluates an expression, which only reads, until its value is right. The page may load again in the meantime.
+// waitUntil polls expression until right accepts its value; want describes that value in the
+// failure message. The expression must have no side effects. Polling continues if the page reloads.
 func (p *tab) waitUntil(expression string, right func(string) bool, want string) {
 	p.t.Helper()
 	var got string
@@ -260,21 +261,21 @@ func (p *tab) waitUntil(expression string, right func(string) bool, want string)
 	p.t.Fatalf("%s\n got %s\nwant %s", expression, got, want)
 }
 
-// loadsAgain reports whether an expression has no value because another document has replaced its own.
+// loadsAgain reports whether err means that the page navigated or reloaded during an evaluation.
 func loadsAgain(err error) bool {
 	return err != nil && slices.ContainsFunc([]string{
 		"Inspected target navigated or closed", "Execution context was destroyed", "Cannot find context with specified id",
 	}, func(text string) bool { return strings.Contains(err.Error(), text) })
 }
 
-// waitLive waits until the page follows events and has its list.
+// waitLive waits until the UI reports that it is connected and up to date.
 func (p *tab) waitLive() *tab {
 	p.t.Helper()
 	p.want(`document.getElementById("state")?.dataset.state`, `"live"`) // not there while the page is loaded
 	return p
 }
 
-// press presses keys, one after the other.
+// press types keys in order.
 func (p *tab) press(keys ...string) {
 	p.t.Helper()
 	for _, key := range keys {
@@ -282,7 +283,7 @@ func (p *tab) press(keys ...string) {
 	}
 }
 
-// confirm clicks the button of the dialog that is open.
+// confirm clicks the Release button of the open dialog.
 func (p *tab) confirm() {
 	p.t.Helper()
 	p.js(`document.querySelector("dialog[open] .danger").click()`)
@@ -293,6 +294,15 @@ func (p *tab) slash() {
 	p.t.Helper()
 	send(p, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "keyDown", Key: "/", Text: "/"})
 	send(p, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "keyUp", Key: "/"})
+}
+
+// pointAt moves the mouse pointer to the center of the element that expression returns.
+func (p *tab) pointAt(expression string) {
+	p.t.Helper()
+	center := run(p, chromedp.Evaluate[[2]float64](
+		`((box) => [box.left + box.width / 2, box.top + box.height / 2])(`+expression+`.getBoundingClientRect())`))
+	send(p, input.DispatchMouseEvent, input.DispatchMouseEventParams{Type: "mouseMoved", X: center[0], Y: center[1]})
+	p.want(expression+`.matches(":hover")`, "true")
 }
 
 // picture returns a screenshot.

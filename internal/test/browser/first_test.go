@@ -38,18 +38,18 @@ func TestLongestWaitingIsTheLongestWait(t *testing.T) {
 	})
 	p := s.browse(desktop).waitLive()
 	p.wantText(`[...document.querySelectorAll("#prefixes li")].map((li) => li.innerText.replace(/\s+/g, " ").trim()).join("; ")`,
-		"import/ 15 min 1 request, 15 min in all; order/ 8 min 60 requests, 5 h 2 min in all")
+		"import/ 15 min 1 request, 15 min in total; order/ 8 min 60 requests, 5 h 2 min in total")
 }
 
 // Before an owner is released by force, the dialog says what suggests that it lives, or does not.
-func TestForceDialogSaysWhetherTheOwnerWasHeardOf(t *testing.T) {
+func TestForceDialogSaysWhenTheLockWasLastRenewed(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
 	for facts, said := range map[string]string{
-		`"held":900000,"heard":12000,"due":88000`:   "Last heard of 12 s ago. If it lives and extends its locks, it is heard of again by ",
-		`"held":900000,"heard":140000,"due":-40000`: "Last heard of 2 min 20 s ago, and 40 s late: it is probably dead or cut off. Look for process 4711 on web-1.",
-		`"held":140000,"heard":140000,"due":-40000`: "it is dead, or does not extend its locks. Look for process 4711 on web-1.",
-		`"held":900000`: "For 15 min",
+		`"held":900000,"heard":12000,"due":88000`:   "Last renewed 12 s ago. A healthy owner will renew by ",
+		`"held":900000,"heard":140000,"due":-40000`: "Last renewed 2 min 20 s ago; 40 s overdue. The owner has probably crashed or lost its connection. Check process 4711 on web-1.",
+		`"held":140000,"heard":140000,"due":-40000`: "The owner has crashed or does not renew its locks. Check process 4711 on web-1.",
+		`"held":900000`: "Held for 15 min",
 	} {
 		s := serve(t, func(next http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -62,12 +62,14 @@ func TestForceDialogSaysWhetherTheOwnerWasHeardOf(t *testing.T) {
 		})
 		p := s.browse(desktop).waitLive()
 		p.wantHolder("k", "web-1/4711/x")
-		p.want(row("k")+`.innerText.includes("not heard of for 2 min 20 s")`, fmt.Sprint(strings.Contains(facts, `"due":-`)))
-		p.want(row("k")+`.innerText.includes("heard of 12 s ago")`, fmt.Sprint(strings.Contains(facts, `"heard":12`)))
+		p.want(row("k")+`.innerText.includes("overdue")`, fmt.Sprint(strings.Contains(facts, `"due":-`)))
+		p.expand("k")
+		p.want(row("k")+`.innerText.includes("no renewal for 2 min 20 s")`, fmt.Sprint(strings.Contains(facts, `"due":-`)))
+		p.want(row("k")+`.innerText.includes("renewed 12 s ago")`, fmt.Sprint(strings.Contains(facts, `"heard":12`)))
 		p.js(row("k") + `.querySelector(".release").click()`)
 		p.wantShown("force-notes", said)
 		if known := strings.Contains(facts, "heard"); !known {
-			p.want(`document.getElementById("force-notes").innerText.includes("heard")`, "false")
+			p.want(`document.getElementById("force-notes").innerText.includes("renew")`, "false")
 		}
 	}
 }
@@ -80,7 +82,7 @@ func TestPageOfAFreeKeyNamesTheNextOwner(t *testing.T) {
 	s.lock("a", "", "ledger")
 	s.enqueue("both", "", "ledger", "report")
 	p := s.browse(screen{width: 390, height: 800, hash: "#key=report"}).waitLive()
-	p.wantShown("key-free", "No owner holds this key: both is next, and waits for its other keys, too.")
+	p.wantShown("key-free", "This key is not locked. both is next in the queue, but is still waiting for other keys.")
 	p.js(`document.querySelector("#key-free a").click()`)
 	p.want("location.hash", `"#uid=both"`)
 	p.wantHolder("ledger", "a")

@@ -23,7 +23,7 @@ func TestForceAsksForAReasonAndReleases(t *testing.T) {
 	for _, key := range []string{"a/b", ".", "..", "../..", "%2e%2e", "a b?c#d&e=f", "ü/鍵/😀"} {
 		p.wantHolder(key, "stuck")
 		p.js(row(key) + `.querySelector(".release").click()`)
-		p.wantShown("force", key, "Held by", "stuck", "no request waits")
+		p.wantShown("force", key, "Held by", "stuck", "no waiting requests")
 		p.press(kb.Enter) // no reason yet
 		p.want(`document.getElementById("force").open`, "true")
 		p.press("stuck since noon: " + key[:1])
@@ -48,11 +48,11 @@ func TestForceDialogFollowsTheHolder(t *testing.T) {
 	p := s.browse(desktop).waitLive()
 	p.wantQueue("k", "second")
 	p.js(row("k") + `.querySelector(".release").click()`)
-	p.wantShown("force", "first", "1 request waiting", "For ", " s: call 555-0100 before you release it")
+	p.wantShown("force", "first", "1 request waiting", "Held for ", " s: call 555-0100 before you release it")
 	unlock()
-	p.wantShown("force", "second", "no request waits")
+	p.wantShown("force", "second", "no waiting requests")
 	s.store.Force(t.Context(), holdfast.ForceRequest{Key: "k"})
-	p.wantShown("force", "Not held any more")
+	p.wantShown("force", "No longer held")
 	p.press("too late")
 	p.confirm()
 	p.wantShown("toast", "Nothing to release")
@@ -125,9 +125,9 @@ func TestForceDialogFollowsAHolderOutsideTheFilter(t *testing.T) {
 	p.wantShown("force", "first", "1 request waiting")
 	unlock()
 	p.wantRemoved("k")
-	p.wantShown("force", "Held by", "second", "no request waits")
+	p.wantShown("force", "Held by", "second", "no waiting requests")
 	s.store.Force(t.Context(), holdfast.ForceRequest{Key: "k"})
-	p.wantShown("force", "Not held any more")
+	p.wantShown("force", "No longer held")
 	s.lock("third", "", "k2") // does not concern k
 	s.lock("fourth", "", "k")
 	p.wantShown("force", "Held by", "fourth")
@@ -159,10 +159,10 @@ func TestForceWithUnknownOutcomeIsReported(t *testing.T) {
 	p.wantHolder("k", "stuck")
 	p.js(row("k") + `.querySelector(".release").click()`)
 	p.press("why")
-	for i, why := range []string{"the leader has changed", "the server answered 504", "the server cannot be reached"} {
+	for i, why := range []string{"the leader has changed", "the server responded with status 504", "the server is unreachable"} {
 		way.Store(int32(i))
 		p.confirm()
-		p.wantShown("force-wrong", "It may have been released: "+why)
+		p.wantShown("force-wrong", "The lock may have been released: "+why)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestForceRequiresANonBlankReason(t *testing.T) {
 	p.js(row("k") + `.querySelector(".release").click()`)
 	p.press("   ")
 	p.confirm()
-	p.wantShown("force-wrong", "Say a reason")
+	p.wantShown("force-wrong", "Enter a reason")
 	if asked := p.requests("DELETE"); len(asked) > 0 {
 		t.Errorf("got %q, want no request", asked)
 	}

@@ -39,7 +39,7 @@ func TestBidirectionalNameLeavesOtherTextInOrder(t *testing.T) {
 			t.Helper()
 			p.want(fmt.Sprintf("(%s)(%s, %s)", leftToRight, quote(selector), quote(words)), "true")
 		}
-		wantOrder("#waits .why", "waits ")
+		wantOrder("#waits .why", "waiting ")
 		wantOrder("#waits .why", "for ")
 		p.want(`[...document.querySelectorAll("#latest li")].length === 2 && [...document.querySelectorAll("#latest li")].every((li) => {
 			const [key, uid] = [...li.querySelectorAll("bdi")].map((e) => e.getBoundingClientRect());

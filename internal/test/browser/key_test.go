@@ -36,6 +36,7 @@ func TestPageOfAKey(t *testing.T) {
 	p.press("LAST")
 	p.wantText(`[...document.querySelectorAll("#rows .line li")].at(-1)?.querySelector(".uid").textContent`, "last")
 	p.want(`[...document.querySelectorAll("#rows .line li")].at(-1).dataset.position`, `"31"`)
+	p.want(`[...document.querySelectorAll("#rows .line li")].at(-1).checkVisibility()`, "true") // the row has expanded by itself
 	p.press(kb.Tab, kb.Tab, kb.Tab)
 	p.wantText(`document.activeElement.textContent`, key)
 	p.press(kb.Enter)
@@ -43,12 +44,12 @@ func TestPageOfAKey(t *testing.T) {
 	p.wantText(`document.getElementById("key-name").textContent`, key)
 	p.want(`document.activeElement.id`, `"key-name"`)
 	p.wantText(`document.title`, key+" · Holdfast")
-	p.wantShown("key-state", "exclusive", "web-118", " left", note, "version 1")
+	p.wantShown("key-state", "exclusive", "web-118", "expires in ", note, "fencing token 1")
 	p.wantShown("key-queued", "31 requests")
 	p.want(`document.querySelectorAll("#key-line li").length`, "20")
 	p.js(`document.getElementById("key-uid").focus()`)
 	p.press("last")
-	p.wantText(`document.getElementById("key-place").textContent`, "Number 31 of 31 in the queue.")
+	p.wantText(`document.getElementById("key-place").textContent`, "Position 31 of 31 in the queue.")
 	p.wantText(`document.querySelector("#key-line [data-found]")?.dataset.position`, "31")
 	p.js(`document.getElementById("key-all").click()`)
 	p.want(`document.querySelectorAll("#key-line li").length`, "31")
@@ -62,11 +63,11 @@ func TestPageOfAKey(t *testing.T) {
 	// The page follows the events of the key, and is where a colleague finds it.
 	unlock()
 	p.want(`/^w-\d+$/.test(document.querySelector("#key-holders .uid")?.textContent)`, "true")
-	p.wantShown("key-place", "Number 30 of 30")
-	p.wantShown("past", "web-118 held it for ", "then unlocked it", "holds it")
+	p.wantShown("key-place", "Position 30 of 30")
+	p.wantShown("past", "web-118 held it for ", "then released it", "holds it")
 	l := screen{width: 390, height: 800, dark: true, hash: "#key=deploy/%3Cb%3Eproduction%3C/b%3E&uid=last"}
 	colleague := s.browse(l).waitLive()
-	colleague.wantShown("key-place", "Number 30 of 30")
+	colleague.wantShown("key-place", "Position 30 of 30")
 	colleague.want("document.documentElement.scrollWidth <= innerWidth", "true")
 	colleague.want(contrast, `""`)
 	p.want(contrast, `""`)
@@ -104,9 +105,9 @@ func TestPastOfAKey(t *testing.T) {
 	p := s.browse(l).waitLive()
 	p.wantText(`[...document.querySelectorAll("#past li")].map((li) => li.querySelector(".uid").textContent).join(" ")`, "now left <i>stuck</i> a late new")
 	p.wantShown("past", "now holds it",
-		"<i>stuck</i> held it for 10 min, until it was released by force", "Released by: alice", "Reason: <b>no answer</b>", "Note: rolling out", "waited 12 s before · version 7",
-		"held it for 1 min, until it expired", "held it for 1 min, a later way", "waited 30 s, and gave up",
-		"a was refused as a deadlock: it waited for k, b waited for l")
+		"<i>stuck</i> held it for 10 min, until it was released by force", "Released by: alice", "Reason: <b>no answer</b>", "Note: rolling out", "acquired after waiting 12 s · fencing token 7",
+		"held it for 1 min, until it expired", "held it for 1 min, a later way", "waited 30 s, then gave up",
+		"a was rejected to prevent a deadlock: it waited for k, b waited for l")
 	p.want(contrast, `""`)
 	// A time is entered in the time zone of the browser, and sent in UTC.
 	p.js(`const field = document.getElementById("past-at"); field.value = "2026-12-20T02:10"; field.dispatchEvent(new Event("change"))`)
@@ -150,7 +151,7 @@ func TestPastOfAMinute(t *testing.T) {
 	p := s.browse(l).waitLive()
 	p.wantShown("past-answer", "Held by ")
 	p.wantText(`document.querySelector("#past li .uid").textContent`, "ci-7")
-	p.wantShown("past", "ci-8 waited 11 s, and then got it")
+	p.wantShown("past", "ci-8 waited 11 s, then acquired it")
 	p.js(`location.hash = "#key=deploy&at=2026-12-22T04:27:00.000Z"`)
 	p.wantShown("past-answer", "Nobody held it: the history is complete for that time.")
 	p.want(contrast, `""`)
@@ -197,7 +198,7 @@ func TestNameThatWasNeverLockedIsDoubted(t *testing.T) {
 	l.hash = "#key=depoly" + at
 	p := s.browse(l).waitLive()
 	p.wantShown("past-answer", "Nobody held it: the history is complete for that time.")
-	p.wantShown("key-last", "No program has asked for this key. The job may have run under another key, such as deploy: see what ran since then.")
+	p.wantShown("key-last", "No client has requested this key. The job may have run under another key, such as deploy. See what has run since then.")
 	p.js(`location.hash = "#key=deploy` + at + `"`)
 	p.wantShown("past-answer", "Held by a.")
 	p.want(`document.getElementById("past-facts").textContent.startsWith("Complete since ")`, "true")
@@ -232,7 +233,7 @@ func TestQueuesAreSeparateTrees(t *testing.T) {
 		const begin = "M" + holder.getAttribute("cx") + " " + (Number(holder.getAttribute("cy")) + 5) + "V";
 		return [...document.querySelectorAll("#waits .edge")].filter((edge) => edge.getAttribute("d").startsWith(begin)).length;
 	}).join()`, "5,5")
-	p.wantShown("prefixes", "printer", "scanner", "6 requests, ", " in all")
+	p.wantShown("prefixes", "printer", "scanner", "6 requests, ", " in total")
 	// The list and the tree show the same time for a waiter.
 	p.want(row("printer")+`.querySelector(".waited").textContent === "waiting " + document.querySelector("#waits .waited").textContent`, "true")
 }
@@ -331,5 +332,5 @@ func TestWaitsAfterRestart(t *testing.T) {
 	p := s.browse(l).waitLive()
 	p.wantText(`[...document.querySelectorAll(".of-key li .waited")].map((wait) => wait.textContent).join()`, "waiting 2 h 5 min,")
 	p.js(`document.getElementById("key-back").click()`)
-	p.wantShown("waits", "waits 2 h 5 min for k")
+	p.wantShown("waits", "waiting 2 h 5 min for k")
 }

@@ -27,7 +27,7 @@ func TestTypedTextReleasesNothing(t *testing.T) {
 		p.press(kb.Escape)
 		p.want(open, "false")
 		p.press("anna anna", kb.Enter)
-		p.wantShown(test.dialog+"-wrong", "Enter does not release it")
+		p.wantShown(test.dialog+"-wrong", "To confirm, use the Release button")
 		p.press(kb.Escape)
 		p.slash()
 		p.press("nightly report", kb.Enter)

@@ -43,7 +43,7 @@ func TestStalePageShowsWhenItWasCurrent(t *testing.T) {
 	p.want(`(`+said+`) <= broken || (`+said+`) > Date.now()`, "true")
 }
 
-// forbid refuses every request to a path.
+// forbid returns middleware that rejects every request for path with status 403.
 func forbid(path, verb string) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -63,8 +63,8 @@ func TestPageWithoutDataSaysSo(t *testing.T) {
 	s.lock("a", "", "k")
 	s.enqueue("b", "", "k")
 	p := s.browse(desktop)
-	p.wantText(`document.getElementById("banner").textContent`, "Nothing is known yet: you have no right to list any key. Trying again.")
-	p.want(`document.getElementById("waits").textContent`, `""`) // and not "No request waits"
+	p.wantText(`document.getElementById("banner").textContent`, "No data has been loaded: you have no right to list any key. Retrying.")
+	p.want(`document.getElementById("waits").textContent`, `""`) // and not "No waiting requests"
 }
 
 // Without the right to count, the page finds the waiters in the list.
@@ -72,7 +72,7 @@ func TestWaitersAreShownWithoutTheRightToCount(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
 	s := serve(t, forbid("/count", "count"))
-	s.browse(desktop).wantShown("waits", "No request waits")
+	s.browse(desktop).wantShown("waits", "No waiting requests")
 	s.lock("a", "", "k")
 	s.enqueue("b", "", "k")
 	s.browse(desktop).wantShown("waits", "b")
@@ -90,7 +90,7 @@ func TestNewHoldOfTheSameOwnerHasItsOwnStart(t *testing.T) {
 	for attempt := 1; ; attempt++ {
 		first := p.js(since)
 		time.Sleep(1100 * time.Millisecond) // so that it is another second
-		p.js(`window.element = ` + row("k") + `.querySelector(".holder")`)
+		p.js(`window.element = ` + row("k") + `.querySelector(".owner .uid")`)
 		unlock()
 		unlock = s.lock("a", "", "k")
 		p.waitUntil(since, func(got string) bool { return got != first && strings.HasPrefix(got, `"`) }, "a time other than "+first)
@@ -153,7 +153,7 @@ func TestLateListOfAnotherFilterIsIgnored(t *testing.T) {
 	p := s.browse(l)
 	<-come["none"]
 	p.js(`location.hash = "prefix=x"`)
-	p.wantShown("only", "Keys that begin with x")
+	p.wantShown("only", "Key prefix x")
 	<-come["none"]
 	<-come["x"]
 	p.want(`document.getElementById("empty").hidden`, "true")

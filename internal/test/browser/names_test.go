@@ -28,7 +28,8 @@ func TestNameOfAnOwnerKeepsItsHostAndProcess(t *testing.T) {
 		p := s.browse(screen{width: width, height: 800}).waitLive()
 		p.wantHolder("k", place+unique)
 		p.wantQueue("k", "next-"+place+unique)
-		p.want(`[...document.querySelectorAll("#rows .name")].every((name) => {
+		p.expand("k")
+		p.want(`[...document.querySelectorAll("#rows .details .name")].every((name) => {
 			const range = document.createRange();
 			range.selectNode(name.firstChild);
 			const room = name.closest("td").getBoundingClientRect();
@@ -95,7 +96,7 @@ func TestSearchAndLocksComeFirstOnAPhone(t *testing.T) {
 	}
 	s.enqueue("b", "", "k00")
 	p := s.browse(screen{width: 390, height: 800}).waitLive()
-	p.wantShown("waits", "waits")
+	p.wantShown("waits", "waiting")
 	p.wantShown("nodes", "n3")
 	p.want(`[...document.querySelectorAll("main > *, .columns > *, .side > *")].filter((e) => e.checkVisibility() && e.getBoundingClientRect().height > 0)
 		.sort((a, b) => a.getBoundingClientRect().top - b.getBoundingClientRect().top)[0].id`, `"locks"`)

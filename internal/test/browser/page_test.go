@@ -17,30 +17,37 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// row is the expression for the row of a key.
+// row returns the expression for the table row of key.
 func row(key string) string {
 	return fmt.Sprintf(`[...document.querySelectorAll("#rows tr")].find((row) => row.querySelector(".key").textContent === %s)`, quote(key))
 }
 
-// quote writes a text for JavaScript.
+// quote returns text as a JavaScript string literal.
 func quote(text string) string {
-	quoted, _ := json.Marshal(text) // which every string can be
+	quoted, _ := json.Marshal(text) // encoding a string cannot fail
 	return string(quoted)
 }
 
-// wantHolder waits until a key is shown with its owner.
+// wantHolder waits until the table shows uid as the owner of key.
 func (p *tab) wantHolder(key, uid string) {
 	p.t.Helper()
-	p.wantText(row(key)+`?.querySelector(".holder .uid")?.textContent`, uid)
+	p.wantText(row(key)+`?.querySelector(".owner .uid")?.textContent`, uid)
 }
 
-// wantRemoved waits until a key is not shown.
+// expand opens the details of a key's row.
+func (p *tab) expand(key string) {
+	p.t.Helper()
+	p.js(row(key) + `.querySelector(".toggle[aria-expanded=false]")?.click()`)
+	p.want(row(key)+`.querySelector(".details").checkVisibility()`, "true")
+}
+
+// wantRemoved waits until the table has no row for key.
 func (p *tab) wantRemoved(key string) {
 	p.t.Helper()
 	p.want(row(key)+" === undefined", "true")
 }
 
-// wantQueue waits until exactly these are shown in the queue of a key.
+// wantQueue waits until the row of key lists exactly uids as its waiters.
 func (p *tab) wantQueue(key string, uids ...string) {
 	p.t.Helper()
 	p.wantText(fmt.Sprintf(`[...(%s?.querySelectorAll(".line .uid") ?? [])].map((uid) => uid.textContent).join(" ")`, row(key)), strings.Join(uids, " "))
@@ -50,16 +57,16 @@ func TestLockIsShownWithAllItsFields(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	p := s.browse(desktop).waitLive()
-	p.wantShown("empty", "Nothing is locked", "/lock -d")
-	p.wantShown("waits", "No request waits")
+	p.wantShown("empty", "No locks are held", "/lock -d")
+	p.wantShown("waits", "No waiting requests")
 
 	unlock := s.lock("billing-7", "monthly run", "invoice/2031")
 	p.wantHolder("invoice/2031", "billing-7")
 	p.want(row("invoice/2031")+`.querySelector(".note").textContent`, `"monthly run"`)
 	p.want(row("invoice/2031")+`.querySelector(".mode").textContent`, `"exclusive"`)
-	p.want(`/^9 min 5\d s left$/.test(`+row("invoice/2031")+`.querySelector(".left").textContent)`, "true")
-	p.want(`/^held for \d s$/.test(`+row("invoice/2031")+`.querySelector(".since").textContent)`, "true")
-	p.wantShown("tiles", "Holds\n1")
+	p.want(`/^9 min \d+ s$/.test(`+row("invoice/2031")+`.querySelector(".left").textContent)`, "true")
+	p.want(`/^\d+ s$/.test(`+row("invoice/2031")+`.querySelector(".since").textContent)`, "true")
+	p.wantShown("tiles", "Held\n1")
 	p.wantShown("latest", "granted", "invoice/2031", "billing-7")
 
 	s.enqueue("web-3", "refund", "invoice/2031")
@@ -67,8 +74,10 @@ func TestLockIsShownWithAllItsFields(t *testing.T) {
 	s.enqueue("web-9", "", "invoice/2031")
 	p.wantQueue("invoice/2031", "web-3", "web-9")
 	p.want(row("invoice/2031")+`.querySelector(".line .note").textContent`, `"refund"`)
+	p.wantText(row("invoice/2031")+`.querySelector(".queued").textContent`, "2")
+	p.expand("invoice/2031")
 	p.js(`getSelection().selectAllChildren(` + row("invoice/2031") + `.querySelector(".facts"))`)
-	p.want(`/^heard of \d+ s ago +\d+ min \d+ s left +held for .+ monthly run$/.test(getSelection().toString().trim())`, "true")
+	p.want(`/^not renewed yet +expires in \d+ min \d+ s +held for .+ monthly run$/.test(getSelection().toString().trim())`, "true")
 	p.wantShown("tiles", "Waiting\n2")
 
 	unlock()
@@ -87,7 +96,7 @@ func TestChangesAreShownWithinASecond(t *testing.T) {
 	needs.Long(t)
 	s := serve(t)
 	p := s.browse(desktop).waitLive()
-	p.wantShown("empty", "Nothing is locked")
+	p.wantShown("empty", "No locks are held")
 	granted, released, queued := time.Hour, time.Hour, time.Hour
 	for i := range 5 { // a busy machine may be slow once
 		key := fmt.Sprint("job/", i)
@@ -126,7 +135,7 @@ func TestEndedHoldsAndWaitersAreRemoved(t *testing.T) {
 	p.wantRemoved("short")
 	leave()
 	p.wantQueue("kept")
-	p.wantShown("waits", "No request waits")
+	p.wantShown("waits", "No waiting requests")
 }
 
 func TestExpiryBarShrinksAndIsResetByAnExtension(t *testing.T) {
@@ -134,34 +143,36 @@ func TestExpiryBarShrinksAndIsResetByAnExtension(t *testing.T) {
 	needs.Long(t)
 	s := serve(t)
 	p := s.browse(desktop).waitLive()
-	s.lockFor(20*time.Second, "a", "", "k")
+	s.lock("a", "", "k")
 	p.wantHolder("k", "a")
 	// The width of the bar, from 0 to 1.
 	bar := `new DOMMatrix(getComputedStyle(` + row("k") + `.querySelector(".bar i")).transform).a`
-	asked := len(p.requests("GET /locks?"))
-	p.want(bar+" > 0.9", "true")
-	p.want(bar+" < 0.9", "true")
-	if more := len(p.requests("GET /locks?")) - asked; more > 2 {
-		t.Errorf("%d requests while the bar shrinks, want 2 at most", more)
+	begun, asked := time.Now(), len(p.requests("GET /locks?"))
+	p.want(bar+" > 0.8", "true")
+	p.want(bar+" < "+p.js(bar)+" - 0.004", "true") // 2.4 s of the TTL
+	more := len(p.requests("GET /locks?")) - asked
+	if most := 2 + int(time.Since(begun)/(5*time.Second)); more > most {
+		t.Errorf("%d requests while the bar shrinks, want %d at most", more, most)
 	}
-	if err := s.post(t.Context(), "/extend", fields{"uid": "a", "exp": 40_000}, nil); err != nil {
+	if err := s.post(t.Context(), "/extend", fields{"uid": "a", "exp": 10 * time.Hour.Milliseconds()}, nil); err != nil {
 		t.Fatal(err)
 	}
-	p.want(bar+" > 0.97", "true")
-	p.want(`/^3\d s left$/.test(`+row("k")+`.querySelector(".left").textContent)`, "true")
+	p.want(bar+" > 0.997", "true")
+	p.want(`/^(10 h|9 h 5\d min)$/.test(`+row("k")+`.querySelector(".left").textContent)`, "true")
+	p.want(`/^renewed \d+ s ago$/.test(`+row("k")+`.querySelector(".ttl").title)`, "true")
 }
 
 func TestReducedMotionIsRespected(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
 	s := serve(t)
-	s.lockFor(20*time.Second, "a", "", "k")
+	s.lock("a", "", "k")
 	l := desktop
 	l.reducedMotion = true
 	p := s.browse(l).waitLive()
 	p.wantHolder("k", "a")
 	p.want(`document.getAnimations().length`, "0")
-	p.want(`new DOMMatrix(getComputedStyle(`+row("k")+`.querySelector(".bar i")).transform).a < 0.95`, "true")
+	p.want(`new DOMMatrix(getComputedStyle(`+row("k")+`.querySelector(".bar i")).transform).a < 0.998`, "true")
 }
 
 func TestModesAndLimitsAreShown(t *testing.T) {
@@ -173,6 +184,9 @@ func TestModesAndLimitsAreShown(t *testing.T) {
 	}
 	p := s.browse(desktop).waitLive()
 	p.want(row("table")+`?.querySelector(".mode").textContent`, `"shared by 9 of 12"`)
+	p.wantText(row("table")+`.querySelector(".tag").textContent`, "shared")
+	p.wantText(row("table")+`.querySelector(".others").textContent`, "+8")
+	p.expand("table")
 	p.want(row("table")+`.querySelectorAll(".holder").length`, "6")
 	p.want(row("table")+`.querySelector(".holding .more").textContent`, `"and 3 more owners"`)
 }
@@ -197,7 +211,7 @@ func TestWaitGraphBeginsWithTheLongestWait(t *testing.T) {
 	p.wantShown("waits-facts", "5 waiting")
 	p.want(`document.querySelectorAll("#waits .edge.longest").length`, "1")
 	p.want(`document.querySelector("#waits svg").getAttribute("aria-label")`,
-		`"The longest wait: z2 waits for z1 because of other."`)
+		`"Longest wait: z2 is waiting for z1 to release other."`)
 	// Each circle is to the right of the owner that it waits for.
 	p.want(`[...document.querySelectorAll("#waits circle")].map((c) => (c.getAttribute("cx") - 9) / 20).join("")`, `"0101231"`)
 }
@@ -212,7 +226,7 @@ func TestScreenReadersFindTheLinksOfTheWaitGraph(t *testing.T) {
 	p := s.browse(desktop).waitLive()
 	p.want(`document.querySelectorAll("#waits a").length`, "3")
 	p.want(`[...document.querySelectorAll("a, button, input, select")].filter((e) => e.parentElement.closest("[role=img], [role=button], button, a")).length`, "0")
-	p.want(`document.querySelector("#waits svg").getAttribute("aria-label")`, `"The longest wait: waiter waits for holder because of k."`)
+	p.want(`document.querySelector("#waits svg").getAttribute("aria-label")`, `"Longest wait: waiter is waiting for holder to release k."`)
 }
 
 func TestWaitForSeveralOwnersIsMarked(t *testing.T) {
@@ -319,6 +333,7 @@ func TestHostileTextIsShownAsText(t *testing.T) {
 		key := fmt.Sprintf("%02d", i) + text
 		p.wantHolder(key, text)
 		p.wantText(row(key)+`.querySelector(".note").textContent`, "note: "+text+"\n<b>second</b> line")
+		p.expand(key)
 		p.wantText(row(key)+`.querySelector(".holder .uid bdi").textContent`, text)
 	}
 	p.want(`document.querySelectorAll("#waits circle").length > 3`, "true")
@@ -346,22 +361,22 @@ func TestFilterIsAppliedByTheServer(t *testing.T) {
 	s.enqueue("b", "", "y/1")
 	p := s.browse(desktop).waitLive()
 	keys := `[...document.querySelectorAll("#rows .key")].map((key) => key.textContent).join(" ")`
-	p.want(keys, `"x/1 x/2 x/3 y/1"`)
+	p.want(keys, `"y/1 x/1 x/2 x/3"`) // the contended lock is first
 	p.slash()
 	p.press("X/")
 	p.want(keys, `"x/1 x/2 x/3"`)
 	p.want("location.hash", `"#search=X/"`)
-	p.press(kb.Tab, "lll") // from "key" to "longest held", and back
+	p.press(kb.Tab, "lll") // the third option that starts with l is "longest queue"
 	p.want("location.hash", `"#search=X/&sort=queue"`)
 	p.js(`location.hash = "uid=b"`)
-	p.want(keys, `"x/3 y/1"`)
+	p.want(keys, `"y/1 x/3"`)
 	p.want(`document.getElementById("search").value`, `""`)
 	p.js(`document.getElementById("waited").click()`)
 	p.want(keys, `"y/1"`)
 	p.js(`document.querySelector("#only a").click()`) // removes the owner
 	p.want("location.hash", `"#waited=true"`)
 	p.js(`location.hash = "prefix=none"`)
-	p.wantShown("empty", "No lock matches")
+	p.wantShown("empty", "No matching locks")
 	p.want(`document.querySelector("#empty a").getAttribute("href")`, `"#"`)
 	// Later locks are filtered too.
 	s.lock("c", "", "other", "none/1")
@@ -378,7 +393,7 @@ func TestFilterIsReadFromTheAddress(t *testing.T) {
 	p := s.browse(l).waitLive()
 	p.wantHolder("y", "a")
 	p.wantRemoved("x")
-	p.wantShown("only", "Keys that begin with y")
+	p.wantShown("only", "Key prefix y")
 }
 
 func TestEverythingWorksByKeyboard(t *testing.T) {
@@ -390,13 +405,14 @@ func TestEverythingWorksByKeyboard(t *testing.T) {
 	p.wantHolder("k2", "b")
 	focused := `(document.activeElement.id || document.activeElement.ariaLabel || document.activeElement.textContent)`
 	var order []string
-	for range 12 {
+	for range 18 {
 		p.press(kb.Tab)
 		order = append(order, p.js(focused))
 		// The focus is visible.
 		p.want(`document.activeElement === document.body || getComputedStyle(document.activeElement).outlineStyle !== "none"`, "true")
 	}
-	want := `"Skip to the locks" "search" "sort" "waited" "k1" "a" "Release k1 by force" "k2" "b" "Release k2 by force"`
+	want := `"Skip to content" "nav-locks" "nav-jobs" "nav-history" "API" "metrics" "search" "sort" "waited" ` +
+		`"k1" "a" "Release k1 by force" "Details of k1" "k2" "b" "Release k2 by force" "Details of k2"`
 	if got := strings.Join(order, " "); !strings.HasPrefix(got, want) {
 		t.Errorf("focused in this order %s\nwant                  %s", got, want)
 	}
@@ -435,14 +451,15 @@ func TestNarrowPageDoesNotScrollSideways(t *testing.T) {
 		p.want("document.documentElement.scrollWidth + 0 <= "+fmt.Sprint(width), "true")
 		p.js(row("invoice/2031") + `.querySelector(".release").click()`)
 		p.want(`document.getElementById("force").getBoundingClientRect().right <= innerWidth`, "true")
-		if width < 700 { // a card: the holder below the key, with all the room
+		if width < 700 { // the details are below the summary, and use the full width
+			p.expand("invoice/2031")
 			p.want(row("invoice/2031")+`.querySelector(".holding").clientWidth > innerWidth * 0.7`, "true")
 			p.want(`Math.min(...[...document.querySelectorAll(".release")].filter((b) => b.checkVisibility()).map((b) => b.getBoundingClientRect().height)) >= 40`, "true")
 		}
 	}
 }
 
-// Contrast is that of WCAG 2: (lighter + 0.05) / (darker + 0.05).
+// contrast is an expression that lists all visible text with a WCAG 2 contrast ratio below 4.5.
 const contrast = `(() => {
   const channels = (c) => c.match(/[\d.]+/g).map(Number);
   const light = (c) => channels(c).slice(0, 3).map((v) => v / 255).map((v) => v <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4)
@@ -475,6 +492,7 @@ func TestLightAndDarkHaveEnoughContrast(t *testing.T) {
 		p.wantHolder("invoice/2031", "billing-7")
 		p.wantShown("waits", "billing-7")
 		p.wantShown("nodes", "n3")
+		p.expand("invoice/2031")
 		p.want(contrast, `""`)
 		p.js(row("invoice/2031") + `.querySelector(".release").click()`)
 		p.want(contrast, `""`)
@@ -504,7 +522,7 @@ func TestStalePageIsMarkedAndRecovers(t *testing.T) {
 
 	s.down()
 	p.want(`document.getElementById("state").dataset.state`, `"stale"`)
-	p.wantShown("banner", "What you see is from ", "the server cannot be reached", "Trying again")
+	p.wantShown("banner", "This data is from ", "the server is unreachable", "Retrying")
 	p.want(`document.getElementById("banner").hidden`, "false")
 	bar := row("before") + `.querySelector(".bar i").style.transform`
 	p.js(`window.still = ` + bar + `; window.turns = 0; setInterval(() => turns++, 250)`) // as often as the page moves bars
@@ -543,7 +561,7 @@ func TestPageShowsTheErrorOfTheServer(t *testing.T) {
 	p := s.browse(desktop).waitLive()
 	broken.Store(true)
 	s.lock("a", "", "k")
-	p.wantShown("banner", "there is <b>no</b> leader. Trying again")
+	p.wantShown("banner", "there is <b>no</b> leader. Retrying")
 	broken.Store(false)
 	p.waitLive()
 	p.wantHolder("k", "a")
@@ -566,11 +584,11 @@ func TestTokenIsAskedForAndSent(t *testing.T) {
 	p.want(`document.activeElement.id`, `"token-text"`) // innerText includes closed dialogs
 	p.press(kb.Escape, kb.Escape)
 	p.want(`document.activeElement.id`, `"token-text"`)
-	p.wantShown("token", "who you are")
+	p.wantShown("token", "Sign in")
 	p.press("wrong", kb.Enter)
-	p.wantShown("token-wrong", "does not take this token")
+	p.wantShown("token-wrong", "rejected this token")
 	p.press("s3cret€", kb.Enter) // not valid in a header, so that no server can refuse it
-	p.wantShown("token-wrong", "not all of the token")
+	p.wantShown("token-wrong", "contains invalid characters")
 	p.press(" s3cret ", kb.Enter)
 	p.waitLive().wantHolder("k", "a")
 	p.want(`document.getElementById("token").open`, "false")
@@ -588,18 +606,18 @@ func TestClusterIsShownIfThereIsOne(t *testing.T) {
 	single.want(`performance.getEntriesByType("resource").some((e) => e.name.includes("/cluster?"))`, "true")
 	single.want(`document.getElementById("cluster").hidden`, "true")
 	p := serve(t, withCluster).browse(desktop).waitLive()
-	p.wantShown("cluster", "led by n1, term 3, 128,420 applied", "n3", "12 entries behind")
+	p.wantShown("cluster", "Leader: n1 · Connected to n1\nTerm 3 · Applied index 128,420", "n3", "12 entries behind")
 	p.want(`document.querySelector(".node[data-role=leader]").textContent.startsWith("n1leader")`, "true")
 	leaderless := serve(t, answering(`{"cluster":"c","id":"<b>n1</b>","term":4,"applied":7,"nodes":[
 		{"id":"<b>n1</b>","api":"http://a","peer":"a:1","role":"follower","lag":0},{"id":"n2","peer":"b:1","role":"away","lag":0}]}`)).browse(desktop).waitLive()
-	leaderless.wantShown("cluster", "without a leader", "you see <b>n1</b>", "away", "b:1")
+	leaderless.wantShown("cluster", "No leader", "Connected to <b>n1</b>", "unreachable", "b:1")
 	leaderless.server.down() // what is out of date turns grey, and not the state of the cluster
 	leaderless.want(`getComputedStyle(document.getElementById("locks")).filter`, `"grayscale(1)"`)
 	leaderless.want(`getComputedStyle(document.getElementById("cluster")).filter`, `"none"`)
 	leaderless.want(`document.querySelector(".node[data-role=away] .lag").textContent`, `""`)
 	explained := serve(t, answering(`{"cluster":"c","id":"n1","term":4,"applied":7,"problem":"2 of 3 nodes are needed, and these are away: n2 since noon",
 		"nodes":[{"id":"n1","api":"http://a","peer":"a:1","role":"follower","lag":0}]}`)).browse(desktop).waitLive()
-	explained.wantShown("cluster", "these are away: n2 since noon; term 4")
+	explained.wantShown("cluster", "these are away: n2 since noon · Connected to n1")
 	if n := len(single.requests("GET /cluster")); n != 1 {
 		t.Errorf("GET /cluster of a store without a cluster: %d requests, want 1", n)
 	}
@@ -618,7 +636,7 @@ func TestPageWithTenThousandLocksStaysResponsive(t *testing.T) {
 		s.lock(fmt.Sprint("owner-", i), "", keys...)
 	}
 	p := s.browse(desktop).waitLive()
-	p.wantShown("tiles", "Holds\n10,000")
+	p.wantShown("tiles", "Held\n10,000")
 	p.want(`document.querySelectorAll("#rows tr").length`, "50")
 	p.wantShown("range", "1 to 50")
 	p.js(`document.getElementById("next").click()`)

@@ -20,8 +20,8 @@ import (
 
 var pictures = flag.String("pictures", "", "directory into which TestPictures puts the pictures of the page")
 
-// TestPictures shows the page with realistic data. With -pictures it takes the screenshots of the
-// documentation, which needs more than a minute of events for the charts.
+// TestPictures opens the UI with realistic data. With -pictures, it saves the screenshots for the
+// manual, which takes about two minutes because the graphs need that many events.
 func TestPictures(t *testing.T) {
 	needs.Long(t)
 	s := serve(t, withCluster)
@@ -30,26 +30,28 @@ func TestPictures(t *testing.T) {
 		"page-dark.png":  s.browse(screen{width: 1360, height: 1000, dark: true}),
 		"page-phone.png": s.browse(screen{width: 390, height: 844}),
 	}
+	jobs := s.browse(screen{width: 1360, height: 860, hash: "#view=jobs"})
 	of := s.browse(screen{width: 1360, height: 640, hash: "#key=deploy/web"})
 	defer traffic(s)()
-	pause(75 * time.Second)
+	pause(45 * time.Second)
+	jobScene(s)
 	scene(s)
-	pause(20 * time.Second)
+	pause(36 * time.Second) // until the owner of db/orders is overdue
 	for name, p := range tabs {
 		p.waitLive().wantHolder("invoice/2031", "billing-7")
 		p.wantShown("waits", "mailer-2")
 		p.wantShown("nodes", "n2")
-		if name == "page-phone.png" {
-			p.js(`document.getElementById("waits").closest("section").scrollIntoView()`)
-		}
+		p.wantShown("failures", "billing")
 		p.save(name)
 	}
+	jobs.wantShown("jobs-summary", "20 jobs")
+	jobs.save("page-jobs.png")
 	of.wantShown("key-line", "deploy-web-119")
 	of.wantShown("past", "deploy-web-117", "released by force")
 	of.save("page-key.png")
 }
 
-// save saves a picture for the documentation, if pictures are taken.
+// save writes a screenshot for the manual if -pictures is set.
 func (p *tab) save(name string) {
 	p.t.Helper()
 	if *pictures == "" {
@@ -61,14 +63,14 @@ func (p *tab) save(name string) {
 	}
 }
 
-// pause sleeps if pictures are taken.
+// pause sleeps for d if -pictures is set, so that the screenshots show realistic durations.
 func pause(d time.Duration) {
 	if *pictures != "" {
 		time.Sleep(d)
 	}
 }
 
-// squeezed compresses a picture as well as Go can.
+// squeezed re-encodes a PNG with the best compression.
 func squeezed(t testing.TB, picture []byte) []byte {
 	decoded, err := png.Decode(bytes.NewReader(picture))
 	if err != nil {
@@ -82,23 +84,23 @@ func squeezed(t testing.TB, picture []byte) []byte {
 	return out.Bytes()
 }
 
-// scene makes the locks that the pictures show.
+// scene creates the locks and waiters that the screenshots show.
 func scene(s *testServer) {
-	s.lockFor(95*time.Second, "billing-7", "monthly run", "invoice/2031", "customer/44")
-	s.lockFor(40*time.Second, "backup-nightly", "pg_dump of orders", "db/orders")
+	s.lockFor(15*time.Minute, "billing-7", "monthly run", "invoice/2031", "customer/44")
+	s.lockFor(100*time.Second, "backup-nightly", "pg_dump of orders", "db/orders")
 	s.lock("deploy-web-116", "rolling out 4.11.8", "deploy/web")()
 	s.lock("deploy-web-117", "rolling out 4.11.9", "deploy/web")
 	pause(4 * time.Second)
 	if _, err := s.store.Force(s.t.Context(), holdfast.ForceRequest{Key: "deploy/web", Reason: "its runner was shut down"}); err != nil {
 		s.t.Fatal(err)
 	}
-	s.lockFor(8*time.Minute, "deploy-web-118", "rolling out 4.12.0", "deploy/web")
+	s.lockFor(20*time.Minute, "deploy-web-118", "rolling out 4.12.0", "deploy/web")
 	s.lockFor(25*time.Minute, "reindex", "catalogue, 1.2 million items", "search/catalogue")
 	for i, uid := range []string{"importer-1", "importer-2", "importer-3"} {
-		s.share(uid, "quota/maps-api", 4, time.Duration(20+15*i)*time.Second)
+		s.share(uid, "quota/maps-api", 4, time.Duration(5+i)*time.Minute)
 	}
-	s.lockFor(70*time.Second, "mailer-1", "", "mail/digest")
-	s.lockFor(3*time.Minute, "ledger-close", "waits for the last invoices", "ledger/2026-11")
+	s.lockFor(12*time.Minute, "mailer-1", "", "mail/digest")
+	s.lockFor(30*time.Minute, "ledger-close", "waits for the last invoices", "ledger/2026-11")
 	s.enqueue("ledger-close", "needs the customer", "customer/44")
 	s.enqueue("report-3", "quarterly report", "ledger/2026-11")
 	s.lock("report-4", "", "report/q3")
@@ -148,7 +150,7 @@ func traffic(s *testServer) (stop func()) {
 	return func() { cancel(); done.Wait() }
 }
 
-// withCluster answers /cluster as a node of three does.
+// withCluster makes the server report that it leads a healthy three-node cluster.
 func withCluster(next http.Handler) http.Handler {
 	return answering(`{"cluster":"c","id":"n1","leader":"n1","term":3,"applied":128420,"nodes":[
 		{"id":"n1","api":"http://10.0.0.1:3000","peer":"10.0.0.1:3001","role":"leader","lag":0},
@@ -156,7 +158,7 @@ func withCluster(next http.Handler) http.Handler {
 		{"id":"n3","api":"http://10.0.0.3:3000","peer":"10.0.0.3:3001","role":"follower","lag":12}]}`)(next)
 }
 
-// answering answers /cluster with this text.
+// answering returns middleware that responds to /cluster with the given JSON.
 func answering(cluster string) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -32,7 +32,7 @@ func TestAllLocksOfADeadProcessAreReleased(t *testing.T) {
 	p := s.browse(l).waitLive()
 	p.wantHolder("a", "web-1/77/a")
 	p.js(`document.getElementById("process-open").click()`)
-	p.wantShown("process", "web-1/77/", "It holds 5 locks.")
+	p.wantShown("process", "web-1/77/", "This process holds 5 locks.")
 	p.want(contrast, `""`)
 	if _, err := s.store.Extend(t.Context(), holdfast.ExtendRequest{UID: "web-1/77/alive", Exp: time.Hour}); err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestAllLocksOfADeadProcessAreReleased(t *testing.T) {
 	s.lock("web-1/77/a", "", "later")
 	p.press("web-1 is gone")
 	p.confirm()
-	p.wantShown("process", "Released 4 locks. 1 lock stays.", "\u2068web-1/77/alive\u2069 has extended it, and so is not dead")
+	p.wantShown("process", "Released 4 locks. 1 lock was not released.", "\u2068web-1/77/alive\u2069 renewed it, so the process is still running")
 	for key, holders := range map[string]int{"a": 0, "b": 0, "..": 0, "extended": 1, "shared": 1, "d": 1, "later": 1} {
 		lock, err := s.store.Get(t.Context(), key)
 		if err != nil || len(lock.Holders) != holders {
@@ -95,10 +95,10 @@ func TestReleaseOfAProcessSparesWhatTheTokenMayNotForce(t *testing.T) {
 	p.press(token, kb.Enter)
 	p.wantHolder("other/b", "web-1/77/a")
 	p.js(`document.getElementById("process-open").click()`)
-	p.wantShown("process", "It holds 2 locks.", "stays: you may not release it")
+	p.wantShown("process", "This process holds 2 locks.", "not released: you do not have permission to release it")
 	p.press("web-1 is gone")
 	p.confirm()
-	p.wantShown("process", "Released 1 lock. 1 lock stays.")
+	p.wantShown("process", "Released 1 lock. 1 lock was not released.")
 	p.wantRemoved("mine/a")
 	if asked := p.requests("DELETE"); len(asked) != 1 {
 		t.Errorf("%q, want one request, for mine/a", asked)

@@ -36,8 +36,8 @@ func (s *testServer) serveRedis() string {
 	return listener.Addr().String()
 }
 
-// isReadable is a function that returns whether an element shows a text from its first character to its last.
-// A text that is cut for lack of room is in the document, too.
+// isReadable is a JavaScript function that reports whether all of a text is visible in an element.
+// Checking the DOM is not enough, because it also contains clipped text.
 const isReadable = `(element, text) => {
 	const texts = document.createTreeWalker(element, NodeFilter.SHOW_TEXT);
 	for (let node = texts.nextNode(); node; node = texts.nextNode()) {
@@ -79,7 +79,7 @@ func TestRedisClientIsNamedAndReleasedByForce(t *testing.T) {
 		if err := client.Do(t.Context(), set).Error(); err != nil {
 			t.Fatal(err)
 		}
-		p.wantText(row(key)+`?.querySelector(".holder .note").textContent`, "random value")
+		p.wantText(row(key)+`?.querySelector(".note").textContent`, "random value")
 		p.want(fmt.Sprintf("(%s)(%s, %s)", isReadable, row(key), quote(shown)), "true")
 
 		p.js(row(key) + `.querySelector(".release").click()`)

@@ -17,22 +17,22 @@ import (
 	"holdfast/internal/stores/memory"
 )
 
-// testServer is a server over a memory store. It can stop and start again.
+// testServer is an HTTP server backed by a memory store. It can be stopped and restarted.
 type testServer struct {
 	t       testing.TB
 	store   *memory.Store
-	address string                          // stays the same when the server starts again
-	wrap    func(http.Handler) http.Handler // may answer before the service does
+	address string                          // unchanged by a restart
+	wrap    func(http.Handler) http.Handler // can intercept requests
 	down    func()
 }
 
-// refuse answers a request instead of the service.
+// refuse writes a canned response instead of the server's.
 func refuse(w http.ResponseWriter, status int, answer string) {
 	w.WriteHeader(status)
 	io.WriteString(w, answer)
 }
 
-// serve starts a server.
+// serve starts a server that stops when the test ends. If wrap is given, it wraps the handler.
 func serve(t testing.TB, wrap ...func(http.Handler) http.Handler) *testServer {
 	t.Helper()
 	s := &testServer{t: t, store: memory.New(), wrap: func(h http.Handler) http.Handler { return h }}
@@ -45,7 +45,7 @@ func serve(t testing.TB, wrap ...func(http.Handler) http.Handler) *testServer {
 	return s
 }
 
-// up starts the server, at the address that it had before.
+// up starts the server. After a restart, it listens on the same address.
 func (s *testServer) up() {
 	s.t.Helper()
 	listener, err := net.Listen("tcp", cmp.Or(s.address, "127.0.0.1:0"))
@@ -55,7 +55,7 @@ func (s *testServer) up() {
 	if s.address == "" {
 		s.address = listener.Addr().String()
 	}
-	handler := api.New(s.store, api.Options{Count: s.store.Count, Logger: slog.New(slog.DiscardHandler)})
+	handler := api.New(s.store, api.Options{Count: s.store.Count, Version: "v1.0.0", Logger: slog.New(slog.DiscardHandler)})
 	server := &http.Server{Handler: s.wrap(handler), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
 	go server.Serve(listener)
 	s.down = func() {
@@ -68,7 +68,7 @@ func (s *testServer) url(path string) string { return "http://" + s.address + pa
 
 type fields map[string]any
 
-// post sends a request as a plain HTTP client does.
+// post sends body as JSON, and decodes the response into answer unless answer is nil.
 func (s *testServer) post(ctx context.Context, path string, body fields, answer any) error {
 	sent, err := json.Marshal(body)
 	if err != nil {
@@ -111,7 +111,8 @@ func (s *testServer) lockFor(exp time.Duration, uid, note string, keys ...string
 	}
 }
 
-// enqueue sends a lock request that waits for keys, and returns the function that cancels it.
+// enqueue sends a lock request for keys and waits until it is queued. It returns a function that
+// cancels the request.
 func (s *testServer) enqueue(uid, note string, keys ...string) (leave func()) {
 	s.t.Helper()
 	ctx, cancel := context.WithCancel(s.t.Context())

@@ -1,8 +1,8 @@
-// The part of the address after its #. It says what is shown, so that it can be bookmarked and sent: a filter of the list, or one
+// The part of the address after its #. It says what is shown, so that it can be bookmarked and sent: a view with its filter, or one
 // key.
 
 const list = ["search", "prefix", "uid", "sort", "waited"]; // the fields of a filter; waited is "true" or ""
-const all = [...list, "key", "at"];
+const all = [...list, "key", "at", "view"]; // view is "jobs", "history" or "";
 
 /** Returns all fields of the address; those that it does not have are "". */
 export function read() {

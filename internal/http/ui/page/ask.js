@@ -15,13 +15,13 @@ let asking; // the promise of a token, while the dialog for it is open
 export const hasToken = () => token !== "";
 
 /** Asks the user for a token when the server requires one; set by dialogs.js. */
-let giveToken = () => Promise.reject(new Error("the server asks for a token"));
+let giveToken = () => Promise.reject(new Error("the server requires an access token"));
 export const onUnauthenticated = (give) => (giveToken = give);
 
 /** An error answer, with the message of the server. If unknown is true, the request may have taken effect all the same. */
 export class Refusal extends Error {
   constructor(status, { error, message, outcome }) {
-    super(message ?? `the server answered ${status}`);
+    super(message ?? `the server responded with status ${status}`);
     this.status = status;
     this.unknown = outcome === "unknown" || (status >= 500 && !error); // a proxy answers like this, not the server
   }
@@ -30,7 +30,7 @@ export class Refusal extends Error {
 /** A login proxy before the server has answered: the session of the user is over. */
 export class LoggedOut extends Refusal {
   constructor() {
-    super(401, { message: "you are not logged in any more" });
+    super(401, { message: "your session has expired" });
   }
 }
 
@@ -44,7 +44,7 @@ async function isOfLogin({ type, status, headers }, refusal) {
 /** Returns the message of an error. It replaces those of browsers for a failed connection, which differ and do not help. */
 export function words(error) {
   return error instanceof TypeError || error.name === "AbortError" || error.name === "TimeoutError"
-    ? "the server cannot be reached"
+    ? "the server is unreachable"
     : error.message.replace(/[.\s]+$/, "");
 }
 

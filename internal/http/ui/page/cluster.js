@@ -6,13 +6,15 @@ import { count, number } from "./format.js";
 
 const EVERY = 2_000; // ms
 
-export async function start() {
+/** Polls the state of the cluster. onHealth receives its problem as { level, text }, or undefined if there is none. */
+export async function start(onHealth) {
   for (;;) {
     if (!document.hidden) {
       try {
         const cluster = await ask("GET", "cluster", { optional: true });
         if (!cluster.nodes) return;
         draw(cluster);
+        onHealth(problemOf(cluster));
       } catch (error) {
         if (error.status === 403) return; // the token may not see the cluster
       }
@@ -21,15 +23,21 @@ export async function start() {
   }
 }
 
+function problemOf({ leader, nodes }) {
+  if (!leader) return { level: "down", text: "No leader" };
+  const unreachable = nodes.filter(({ role }) => role === "away").length;
+  return unreachable > 0 ? { level: "degraded", text: `${number(unreachable)} of ${count(nodes.length, "node")} unreachable` } : undefined;
+}
+
 function draw({ id, leader, term, applied, nodes, problem }) {
   $("cluster").hidden = false;
-  const led = leader ? `led by ${leader},` : problem ? `${problem};` : "without a leader,";
-  say($("cluster-facts"), `${led} term ${number(term)}, ${number(applied)} applied; you see ${id}`);
+  const led = leader ? `Leader: ${leader}` : problem ? `No leader: ${problem}` : "No leader";
+  say($("cluster-facts"), `${led} · Connected to ${id}\nTerm ${number(term)} · Applied index ${number(applied)}`);
   reconcile($("nodes"), nodes, (node) => node.id, makeNode, (element, node) => {
     const [name, role, lag, api] = element.children;
     mark(element, "role", node.role);
     say(name, node.id);
-    say(role, node.role);
+    say(role, node.role === "away" ? "unreachable" : node.role);
     mark(lag, "behind", node.lag > 0);
     say(lag, node.role === "away" ? "" : node.lag > 0 ? `${count(node.lag, "entry", "entries")} behind` : "up to date");
     say(api, node.api ?? node.peer);

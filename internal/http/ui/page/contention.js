@@ -13,7 +13,7 @@ const ALL = 1_000; // prefixes that the server sends at most, ordered by the sum
 /** Shows the prefixes, and updates them as long as the server knows them. */
 export async function start() {
   for (;;) {
-    if (!document.hidden && $("key").hidden) {
+    if (!document.hidden && $("key").hidden && $("jobs").hidden) {
       try {
         draw(await ask("GET", "contention", { limit: ALL }));
       } catch (error) {
@@ -30,7 +30,7 @@ function draw({ since, prefixes: all }) {
   say($("contention-facts"), `since ${moment(since)}`);
   reconcile($("prefixes"), prefixes, ({ prefix }) => prefix, make, (element, { waits, waited, longest }) => {
     say(element.querySelector(".longest"), duration(longest, true));
-    say(element.querySelector(".facts"), `${count(waits, "request")}, ${duration(waited)} in all`);
+    say(element.querySelector(".facts"), `${count(waits, "request")}, ${duration(waited)} in total`);
     element.querySelector("i").style.transform = `scaleX(${longest / Math.max(1, prefixes[0].longest)})`;
   });
 }

@@ -57,29 +57,29 @@ function drawFacts(lock) {
   const { holders } = lock;
   const queued = queueLength(lock);
   const job = jobOf(chosen.key);
-  say($("force-warning"), job ? `This is no owner at work: it records that the job ${visible(job)} is done. Without it, the job runs again when a machine starts it.`
-    : "The owner is not asked. If it is still at work, two may act at once; only a resource that checks versions is safe.");
+  say($("force-warning"), job ? `This lock marks the job ${visible(job)} as done. If you release it, the job runs again the next time a machine starts it.`
+    : "Releasing a lock does not stop its owner. If the owner is still running, two processes may act at the same time, which is safe only if the resource checks fencing tokens.");
   // Only holds up to this version are released, so one that was not shown stays. No hold has version 1.
   chosen.newest = Math.max(1, ...holders.map(({ version }) => version));
   const [first] = holders;
-  const who = holders.length > 1 ? [`Held by ${count(holders.length, "owner")}`] : first ? ["Held by ", name(first.uid)] : ["Not held any more"];
-  sayParts($("force-facts"), ...who, `; ${queued > 0 ? `${count(queued, "request")} waiting.` : "no request waits."}`);
+  const who = holders.length > 1 ? [`Held by ${count(holders.length, "owner")}`] : first ? ["Held by ", name(first.uid)] : ["No longer held"];
+  sayParts($("force-facts"), ...who, `; ${queued > 0 ? `${count(queued, "request")} waiting.` : "no waiting requests."}`);
   // Without the name of a single holder, which the sentence has. The note can be the reason not to go on, so all of it is shown.
   sayParts($("force-notes"), ...holders.slice(0, NOTES).map((holder) => {
     const { uid, note, held, age = held } = holder;
     const texts = note ? [": ", h("bdi", { className: "note", translate: false }, note)] : [];
-    return h("li", {}, ...holders.length > 1 ? [name(uid), " for "] : ["For "], duration(age), ...texts, h("p", {}, job ? "" : signOfLife(holder)));
+    return h("li", {}, ...holders.length > 1 ? [name(uid), " for "] : ["Held for "], duration(age), ...texts, h("p", {}, job ? "" : signOfLife(holder)));
   }));
 }
 
-/** Says what it suggests that an owner was, or was not, heard of. */
+/** Explains what the time of the last renewal suggests about an owner. */
 function signOfLife({ uid, held, heard, due }) {
   if (due === undefined) return ""; // a server over Redis, or an earlier one
   const [, host, process] = /([^/]+)\/(\d+)\/[^/]+$/.exec(uid) ?? [];
-  const where = host ? ` Look for process ${process} on ${visible(host)}.` : "";
-  const last = `Last heard of ${duration(heard)} ago`;
-  if (due > -LATE) return `${last}. If it lives and extends its locks, it is heard of again by ${moment(Date.now() + Math.max(due, LATE))}: wait for that.`;
-  return `${last}, and ${duration(-due)} late: ${heard < held ? "it is probably dead or cut off" : "it is dead, or does not extend its locks"}.${where}`;
+  const where = host ? ` Check process ${process} on ${visible(host)}.` : "";
+  const last = heard < held ? `Last renewed ${duration(heard)} ago` : `No renewal for ${duration(heard)}`;
+  if (due > -LATE) return `${last}. A healthy owner will renew by ${moment(Date.now() + Math.max(due, LATE))}, so consider waiting until then.`;
+  return `${last}; ${duration(-due)} overdue. ${heard < held ? "The owner has probably crashed or lost its connection" : "The owner has crashed or does not renew its locks"}.${where}`;
 }
 
 // U+2068 and U+2069 isolate a name in a right-to-left script, so that it does not reorder the sentence.
@@ -87,7 +87,7 @@ export const name = (text) => h("span", { translate: false }, `\u2068${visible(t
 
 async function release() {
   const reason = $("force-reason").value.trim();
-  if (reason === "") return say($("force-wrong"), "Say a reason.");
+  if (reason === "") return say($("force-wrong"), "Enter a reason.");
   const asked = chosen;
   const { key, newest } = asked;
   const here = () => asked === chosen && $("force").open; // the user can close the dialog before the answer
@@ -98,11 +98,11 @@ async function release() {
     if (here()) $("force").close();
     const owners = released.slice(0, 3).flatMap(({ uid }) => [", ", name(uid)]).slice(1);
     if (released.length > 0) tell("Released ", name(key), ", held by ", ...owners, ".");
-    else tell("Nothing to release: ", name(key), " is free, or has another owner by now.");
+    else tell("Nothing to release: ", name(key), " is already free or has a new owner.");
   } catch (error) {
     // If the outcome is unknown, say so: a second release would hit the next owner.
     const unknown = !(error instanceof Refusal) || error.unknown;
-    const what = `${unknown ? "It may have been released" : "Not released"}: ${words(error)}.`;
+    const what = `${unknown ? "The lock may have been released" : "Not released"}: ${words(error)}.`;
     here() ? say($("force-wrong"), what) : tell(name(key), `: ${what}`);
   } finally {
     if (asked === chosen) $("force-do").disabled = false;
@@ -110,7 +110,7 @@ async function release() {
 }
 
 function askForToken(again) {
-  say($("token-wrong"), again ? "The server does not take this token." : "");
+  say($("token-wrong"), again ? "The server rejected this token." : "");
   $("token-text").value = "";
   $("token").showModal();
   // Without a token the page shows nothing, so the dialog stays open. Browsers close it at Escape.
@@ -121,7 +121,7 @@ function askForToken(again) {
       const given = $("token-text").value.trim();
       $("token-text").value = "";
       // A token that no header can carry would be stored, and no request with it would reach the server.
-      if (!/^[!-~]+$/.test(given)) return say($("token-wrong"), "This is not all of the token, or not it alone.");
+      if (!/^[!-~]+$/.test(given)) return say($("token-wrong"), "The token contains invalid characters. Paste only the token itself.");
       $("token").onclose = null;
       $("token").close();
       resolve(given);
@@ -137,7 +137,7 @@ export function prepare(id, release) {
   $(`${id}-do`).addEventListener("click", release);
   $(`${id}-form`).addEventListener("submit", (event) => { // at Enter
     event.preventDefault();
-    say($(`${id}-wrong`), "Enter does not release it. Press the button.");
+    say($(`${id}-wrong`), "To confirm, use the Release button.");
   });
   $(`${id}-cancel`).addEventListener("click", () => $(id).close());
   $(id).addEventListener("close", () => {

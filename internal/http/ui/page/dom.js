@@ -51,6 +51,7 @@ export function reconcile(parent, items, keyOf, make, update) {
     after.set(key, before.get(key) ?? make(item));
   }
   for (const [key, child] of before) if (!after.has(key)) child.remove();
+  const focused = document.activeElement;
   let place = parent.firstElementChild;
   for (const item of items) {
     const child = after.get(keyOf(item));
@@ -59,4 +60,6 @@ export function reconcile(parent, items, keyOf, make, update) {
     update?.(child, item);
   }
   parent.children_ = after;
+  // Moving an element removes the focus from it.
+  if (focused !== document.activeElement && parent.contains(focused)) focused.focus({ preventScroll: true });
 }

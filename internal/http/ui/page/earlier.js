@@ -61,7 +61,7 @@ export async function open(key) {
 
 async function load() {
   timer = 0;
-  if (!$("key").hidden) filter = {}; // the list calls show again when the user returns to it
+  if (!$("key").hidden || !$("jobs").hidden) filter = {}; // the list calls show again when the user returns to it
   if (!isFiltered()) return;
   const asked = filter;
   const { search, prefix, uid } = asked;

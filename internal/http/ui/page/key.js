@@ -30,8 +30,8 @@ export function start({ onTrouble, onForce, onCopied }) {
     most = ALL;
     refresh();
   });
-  $("key-copy").addEventListener("click", () => copy(at.key).then(() => onCopied("Copied the key.")));
-  $("key-link").addEventListener("click", () => copy(location.href).then(() => onCopied("Copied the address of this page.")));
+  $("key-copy").addEventListener("click", () => copy(at.key).then(() => onCopied("Key copied.")));
+  $("key-link").addEventListener("click", () => copy(location.href).then(() => onCopied("Link copied.")));
   $("key-own").addEventListener("submit", (event) => event.preventDefault());
   $("key-uid").addEventListener("input", () => {
     clearTimeout(typing);
@@ -48,7 +48,7 @@ export function show(next) {
   const other = next.key !== at.key;
   at = next.key ? { key: next.key, uid: next.uid, at: next.at } : next;
   if (!at.key) {
-    if (at.at) say($("key-name"), "All keys");
+    if (at.view) say($("key-name"), "All keys");
     return past.show(at);
   }
   if (other) {
@@ -103,11 +103,11 @@ async function success(key) {
 /** Says that a job is done: its key is free then, and machines that start the job skip it. */
 function sayDone() {
   const [next] = lock.waiters;
-  if (!done && next) return sayParts($("key-free"), "No owner holds this key: ", ownerLink(next.uid), " is next, and waits for its other keys, too.");
-  if (!done) return say($("key-free"), "No owner holds this key.");
+  if (!done && next) return sayParts($("key-free"), "This key is not locked. ", ownerLink(next.uid), " is next in the queue, but is still waiting for other keys.");
+  if (!done) return say($("key-free"), "This key is not locked.");
   const { key, uid, from, until, end } = done;
-  const counts = end ? `That counted until ${moment(until)}.` : `That counts until ${moment(until)}. Until then, the job runs again only if you release `;
-  sayParts($("key-free"), "No owner holds this key. The job was done by ", owner(uid), ` at ${moment(from)}. ${counts}`,
+  const counts = end ? `Its done mark ended at ${moment(until)}.` : `Its done mark expires at ${moment(until)}. To run the job again before then, release `;
+  sayParts($("key-free"), "This key is not locked. The job was completed by ", owner(uid), ` at ${moment(from)}. ${counts}`,
     ...end ? [] : [h("a", { className: "key", translate: false, href: address.ofKey(key) }, h("bdi", {}, visible(key))), "."]);
 }
 
@@ -140,8 +140,8 @@ function place(queued) {
   const { holders, waiters } = lock;
   if (holders.some(({ uid }) => uid === at.uid)) return "This owner holds the key.";
   const i = waiters.findIndex(({ uid }) => uid === at.uid);
-  if (i < 0) return "This owner neither holds the key nor waits for it.";
-  return `Number ${number(waiters[i].position ?? i + 1)} of ${number(queued)} in the queue.`;
+  if (i < 0) return "This owner is not holding or waiting for the key.";
+  return `Position ${number(waiters[i].position ?? i + 1)} of ${number(queued)} in the queue.`;
 }
 
 /** Copies a text. Browsers offer their clipboard only to pages over HTTPS and of localhost, and the older way to all. */
@@ -159,6 +159,3 @@ async function copy(text) {
     focused?.focus();
   }
 }
-
-/** Returns the title of the browser's tab. */
-export const title = ({ key, at }) => (key ? `${visible(key)} · Holdfast` : at ? "History · Holdfast" : "Holdfast");

@@ -6,6 +6,7 @@ import { ask } from "./ask.js";
 import { $, h, reconcile } from "./dom.js";
 import { timeOfDay } from "./format.js";
 import { keyName, owner, visible } from "./names.js";
+import { parseNote, resultOf } from "./outcome.js";
 
 const MOST = 12;
 const LONG = 48; // characters of a key that are shown
@@ -14,7 +15,10 @@ const EVERY = 400; // ms between two updates of the list
 let latest = [];
 let drawing = false;
 
-const isOrdinary = ({ type }) => type === "granted" || type === "released";
+const isOrdinary = ({ type }) => ["granted", "released", "skipped"].includes(type);
+
+/** Returns the type of an event. The release of a failed or skipped run has that outcome as its type. */
+const typeOf = ({ type, note }) => (type === "released" && parseNote(note).outcome) || type;
 
 /**
  * Adds events. Those of servers up to 3fbb833 carry no time: when is that of their arrival, or undefined for events
@@ -24,7 +28,7 @@ export function add(events, when) {
   const told = events.filter(({ type }) => type !== "extended").slice(-200);
   if (told.length === 0) return;
   let ordinary = 0;
-  latest = [...told.reverse().map((event) => ({ ...event, when: event.time ? new Date(event.time) : when })), ...latest]
+  latest = [...told.reverse().map((event) => ({ ...event, type: typeOf(event), when: event.time ? new Date(event.time) : when })), ...latest]
     .filter((event) => !isOrdinary(event) || ++ordinary <= MOST_ORDINARY)
     .slice(0, MOST);
   if (drawing) return;
@@ -42,11 +46,18 @@ function draw() {
 
 const ends = { unlocked: "released", expired: "expired", forced: "forced" };
 
+/** Returns the type of the last event of a hold in the history. */
+function lastEventOf(hold) {
+  if (!hold.until) return "granted";
+  const { outcome } = resultOf(hold);
+  return outcome === "failed" || outcome === "skipped" ? outcome : ends[hold.end] ?? hold.end;
+}
+
 /** Begins with what happened before the page was opened, if the server remembers it. */
 export async function start() {
   const { holds, abandoned } = await ask("GET", "history", { limit: MOST }).catch(() => ({ holds: [], abandoned: [] }));
   const past = [
-    ...holds.map(({ from, until, end, ...hold }) => ({ ...hold, type: until ? ends[end] ?? end : "granted", time: until ?? from })),
+    ...holds.map((hold) => ({ ...hold, type: lastEventOf(hold), time: hold.until ?? hold.from })),
     ...abandoned.map(({ until, ...wait }) => ({ ...wait, type: "cancelled", time: until })),
   ].map((event) => ({ ...event, id: `${event.time} ${event.key} ${event.uid}`, when: new Date(event.time) })).sort((a, b) => b.when - a.when);
   const first = Math.min(...latest.map(({ when }) => when ?? 0)); // what came in the meantime
@@ -55,12 +66,12 @@ export async function start() {
 }
 
 const words = {
-  granted: "granted", released: "released", expired: "expired", forced: "forced", waiting: "waits", cancelled: "cancelled", gap: "missed",
+  granted: "granted", released: "released", expired: "expired", forced: "forced", waiting: "queued", cancelled: "cancelled", gap: "missed",
 };
 
 function make({ type, key, uid, reason, when }) {
   const what = type === "gap"
-    ? h("span", { className: "by" }, "Some events are gone; what you see is up to date.")
+    ? h("span", { className: "by" }, "Some events were missed. The locks shown are up to date.")
     : h("span", {}, h("a", { href: ofKey(key) }, h("bdi", { className: "key", translate: false, title: visible(key) }, ...keyName(key, LONG))), " ", h("span", { className: "by", title: visible(uid) }, owner(uid)));
   const word = h("span", { className: "type" }, words[type] ?? type);
   word.dataset.type = type;

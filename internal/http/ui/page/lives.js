@@ -5,43 +5,69 @@
 import { mark, say } from "./dom.js";
 import { duration, isLong, moment } from "./format.js";
 
-export const LATE = 1_000; // ms that a sign of life may take to the server
+export const LATE = 1_000; // ms that a renewal may take to reach the server
 const SLACK = 250; // ms by which two computed times may differ without a change, because of the network
 
 const running = new Map(); // element of a holder → its time to live
 let frozen = false;
 
 /**
- * Shows the remaining time of a hold, and when its owner was last heard of. Since then, its whole time to live counts; a server that does
- * not tell it may have extended the hold since the grant. isDone says that the hold records the success of a job.
+ * Shows the age and the remaining TTL of a hold, and when it was last renewed. The full bar is the TTL since that renewal; if the server
+ * does not report renewals, it is the TTL since the grant.
+ * - isDone: the hold is the mark of a finished job
+ * - isBrief: the texts go into table cells, whose headings say what they mean
+ * - received: the value of performance.now() when the server's response arrived
  */
-export function show(element, { version, exp, held, age = held, heard, due }, isDone) {
-  const now = performance.now();
+export function show(element, { version, exp, held, age = held, heard, due }, { isDone, isBrief, received = performance.now() }) {
   const known = running.get(element);
   if (known?.version !== version) element.querySelector(".since").title = `since ${moment(Date.now() - age)}`;
-  const ends = Math.abs(now + exp - known?.ends) < SLACK ? known.ends : now + exp;
-  const life = { version, ends, life: exp + (heard ?? held), since: now - age, isDone };
-  if (due !== undefined && !isDone) Object.assign(life, { heard: now - heard, isLate: due <= -LATE });
+  const ends = Math.abs(received + exp - known?.ends) < SLACK ? known.ends : received + exp;
+  const life = { version, ends, life: exp + (heard ?? held), since: received - age, isDone, isBrief };
+  if (due !== undefined && !isDone) Object.assign(life, { heard: received - heard, isRenewed: heard < held, isLate: due <= -LATE });
   running.set(element, life);
-  tick(element, life, now);
+  tick(element, life, performance.now());
 }
 
-/** Shows an extension of a hold: its time to live begins again. */
+/** Empties the texts and the bar of an element that no longer shows a hold. */
+export function clear(element) {
+  running.delete(element);
+  for (const part of [".left", ".since", ".heard"]) say(element.querySelector(part), "");
+  for (const part of [".since", ".ttl"]) element.querySelector(part).title = "";
+  mark(element, "late", false);
+  element.querySelector(".bar i").style.transform = "";
+}
+
+/** Shows a renewal: the TTL of the hold starts again. */
 export function renew(element, version, exp) {
   const known = running.get(element);
   if (known?.version !== version) return;
   const now = performance.now();
-  running.set(element, { ...known, ends: Math.max(known.ends, now + exp), life: exp, heard: known.heard && now, isLate: false });
+  running.set(element, { ...known, ends: Math.max(known.ends, now + exp), life: exp, heard: known.heard && now, isRenewed: true, isLate: false });
 }
 
 function tick(element, life, now) {
   const left = life.ends - now;
-  say(element.querySelector(".left"), left <= 0 ? "ending" : life.isDone ? `counts for ${duration(left)}` : `${duration(left, true)} left`);
-  say(element.querySelector(".since"), life.isDone ? `done ${duration(now - life.since)} ago` : `held for ${duration(now - life.since)}`);
-  const silent = life.heard === undefined ? "" : duration(now - life.heard);
-  say(element.querySelector(".heard"), silent && (life.isLate ? `not heard of for ${silent}` : `heard of ${silent} ago`));
+  const [ttl, age, renewal] = [duration(left, true), duration(now - life.since), renewalOf(life, now)];
+  if (life.isBrief) {
+    say(element.querySelector(".left"), left <= 0 ? "expiring" : ttl);
+    say(element.querySelector(".since"), age);
+    say(element.querySelector(".heard"), life.isLate ? "overdue" : "");
+    const cell = element.querySelector(".ttl");
+    if (cell.title !== renewal) cell.title = renewal;
+  } else {
+    say(element.querySelector(".left"), left <= 0 ? "expiring" : `expires in ${ttl}`);
+    say(element.querySelector(".since"), life.isDone ? `done ${age} ago` : `held for ${age}`);
+    say(element.querySelector(".heard"), renewal);
+  }
   mark(element, "late", life.isLate);
   element.querySelector(".bar i").style.transform = `scaleX(${Math.min(1, Math.max(0, left / Math.max(1, life.life)))})`;
+}
+
+/** Describes the last renewal of a hold, or returns "" if the server does not report it. */
+function renewalOf({ heard, isRenewed, isLate }, now) {
+  if (heard === undefined) return "";
+  if (isLate) return `no renewal for ${duration(now - heard)}`;
+  return isRenewed ? `renewed ${duration(now - heard)} ago` : "not renewed yet";
 }
 
 const growing = new Map(); // element of a waiting time → { wait, write }

@@ -1,25 +1,31 @@
-// The list of locks: one page at a time, which the server filters and sorts.
+// The lock table, one page at a time. The server filters and sorts the locks.
+//
+// The default order, problems first, combines three requests. The page itself is fetched in key order, which is cheap and therefore
+// frequent. If there are further pages, their problems are added to the first page: a second cheap request finds the contended locks, and
+// a throttled scan finds the overdue owners.
 
 import * as address from "./address.js";
-import { coalesced, hasToken, list, queueLength } from "./ask.js";
-import { $, h, mark, reconcile, say } from "./dom.js";
+import { coalesced, hasToken, list } from "./ask.js";
+import { $, h, reconcile, say } from "./dom.js";
 import * as earlier from "./earlier.js";
-import { compare, count, number } from "./format.js";
-import { renew } from "./lives.js";
-import { jobOf, keyName, visible } from "./names.js";
-import { modeOf, showHolders, showWaiters } from "./owners.js";
+import { compare, number } from "./format.js";
+import { visible } from "./names.js";
+import { hasOverdueOwner, problemsFirst } from "./order.js";
 import { offer } from "./process.js";
+import { MOST, makeRow, renewRow, updateRow } from "./row.js";
+import { SteadyOrder } from "./steady.js";
 
-const PAGE = matchMedia("(max-width: 1080px)").matches ? 10 : 50; // locks on a page: on a narrow screen, all else is below them
-const MOST = 6; // holders or waiters of a lock that are shown
+const isNarrowerThan = (px) => matchMedia(`(max-width: ${px}px)`).matches;
+const PAGE = isNarrowerThan(860) ? 10 : isNarrowerThan(1200) ? 20 : 50; // locks on a page: on a narrow screen, the panels are below them
 const EVERY = 400; // ms between two requests for the list
 const SCAN = { every: 2_000, share: 20 }; // ms between two requests for which the server reads all locks, at least this multiple of the time that one takes
 const ALL = 1_000; // locks that the server sorts at most
-const LONG = 64; // characters of a key that are shown
 
 let filter = {};
 let before = [""]; // for each page up to this one, the key after which it begins
 let page = { locks: [] };
+let contended = []; // locks with waiters, on any page
+let overdue = []; // locks with an overdue owner, on any page
 let typing = 0; // a timer, while the address is not yet updated from the filter fields
 let holds; // the total, if the server counts them
 let restricted = false; // the user may not list all keys
@@ -27,8 +33,24 @@ let allowed = true; // the server has not refused the last list
 let refuse = () => {};
 let force = () => {};
 
+const steady = new SteadyOrder({
+  body: $("rows"), notice: $("locks-paused"), redraw: draw,
+  keyOf: ({ key }) => key,
+  placeholder: (lock) => (lock.gone ? lock : { key: lock.key, holders: [], waiters: [], may_force: lock.may_force, gone: true }),
+});
+
+const afterScan = (took) => Math.max(SCAN.every, SCAN.share * took);
+
+/** Reports whether the server must read all locks to sort them. */
+const isSorted = () => filter.sort !== "" && filter.sort !== "key";
+
+/** Reports whether the page also shows the problems of later pages. */
+const showsProblems = () => filter.sort === "" && before.length === 1 && page.next !== undefined;
+
 /** Fetches the list again. */
-export const refresh = coalesced(load, (took) => (filter.search || filter.sort ? Math.max(SCAN.every, SCAN.share * took) : EVERY));
+export const refresh = coalesced(load, (took) => (filter.search || isSorted() ? afterScan(took) : EVERY));
+const findContended = coalesced(loadContended, 1_000);
+const findOverdue = coalesced(loadOverdue, afterScan);
 
 /** Starts the list. onTrouble gets the error of each request, or nothing after a success; onForce gets the lock to release. */
 export function start({ onTrouble, onForce }) {
@@ -71,7 +93,7 @@ export function show({ search, prefix, uid, sort, waited }) {
 
 /** Shows the parts of the filter that have no field, each as a link that removes it. */
 function drawOnly() {
-  const parts = [["prefix", "Keys that begin with"], ["uid", "Owner"]].filter(([name]) => filter[name]);
+  const parts = [["prefix", "Key prefix"], ["uid", "Owner"]].filter(([name]) => filter[name]);
   $("only").hidden = parts.length === 0;
   $("only").replaceChildren(...parts.map(([name, words]) => h("a", { href: address.to({ ...filter, [name]: "" }), title: "Remove this filter" },
     `${words} `, h("bdi", { className: "key", translate: false }, visible(filter[name])), h("span", { className: "remove", ariaHidden: "true" }, " ×"))));
@@ -85,11 +107,19 @@ function turn(pages) {
 async function load() {
   const pages = before;
   try {
-    const got = await (filter.sort ? sorted(pages.length) : list({ ...filter, limit: PAGE, waiters: MOST, after: pages.at(-1) }));
+    const got = await (isSorted() ? sorted(pages.length) : list({ ...filter, limit: PAGE, waiters: MOST, after: pages.at(-1) }));
     if (pages !== before) return refresh(true); // the page or the filter has changed in the meantime
     if (got.locks.length === 0 && before.length > 1) return turn([""]);
-    page = got;
+    const isNew = page.pages !== pages;
+    const showedProblems = showsProblems();
+    page = { ...got, pages };
     allowed = true;
+    if (isNew) steady.reset();
+    if (isNew || !showsProblems()) [contended, overdue] = [[], []];
+    if (showsProblems()) {
+      if (isNew || !showedProblems || contended.length > 0) findContended(isNew);
+      findOverdue(isNew);
+    }
     draw();
     refuse();
   } catch (error) {
@@ -98,25 +128,52 @@ async function load() {
   }
 }
 
+/** Fetches the first locks that match the filter and query, or returns undefined if they are not needed or the request fails. */
+async function find(query) {
+  if (!showsProblems()) return undefined;
+  const pages = before;
+  // The request for the page itself reports errors. An older server rejects sort=problems.
+  const found = await list({ ...filter, ...query, limit: PAGE, waiters: MOST }).catch(() => undefined);
+  return pages === before ? found?.locks : undefined;
+}
+
+async function loadContended() {
+  contended = await find({ waited: true }) ?? contended;
+  if (showsProblems()) draw();
+}
+
+async function loadOverdue() {
+  const locks = await find({ sort: "problems" });
+  if (!locks) return;
+  overdue = locks.filter(hasOverdueOwner);
+  if (locks.some(({ waiters }) => waiters.length > 0)) findContended(); // without events, this is the only sign of a new queue
+  draw();
+}
+
+/** Returns the contended and overdue locks that belong to later pages. */
+function laterProblems() {
+  if (!showsProblems()) return [];
+  const byKey = new Map([...overdue, ...contended].map((lock) => [lock.key, lock]));
+  return [...byKey.values()].filter(({ key }) => compare(key, page.next) > 0);
+}
+
 /** Returns the nth page of a sorted list. The server sends only its beginning. */
 async function sorted(n) {
   const { locks } = await list({ ...filter, limit: Math.min(n * PAGE + 1, ALL), waiters: MOST });
-  return { locks: locks.slice((n - 1) * PAGE, n * PAGE), next: locks.length > n * PAGE ? "sorted" : undefined };
+  return { locks: locks.slice((n - 1) * PAGE, n * PAGE), next: locks.length > n * PAGE ? "sorted" : undefined, isCut: locks.length === ALL };
 }
 
 /** Says whether the list must be fetched again because of an event. An extension is applied at once, without a request. */
 export function concerns(event) {
   if (event.type === "gap") return true;
   const row = $("rows").children_?.get(event.key);
-  if (event.type === "extended") {
-    const holder = row?.querySelector(".holders").children_?.get(event.uid);
-    if (holder) renew(holder, event.version, event.exp);
-    return row !== undefined && !holder;
-  }
+  if (row) overdue = overdue.filter(({ key }) => key !== event.key); // the next scan may be far off
+  if (event.type === "extended") return row !== undefined && !renewRow(row, event);
   if (row) return true;
   if (event.type !== "granted" && event.type !== "waiting") return false;
   if (!event.key.startsWith(filter.prefix) || (filter.uid && filter.uid !== event.uid)) return false;
-  if (filter.sort) return true;
+  if (isSorted()) return true;
+  if (event.type === "waiting" && showsProblems()) findContended();
   if (compare(event.key, before.at(-1)) <= 0) return false;
   return !page.next || compare(event.key, page.next) < 0;
 }
@@ -124,7 +181,9 @@ export function concerns(event) {
 function draw() {
   const focused = $("rows").contains(document.activeElement) && document.activeElement.closest("tr");
   const place = focused && [...$("rows").children].indexOf(focused);
-  reconcile($("rows"), page.locks, (lock) => lock.key, makeRow, updateRow);
+  const locks = steady.arrange(filter.sort ? page.locks : problemsFirst([...page.locks, ...laterProblems()]));
+  const handlers = { onForce: force, onExpand: () => refresh(true) };
+  reconcile($("rows"), locks, (lock) => lock.key, (lock) => makeRow(lock, handlers), (row, lock) => updateRow(row, lock, filter));
   if (focused && !$("rows").contains(document.activeElement)) focusRow(place);
   drawEmpty();
   offer(filter.uid, page.locks);
@@ -157,8 +216,11 @@ const isFiltered = () => Boolean(filter.search || filter.prefix || filter.uid ||
 /** Shows the total. The length of a filtered list is known on its last page only. */
 function drawTotal() {
   const last = (before.length - 1) * PAGE + page.locks.length;
-  const total = !page.next ? ` of ${number(last)}` : holds === undefined || isFiltered() ? ", and more" : `, ${count(holds, "hold")} in all`;
-  say($("total"), total);
+  const later = laterProblems().length;
+  const parts = [later > 0 ? `, plus ${number(later)} with problems` : ""];
+  if (!page.next) parts.push(page.isCut ? ". Sort by key to see more." : ` of ${number(last)}`);
+  else parts.push(holds === undefined || isFiltered() ? " (more available)" : ` (${number(holds)} held in total)`);
+  say($("total"), parts.join(""));
 }
 
 function drawEmpty() {
@@ -167,44 +229,12 @@ function drawEmpty() {
   if (empty.hidden) return empty.replaceChildren();
   if (filter.uid || filter.prefix) { // the user may have forgotten these
     const { uid, prefix, ...rest } = filter;
-    return empty.replaceChildren("No lock matches. ", h("a", { href: address.to(rest) }, uid ? "Search those of all owners" : "Search all keys"));
+    return empty.replaceChildren("No matching locks. ", h("a", { href: address.to(rest) }, uid ? "Search all owners" : "Search all keys"));
   }
-  if (isFiltered()) return empty.replaceChildren("No lock matches.");
-  if (restricted) return empty.replaceChildren("Nothing is locked that you may list.");
+  if (isFiltered()) return empty.replaceChildren("No matching locks.");
+  if (restricted) return empty.replaceChildren("No locks are held on the keys that you have permission to list.");
   empty.replaceChildren(
-    "Nothing is locked. Try:",
+    "No locks are held. Try:",
     h("code", {}, `curl ${hasToken() ? '-H "Authorization: Bearer $HOLDFAST_TOKEN" ' : ""}${location.origin + location.pathname}lock -d '{"uid":"me","keys":"a","exp":60000,"note":"trying"}'`),
   );
-}
-
-function makeRow(lock) {
-  const release = h("button", { type: "button", className: "release" }, "Release…");
-  release.setAttribute("aria-label", `Release ${visible(lock.key)} by force`);
-  const more = () => h("a", { className: "more", href: address.ofKey(lock.key) });
-  const name = h("bdi", { className: "key", translate: false, title: visible(lock.key) }, ...keyName(lock.key, LONG));
-  const row = h("tr", { className: "lock", role: "row" },
-    h("th", { role: "rowheader", scope: "row" }, h("a", { className: "open" }, name), " ", h("span", { className: "mode" })),
-    h("td", { role: "cell", className: "holding" }, h("div", { className: "holders" }), more()),
-    h("td", { role: "cell", className: "waiters" }, h("ol", { className: "line" }), more()),
-    h("td", { role: "cell", className: "action" }, release),
-  );
-  release.addEventListener("click", () => force(row.lock));
-  return row;
-}
-
-function updateRow(row, lock) {
-  row.lock = lock;
-  const { holders, waiters } = lock;
-  const mode = row.querySelector(".mode");
-  say(mode, modeOf(lock));
-  mark(mode, "mode", holders.length === 0 ? "free" : jobOf(lock.key) ? "done" : holders[0].mode);
-  row.querySelector(".open").href = address.ofKey(lock.key, filter.uid);
-  row.querySelector(".release").disabled = holders.length === 0;
-  row.querySelector(".release").hidden = lock.may_force === false; // 172d6fa does not send it
-  showHolders(row.querySelector(".holders"), lock.key, holders.slice(0, MOST));
-  showWaiters(row.querySelector(".line"), { ...lock, waiters: waiters.slice(0, MOST) }, filter.uid);
-  const [moreHolders, moreWaiters] = row.querySelectorAll(".more");
-  say(moreHolders, holders.length > MOST ? `and ${count(holders.length - MOST, "more owner")}` : "");
-  const queued = queueLength(lock);
-  say(moreWaiters, queued > MOST ? `and ${number(queued - MOST)} more` : "");
 }

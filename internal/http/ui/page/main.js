@@ -7,10 +7,13 @@ import * as contention from "./contention.js";
 import * as dialogs from "./dialogs.js";
 import { $, mark, say } from "./dom.js";
 import { timeOfDay } from "./format.js";
+import * as header from "./header.js";
+import * as jobs from "./jobs.js";
 import * as key from "./key.js";
 import * as latest from "./latest.js";
 import { freeze } from "./lives.js";
 import * as locks from "./locks.js";
+import { visible } from "./names.js";
 import * as past from "./past.js";
 import * as process from "./process.js";
 import { follow } from "./stream.js";
@@ -29,27 +32,41 @@ let fresh; // when the list last arrived; a lost connection is noticed much late
 let again = 0; // a timer, after a failed request
 let missed = 0; // a timer, while missed events arrive
 let stale = 0; // a timer during GRACE, then true
+let health; // the problem of the cluster, { level, text }, or undefined
 let shown = {}; // the fields of the address
 let list = "#"; // the address of the list that was shown last
 let scrolled = 0; // how far it was scrolled
 
-/** Says whether the address names one key, or a time: then the list is hidden. */
-const isDetail = () => Boolean(shown.key || shown.at);
+/** Returns the view that the address names: the lock table, one key, the jobs, or the history of all keys. */
+function view() {
+  if (shown.key) return "key";
+  if (shown.view === "jobs") return "jobs";
+  return shown.at || shown.view === "history" ? "past" : "list";
+}
 
-/** Shows what the address names: the list of locks, one key, or what happened in all keys at a time. */
+/** Reports whether the view is one key or the history. Both use the element #key. */
+const isDetail = () => view() === "key" || view() === "past";
+
+/** Shows the view that the address names. */
 function route() {
-  if (!isDetail()) scrolled = scrollY;
-  const back = isDetail();
+  const previous = view();
+  if (previous === "list") scrolled = scrollY;
   shown = address.read();
   $("key").hidden = !isDetail();
-  mark(document.querySelector("main"), "view", shown.key ? "key" : shown.at ? "past" : "list");
-  document.title = key.title(shown);
-  key.show(shown);
-  if (isDetail()) return;
+  $("jobs").hidden = view() !== "jobs";
+  mark(document.querySelector("main"), "view", view());
+  document.title = `${{ list: "", key: `${visible(shown.key)} · `, jobs: "Jobs · ", past: "History · " }[view()]}Holdfast`;
+  header.show(view());
+  key.show({ ...shown, view: view() === "past" ? "history" : "", at: isDetail() ? shown.at : "" });
+  jobs.show(view() === "jobs", shown.prefix);
+  if (view() !== "list") {
+    if (view() !== previous) scrollTo(0, 0);
+    return;
+  }
   list = location.hash || "#";
   $("key-back").href = list;
   locks.show(shown);
-  if (!back) return;
+  if (previous === "list") return;
   totals.refresh();
   waits.look();
   scrollTo(0, scrolled);
@@ -65,14 +82,18 @@ function search(event) {
     location.hash = list;
     route();
   }
-  $("search").focus();
-  $("search").select();
+  const field = $(view() === "jobs" ? "jobs-prefix" : "search");
+  field.focus();
+  field.select();
 }
 
 function refresh() {
   if (document.hidden) return;
   dialogs.look();
-  if (isDetail()) return key.refresh();
+  jobs.refresh();
+  if (view() === "key") return key.refresh();
+  if (view() === "past") return past.poll();
+  if (view() === "jobs") return;
   locks.refresh();
   totals.refresh();
   waits.look();
@@ -85,7 +106,7 @@ function judge() {
     clearTimeout(stale);
     if (stale === true) freeze(false);
     stale = 0;
-    show("live", "Live");
+    show("live", health?.text ?? "Live");
     return;
   }
   if (!stale) {
@@ -94,16 +115,18 @@ function judge() {
       freeze(true);
       judge();
     }, GRACE);
+    mark($("state"), "health", "degraded");
     say($("state-text"), "Reconnecting");
   } else if (stale === true) {
     const out = trouble instanceof LoggedOut;
-    const what = fresh ? `What you see is from ${timeOfDay(fresh)}, and may not be so any more` : "Nothing is known yet";
-    show("stale", "Stale", `${what}: ${words(trouble)}.${out ? "" : " Trying again."}`, out);
+    const what = fresh ? `This data is from ${timeOfDay(fresh)} and may be out of date` : "No data has been loaded";
+    show("stale", "Stale", `${what}: ${words(trouble)}.${out ? "" : " Retrying."}`, out);
   }
 }
 
 function show(state, text, banner = "", loggedOut = false) {
   mark($("state"), "state", state);
+  mark($("state"), "health", health?.level);
   say($("state-text"), text);
   mark(document.querySelector("main"), "stale", state === "stale");
   say($("banner"), banner);
@@ -118,6 +141,7 @@ function caughtUp() {
 
 const on = {
   live(resumed) {
+    if (lost) header.refresh();
     lost = undefined;
     watching = true;
     judge();
@@ -139,7 +163,7 @@ const on = {
     latest.add(events, missed ? undefined : new Date());
     if (document.hidden) return;
     if (events.some(dialogs.concerns)) dialogs.look();
-    if (isDetail()) {
+    if (view() !== "list") {
       if (events.some(key.concerns)) {
         key.refresh();
         past.refresh();
@@ -152,7 +176,7 @@ const on = {
   },
 };
 
-say($("host"), location.host);
+header.start();
 $("login-do").addEventListener("click", () => location.reload()); // the login proxy sends the browser to its page, and back
 dialogs.start();
 process.start();
@@ -171,7 +195,8 @@ const parts = {
   },
 };
 locks.start(parts);
-past.startAll((at) => (location.hash = address.to({ ...address.read(), sort: "", waited: "", at })));
+jobs.start(parts);
+past.startAll(parts, (at) => (location.hash = address.to({ ...address.read(), sort: "", waited: "", at })));
 key.start({ ...parts, onCopied: dialogs.tell });
 addEventListener("hashchange", () => {
   dialogs.close();
@@ -180,12 +205,16 @@ addEventListener("hashchange", () => {
 addEventListener("keydown", search);
 document.querySelector(".skip").addEventListener("click", (event) => {
   event.preventDefault(); // the address has another use here
-  (isDetail() ? $("key-name") : $("locks")).focus();
+  $({ list: "locks", jobs: "jobs" }[view()] ?? "key-name").focus();
 });
 route();
 setInterval(refresh, LOOK);
 document.addEventListener("visibilitychange", refresh);
-cluster.start();
+header.refresh();
+cluster.start((problem) => {
+  health = problem;
+  if (fresh) judge();
+});
 contention.start();
 latest.start();
 follow(on);

@@ -55,13 +55,18 @@ export function keyName(text, most) {
 // The end of the names that our clients make, after the host and the process. It only makes them unique.
 const unique = /(?<=\/\d+)\/[^/]+$|\/[A-Z2-7]{26}$/;
 
+// The start of the uid of every Redis client. The lock table hides it, to leave room for the client's name or address.
+const REDIS = "redis-client/";
+
 /** Returns the visible name of an owner without the end that only makes it unique. */
 export const place = (uid) => visible(uid.replace(unique, ""));
 
 /** Creates the element of an owner's name. In lists, the end that only makes it unique is in the text, but not shown. */
 export function owner(uid) {
   const end = uid.replace(unique, "").length;
-  return h("bdi", { className: "name", translate: false }, ...spelled(uid.slice(0, end)), h("span", { className: "unique" }, ...spelled(uid.slice(end))));
+  const protocol = uid.startsWith(REDIS) && end > REDIS.length ? [h("span", { className: "protocol" }, REDIS)] : [];
+  const start = protocol.length > 0 ? REDIS.length : 0;
+  return h("bdi", { className: "name", translate: false }, ...protocol, ...spelled(uid.slice(start, end)), h("span", { className: "unique" }, ...spelled(uid.slice(end))));
 }
 
 /** Returns the job whose success the lock on a key records, or "". The clients' once and holdfast run --done lock such keys. */

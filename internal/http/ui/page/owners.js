@@ -19,20 +19,20 @@ export function modeOf({ key, holders }) {
   return limits.length > 0 ? `shared by ${holders.length} of ${Math.min(...limits)}` : `shared by ${holders.length}`;
 }
 
-/** Shows the holders of a key in an element. */
-export const showHolders = (element, key, holders) =>
+/** Shows the holders of a key in an element. received is the value of performance.now() when they arrived; the default is now. */
+export const showHolders = (element, key, holders, received) =>
   reconcile(element, holders, (holder) => holder.uid, makeHolder, (child, holder) => {
     sayNote(child, holder.note);
-    show(child, holder, jobOf(key) !== "");
+    show(child, holder, { isDone: jobOf(key) !== "", received });
   });
 
-/** Does the same with their versions. */
+/** Shows the holders of a key with their fencing tokens. */
 export function showHoldersWithVersions(element, { key, holders }) {
   showHolders(element, key, holders);
   for (const { uid, version } of holders) {
     const facts = element.children_.get(uid).querySelector(".facts");
     if (facts.nextElementSibling.className !== "version") facts.after(h("p", { className: "version" }));
-    say(facts.nextElementSibling, `version ${version}`);
+    say(facts.nextElementSibling, `fencing token ${version}`);
   }
 }
 
@@ -45,7 +45,8 @@ function makeHolder(holder) {
   );
 }
 
-function sayNote(element, text = "") {
+/** Shows a note in the first .note of an element. */
+export function sayNote(element, text = "") {
   const note = element.querySelector(".note");
   say(note, text);
   if (note.title !== text) note.title = text;

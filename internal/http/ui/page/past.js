@@ -6,6 +6,7 @@ import { to } from "./address.js";
 import { $, h, mark, say, sayParts } from "./dom.js";
 import { duration, endOf, moment, zone } from "./format.js";
 import { jobOf, owner, spelled, visible } from "./names.js";
+import { resultOf } from "./outcome.js";
 import { addressed, minuteOf, spanOf, typed } from "./when.js";
 
 const EVERY = 1_000; // ms between two requests
@@ -13,13 +14,19 @@ const PART = 50; // entries that "Show more" adds
 const ALL = 1_000; // entries that the server sends at most
 const LONGEST = 3_600_000; // ms until the next request for a time that is not over
 
-let of = {}; // { key, at, time, filter }: key is "" for all keys with the filter; time is that of the address, { from, until } in ms, or undefined
+let of = {}; // { key, at, time, filter, isShown }: key is "" for all keys with the filter; time is that of the address, { from, until } in ms, or undefined
 let most = PART;
 let over = 0; // a timer, until the time that the user asks for is over
+let report = () => {};
 let known = true; // false if the server has no memory
 
 /** Fetches the past again. */
 export const refresh = coalesced(load, EVERY);
+
+/** Refreshes the history of all keys, unless that would move the entries while the user points at them or tabs through them. */
+export function poll() {
+  if (!$("past").matches(":hover, :focus-within")) refresh();
+}
 
 /** Starts this part. choose gets the time that the user has entered, or "". */
 export function start(choose) {
@@ -32,12 +39,13 @@ export function start(choose) {
   $("past-now").addEventListener("click", () => choose(""));
   $("past-filter").addEventListener("submit", (event) => event.preventDefault());
   $("past-filter").addEventListener("change", ({ target }) => {
-    location.replace(to({ ...of.filter, at: of.at, [target.name]: target.value }));
+    location.replace(to({ view: "history", ...of.filter, at: of.at, [target.name]: target.value }));
   });
 }
 
-/** Starts the field beside the list, which asks for all keys. */
-export function startAll(choose) {
+/** Starts the history of all keys. choose receives the time entered beside the list; onTrouble is called after each successful request. */
+export function startAll({ onTrouble }, choose) {
+  report = onTrouble;
   $("all-when").addEventListener("submit", (event) => event.preventDefault());
   onTime("all-at", (at) => {
     if (at) choose(at);
@@ -50,7 +58,7 @@ function onTime(id, choose) {
   $(id).addEventListener("change", () => {
     const text = $(id).value;
     const entered = addressed(text);
-    $(id).setCustomValidity(text && !entered ? "A time such as 02:10, 2026-12-20 02:10 or 90m, for 90 minutes ago" : "");
+    $(id).setCustomValidity(text && !entered ? "Enter a time such as 02:10, 2026-12-20 02:10, or 90m for 90 minutes ago" : "");
     showAnswer();
     if ($(id).reportValidity()) choose(entered ?? "");
   });
@@ -61,9 +69,9 @@ function showAnswer() {
   $("past-answer").hidden = $("past-answer").textContent === "" || !$("past-at").validity.valid;
 }
 
-/** Shows the past of a key, at a time if there is one; or that of all keys with a filter at a time. */
-export function show({ key, at, search, prefix, uid }) {
-  const next = { key, at, time: spanOf(at), filter: key ? {} : { search, prefix, uid } };
+/** Shows the past of a key, at a time if there is one; or, in the History view, that of all keys that match a filter. */
+export function show({ key, at, search, prefix, uid, view }) {
+  const next = { key, at, isShown: Boolean(key || view), time: spanOf(at), filter: key ? {} : { search, prefix, uid } };
   const changed = Object.keys(next.filter).filter((name) => next.filter[name] !== of.filter?.[name]);
   for (const name of changed) $("past-filter").elements[name].value = next.filter[name]; // the user may be typing in the others
   $("past-filter").hidden = key !== "";
@@ -75,16 +83,16 @@ export function show({ key, at, search, prefix, uid }) {
     $("past-answer").hidden = true;
   }
   of = next;
-  if (!key && next.time === undefined) return;
+  if (!next.isShown) return;
   $("past-at").value = next.time ? typed(at) : "";
   $("past-at").setCustomValidity("");
-  $("past-now").hidden = !key || next.time === undefined;
+  $("past-now").hidden = next.time === undefined;
   refresh(true);
 }
 
 async function load() {
   const asked = of;
-  if (!asked.key && asked.time === undefined || !known) return;
+  if (!asked.isShown || !known) return;
   const during = asked.time && { from: new Date(asked.time.from).toISOString(), until: new Date(asked.time.until).toISOString() };
   const here = Date.now(); // servers up to ab2d4f92 do not tell their time
   try {
@@ -94,15 +102,16 @@ async function load() {
     if (asked !== of) return refresh(true);
     const now = answer.now ? Date.parse(answer.now) : here;
     draw(answer, now);
-    sayParts($("key-last"), ...isUnknown ? [unknown(answer.since, now, other)] : of.time ? [] : trouble(answer));
+    if (!of.key) report();
+    sayParts($("key-last"), ...isUnknown ? [unknown(answer.since, now, other)] : of.time || !of.key ? [] : trouble(answer));
   } catch (error) {
     if (error.status !== 404) {
-      if (asked === of && !of.key) say($("past-facts"), `The history is not known: ${words(error)}.`); // that of a key has its state, which shows the error
+      if (asked === of && !of.key) say($("past-facts"), `Cannot load the history: ${words(error)}.`); // that of a key has its state, which shows the error
       return;
     }
     known = false;
     $("past-when").hidden = true;
-    say($("past-facts"), "This server does not remember past locks.");
+    say($("past-facts"), "This server keeps no history.");
   }
 }
 
@@ -137,35 +146,36 @@ function draw(answer, now) {
   const time = { ...of.time, now };
   const said = explained ? [sentence(visible(explain(answer, time, moment)))] : [];
   if (explained && othersMayKnow(answer, time)) said.push(" ", askOthers());
+  if (until === undefined && !of.key && list.length === 0) said.push("No matching entries.");
   sayParts($("past-answer"), ...said);
   showAnswer();
   const { since, deadlocks_since: later } = answer;
   const deadlocks = Date.parse(later) > Date.parse(since) ? `${zone(later) === zone(since) ? "" : ` (${zone(since)})`}, and for deadlocks since ${moment(later)}` : "";
-  say($("past-facts"), `Complete since ${moment(since)}${deadlocks} (${zone(deadlocks ? later : since)})${answer.partial ? ", except for changes through other servers" : ""}${answer.all_keys === false ? ", for the keys that you may list" : ""}.`);
+  say($("past-facts"), `Complete since ${moment(since)}${deadlocks} (${zone(deadlocks ? later : since)})${answer.partial ? ", except for changes made through other servers" : ""}${answer.all_keys === false ? ", for the keys that you have permission to list" : ""}.`);
 }
 
 /** Returns an entry for a key that no program has asked for. other is a similar key, or undefined. */
 const unknown = (since, now, other) => h("li", {}, h("span", { className: "span" }, `since ${moment(since)}`), " ", h("div", {},
-  "No program has asked for this key. The job may have run under another key", ...other ? [", such as ", keyLink(other)] : [], ": see ",
-  h("a", { href: to({ at: [since, now].map((time) => minuteOf(new Date(time))).join("/") }) }, "what ran since then"),
-  ". Otherwise it was not started, or did not reach the server."));
+  "No client has requested this key. The job may have run under another key", ...other ? [", such as ", keyLink(other)] : [], ". See ",
+  h("a", { href: to({ at: [since, now].map((time) => minuteOf(new Date(time))).join("/") }) }, "what has run since then"),
+  ". If it is not listed there, it never started or could not reach the server."));
 
 /** Returns the latest entry, in a list, unless it is a hold that lasts, or that was unlocked after a success. */
 function trouble(answer) {
   const [item] = entries(answer).slice(0, 1).map(({ kind, of: entry }) => h("li", {}, ...write[kind](entry)));
   const end = item?.querySelector(".end").dataset.end;
-  if (end === "forced") item.lastElementChild.append("Before you start its job again, look whether its process still runs without the lock.");
-  return ["", undefined, "unlocked", "upgraded"].includes(end) ? [] : [item];
+  if (end === "forced") item.lastElementChild.append("Before you restart the job, check whether its process is still running without the lock.");
+  return ["", undefined, "unlocked", "upgraded", "succeeded", "skipped"].includes(end) ? [] : [item];
 }
 
 const keyLink = (key, at) => h("a", { className: "key", translate: false, href: to({ key, at }) }, h("bdi", {}, visible(key)));
 
-const askOthers = () => h("span", { className: "fine" }, "Other servers may know more. This asks all of them, with their addresses for A,B: ",
+const askOthers = () => h("span", { className: "fine" }, "Other servers may know more. To query all of them, replace A,B with their addresses: ",
   h("code", { translate: false }, ...spelled(command({ key: of.key, at: of.at, ...of.filter }))));
 
 const ends = {
-  unlocked: "then unlocked it", expired: "until it expired", forced: "until it was released by force",
-  undelivered: "then the grant was revoked: its client had disconnected", upgraded: "then upgraded to exclusive",
+  unlocked: "then released it", expired: "until it expired", forced: "until it was released by force",
+  undelivered: "then the grant was revoked because its client had disconnected", upgraded: "then upgraded to exclusive",
   unknown: "at most: the server did not see when it ended",
 };
 
@@ -178,29 +188,38 @@ const sentence = (words) => `${words[0].toUpperCase()}${words.slice(1)}.`;
 
 /** Returns the children of an entry, by its kind. */
 const write = {
-  held({ uid, mode, version, note, waited, from, until, end, reason, by, exp, two_clocks: twoClocks }) {
-    const [, failed, rest] = /^(failed with status \d+)(?:: )?(.*)$/s.exec(until && note) ?? []; // as holdfast run writes it
+  held(hold) {
+    const { uid, mode, version, waited, from, until, end, reason, by, exp, two_clocks: twoClocks } = hold;
+    const { outcome, failure, note } = resultOf(hold);
     const took = until && duration(Date.parse(until) - Date.parse(from), true);
     const facts = [
-      waited > 0 ? `waited ${duration(waited, true)} before` : "", mode === "shared" ? "shared" : "", `version ${version}`,
-      end === "expired" && exp ? `time to live ${duration(exp, true)}` : "", twoClocks ? "times may be inexact: a server was restarted, another one took over, or a clock was set" : "",
+      waited > 0 ? `acquired after waiting ${duration(waited, true)}` : "", mode === "shared" ? "shared" : "", `fencing token ${version}`,
+      end === "expired" && exp ? `TTL ${duration(exp, true)}` : "", twoClocks ? "times may be inexact: a server restarted, the leader changed, or a clock was adjusted" : "",
     ].filter(Boolean);
-    return entry(from, until, [name(uid), " ", tone(failed ? "failed" : end, until ? `held it for ${took}, ${failed ? `and ${failed}` : ends[end] ?? end}` : "holds it")],
-      { "Released by": by, Reason: reason, Note: failed ? rest : note }, facts.join(" · "));
+    const how = ends[end] ?? end;
+    const ofRun = {
+      running: ["is running the job"],
+      succeeded: [`ran the job for ${took} and succeeded`],
+      failed: [`ran the job for ${took} and failed`, ...failure ? [" with ", h("bdi", { translate: false }, ...spelled(failure))] : []],
+      skipped: ["skipped the job: it was already done"],
+      lost: [`lost the lock while running the job: held it for ${took}, ${how}`],
+    }[outcome];
+    const what = tone(ofRun && outcome !== "running" && end !== "forced" ? outcome : end, ...ofRun ?? [until ? `held it for ${took}, ${how}` : "holds it"]);
+    return entry(from, until, [name(uid), " ", what], { "Released by": by, Reason: reason, Note: note }, facts.join(" · "));
   },
   granted({ uid, note, waited, from }) {
-    return entry(new Date(Date.parse(from) - waited).toISOString(), from, [name(uid), " ", tone("", `waited ${duration(waited, true)}, and then got it`)], { Note: note });
+    return entry(new Date(Date.parse(from) - waited).toISOString(), from, [name(uid), " ", tone("", `waited ${duration(waited, true)}, then acquired it`)], { Note: note });
   },
   waits({ uid, note, from }) { // without a duration, which would be old while nothing happens
-    return entry(from, undefined, [name(uid), " ", tone("", "has waited since then")], { Note: note });
+    return entry(from, undefined, [name(uid), " ", tone("", "is still waiting")], { Note: note });
   },
   left({ uid, note, from, until }) {
     const waited = duration(Date.parse(until) - Date.parse(from), true);
-    return entry(from, until, [name(uid), " ", tone("left", `waited ${waited}, and gave up`)], { Note: note });
+    return entry(from, until, [name(uid), " ", tone("left", `waited ${waited}, then gave up`)], { Note: note });
   },
   deadlock({ time, cycle }) {
     const links = cycle.flatMap(({ uid, key }, i) => [...i > 0 ? [", ", name(uid)] : [" it"], " waited for ", keyLink(key)]);
-    return entry(time, undefined, [name(cycle[0].uid), " ", tone("deadlock", "was refused as a deadlock:"), ...links]);
+    return entry(time, undefined, [name(cycle[0].uid), " ", tone("deadlock", "was rejected to prevent a deadlock:"), ...links]);
   },
 };
 
@@ -219,8 +238,8 @@ function entry(from, until, sentence, texts = {}, facts = "") {
 
 const name = (uid) => h("a", { className: "uid", translate: false, href: to({ uid }) }, owner(uid));
 
-function tone(end, words) {
-  const element = h("span", { className: "end" }, words);
+function tone(end, ...words) {
+  const element = h("span", { className: "end" }, ...words);
   mark(element, "end", end);
   return element;
 }

@@ -26,7 +26,7 @@ async function open() {
   chosen = asked;
   $("process-name").replaceChildren(...spelled(asked.process));
   $("process-holds").replaceChildren();
-  say($("process-facts"), "Looking for its locks…");
+  say($("process-facts"), "Loading locks…");
   say($("process-wrong"), "");
   $("process-reason").value = "";
   $("process-do").disabled = true;
@@ -37,10 +37,10 @@ async function open() {
     if (asked !== chosen) return;
     $("process-holds").replaceChildren(...asked.seen.map(({ item }) => item));
     const locks = count(asked.seen.length, "lock");
-    say($("process-facts"), more ? `These are the first ${locks}. Repeat this for the others.` : `It holds ${locks}.`);
+    say($("process-facts"), more ? `Showing the first ${locks}. Release them, then open this dialog again for the rest.` : `This process holds ${locks}.`);
     $("process-do").disabled = asked.seen.length === 0;
   } catch (error) {
-    if (asked === chosen) say($("process-facts"), `Its locks are not known: ${words(error)}.`);
+    if (asked === chosen) say($("process-facts"), `Cannot load the locks: ${words(error)}.`);
   }
 }
 
@@ -53,9 +53,9 @@ async function look({ process, seen }) {
       for (const { uid, version } of holders.filter((holder) => holder.uid.startsWith(process))) {
         const outcome = h("span", { className: "facts" });
         const hold = { key, uid, version, asOf, outcome, item: h("li", {}, name(key), ", held by ", name(uid), " ", outcome) };
-        if (mayForce === false) hold.stays = ["you may not release it"];
+        if (mayForce === false) hold.stays = ["you do not have permission to release it"];
         // Without this time, a server releases the holds of all owners, whether they were extended or not.
-        else if (asOf === undefined) hold.stays = ["the leader is of an earlier version, which cannot tell whether it was extended"];
+        else if (asOf === undefined) hold.stays = ["the leader runs an older version that cannot detect renewals"];
         sayStays(hold, hold.stays ?? []);
         seen.push(hold);
       }
@@ -65,11 +65,11 @@ async function look({ process, seen }) {
   return after !== undefined;
 }
 
-const sayStays = ({ outcome }, why) => outcome.replaceChildren(...why.length > 0 ? ["stays: ", ...why] : []);
+const sayStays = ({ outcome }, why) => outcome.replaceChildren(...why.length > 0 ? ["not released: ", ...why] : []);
 
 async function release() {
   const reason = $("process-reason").value.trim();
-  if (reason === "") return say($("process-wrong"), "Say a reason.");
+  if (reason === "") return say($("process-wrong"), "Enter a reason.");
   const asked = chosen;
   const here = () => asked === chosen && $("process").open; // closing the dialog ends this
   say($("process-wrong"), "");
@@ -84,12 +84,12 @@ async function release() {
     hold.item.remove();
     asked.seen.splice(asked.seen.indexOf(hold), 1);
   }
-  const done = [`Released ${count(released, "lock")} of `, name(asked.process), "."];
+  const done = [`Released ${count(released, "lock")} held by `, name(asked.process), "."];
   if (!here() || asked.seen.length === 0) {
     if (here()) $("process").close();
     return tell(...done);
   }
-  say($("process-facts"), `Released ${count(released, "lock")}. ${count(asked.seen.length, "lock stays", "locks stay")}.`);
+  say($("process-facts"), `Released ${count(released, "lock")}. ${count(asked.seen.length, "lock was", "locks were")} not released.`);
   $("process-do").disabled = false;
 }
 
@@ -101,7 +101,7 @@ async function releaseOne({ key, uid, version, asOf, stays }, reason) {
     if (released.length > 0) return [];
     const { locks } = await list({ prefix: key, limit: 1, waiters: 1 }); // the key itself sorts first among those with this prefix
     const held = locks.some((lock) => lock.key === key && lock.holders.some((holder) => holder.uid === uid));
-    return held ? [name(uid), " has extended it, and so is not dead"] : ["the hold has ended"];
+    return held ? [name(uid), " renewed it, so the process is still running"] : ["the lock is no longer held"];
   } catch (error) {
     const unknown = !(error instanceof Refusal) || error.unknown;
     return [`${words(error)}${unknown ? "; it may have been released" : ""}`];

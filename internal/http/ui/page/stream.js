@@ -27,7 +27,7 @@ export function follow(on) {
       if (!response.ok) {
         const { message } = await response.json().catch(() => ({}));
         if (response.status === 403) on.forbidden();
-        throw new Error(message ?? `the server answered ${response.status}`);
+        throw new Error(message ?? `the server responded with status ${response.status}`);
       }
       on.live(lastID !== "");
       const read = parser();
@@ -40,7 +40,7 @@ export function follow(on) {
         lastID = events.at(-1).id;
         on.events(events);
       }
-      throw new Error("the server ended the connection");
+      throw new Error("the server closed the connection");
     } finally {
       clearTimeout(watch);
       control.abort(); // also after an error that left the connection open

@@ -10,11 +10,11 @@ const MEAN = 5; // seconds over which a rate is averaged
 const ROOM = { width: 240, height: 40 };
 
 const tiles = [
-  { name: "Holds", of: "holds" },
+  { name: "Held", of: "holds" },
   { name: "Waiting", of: "waiters", tone: "amber" },
   { name: "Granted", type: "granted" },
   { name: "Released", type: "released" },
-  { name: "Extended", type: "extended" },
+  { name: "Renewed", type: "extended" },
   { name: "Expired", type: "expired", tone: "amber" },
 ];
 

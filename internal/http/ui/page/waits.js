@@ -66,7 +66,7 @@ function draw() {
   if (!known || width <= 0) return; // the page of a key hides this part
   if (trees.length === 0) {
     drawTotal();
-    $("waits").replaceChildren(h("p", {}, "No request waits."));
+    $("waits").replaceChildren(h("p", {}, "No waiting requests."));
     return;
   }
   const rows = choose(width);
@@ -147,7 +147,7 @@ function written({ uid, why }, width) {
   const name = broken(place(uid), `13.5px ${fontFamily}`, width);
   if (!why) return { name, key: [""] };
   pen.font = `12px ${fontFamily}`;
-  const used = pen.measureText("waits 59 min 59 s for ").width;
+  const used = pen.measureText("waiting 59 min 59 s for ").width;
   return { name, key: broken(shortened(why.key, LONG), `11.5px ${mono}`, width, used) };
 }
 
@@ -160,7 +160,7 @@ function drawRow({ y, owner, name, key, step, longest, rest, chains, above }, { 
   const left = x(step);
   const text = left + INDENT;
   if (!owner) {
-    const words = chains ? `and ${count(chains, "more owner")} with a queue` : `and ${number(rest)} more`;
+    const words = chains ? `and ${count(chains, "more owner")} with waiters` : `and ${number(rest)} more`;
     if (above) edges.append(edge(at.get(above), left, y, ""));
     dots.append(svg("text", { x: text, y: y + 4, class: "why" }, words));
     return;
@@ -188,7 +188,7 @@ function why({ uid, why, others, behind }, lines, x, y) {
   showWaited(waited, { ...why, uid }, duration);
   const tail = others.length > 0 ? further(["", `and ${count(others.length, "other owner")}`], x) : [];
   const key = svg("tspan", { class: "key", translate: "no" }, lines[0], ...further(lines, x));
-  return svg("text", { x, y, class: "why" }, "waits ", waited, " for ", link(ofKey(why.key), key), ...tail, svg("title", { translate: "no" }, visible(why.key)));
+  return svg("text", { x, y, class: "why" }, "waiting ", waited, " for ", link(ofKey(why.key), key), ...tail, svg("title", { translate: "no" }, visible(why.key)));
 }
 
 /** Returns the path from the dot of the parent down, and around the corner to the right. */
@@ -203,6 +203,6 @@ function edge(above, left, bottom, tone) {
 function inWords() {
   const chain = [];
   for (let owner = trees[0]; owner && chain.length < 12; owner = owner.below[0]) chain.push(owner);
-  const links = chain.slice(1).reverse().map(({ uid, why, above }) => `${uid} waits for ${above.uid} because of ${why.key}`);
-  return `The longest wait: ${links.join("; ")}.`;
+  const links = chain.slice(1).reverse().map(({ uid, why, above }) => `${uid} is waiting for ${above.uid} to release ${why.key}`);
+  return `Longest wait: ${links.join("; ")}.`;
 }

@@ -1,0 +1,212 @@
+// The Jobs view, the failed jobs beside the lock table, and their count in the navigation.
+
+import * as address from "./address.js";
+import { ask, coalesced, words } from "./ask.js";
+import { $, h, mark, reconcile, say, sayParts } from "./dom.js";
+import { count, duration, moment, number, zone } from "./format.js";
+import { keyName, spelled, visible } from "./names.js";
+import { isFailure } from "./outcome.js";
+import { SteadyOrder } from "./steady.js";
+
+/**
+ * Run, Job and JobList are the types of GET /jobs. gone marks the placeholder of a job that has left the list.
+ * @typedef {{ key: string, outcome: string, failure?: string, uid: string, machine: string, note?: string, from?: string, until?: string, duration?: number }} Run
+ * @typedef {{ name: string, last: Run, last_success?: Run, last_failure?: Run, gone?: boolean }} Job
+ * @typedef {{ jobs: Job[], total: number, failing: number, since: string, now: string, partial?: boolean, all_keys?: boolean }} JobList
+ */
+
+const PAUSE = 3_000; // the minimum ms between two requests, since each one scans the history
+const ROWS = 500; // jobs in the Jobs view
+const FAILURES = 4; // failed jobs beside the lock table
+const LONG = 64; // characters of a name that are shown
+
+/** @type {{ isShown: boolean, prefix: string }} */
+let query = { isShown: false, prefix: "" };
+/** @type {JobList | undefined} */
+let listed;
+let typing = 0; // a timer, while the address lags behind the prefix field
+/** @type {(error?: Error) => void} */
+let report = () => {};
+
+/** @type {SteadyOrder<Job>} */
+const steady = new SteadyOrder({
+  body: $("job-rows"), notice: $("jobs-paused"), redraw: drawRows,
+  keyOf: ({ name }) => name,
+  placeholder: (job) => ({ ...job, gone: true }),
+});
+
+/** Fetches the jobs again. */
+export const refresh = coalesced(load, PAUSE);
+
+/**
+ * Prepares the view.
+ * @param {{ onTrouble: (error?: Error) => void }} handlers onTrouble receives the error of each request of the view, or nothing after a success
+ */
+export function start({ onTrouble }) {
+  report = onTrouble;
+  $("jobs-filter").addEventListener("submit", (event) => event.preventDefault());
+  $("jobs-prefix").addEventListener("input", () => {
+    clearTimeout(typing);
+    typing = setTimeout(() => {
+      typing = 0;
+      if (query.isShown) location.replace(address.to({ view: "jobs", prefix: $("jobs-prefix").value }));
+    }, 300);
+  });
+  refresh();
+}
+
+/**
+ * Applies the address.
+ * @param {boolean} isShown whether the Jobs view is the current one
+ * @param {string} prefix
+ */
+export function show(isShown, prefix) {
+  query = { isShown, prefix: isShown ? prefix : "" };
+  if (!isShown) return;
+  if (!typing) $("jobs-prefix").value = prefix;
+  steady.reset();
+  refresh(true);
+}
+
+async function load() {
+  const asked = query;
+  try {
+    const list = await ask("GET", "jobs", { prefix: asked.prefix, limit: asked.isShown ? ROWS : FAILURES });
+    drawFailures(asked.prefix ? await ask("GET", "jobs", { limit: FAILURES }) : list);
+    if (asked !== query || !asked.isShown) return;
+    listed = list;
+    drawRows();
+    drawFacts(list);
+    report();
+  } catch (error) {
+    if (asked !== query || !asked.isShown) return; // the other views report their own errors
+    const isPermanent = [400, 403, 404].includes(error.status);
+    if (isPermanent) drawUnavailable(error);
+    report(isPermanent ? undefined : error);
+  }
+}
+
+/**
+ * Shows the failed jobs beside the lock table, and their count in the navigation.
+ * @param {JobList} list
+ */
+function drawFailures({ jobs, failing, now }) {
+  say($("nav-failed"), failing > 0 ? `${number(failing)} failed` : "");
+  $("failures").hidden = failing === 0;
+  say($("failures-title"), failing > 0 ? count(failing, "failed job") : "");
+  const failed = jobs.filter(({ last }) => isFailure(last)).slice(0, FAILURES);
+  const make = ({ name }) => h("li", {}, h("a", {}, nameOf(name)), " ", h("p", { className: "fine" }));
+  reconcile($("failure-list"), failed, ({ name }) => name, make, (item, { last }) => {
+    item.firstChild.href = address.ofKey(last.key);
+    const what = last.outcome === "lost" ? ["lost its lock"] : ["failed", ...causeOf(last)];
+    sayParts(item.lastChild, ...what, " on ", text(last.machine, "machine"), ", ", timeOf(last.until ?? last.from, now));
+  });
+  say($("failures-more"), failing > failed.length ? `and ${number(failing - failed.length)} more` : "");
+}
+
+function drawRows() {
+  const jobs = steady.arrange(listed?.jobs ?? []);
+  reconcile($("job-rows"), jobs, ({ name }) => name, makeRow, updateRow);
+  $("jobs-table").hidden = jobs.length === 0;
+}
+
+/**
+ * Shows the number of jobs, and what the server does not know.
+ * @param {JobList} list
+ */
+function drawFacts({ jobs, total, failing, since, partial, all_keys: allKeys }) {
+  say($("jobs-summary"), total === 0 ? "" : count(total, "job") + (failing > 0 ? `, ${number(failing)} failed or lost` : ""));
+  $("jobs-empty").hidden = total > 0;
+  const example = h("code", {}, "holdfast run --key report/$(date +%F) --done 20h -- ./report.sh");
+  sayParts($("jobs-empty"), ...query.prefix ? ["No matching jobs."] : ["No jobs have run yet. Jobs appear here when they use a client's once function, or a command such as:", example]);
+  say($("jobs-facts"), [
+    total > jobs.length ? `Showing the first ${number(jobs.length)} jobs. Enter a prefix to find others.` : "",
+    `Runs that ended before ${moment(since)} (${zone(since)}) may be missing.`,
+    partial ? "This server uses the Redis backend, so runs that went through other servers may be missing too." : "",
+    allKeys === false ? "Only keys that you have permission to list are included." : "",
+  ].filter(Boolean).join(" "));
+}
+
+/**
+ * Explains why the server does not list jobs.
+ * @param {Error & { status: number }} error
+ */
+function drawUnavailable(error) {
+  listed = undefined;
+  drawRows();
+  for (const id of ["jobs-summary", "jobs-facts"]) say($(id), "");
+  $("jobs-empty").hidden = false;
+  say($("jobs-empty"), error.status === 404 ? "This server cannot list jobs: it keeps no history, or runs an older version." : `Cannot list jobs: ${words(error)}.`);
+}
+
+/**
+ * @param {Job} job
+ * @returns {HTMLTableRowElement}
+ */
+function makeRow({ name }) {
+  const cell = (className, ...children) => h("td", { role: "cell", className }, ...children);
+  return h("tr", { className: "job", role: "row" },
+    h("th", { role: "rowheader", scope: "row" }, h("a", { className: "open", title: `${visible(name)}\nShow all runs` }, nameOf(name))),
+    cell("result", h("span", { className: "outcome" }), " ", h("span", { className: "cause" })),
+    cell("where", h("bdi", { className: "machine", translate: false })),
+    cell("last", h("a", { className: "open" })),
+    cell("took"),
+    cell("success"),
+  );
+}
+
+/**
+ * @param {HTMLTableRowElement} row
+ * @param {Job} job
+ */
+function updateRow(row, job) {
+  const { name, last, last_success: success } = job;
+  const part = (selector) => row.querySelector(selector);
+  mark(row, "outcome", last.outcome);
+  mark(row, "gone", job.gone);
+  part("th a").href = last.key === name ? address.ofKey(name) : address.to({ view: "history", prefix: `${name}/` });
+  say(part(".outcome"), last.outcome);
+  sayParts(part(".cause"), ...detailOf(job));
+  sayParts(part(".machine"), ...spelled(last.machine));
+  part(".machine").title = visible(last.uid);
+  Object.assign(part(".last a"), { href: address.ofKey(last.key), title: [visible(last.key), last.note].filter(Boolean).join("\n") });
+  sayParts(part(".last a"), timeOf(last.until ?? last.from, listed.now, last.until ? "" : "started "));
+  say(part(".took"), last.duration === undefined ? "unknown" : duration(last.duration, true));
+  sayParts(part(".success"), success ? timeOf(success.until, listed.now) : "none recorded");
+}
+
+/**
+ * Returns the text that follows the outcome of a job.
+ * @param {Job} job
+ * @returns {(Node | string)[]}
+ */
+function detailOf({ last, last_success: success, last_failure: failure }) {
+  if (last.outcome === "failed") return causeOf(last);
+  if (last.outcome === "lost") return ["lock expired or was force-released"];
+  if (last.outcome === "skipped") return ["already done"];
+  const isUnresolved = failure && !(Date.parse(success?.until) >= Date.parse(failure.until));
+  return isUnresolved ? ["after a failure on ", text(failure.machine)] : [];
+}
+
+/** @type {(run: Run) => (Node | string)[]} */
+const causeOf = ({ failure }) => (failure ? [" with ", text(failure)] : []);
+
+/** @type {(value: string, className?: string) => HTMLElement} */
+const text = (value, className = "") => h("bdi", { className, translate: false }, ...spelled(value));
+
+/** @type {(name: string) => HTMLElement} */
+const nameOf = (name) => h("bdi", { className: "key", translate: false }, ...keyName(name, LONG));
+
+/**
+ * Returns an element that says how long ago something happened. Both times come from the server,
+ * so the browser's clock does not matter.
+ * @param {string} time
+ * @param {string} now
+ * @param {string} [prefix]
+ * @returns {HTMLTimeElement}
+ */
+function timeOf(time, now, prefix = "") {
+  const ms = Date.parse(now) - Date.parse(time);
+  const rounded = ms < 60_000 ? ms : ms - (ms % 60_000);
+  return h("time", { dateTime: time, title: `${moment(time)} (${zone(time)})` }, `${prefix}${duration(rounded)} ago`);
+}
