@@ -287,7 +287,7 @@ func TestPastOfAllKeysIsFiltered(t *testing.T) {
 	p.want(`new URLSearchParams(location.hash.slice(1)).get("uid")`, `"web-118"`)
 	field("prefix")
 	p.press("backup/", kb.Enter)
-	p.wantShown("past-answer", "No owner and no request matches since ", "what was before is unknown")
+	p.wantShown("past-answer", "No matching locks or requests since ", "earlier history is unavailable")
 	p.js(`location.hash = "#at=2020-01-01T00:00:00.000Z"`)
 	p.wantShown("past-answer", "Unknown: the history is complete only since ")
 	p.js(`document.getElementById("key-back").click()`)

@@ -125,7 +125,7 @@ func describeLastOwner(p *holdfast.PastHold, at func(time.Time) string) string {
 		holdfast.EndExpired: ", when it expired", holdfast.EndForced: ", when it was released by force", holdfast.EndUnknown: " at the latest",
 		holdfast.EndUndelivered: ", when the grant was revoked: its client had disconnected",
 	}
-	return p.UID + " had it until " + at(p.Until) + how[p.End]
+	return p.UID + " held it until " + at(p.Until) + how[p.End]
 }
 
 // ownerSpan is the time from the start of an owner's first hold to the end of its last one.
@@ -209,7 +209,7 @@ func ownerSpans(holds []holdfast.PastHold) []ownerSpan {
 }
 
 // noMatch is the message for a query over all keys that finds nothing.
-const noMatch = "no owner and no request matches"
+const noMatch = "no matching locks or requests"
 
 // describeAbsence returns the message for a period without entries. It qualifies the text none
 // according to how complete the history is for that period.
@@ -217,9 +217,9 @@ func describeAbsence(h holdfast.History, a period, at func(time.Time) string, no
 	none += permissionSuffix(h)
 	switch {
 	case a.from.After(a.now):
-		return "unknown: that time has not come yet"
+		return "unknown: that time is in the future"
 	case a.until.Before(h.Since) && h.Partial && a.coverage == oneServer:
-		return "unknown: this server remembers nothing before " + at(h.Since)
+		return "unknown: this server has no history before " + at(h.Since)
 	case a.until.Before(h.Since):
 		return "unknown: the history is complete only since " + at(h.Since)
 	case h.Next != "":
@@ -231,7 +231,7 @@ func describeAbsence(h holdfast.History, a period, at func(time.Time) string, no
 		}
 		return "probably " + none + known + a.ongoingSuffix()
 	case a.from.Before(h.Since):
-		return none + " since " + at(h.Since) + "; what was before is unknown" + a.ongoingSuffix()
+		return none + " since " + at(h.Since) + "; earlier history is unavailable" + a.ongoingSuffix()
 	case !a.until.Before(a.now):
 		return none + " so far" + a.ongoingSuffix()
 	case a.coverage == allServers:

@@ -92,7 +92,7 @@ function lastOwner({ uid, until, end }, at) {
     expired: ", when it expired", forced: ", when it was released by force", unknown: " at the latest",
     undelivered: ", when the grant was revoked: its client had disconnected",
   };
-  return `${uid} had it until ${at(until)}${how[end] ?? ""}`;
+  return `${uid} held it until ${at(until)}${how[end] ?? ""}`;
 }
 
 /** Names the owners of holds, which are in their order, each with the part of the time in which it held the key. */
@@ -130,19 +130,19 @@ function owners(holds, { from, until }, at) {
 const unfinished = ({ until, now }) => (until < now ? "" : "; that time is not over yet");
 
 /** Says how certain it is that there was nothing at a time. nothing says that there was nothing. */
-export function absence(answer, time, at, nothing = "no owner and no request matches") {
+export function absence(answer, time, at, nothing = "no matching locks or requests") {
   const none = answer.all_keys === false ? `${nothing} among the keys that you may list` : nothing;
   const { from, until, now } = time;
   const since = Date.parse(answer.since);
-  if (from > now) return "unknown: that time has not come yet";
-  if (until < since && answer.partial) return `unknown: this server remembers nothing before ${at(answer.since)}`;
+  if (from > now) return "unknown: that time is in the future";
+  if (until < since && answer.partial) return `unknown: this server has no history before ${at(answer.since)}`;
   if (until < since) return `unknown: the history is complete only since ${at(answer.since)}`;
   if (answer.next) return "unknown: the latest entries have no owner, but there are more entries";
   if (answer.partial) {
     const known = from < since ? ` since ${at(answer.since)}` : "";
     return `probably ${none}${known}${unfinished(time)}`;
   }
-  if (from < since) return `${none} since ${at(answer.since)}; what was before is unknown${unfinished(time)}`;
+  if (from < since) return `${none} since ${at(answer.since)}; earlier history is unavailable${unfinished(time)}`;
   if (until >= now) return `${none} so far${unfinished(time)}`;
   return `${none}: the history is complete for that time`;
 }
