@@ -30,13 +30,14 @@ type History struct {
 	Deadlocks []PastDeadlock
 	Next      string
 
-	// Waiting lists the requests that were waiting at the requested time and are still waiting.
-	// Their Until is zero. They appear only on the first page, up to the request's Limit.
+	// Waiting lists the requests that were in a queue at the requested time and have not left it
+	// yet, so their Until field is zero. The list is set only on the first page, and has at most
+	// HistoryRequest.Limit entries.
 	Waiting []PastWait
 
-	// Before is the last hold that ended before the request's From, or nil if the server knows of
-	// none. It is set only on the first page of a request that has Key and From but neither UID nor
-	// Search.
+	// Before is the last hold that ended before HistoryRequest.From, or nil if the server knows of
+	// none. It is set only on the first page, and only if the request sets Key and From but neither
+	// UID nor Search.
 	Before *PastHold
 }
 
@@ -58,15 +59,17 @@ type PastHold struct {
 	// Exp is the hold's most recent TTL, or zero if the server does not know it.
 	Exp time.Duration
 
-	// Newest is the highest fencing token issued for any key when the hold ended, or at the time of
-	// the response if the hold is still active. Every later grant has a higher one. It is zero if
-	// the server does not know it.
+	// Newest is the highest fencing token that had been issued for any key when the hold ended. For
+	// an active hold, it is the highest at the time of the response. Every later grant has a higher
+	// fencing token. Newest is zero if the server does not know it.
 	Newest uint64
 
-	// TwoClocks reports that From, Until and the start of the wait were not all read from the same
-	// clock, because the leader changed or restarted, or the Redis server's clock was set.
-	// Durations are then only as accurate as the clocks' agreement. A hold restored from the state
-	// of a server at version 3fbb833 or earlier may have started before From.
+	// TwoClocks reports that the hold's times (From, Until and the start of the wait) were not all
+	// read from the same clock. This happens if the leader changed or restarted, or if the Redis
+	// server's clock was set. Any difference between the clocks then distorts the durations.
+	//
+	// If the hold was restored from data that a server at version 3fbb833 or earlier wrote, it may
+	// also have started earlier than the From field says.
 	TwoClocks bool
 
 	// Outcome is set if the hold is a run of a job, and Failure if that run failed; see [JobRun].
@@ -106,9 +109,9 @@ type PastDeadlock struct {
 	Cycle []Link    `json:"cycle"`
 }
 
-// HistoryRequest selects part of the history. From and Until select the holds and requests that
-// existed at any time in that interval, counting the time spent waiting. If From equals Until, the
-// response shows who held the key at that moment and who was waiting for it.
+// HistoryRequest selects part of the history. The From and Until fields define an interval. A hold
+// or request is selected if it was active or waiting at any time in that interval. If the two
+// fields are equal, the response shows who held the key at that moment and who was waiting for it.
 type HistoryRequest struct {
 	Key    string    // only this key
 	Prefix string    // only keys with this prefix

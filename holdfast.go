@@ -141,9 +141,10 @@ type UnlockRequest struct {
 	UID    string
 	Tokens []Token
 
-	// If Returned is not nil, Unlock sets it to those of Tokens that the same uid had already
-	// unlocked. This distinguishes a duplicate request, as a proxy or an HTTP library may send,
-	// from holds that expired. A service remembers only recently unlocked tokens.
+	// If Returned is not nil, Unlock stores in it the requested tokens that this uid had already
+	// unlocked earlier. The caller can then tell a duplicate request, which a proxy or an HTTP
+	// library may send, from a request for holds that have expired. A service remembers only
+	// recently unlocked tokens.
 	Returned *[]Token
 }
 
@@ -200,7 +201,8 @@ const (
 	SortQueue Sort = "queue" // the longest queue first
 
 	// SortProblems puts locks with waiters first, then locks whose owner is overdue with a renewal.
-	// Locks with both problems precede all others, and the marks of finished jobs come last.
+	// Locks with both problems precede all others. The KEY/done locks, which record that a job has
+	// finished, come last.
 	SortProblems Sort = "problems"
 )
 
@@ -281,11 +283,14 @@ func (l *Lock) severity() (severity int) {
 	if l.queueLength() > 0 {
 		severity = 2
 	}
-	if strings.HasSuffix(l.Key, "/done") { // the mark of a finished job is never renewed
+	// A KEY/done lock records that a job has finished. It is never renewed, so it cannot be
+	// overdue.
+	if strings.HasSuffix(l.Key, "/done") {
 		return cmp.Or(severity, -1)
 	}
 	for i := range l.Holders {
-		if l.Holders[i].Due <= -time.Second { // a renewal may take a second to arrive
+		// A renewal counts as overdue only after a second, because it may still be in flight.
+		if l.Holders[i].Due <= -time.Second {
 			return severity + 1
 		}
 	}
@@ -303,14 +308,14 @@ type Holder struct {
 	Note    string
 
 	// Age is the time since the grant, measured across the clocks of different servers. It is set
-	// only if it exceeds Held, which happens when the leader has changed or restarted since the
-	// grant.
+	// only if it exceeds the Held field, which happens when the leader has changed or restarted
+	// since the grant.
 	Age time.Duration
 
 	// Heard is the time since the owner last locked or renewed the hold, or since this leader took
 	// over. Due is the time until the next renewal is expected, assuming that the owner renews
-	// three times per TTL as the client libraries do. Due is negative if the renewal is overdue,
-	// and zero if neither value is known.
+	// three times per TTL as the client libraries do. Due is negative if the renewal is overdue.
+	// Both fields are zero if the server does not know these times.
 	Heard, Due time.Duration
 }
 
@@ -346,9 +351,9 @@ func (w *Waiter) SinceRequest() time.Duration { return max(w.Waited, w.Age) }
 //
 // UID restricts the request to one owner's hold.
 //
-// AsOf takes the value of Lock.AsOf. Holds that have been renewed since that moment are not
-// released, because their owners are alive. If the leader has changed since then, the request is
-// rejected with CodeInvalid.
+// AsOf protects owners that are still alive. Set it to the Lock.AsOf of an earlier read, and holds
+// that have been renewed since that read are not released. If the leader has changed since the
+// read, the request is rejected with CodeInvalid.
 //
 // By is the name of the caller's access token or certificate, and is recorded in the history. A
 // server with access control sets it and ignores any value from the client.

@@ -9,7 +9,7 @@ type JobOutcome string
 // The outcomes of a run. Later versions may add others.
 const (
 	JobRunning   JobOutcome = "running"   // the run holds its lock and has not reported a result
-	JobSucceeded JobOutcome = "succeeded" // the run locked KEY/done
+	JobSucceeded JobOutcome = "succeeded" // the run recorded its success by locking KEY/done
 	JobFailed    JobOutcome = "failed"    // the work returned an error or a nonzero exit status
 	JobSkipped   JobOutcome = "skipped"   // the job was already done, so the work was not started
 	JobLost      JobOutcome = "lost"      // the lock expired or was force-released before a result
@@ -77,13 +77,13 @@ type JobRun struct {
 	Version uint64 // the fencing token of the run's lock, or of KEY/done if From is zero
 	Note    string // the user's note, without the recorded outcome
 
-	// From is when the run acquired its lock. It is zero, and so is Duration, for a success of which
-	// only the KEY/done mark is known.
+	// From is when the run acquired its lock. If the server knows of a successful run only through
+	// the KEY/done lock that records the success, both From and Duration are zero.
 	From time.Time
 
 	// Until is when the run succeeded or its lock ended. It is zero until then.
 	Until time.Time
 
-	// Duration is the time from From to Until, or to the time of the response if Until is zero.
+	// Duration is how long the run took. If the run has not ended, it is the time so far.
 	Duration time.Duration
 }

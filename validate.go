@@ -48,8 +48,8 @@ func (r LockRequest) Normal() (LockRequest, error) {
 	return r, validNote("note", r.Note)
 }
 
-// normalWithin returns within without uid and without duplicates, preserving the order. It returns
-// nil if nothing is left.
+// normalWithin validates the uids of LockRequest.Within, and removes duplicates and the request's
+// own uid. It preserves the order, and returns nil if nothing is left.
 func normalWithin(within []string, uid string) ([]string, error) {
 	if len(within) == 0 {
 		return nil, nil

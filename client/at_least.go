@@ -26,8 +26,8 @@ func (h *Held) retention() time.Duration {
 	return max(0, h.atLeast-h.granted.Elapsed())
 }
 
-// retainFor keeps the keys locked for at least retention from now, even if h is unlocked earlier.
-// It lets h inherit the AtLeast period of another hold of the same owner.
+// retainFor extends h's [AtLeast] period so that at least the given duration remains. It is used
+// when h takes over the keys of an earlier hold whose period is not over.
 func (h *Held) retainFor(retention time.Duration) {
 	if retention > 0 {
 		h.mu.Lock()
@@ -39,9 +39,9 @@ func (h *Held) retainFor(retention time.Duration) {
 	}
 }
 
-// retain replaces the unlock of a hold whose AtLeast period is not over. It renews the hold one
-// last time, for the rest of that period. A renewal never shortens a TTL, so retain also schedules
-// an unlock for the end of the period.
+// retain is called instead of an unlock if the hold's AtLeast period is not over. It renews the
+// hold one last time, for the rest of that period. A renewal never shortens a TTL, so the hold may
+// outlast the period. retain therefore also schedules an unlock for the end of the period.
 func (h *Held) retain(ctx context.Context, tokens []holdfast.Token) error {
 	if h.retained == nil {
 		h.retained = &retainedHold{Held: h, tokens: tokens}
@@ -64,17 +64,19 @@ func (h *Held) retain(ctx context.Context, tokens []holdfast.Token) error {
 
 func (h *Held) extendForRetention(ctx context.Context, tokens []holdfast.Token) (holdfast.Extension, error) {
 	req := holdfast.ExtendRequest{UID: h.uid, Tokens: tokens, Exp: max(time.Millisecond, h.retention())}
-	// A call without an Op bypasses the stream. That unbinds the hold, which would otherwise be
-	// released when the process exits.
+	// The call has no Op, so it is sent as an HTTP request instead of over the stream. A renewal
+	// over HTTP detaches the hold from the connection (see Bind). Otherwise the server would
+	// release a bound hold when the process exits.
 	return callAndDecode(ctx, h.client, &rpc.Call{
 		Method: http.MethodPost, Path: "extend", ResponseField: "tokens", Final: true,
 		Body: func(dst []byte) []byte { return wire.AppendExtend(dst, req) },
 	}, wire.ReadExtension)
 }
 
-// retainedHold is a hold that stays locked after Unlock until its AtLeast period is over, when the
-// client unlocks it. If the same owner requests one of the keys before then, it is granted the same
-// version, and the token passes to the new hold.
+// retainedHold is a hold that was unlocked by the program before the end of its AtLeast period. The
+// client delays the real unlock until the period is over. If the same owner requests one of the
+// keys in the meantime, the server grants it the same token, and the new hold takes that token
+// over.
 type retainedHold struct {
 	*Held
 	tokens  []holdfast.Token // tokens that no later hold has taken over; guarded by owners.mu
@@ -97,8 +99,10 @@ func (c *Client) scheduleUnlock(left *retainedHold) {
 }
 
 // unlockRetained unlocks uid's retained holds whose AtLeast period is over. It skips a hold if a
-// request in flight may be granted one of its keys. The caller must hold owners.mu, so that any
-// later request finds the unlock in c.unanswered and completes it first.
+// request in flight may be granted one of the hold's keys.
+//
+// The caller must hold owners.mu. This ensures that the unlock is listed in c.unanswered before
+// another lock request can start, so that request completes the unlock first.
 func (c *Client) unlockRetained(uid string) {
 	owner := c.owners.byUID[uid]
 	if owner == nil {

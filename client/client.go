@@ -65,8 +65,8 @@ type Client struct {
 	caller       *rpc.Caller
 	ownTransport bool // the client created the transport, so no other code uses it
 	uidPrefix    string
-	patience     time.Duration // Options.Patience or its default; negative means one attempt per server
-	jobPatience  time.Duration // the default patience of Once
+	patience     time.Duration // how long calls are retried: Options.Patience or its default
+	jobPatience  time.Duration // how long Once retries by default
 	owners       owners
 	inFlight     unlocksInFlight
 	unanswered   unansweredUnlocks

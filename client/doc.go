@@ -108,9 +108,12 @@ HTTP request is resent every 30 s, before a proxy can time it out, and keeps its
 # Retries
 
 A call that gets no response is retried on the next server, with exponential backoff, for up to
-[Options.Patience]. Retries are safe because the calls are idempotent: an owner that requests keys
-it already holds receives the same lock. Force is the exception, so it is retried only if the
-earlier attempt cannot have succeeded.
+[Options.Patience]. Throughout this package, "patience" means this time limit on retries. It is
+separate from [Wait], which limits the time in the queue.
+
+Retries are safe because the calls are idempotent: an owner that requests keys it already holds
+receives the same lock. Force is the exception, so it is retried only if the earlier attempt cannot
+have succeeded.
 
 When the retries are exhausted, the error has CodeUnavailable, or CodeLimit if the servers were too
 busy. Its OutcomeUnknown field reports whether an attempt may have succeeded anyway. An error that

@@ -11,8 +11,9 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// The types in this package contain access tokens and mutex-protected fields. Without these
-// methods, logging a value would leak the tokens and race on the fields.
+// The types in this package contain access tokens and mutex-protected fields. Without the
+// formatting methods in this file, logging such a value would leak the access token and cause a
+// data race.
 
 // String returns a short description for logs: the keys with their versions, the owner, and either
 // the remaining time or the reason why the lock ended.

@@ -10,8 +10,9 @@ import (
 )
 
 // Jobs returns the last outcome and the last success of each job, with failed jobs first. A job is
-// work that is guarded by [Client.Once], by once in another client, or by `holdfast run --done`.
-// Jobs fails with CodeNotFound if the server keeps no history or predates this call.
+// work that is guarded by [Client.Once], by its equivalent in another language's client, or by
+// `holdfast run --done`. Jobs fails with CodeNotFound if the server keeps no history or predates
+// this call.
 func (o Operations) Jobs(ctx context.Context, req holdfast.JobsRequest) (holdfast.Jobs, error) {
 	req, err := req.Normal()
 	if err != nil {

@@ -55,7 +55,8 @@ func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, toke
 	}
 }
 
-// Lead warns when its work has returned within briefWork in briefTerms consecutive terms.
+// Lead logs a warning if its work function returns in less than briefWork after each of briefTerms
+// consecutive elections.
 const (
 	briefWork  = 100 * time.Millisecond
 	briefTerms = 3

@@ -20,9 +20,9 @@ func outerHold(ctx context.Context) *Held {
 	return held
 }
 
-// checkNested returns CodeDeadlock if req would wait for a key that the calling work itself holds.
-// ctx is then derived from the context of that hold, so the wait would be canceled before the key
-// became free.
+// checkNested returns CodeDeadlock if req would wait for a key that an enclosing hold has locked,
+// that is, a hold from whose context ctx is derived. Such a wait can never succeed: the key becomes
+// free only when that hold ends, which also cancels ctx.
 func (c *Client) checkNested(ctx context.Context, req *holdfast.LockRequest) error {
 	if req.Wait == 0 {
 		return nil // the server rejects it immediately and names the blocker
@@ -77,9 +77,9 @@ func (c *Client) outerHolds(ctx context.Context) iter.Seq[*Held] {
 	}
 }
 
-// outerOwners returns the Within list for a request by uid: the owners of the holds that enclose
-// ctx, innermost first, followed by given. If there are more than MaxWithin, the outermost are
-// dropped.
+// outerOwners returns the LockRequest.Within list for a request by uid. It lists the owners of the
+// holds that enclose ctx, innermost first, and then explicitOwners, which come from the Within
+// option. If there are more than MaxWithin owners, the outermost are dropped.
 func (c *Client) outerOwners(ctx context.Context, uid string, given []string) []string {
 	var all, owners []string
 	for held := range c.outerHolds(ctx) {
@@ -94,9 +94,11 @@ func (c *Client) outerOwners(ctx context.Context, uid string, given []string) []
 }
 
 // endsWith reports whether canceling ancestor cancels ctx, which is true unless there is a
-// context.WithoutCancel between them. The Context interface does not expose this, so endsWith uses
-// reflection to follow each context's embedded parent. A type without one, such as a web
-// framework's context, still matches if it returns the ancestor's Done channel.
+// context.WithoutCancel between them. The Context interface does not expose a context's parent, so
+// endsWith uses reflection to follow the embedded Context fields. Some types, such as a web
+// framework's context, have no such field. They still match if they return the ancestor's Done
+// channel.
+//
 // TestWorkThatWaitsForItselfIsToldSo fails if package context stops embedding parents.
 func endsWith(ctx context.Context, ancestor *heldContext) bool {
 	for ctx != nil && ctx.Done() != nil {
@@ -116,7 +118,7 @@ func endsWith(ctx context.Context, ancestor *heldContext) bool {
 	return false
 }
 
-// excludes reports whether ask conflicts with any of the keys in held.
+// excludes reports whether ask conflicts with any of the keys that a hold has locked, heldKeys.
 func excludes(held []holdfast.Ask, ask holdfast.Ask) bool {
 	return slices.ContainsFunc(held, func(h holdfast.Ask) bool {
 		return h.Key == ask.Key && (h.Mode != holdfast.Shared || ask.Mode != holdfast.Shared || ask.Limit == 1)

@@ -9,9 +9,9 @@ import (
 	"holdfast"
 )
 
-// owners tracks the requests and holds whose uid the program chose. Holds with the same uid share
-// an owner, so the first Unlock releases their keys for all of them. It also tracks every
-// retainedHold, whatever its uid.
+// owners tracks lock requests and holds by uid. It is needed when the program chooses the uid:
+// several holds can then have the same owner, and the first Unlock releases a key for all of them.
+// Holds with a generated uid are tracked only while they are a retainedHold.
 type owners struct {
 	retainedCount atomic.Int64 // number of retained holds; lets Lock skip mu when there are none
 
@@ -31,7 +31,7 @@ type owner struct {
 type pendingLock struct {
 	keys     []holdfast.Ask
 	unlocks  int              // value of owner.unlocks when the request started
-	unlocked []holdfast.Token // tokens for its keys whose unlock started after the request did
+	unlocked []holdfast.Token // tokens for these keys that were passed to an unlock since then
 }
 
 // of returns the owner for uid, creating it if necessary. The caller must hold mu.
@@ -95,8 +95,9 @@ func (o *owners) add(h *Held, request *pendingLock) (mayHaveEnded bool) {
 	return owner.unlocks != request.unlocks
 }
 
-// takeRetained removes tokens from the owner's retained holds, because they were granted again. It
-// returns how much longer they must stay locked. The caller must hold owners.mu.
+// takeRetained removes the given tokens from the owner's retained holds, because a new request was
+// granted the same tokens. It returns the longest remaining AtLeast period of the affected holds.
+// The caller must hold owners.mu.
 func (o *owner) takeRetained(tokens []holdfast.Token) (retention time.Duration) {
 	for _, left := range o.retained {
 		others := slices.DeleteFunc(slices.Clone(left.tokens), func(t holdfast.Token) bool { return slices.Contains(tokens, t) })
@@ -107,8 +108,8 @@ func (o *owner) takeRetained(tokens []holdfast.Token) (retention time.Duration) 
 	return retention
 }
 
-// granted records that Client.Lock granted tokens to uid, so that the client no longer unlocks them
-// as part of a retained hold.
+// granted records that Client.Lock returned tokens to the program. If a retained hold has any of
+// those tokens, the client no longer unlocks them at the end of the AtLeast period.
 func (o *owners) granted(uid string, tokens []holdfast.Token) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

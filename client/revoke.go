@@ -10,13 +10,15 @@ import (
 )
 
 // revoke cleans up after a lock request that its caller has abandoned, so that no undelivered grant
-// stays locked. grant is nil if the request's outcome is unknown. revoke blocks only briefly, and
-// then continues in the background until a server responds.
+// stays locked. The grant argument is nil if the request's outcome is unknown. revoke blocks only
+// briefly, and then continues in the background until a server responds.
 //
-// Another request by the same owner may have been granted the same keys, and only the servers know
-// whether it was. The request is therefore withdrawn by its ID instead of being unlocked. If the
-// servers cannot confirm the withdrawal, the hold is left to expire. The exception is a uid that
-// the client generated for this request: everything that it holds can safely be unlocked.
+// revoke normally withdraws the request by its ID instead of unlocking the keys. Another request by
+// the same owner may have been granted the same keys, and only the servers know whether it was. If
+// the servers cannot confirm the withdrawal, the hold is left to expire.
+//
+// A uid that the client generated is used by no other request, so revoke can safely unlock
+// everything that such a uid holds.
 func (c *Client) revoke(ctx context.Context, req holdRequest, grant []holdfast.Token) {
 	known := req.uniqueUID && len(grant) > 0
 	c.caller.CleanUp(ctx, func(ctx context.Context) (done bool) {
@@ -25,7 +27,9 @@ func (c *Client) revoke(ctx context.Context, req holdRequest, grant []holdfast.T
 			if err != nil || withdrawn || !req.uniqueUID {
 				return err == nil
 			}
-			left, err := c.Extend(ctx, holdfast.ExtendRequest{UID: req.UID, Exp: time.Millisecond}) // lists the holds without shortening them
+			// Find out which tokens the uid holds. A renewal lists them, and this one changes
+			// nothing, because a renewal never shortens a TTL.
+			left, err := c.Extend(ctx, holdfast.ExtendRequest{UID: req.UID, Exp: time.Millisecond})
 			if err != nil || len(left.Tokens) == 0 {
 				return rpc.Responded(ctx, err)
 			}

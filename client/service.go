@@ -104,13 +104,15 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 	if usual {
 		keys, _, err = c.unlock(ctx, req, true)
 	}
-	// Create the detached context only when it is needed: it costs a fifth of the call's time.
+	// Use a context that outlives ctx if ctx is done or the servers are known to be down. It is not
+	// created for every call, because it adds a fifth to the cost of an unlock.
 	if !usual || ctx.Err() != nil && !rpc.Responded(ctx, err) {
 		late, cancel := c.unlockContext(ctx, limit)
 		defer cancel()
 		keys, _, err = c.unlock(late, req, false)
 	}
-	c.endUnlock(inFlight) // before the observer runs, which may lock the keys again
+	// End the unlock before calling the observer, which may lock the same keys again.
+	c.endUnlock(inFlight)
 	err = withContextCause(ctx, err)
 	if c.observer != nil {
 		c.observer.Observe(ctx, Event{Type: Released, UID: req.UID, Tokens: req.Tokens, Err: err})
@@ -125,7 +127,7 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 // had expired or was released by force. Use it to confirm that the keys were held until the work
 // finished.
 func (c *Client) Release(ctx context.Context, uid string, tokens ...holdfast.Token) error {
-	var before []holdfast.Token // released by an earlier attempt whose response was lost
+	var before []holdfast.Token // tokens released by an earlier attempt whose response was lost
 	keys, err := c.Unlock(ctx, holdfast.UnlockRequest{UID: uid, Tokens: tokens, Returned: &before})
 	if err == nil && len(keys)+len(before) < len(tokens) {
 		held := slices.DeleteFunc(slices.Clone(tokens), func(t holdfast.Token) bool { return !slices.Contains(keys, t.Key) })
@@ -153,10 +155,11 @@ func callAndDecode[A any](ctx context.Context, c *Client, call *rpc.Call, read f
 	return read(body)
 }
 
-// unlock sends an unlock request, trying only until ctx is done. first reports that no attempt
-// failed before the successful one. If no server responds, unlock queues a background retry. It
-// skips that if ctx is done and callerRetries is true, which means that the caller will retry with
-// a new context.
+// unlock sends an unlock request, trying only until ctx is done. The firstAttempt result reports
+// that the request succeeded without a retry.
+//
+// If no server responds, unlock queues a background retry. A caller that will itself retry with a
+// new context once ctx is done sets callerRetries, and no background retry is queued in that case.
 func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, callerRetries bool) (_ []string, first bool, err error) {
 	req, err = req.Normal()
 	if err != nil {
@@ -266,7 +269,9 @@ func (c *Client) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfa
 		}
 	}
 	header := http.Header{}
-	if req.By != "" { // used between the nodes of a cluster; ignored from other clients
+	// A node uses this header when it forwards the request to the leader. Servers ignore it from
+	// other clients.
+	if req.By != "" {
 		header.Set("Holdfast-By", url.QueryEscape(req.By))
 	}
 	return callAndDecode(ctx, c, &rpc.Call{
@@ -310,7 +315,8 @@ func queryOf(parameters map[string]any) url.Values {
 
 // pathSegment escapes key for use as a single path segment.
 func pathSegment(key string) string {
-	if key == "." || key == ".." { // a proxy would resolve them
+	// Escape the dots, which a proxy would otherwise resolve as a relative path.
+	if key == "." || key == ".." {
 		return strings.Repeat("%2E", len(key))
 	}
 	return url.PathEscape(key)

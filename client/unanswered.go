@@ -16,10 +16,10 @@ import (
 )
 
 // unansweredUnlocks lists the unlocks that got no response. Such an unlock may still reach a server
-// later. If the owner has locked the same keys again by then, it was granted the same hold, and the
-// late unlock would release it. The client therefore completes these unlocks before it sends a new
-// request for the keys. The new grant then has a higher version, which the late unlock does not
-// match.
+// later. If the owner locked the same keys again in the meantime, it would be granted its existing
+// hold, and the late unlock would then release that hold. The client therefore completes these
+// unlocks before it sends a new request for the keys. The new grant then has a higher version,
+// which the late unlock does not match.
 type unansweredUnlocks struct {
 	count atomic.Int64 // len(all); lets a lock request skip mu when there are none
 
@@ -65,7 +65,7 @@ func (u *unansweredUnlocks) remove(unlock *unansweredUnlock) {
 	u.count.Store(int64(len(u.all)))
 }
 
-// of returns uid's unlocks that have a token for which named returns true.
+// of returns the unlocks by uid in which at least one token satisfies match.
 func (u *unansweredUnlocks) of(uid string, named func(holdfast.Token) bool) (found []*unansweredUnlock) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -77,7 +77,7 @@ func (u *unansweredUnlocks) of(uid string, named func(holdfast.Token) bool) (fou
 	return found
 }
 
-// finishUnlocks completes uid's unlocks that have a token for which named returns true. It waits
+// finishUnlocks completes the unlocks by uid in which at least one token satisfies match. It waits
 // for those in flight, and retries those that got no response. It fails if no server is available
 // within timeout, which is interpreted like rpc.Call.Timeout.
 func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Duration, named func(holdfast.Token) bool) error {

@@ -73,7 +73,8 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (late c
 	if ctx.Err() != nil {
 		return late, cancel
 	}
-	end := cancel // the return statement overwrites cancel
+	// Copy cancel for the closures below, because the return statement overwrites that variable.
+	end := cancel
 	stop := context.AfterFunc(ctx, func() {
 		if ctx.Err() == context.Canceled {
 			time.AfterFunc(unlockGrace, end)
@@ -97,9 +98,10 @@ func withContextCause(ctx context.Context, err error) error {
 	return err
 }
 
-// unlockTime reduces limit by the duration of the current outage. A program that shuts down during
-// an outage unlocks its holds one after another, and all of them together should take no longer
-// than one. The result is always positive, so that each unlock is still sent.
+// unlockTime returns how long an unlock may block: limit, minus the time that the current outage
+// has already lasted. A program that shuts down during an outage unlocks its holds one after
+// another, and should wait out the limit once in total instead of once per hold. The result is
+// always positive, so that each unlock is still sent.
 func (c *Client) unlockTime(limit time.Duration) time.Duration {
 	first, last := c.outageAges()
 	if last < deadlineGrace && first > 0 {
@@ -117,8 +119,8 @@ func (c *Client) unlockLater(req holdfast.UnlockRequest) {
 	}
 }
 
-// unlock implements Unlock. ctx is the caller's context, and late is the detached context that
-// limits the request.
+// unlock implements Unlock. ctx is the caller's context. The request runs with detachedCtx, which
+// comes from unlockContext and outlives ctx.
 func (h *Held) unlock(ctx, late context.Context) error {
 	h.stop(ErrUnlocked) // waits for the renewing goroutine, which must not outlive Unlock
 	sent, err := h.sendUnlock(late)
@@ -130,7 +132,7 @@ func (h *Held) unlock(ctx, late context.Context) error {
 }
 
 // sendUnlock releases the keys that no enclosing hold needs, or retains them if the AtLeast period
-// is not over. sent is false if an earlier call already succeeded.
+// is not over. Its sent result is false if an earlier call already succeeded.
 func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 	h.unlocking.Lock()
 	defer h.unlocking.Unlock()
@@ -174,9 +176,9 @@ func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 	return true, err
 }
 
-// ownTokens returns the tokens of h that it does not share with an enclosing hold of the same
-// owner. The shared tokens must stay locked, and the enclosing hold inherits the AtLeast period of
-// h for them.
+// ownTokens returns the tokens that unlocking h should release. It leaves out the tokens that h
+// shares with an enclosing hold of the same owner, which must stay locked. That enclosing hold also
+// inherits h's remaining AtLeast period.
 func (h *Held) ownTokens() []holdfast.Token {
 	tokens := h.tokens
 	for outer := outerHold(h.outer); outer != nil; outer = outerHold(outer.outer) {
@@ -191,9 +193,9 @@ func (h *Held) ownTokens() []holdfast.Token {
 	return tokens
 }
 
-// checkReleased is called when an unlock, or a proxy's duplicate of it, found only keys still held.
-// If the hold's other keys cannot have expired yet, they were released by force, and the hold's
-// error becomes ErrEnded.
+// checkReleased detects a forced release after an unlock found some of the hold's keys no longer
+// held. The heldKeys argument lists the keys that were still held. If the other keys cannot have
+// expired yet, they were released by force, and the hold's error becomes ErrEnded.
 func (h *Held) checkReleased(keys []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -27,8 +27,9 @@ type unlockInFlight struct {
 	ended  chan struct{} // closed by endUnlock; nil until a request waits. unlocksInFlight.mu guards it.
 }
 
-// beginUnlock registers an unlock call, and returns the argument for endUnlock. The client of a
-// server that forwards requests registers nothing, because the server orders those itself.
+// beginUnlock registers an unlock call, and returns the argument for endUnlock. If a server uses
+// this client to forward requests, beginUnlock registers nothing, because the server orders those
+// requests itself.
 func (c *Client) beginUnlock(uid string, tokens []holdfast.Token) *unlockInFlight {
 	if c.caller.Forwards() {
 		return nil
@@ -61,8 +62,8 @@ func (c *Client) endUnlock(unlock *unlockInFlight) {
 	}
 }
 
-// await waits for the unlocks of uid that are in flight now and have a token for which named
-// returns true. It fails only when ctx ends.
+// await waits for the unlocks by uid that are in flight now and in which at least one token
+// satisfies match. It fails only if ctx is done first.
 func (u *unlocksInFlight) await(ctx context.Context, uid string, named func(holdfast.Token) bool) error {
 	if u.count.Load() == 0 {
 		return nil
@@ -77,7 +78,8 @@ func (u *unlocksInFlight) await(ctx context.Context, uid string, named func(hold
 	return nil
 }
 
-// endsOf returns the channels for which await waits.
+// endsOf returns one channel for each unlock that await must wait for. The channel is closed when
+// the unlock ends.
 func (u *unlocksInFlight) endsOf(uid string, named func(holdfast.Token) bool) (ends []chan struct{}) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -62,8 +62,10 @@ func (c *Client) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq
 				}
 				return
 			}
+			// Without an event ID to resume from, events may have been missed while reconnecting.
+			// Report a gap.
 			if w.req.After == 0 && !yield(holdfast.Event{Type: holdfast.EventGap}, nil) {
-				return // the gap is reported because there was no event ID to resume from
+				return
 			}
 		}
 	}, nil

@@ -50,7 +50,8 @@ func (g *Guard) Do(ctx context.Context, tokens []holdfast.Token, fn func() error
 	if err := g.check(tokens, false); err != nil {
 		return err // a stale token fails without waiting for the keys
 	}
-	// Acquire the keys one at a time, so that waiting for one key does not block the later ones.
+	// Acquire the keys one at a time instead of queuing for all at once. A call that waits for one
+	// key then does not block other calls that need only its later keys.
 	for _, token := range tokens {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

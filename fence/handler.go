@@ -12,10 +12,11 @@ import (
 // CodeStale is the error code that represents [ErrStale] in an HTTP response.
 const CodeStale holdfast.Code = "stale"
 
-// Handler is HTTP middleware that passes a request to Next if the tokens in its [Header] are not
-// stale, and otherwise rejects it with [Refuse]. Requests for the same key run serially, which
-// makes the check and Next's writes atomic. Next must finish its writes before it returns. An
-// [http.TimeoutHandler] can return earlier, so wrap it around the Handler, not around Next.
+// Handler is HTTP middleware that checks the tokens in a request's [Header]. If none is stale, it
+// passes the request to the Next handler. Otherwise it rejects the request with [Refuse]. Requests
+// for the same key run serially, which makes the check and Next's writes atomic. Next must finish
+// its writes before it returns. An [http.TimeoutHandler] can return earlier, so wrap it around the
+// Handler, not around Next.
 //
 // A client that stalls while sending its body blocks newer owners, so set the server's ReadTimeout.
 // A Handler is safe for concurrent use. Do not modify its fields after the first request.

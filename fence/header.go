@@ -84,6 +84,7 @@ func readToken(shown string) (holdfast.Token, error) {
 	if err != nil {
 		return holdfast.Token{}, holdfast.Invalid("%s: %q is not a version", Header, shown[cut+1:])
 	}
-	// The copy keeps a Guard from retaining the whole header.
+	// The key may be a substring of the header. Clone it, so that a Guard that stores the key does
+	// not keep the whole header in memory.
 	return holdfast.Token{Key: strings.Clone(key), Version: version}, nil
 }

@@ -80,7 +80,8 @@ func checkTx(ctx context.Context, tx *sql.Tx, tokens []holdfast.Token) (isPostgr
 	}
 	_, err = tx.ExecContext(ctx, limitIdle)
 	isPostgres = err == nil
-	if err != nil && !strings.Contains(err.Error(), "no such function") { // SQLite's message for set_config
+	// SQLite fails with "no such function" because it has no set_config. That error is expected.
+	if err != nil && !strings.Contains(err.Error(), "no such function") {
 		return false, withCause(ctx, fmt.Errorf("fence: %w", err))
 	}
 	for _, token := range tokens {

@@ -64,8 +64,8 @@ func AppendGrant(dst []byte, grant holdfast.Grant) []byte {
 	return append(appendMillis(append(dst, `,"exp":`...), grant.Exp), '}')
 }
 
-// AppendUnlocked appends the response to an unlock request. keys are the keys that the request
-// released, and returned are the tokens that the same owner had already unlocked.
+// AppendUnlocked appends the response to an unlock request. It lists the keys that the request
+// released, and alreadyUnlocked, the tokens that the same owner had unlocked earlier.
 func AppendUnlocked(dst []byte, keys []string, returned []holdfast.Token) []byte {
 	dst = appendArray(append(dst, `{"unlocked":`...), keys, appendText)
 	if len(returned) > 0 {

@@ -11,8 +11,8 @@ import (
 // or an out-of-range number, falls back to the slow path, which also produces all error messages.
 // The fast path must either handle a new field or set cursor.failed when it sees one.
 
-// cursor scans JSON with a known layout. At the first mismatch it sets failed, after which the
-// results of its methods are meaningless.
+// cursor scans JSON with a known layout. At the first mismatch it sets its failed field, after
+// which the results of its methods are meaningless.
 type cursor struct {
 	input  []byte
 	pos    int // offset of the next byte; reslicing input instead would cost a write barrier
@@ -31,7 +31,7 @@ func (c *cursor) accept(text string) bool {
 	return true
 }
 
-// expect consumes text, or sets failed if something else comes next.
+// expect consumes text, or sets c.failed if something else comes next.
 func (c *cursor) expect(text string) { c.failed = !c.accept(text) || c.failed }
 
 func (c *cursor) number() uint64 {
@@ -75,8 +75,8 @@ func (c *cursor) raw() []byte {
 
 func (c *cursor) text() string { return string(c.raw()) }
 
-// textReusing scans a string. If it equals expected, textReusing returns expected without
-// allocating.
+// textReusing scans a string. If the string equals the expected argument, textReusing returns that
+// argument to avoid an allocation.
 func (c *cursor) textReusing(expected string) string {
 	raw := c.raw()
 	if string(raw) == expected {
@@ -85,7 +85,7 @@ func (c *cursor) textReusing(expected string) string {
 	return string(raw)
 }
 
-// token scans a token. expected is its likely key; see textReusing.
+// token scans a token. The expected argument is the token's likely key; see textReusing.
 func (c *cursor) token(expected string) holdfast.Token {
 	c.expect(`{"key":`)
 	key := c.textReusing(expected)

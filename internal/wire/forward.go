@@ -2,9 +2,9 @@ package wire
 
 import "net/http"
 
-// ForwardingTransport is the transport of a client through which a server forwards the requests of
-// its own clients. Such a client never cleans up after a failed call, because the original client
-// may have retried through another server and now hold the keys.
+// ForwardingTransport is the transport of a Go client that a server uses to forward requests to
+// another server. That Go client never cleans up after a failed call, because the request's
+// original sender may have retried through another server and now hold the keys.
 type ForwardingTransport interface {
 	http.RoundTripper
 

@@ -9,7 +9,7 @@ import (
 )
 
 func AppendHistory(dst []byte, h holdfast.History) []byte {
-	const usualHold = 280 // bytes, with short names
+	const usualHold = 280 // typical size in bytes of one encoded hold, with a short key and uid
 	dst = slices.Grow(dst, usualHold*len(h.Holds))
 	dst = appendSince(dst, h.Since, h.Partial)
 	dst = appendNonZero(dst, `,"deadlocks_since":`, h.DeadlocksSince, appendTime)

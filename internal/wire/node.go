@@ -16,9 +16,9 @@ import (
 // nodeFields lists the fields that each Node operation accepts. For an unlock, "keys" holds tokens.
 var nodeFields = [...]Fields{OpLock: FieldUID | FieldKeys | FieldExp, OpUnlock: FieldUID | FieldKeys, OpCheck: FieldKeys}
 
-// DecodeNode parses the body of a Node client's lock, unlock or check request. form must be true if
-// the Content-Type is application/x-www-form-urlencoded. Malformed bodies are rejected with
-// CodeInvalid.
+// DecodeNode parses the body of a Node client's lock, unlock or check request. The form argument
+// must be true if the Content-Type is application/x-www-form-urlencoded. Malformed bodies are
+// rejected with CodeInvalid.
 func DecodeNode(body []byte, op Op, form bool) (Request, error) {
 	r, err := Request{Op: op}, checkUTF8(body)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"holdfast"
 )
 
-// reader parses the JSON of a request. jsontext checks the grammar, the UTF-8 and duplicate names;
-// reader checks the values and names the offending field in its errors.
+// reader parses the JSON of a request. Package jsontext checks the grammar, the UTF-8 and duplicate
+// names. The reader itself checks the values, and names the offending field in its errors.
 type reader struct {
 	source bytes.Buffer
 	tokens jsontext.Decoder
@@ -45,8 +45,9 @@ func (d *reader) free() {
 // path returns the location of the value read last, such as keys[0].limit.
 func (d *reader) path() string { return cmp.Or(pathOf(d.tokens.StackPointer()), "body") }
 
-// object reads a JSON object and calls member with each name. member must read the value or reject
-// the name. want describes the expected value in error messages.
+// object reads a JSON object and calls the member function with each field name. That function must
+// read the value or reject the name. The want argument describes the expected value in error
+// messages.
 //
 // Null fields are skipped, because serializers write null for unset fields. This includes fields
 // that belong to other operations, since some programs use one class for several request types.
@@ -74,7 +75,8 @@ func (d *reader) object(want string, member func(name []byte) error) error {
 	return err
 }
 
-// array reads a JSON array and calls element for each index. element must read the value.
+// array reads a JSON array and calls the element function for each index. That function must read
+// the value.
 func (d *reader) array(want string, element func(i int) error) error {
 	if err := d.open(jsontext.KindBeginArray, want); err != nil {
 		return err
@@ -184,7 +186,8 @@ func unquote(raw jsontext.Value) []byte {
 	return plain
 }
 
-// mismatch returns the error for raw, the value read last, when want was expected instead.
+// mismatch returns the error for an unexpected value. The want argument describes what was
+// expected, and raw is the value that was just read.
 func (d *reader) mismatch(want string, raw jsontext.Value) error {
 	return holdfast.Invalid("%s: must be %s, not %s", d.path(), want, describe(raw))
 }
@@ -205,8 +208,8 @@ func (d *reader) unknownField(name []byte) error {
 	return nil
 }
 
-// unknownField returns the error for an unknown field in the object at the path at. The path of the
-// top-level object is empty.
+// unknownField returns the error for an unknown field name. objectPath is the location of the
+// enclosing object, and is empty for the top-level object.
 func unknownField(at string, name []byte) error {
 	where, hint := "", ""
 	if at != "" {

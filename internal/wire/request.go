@@ -67,8 +67,9 @@ func isField(name []byte) bool {
 // mode.
 const modeUnset = holdfast.Mode(0xff)
 
-// Request is the decoded body of any operation. Given records which fields were present. The
-// methods Lock, Unlock, Extend and Check convert it to the arguments of that operation.
+// Request is the decoded body of any operation. The Given field records which JSON fields were
+// present. The methods Lock, Unlock, Extend and Check convert a Request to the arguments of the
+// corresponding operation.
 type Request struct {
 	Given Fields
 
@@ -97,8 +98,8 @@ type Request struct {
 	hasKeyObjects bool // at least one key is an object instead of a string
 }
 
-// Decode parses a request body. It rejects malformed bodies, and fields that are not in allowed,
-// with CodeInvalid. The result does not alias body.
+// Decode parses a request body that may contain only the allowed fields. It rejects malformed
+// bodies and other fields with CodeInvalid. The result does not alias body.
 func Decode(body []byte, allowed Fields) (Request, error) {
 	var fast Request
 	c := cursor{input: body}
@@ -117,7 +118,8 @@ func decodeSlow(body []byte, allowed Fields) (r Request, err error) {
 	return r, err
 }
 
-// decode parses body on the slow path. node selects the lenient rules of DecodeNode.
+// decode parses body on the slow path. If the node argument is true, it applies the lenient rules
+// of DecodeNode.
 func (r *Request) decode(body []byte, allowed Fields, node bool) error {
 	d := newReader(body)
 	defer d.free()

@@ -41,8 +41,7 @@ type Released struct {
 // ReadGrant parses the response to a lock request.
 func ReadGrant(body []byte) (holdfast.Grant, error) { return ReadGrantOf(body, nil) }
 
-// ReadGrantOf is like ReadGrant, but avoids allocations by reusing the key strings in asked, the
-// keys of the request.
+// ReadGrantOf is like ReadGrant, but avoids allocations by reusing the strings in requestKeys.
 func ReadGrantOf(body []byte, asked []holdfast.Ask) (holdfast.Grant, error) {
 	resp, ok := fastGrant(body, asked)
 	var err error
@@ -55,8 +54,8 @@ func ReadGrantOf(body []byte, asked []holdfast.Ask) (holdfast.Grant, error) {
 // ReadUnlocked parses the response to an unlock request.
 func ReadUnlocked(body []byte) (Unlocked, error) { return ReadUnlockedOf(body, nil) }
 
-// ReadUnlockedOf is like ReadUnlocked, but avoids allocations by reusing the key strings in named,
-// the tokens of the request.
+// ReadUnlockedOf is like ReadUnlocked, but avoids allocations by reusing the key strings in
+// requestTokens.
 func ReadUnlockedOf(body []byte, named []holdfast.Token) (Unlocked, error) {
 	if keys, ok := fastUnlocked(body, named); ok {
 		return Unlocked{Unlocked: keys}, nil
@@ -78,8 +77,8 @@ func ReadReleased(body []byte) ([]holdfast.Released, error) {
 	return resp.Released, err
 }
 
-// readComplete parses a response and rejects it unless complete returns true. This detects valid
-// JSON that came from a different service.
+// readComplete parses a response, and rejects it unless isComplete finds the required fields. This
+// detects valid JSON that came from a different service.
 func readComplete[T any](body []byte, complete func(T) bool) (T, error) {
 	resp, err := Read[T](body)
 	if err == nil && !complete(resp) {

@@ -95,8 +95,8 @@ func decodeCallsSlow(message []byte, calls []Call) ([]Call, error) {
 	return calls, nil
 }
 
-// elements calls element for each request or response in a stream message. element must read the
-// value.
+// elements calls the element function for each request or response in a stream message. That
+// function must read the value.
 func (d *reader) elements(element func(i int) error) error {
 	if d.tokens.PeekKind() != jsontext.KindBeginArray {
 		if err := element(0); err != nil {

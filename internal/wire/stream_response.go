@@ -13,8 +13,8 @@ type Response struct {
 	Body []byte
 }
 
-// ReadResponses parses a message, which is one response or an array of responses, and appends them
-// to responses. The results do not alias message.
+// ReadResponses parses a message, which is one response or an array of responses, and appends the
+// results to the responses slice. They do not alias message.
 func ReadResponses(message []byte, responses []Response) ([]Response, error) {
 	message = slices.Clone(message) // one copy, shared by all bodies
 	if fast, ok := fastResponses(message, responses); ok {
@@ -49,9 +49,9 @@ func readHead(raw []byte) (Head, error) {
 	return Head{ID: head.ID, Status: head.Status, RetryAfter: head.RetryAfter, Grace: head.Grace.Duration()}, err
 }
 
-// fastResponses is the fast path for responses whose head is exactly the id and status that
-// AppendHead writes. It modifies message: each body is a slice of it whose leading comma is
-// overwritten with a brace.
+// fastResponses is the fast path for responses that have only an id and a status before the body.
+// It modifies the message in place. Each Body is a slice of the message that starts at the comma
+// after the status, and that comma is overwritten with an opening brace.
 func fastResponses(message []byte, responses []Response) ([]Response, bool) {
 	c := cursor{input: message}
 	several := c.accept("[")

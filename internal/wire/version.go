@@ -27,8 +27,8 @@ func (v RoundedVersion) Err() *holdfast.Error {
 	return holdfast.Invalid("%s: %s names no hold, and seems to be rounded%s", v.path, v.text, allDigitsNeeded)
 }
 
-// RoundedError returns the error for a version that arrived as a string in field and appears to
-// have been rounded.
+// RoundedError returns the error for a version that arrived as a string in the named field and
+// appears to have been rounded.
 func RoundedError(field, text string) *holdfast.Error {
 	return holdfast.Invalid("%s: %.64q seems to be rounded%s", field, text, allDigitsNeeded)
 }

@@ -8,15 +8,16 @@ import (
 	"holdfast"
 )
 
-// Withdraw is the body of a request that withdraws a lock request. Request is the ID that the
-// client gave the lock request.
+// Withdraw is the body of a request that withdraws a lock request. Its Request field is the ID that
+// the client gave the lock request.
 type Withdraw struct {
 	UID     string
 	Request string
 }
 
-// DecodeWithdraw parses and validates a withdrawal. Unlike Decode, it keeps the text of the request
-// ID, which is forwarded to the other servers.
+// DecodeWithdraw parses and validates a withdrawal. A request ID is normally hashed as soon as it
+// is decoded (see [RequestID]). DecodeWithdraw keeps the original text instead, because the
+// withdrawal is forwarded to the other servers, and each process hashes with its own seed.
 func DecodeWithdraw(body []byte) (Withdraw, error) {
 	if err := checkUTF8(body); err != nil {
 		return Withdraw{}, err
@@ -65,8 +66,8 @@ var requestIDs = maphash.MakeSeed()
 
 func hashRequestID(id []byte) RequestID { return max(1, RequestID(maphash.Bytes(requestIDs, id))) }
 
-// ReadRequestID validates and hashes id. If id is malformed, the error has CodeInvalid and names
-// field, the JSON field or header that contained it.
+// ReadRequestID validates and hashes id. If id is malformed, it returns CodeInvalid. The field
+// argument is the name of the JSON field or header that contained the ID, for the error message.
 func ReadRequestID(field, id string) (RequestID, error) {
 	if !isRequestID([]byte(id)) {
 		return 0, holdfast.Invalid("%s: must have %d to %d letters, digits, - or _, and not be %.64q", field, minRequestID, maxRequestID, id)

@@ -17,8 +17,9 @@ const closedLimit = time.Minute
 // tasks.
 type backgroundRunner interface{ RunInBackground(tasks func()) }
 
-// Forwards reports whether the client belongs to a server that forwards the requests of its own
-// clients. Its transport is then a wire.ForwardingTransport, and it must not clean up after calls.
+// Forwards reports whether a server uses this Caller to forward its own clients' requests to
+// another server. The transport is then a wire.ForwardingTransport. Such a Caller does not clean up
+// after abandoned calls.
 func (c *Caller) Forwards() bool { return c.forwards }
 
 // CleanUp runs a task that cleans up after an abandoned call. The task returns false if it must be
@@ -40,8 +41,8 @@ func (c *Caller) CleanUp(ctx context.Context, run func(ctx context.Context) (don
 }
 
 // Background queues a task, and retries it until it returns true or expires. One goroutine runs all
-// tasks in order. A task that blocks does not hold up the others unnecessarily, because they all
-// need a reachable server.
+// tasks in order, so a failing task delays the others. Little is lost by that: a task fails when no
+// server is reachable, and the other tasks need a server too.
 func (c *Caller) Background(run func(ctx context.Context) (done bool)) {
 	since := clock.Now()
 	expired := func() bool {

@@ -19,8 +19,8 @@ type Call struct {
 	Header      http.Header // added to the headers that every request carries
 
 	// Op is the stream operation, or zero for a call that is always sent as an HTTP request. If Op
-	// is set, it determines Method, Path and ResponseField, and the request is taken from Lock,
-	// Unlock or Body.
+	// is set, it determines the Method, Path and ResponseField fields. The request body then comes
+	// from the Lock, Unlock or Body field, depending on the operation.
 	Op     wire.Op
 	Lock   holdfast.LockRequest
 	Unlock holdfast.UnlockRequest
@@ -43,7 +43,7 @@ type Call struct {
 	Timeout time.Duration // overrides Options.Timeout if not zero
 
 	Bind    bool // bind the holds to the connection; effective only on a stream
-	Final   bool // the last call for a hold, which is retried like an unlock
+	Final   bool // this is a hold's last call; retry it as persistently as an unlock
 	NoRetry bool // do not retry if an earlier attempt may have succeeded
 
 	Outcome
@@ -86,9 +86,9 @@ func (c *Call) isRenewal() bool { return c.Op == wire.OpExtend }
 // because the holds would otherwise stay locked until they expire.
 func (c *Call) isUnlock() bool { return c.Op == wire.OpUnlock || c.Final }
 
-// appendBody appends the body for an attempt that starts at now to dst. It also returns how long
-// the server may wait, which is the remainder of Lock.Wait. Like a context deadline, that time does
-// not elapse while the machine is suspended.
+// appendBody appends the request body to dst, for an attempt that starts at the time now. It also
+// returns how long the server may keep the request waiting, which is the remainder of Lock.Wait. As
+// with a context deadline, time during which the machine is suspended does not count.
 func (c *Call) appendBody(dst []byte, now time.Time) (body []byte, wait time.Duration) {
 	wait = max(0, c.waitUntil.Sub(now))
 	switch c.Op {
@@ -108,7 +108,7 @@ type failure struct {
 	retry        bool // another attempt may succeed
 	permanent    bool // a retry can succeed only after a configuration change; see diagnose
 	accessDenied bool // this server rejects the client's token or scheme, but another may not
-	allServers   bool // a search found no available server
+	allServers   bool // servers.choose found no available server
 }
 
 func (f *failure) copy() *failure {

@@ -57,7 +57,7 @@ type Caller struct {
 	requestSeq    atomic.Uint64 // sequence number of the latest request ID
 
 	mu     sync.Mutex
-	broken chan struct{} // see Broken; nil until Broken is called after the last break
+	broken chan struct{} // the channel that Broken returns; created on demand, and reset to nil by each break
 
 	tasks  Queue // see Background
 	closed atomic.Bool
@@ -99,7 +99,8 @@ func New(servers []*url.URL, options Options) *Caller {
 	return c
 }
 
-// ServerCount returns the number of servers. Each address of a name counts once the name is resolved.
+// ServerCount returns the number of servers. After a host name has been resolved, each of its
+// addresses counts as a server.
 func (c *Caller) ServerCount() int { return int(c.servers.count.Load()) }
 
 // Broken returns a channel that is closed when the next stream breaks.
@@ -149,6 +150,8 @@ func newTransport() *http.Transport {
 		Protocols:           protocols,
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: 256,
-		IdleConnTimeout:     time.Minute, // below the server's timeout, so the server never closes a connection being reused
+		// This is shorter than the server's idle timeout. Otherwise the server could close a
+		// connection just as the client reuses it.
+		IdleConnTimeout: time.Minute,
 	}
 }

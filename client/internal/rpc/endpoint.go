@@ -23,7 +23,7 @@ type endpoint struct {
 	transport http.RoundTripper
 	stream    *lazyStream
 
-	pathKnown atomic.Bool // see checkPath
+	pathKnown atomic.Bool // checkPath has confirmed that the URL's path is correct
 
 	// proxyTimeout is the time in nanoseconds after which a proxy last cut off a waiting request,
 	// or zero if that never happened.
@@ -128,8 +128,8 @@ func (e *endpoint) sharedPing(ctx context.Context) pingResult {
 // server is detected within pingEvery plus responseTimeout, which is under 10 s.
 const pingEvery = 4 * time.Second
 
-// awaitStall pings the server periodically and closes found when a ping times out, because a
-// waiting request would then never get a response. It returns when ctx is done.
+// awaitStall pings the server periodically until ctx is done. If a ping times out, it closes the
+// stalled channel and returns, because a request waiting on that server would never get a response.
 func (e *endpoint) awaitStall(ctx context.Context, found chan<- struct{}) {
 	for timing.Sleep(ctx, pingEvery) {
 		if e.sharedPing(ctx).silent {

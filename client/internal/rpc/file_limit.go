@@ -16,8 +16,8 @@ import (
 // waiter and takes its descriptor. The waiter retries like any call that could not connect.
 
 const (
-	// maxEvictions limits the waiters that one attempt evicts. Other code in the process may take
-	// each descriptor that becomes free.
+	// maxEvictions limits the waiters that one attempt evicts. One eviction may not be enough,
+	// because other code in the process can take the freed descriptor first.
 	maxEvictions = 3
 
 	// evictionDelay is the time that a transport gets to close the connection of an evicted waiter.
@@ -30,8 +30,9 @@ const (
 // errEvicted is the context cause for a waiter that must give up its connection to a lock holder.
 var errEvicted = errors.New("too many open files: locks that are held need the remaining connections")
 
-// atFileLimit reports whether the attempt failed because the process had no free file descriptor.
-// That says nothing about the server. The text is compared because a DNS error wraps no errno.
+// atFileLimit reports whether the attempt failed because the process had no free file descriptor,
+// which is not the server's fault. It matches the error text, because a DNS error does not wrap the
+// errno.
 func (f *failure) atFileLimit() bool {
 	return f != nil && f.Cause != nil && strings.Contains(f.Cause.Error(), "too many open files")
 }
@@ -46,8 +47,8 @@ type waiterList struct {
 	pauses  int       // number of evictions within the last evictionPause
 }
 
-// add registers a waiter that cancel ends, and returns the function that unregisters it. During
-// the pause after an eviction, add calls cancel instead.
+// add registers a waiter by its cancel function, and returns a function that unregisters it. Within
+// evictionPause of an eviction, add cancels the new waiter instead of registering it.
 func (l *waiterList) add(cancel context.CancelCauseFunc) (remove func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -17,10 +17,10 @@ const (
 	// pinged after each of them.
 	maxQuiet = 2
 
-	// A healthy connection receives something at least every aliveBeats intervals, because the
-	// first quiet interval triggers a ping. A longer gap means that this process or its machine was
-	// paused, and a router may have silently dropped the connection. The next call then pings the
-	// server first, and waits up to pongTime for the pong.
+	// A healthy connection receives something at least once in aliveBeats heartbeat intervals,
+	// because the first interval without data triggers a ping. A longer gap means that this process
+	// or its machine was paused, and a router may have silently dropped the connection. The next
+	// call then pings the server first, and waits up to pongTime for the pong.
 	aliveBeats = 3
 	pongTime   = 500 * time.Millisecond
 
@@ -36,8 +36,8 @@ type heartbeat struct {
 	received uint64        // value of stream.received at the last check
 	lastID   uint64        // value of stream.lastID at the last check
 	checked  clock.Instant // the time of the last check
-	alive    clock.Instant // no later than the last message received
-	used     clock.Instant // no earlier than the last call
+	alive    clock.Instant // a message arrived at or after this time
+	used     clock.Instant // the last check that found the stream in use
 }
 
 // probeAfterStall pings the server if this process appears to have been paused, and closes the
@@ -45,7 +45,9 @@ type heartbeat struct {
 func (s *stream) probeAfterStall() {
 	now := time.Now().UnixNano() // the wall clock keeps running while the machine is suspended
 	if last := s.lastCall.Swap(now); last <= now && now-last < int64(s.interval) {
-		return // fast path: the check below costs as much as the rest of the call
+		// The previous call was recent, so there was no long pause. Skip the check below, which
+		// costs as much as the rest of the call.
+		return
 	}
 	s.mu.Lock()
 	stalled := s.err == nil && s.heartbeat.alive.Elapsed() > aliveBeats*s.interval
@@ -93,7 +95,9 @@ func (s *stream) beat() {
 	}
 	h := &s.heartbeat
 	if received := s.received.Load(); received != h.received {
-		h.quiet, h.received, h.alive = 0, received, h.checked // not now: the process may have been paused since the message arrived
+		// A message has arrived since the previous check. Record the time of that check instead of
+		// the current time, because the process may have been paused after the message arrived.
+		h.quiet, h.received, h.alive = 0, received, h.checked
 	} else {
 		h.quiet++
 	}

@@ -12,9 +12,9 @@ import (
 )
 
 // host represents one configured URL, which may stand for several servers. A host name can resolve
-// to several addresses, as a Kubernetes headless service does. A dialer tries the next address only
-// if it cannot connect, so each address gets its own endpoint to allow failover for other errors
-// too.
+// to several addresses, as a Kubernetes headless service does. Each address gets its own endpoint,
+// so that the client can fail over between them after any error. A net.Dialer alone would try the
+// next address only if it could not connect.
 type host struct {
 	byName    *endpoint                      // connects to the URL as given
 	connect   func(address string) *endpoint // creates the endpoint for an address; nil if the host is not resolved

@@ -41,11 +41,13 @@ type lazyStream struct {
 	silent    atomic.Bool   // the last upgrade timed out
 }
 
-// opening is an attempt to open a stream.
+// dialAttempt is an attempt to open a stream. All calls that need the stream share one attempt.
 type opening struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when the attempt has finished
-	err    error         // set before done is closed if the server is unreachable, busy or of another service
+	// err is set if the server is unreachable, is busy, or belongs to another lock service. It may
+	// be read once the done channel is closed.
+	err error
 }
 
 // attempt sends call over the stream. If noStream is true, the caller must send it as an HTTP
@@ -63,9 +65,10 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 			if err == nil {
 				body, failed := s.await(ctx, call, pending)
 				if failed != nil && websocket.IsCloseError(failed.Cause, websocket.CloseMessageTooBig) && ctx.Err() == nil {
-					// A proxy has a lower size limit than the server. Resending the calls as HTTP
-					// requests reveals which one was too large. The others may already have been
-					// executed.
+					// A proxy closed the stream because a message exceeded its size limit, which is
+					// lower than the server's. The client cannot tell which call was too large, so
+					// each one is resent as an HTTP request. Record the failure, because this call
+					// may already have been executed.
 					call.LastError = failed.Error
 					return nil, nil, true
 				}
@@ -81,7 +84,7 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 		opened, err := l.open(ctx, s, call)
 		if rejection, ok := errors.AsType[*holdfast.Error](err); ok { // the server is busy or belongs to another service
 			if rejection.Busy && (call.isRenewal() || call.isUnlock()) {
-				return nil, nil, true // a busy server still accepts these as HTTP requests
+				return nil, nil, true // a busy server still accepts renewals and unlocks over HTTP
 			}
 			own := *rejection
 			return nil, &failure{Error: &own, retry: true, permanent: !own.Busy}, false
@@ -107,10 +110,11 @@ func (l *lazyStream) overflowStream() *lazyStream {
 	return l.overflow
 }
 
-// open replaces ended, a closed stream or nil, unless another call has already done so. It returns
-// an error if the server is unreachable, and false if no stream is available for now.
+// open opens a stream to replace oldStream, which is closed or nil, unless another call has already
+// done so. It returns an error if the server is unreachable, and false if no stream is available
+// for now.
 //
-// After a failed upgrade, only lock requests wait for the next one. Other calls use HTTP in the
+// After a failed upgrade, only lock requests wait for the next upgrade. Other calls use HTTP in the
 // meantime, because a proxy may leave the upgrade hanging for longer than a hold's TTL. A lock
 // request may wait in the queue for a long time, so it first needs to know that the server itself
 // is responsive.
@@ -139,7 +143,8 @@ func (l *lazyStream) open(ctx context.Context, ended *stream, call *Call) (bool,
 	}
 	var halfTime <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok && (call.isRenewal() || call.isUnlock()) {
-		// Keep the other half of the time for an HTTP request on another connection.
+		// Wait for the stream for only half of the remaining time. The other half is left for
+		// sending the call as an HTTP request on another connection.
 		timer := time.NewTimer(time.Until(deadline) / 2)
 		defer timer.Stop()
 		halfTime = timer.C
@@ -189,9 +194,9 @@ func (l *lazyStream) dial(ctx context.Context, o *opening) {
 	}
 	l.refusedAt, l.retryIn = clock.Now(), min(max(minStreamRetry, 2*l.retryIn), maxStreamRetry)
 	if l.silent.Load() {
-		// An unresponsive server is more likely than a proxy that hangs on upgrades, and an HTTP
-		// request to it could block for its entire wait. Fail this attempt; the next call to this
-		// server uses HTTP.
+		// The upgrade timed out. A proxy may hang on upgrades, but it is more likely that the
+		// server is unresponsive. Falling back to HTTP could then block a lock request for its
+		// entire wait, so fail this attempt instead. The next call to this server uses HTTP.
 		o.err = errSilent
 	}
 }

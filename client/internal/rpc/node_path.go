@@ -13,9 +13,9 @@ import (
 // there would be executed, but this client would not understand the response.
 const nodePath = "/api/"
 
-// checkPath pings a server whose URL ends in /api before the first call to it. A proxy may
-// legitimately serve the regular API under that path, in which case the ping succeeds. The legacy
-// Node API has no ping.
+// checkPath detects a server URL that wrongly points to nodePath. If the URL ends in /api, it pings
+// the server before the first call. The legacy Node API has no ping route, so the ping fails there.
+// The ping succeeds if a proxy serves the regular API under /api, which is allowed.
 func (e *endpoint) checkPath(ctx context.Context) *failure {
 	if e.pathKnown.Load() || !strings.HasSuffix(e.url.Path, nodePath) {
 		return nil

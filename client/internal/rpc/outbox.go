@@ -22,7 +22,7 @@ type outbox struct {
 
 	// Buffers for reuse.
 	taken   [][]byte
-	writing []byte // the buffer that was open when take was called
+	writing []byte // the former o.open, from the call of take until release
 	spare   []byte
 }
 
@@ -62,7 +62,8 @@ func (o *outbox) release() {
 	o.writing = nil
 }
 
-// finishMessage turns open, an unterminated array of count requests, into a message.
+// finishMessage turns an unterminated JSON array of count requests into a message. A single request
+// is sent without the array.
 func finishMessage(open []byte, count int) []byte {
 	if count == 1 {
 		return open[1:]

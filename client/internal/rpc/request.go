@@ -47,7 +47,9 @@ func (c *Caller) send(ctx context.Context, e *endpoint, call *Call) ([]byte, *fa
 			return body, failed
 		}
 	}
-	if call.isLock() && (e.stream.silent.Load() || c.service.isNew(e.url.Host)) { // ping first: a different service would keep a lock that it granted
+	// Ping the server before sending it a lock request if it may be unresponsive, or may belong to
+	// another lock service. Another service would grant the lock, and nobody would release it.
+	if call.isLock() && (e.stream.silent.Load() || c.service.isNew(e.url.Host)) {
 		if _, _, failed := e.ping(ctx); failed != nil {
 			return nil, failed
 		}
@@ -80,7 +82,9 @@ func (c *Caller) exchange(ctx context.Context, e *endpoint, call *Call, body []b
 	if err != nil {
 		err = timeoutOr(ctx, err)
 		if call.isRenewal() && errors.Is(err, context.DeadlineExceeded) || context.Cause(ctx) == errHalfTime {
-			c.CloseIdleConnections() // they may be dead too, and later attempts have no time to find out
+			// The connection may have died silently, and so may the idle ones. Close them, because
+			// later attempts have no time to wait for another timeout.
+			c.CloseIdleConnections()
 		}
 		return nil, noResponse(e.url, err)
 	}
@@ -103,7 +107,8 @@ func (c *Caller) exchange(ctx context.Context, e *endpoint, call *Call, body []b
 // reading the body. Closing the body or canceling ctx ends the request.
 func (c *Caller) Open(ctx context.Context, call *Call) (*http.Response, error) {
 	var response *http.Response
-	opening := *call // only this copy escapes to the heap
+	// Work on a copy, so that the closure does not force the caller's Call onto the heap.
+	opening := *call
 	opening.open = func(e *endpoint) (failed *failure) {
 		response, failed = open(ctx, e, &opening)
 		return failed

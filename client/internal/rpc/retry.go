@@ -25,7 +25,8 @@ const (
 	minBackoff = 25 * time.Millisecond
 	MaxBackoff = 2 * time.Second
 
-	// An unlock reserves half of its time for a retry only if more than minHalved remains.
+	// minHalved is the time that an unlock must have left for attemptContext to reserve half of it
+	// for a retry.
 	minHalved = time.Second
 
 	// maxSilence exceeds the longest time that a non-waiting attempt can spend on an unresponsive
@@ -49,7 +50,8 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 	}
 	if c.options.TraceParent != nil {
 		if parent := c.options.TraceParent(ctx); wire.TraceID(parent) != "" {
-			call.traceParent = parent[:wire.TraceParentLength] // anything after this might need escaping
+			// Drop any fields after the standard ones, because they might need JSON escaping.
+			call.traceParent = parent[:wire.TraceParentLength]
 		}
 	}
 	r := retries{timeout: cmp.Or(call.Timeout, c.options.Timeout), urgent: call.isRenewal()}
@@ -68,7 +70,9 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 		}
 		call.LastError = failed.Error
 		if call.Lock.Wait > 0 && failed.retry && c.hitProxyTimeout(ctx, server, failed, time.Since(began), r.timeout) {
-			r.failures, r.outcomeUnknown = 0, true // the server was serving the call until now, and may have granted it
+			// A proxy cut off the waiting request, but the server is healthy. Start counting
+			// failures again. The server may have granted the request in the meantime.
+			r.failures, r.outcomeUnknown = 0, true
 			continue
 		}
 		if failed.retry && !failed.atFileLimit() {
@@ -99,7 +103,9 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 // try makes one attempt on the current server.
 func (c *Caller) try(ctx context.Context, call *Call, timeout time.Duration) (server *endpoint, body []byte, failed *failure) {
 	server, failed = c.servers.choose(ctx)
-	if failed != nil && !(failed.Busy && (call.isRenewal() || call.isUnlock())) { // a busy server still accepts these
+	// No server is available. If the reason is that one is busy, a renewal or an unlock is sent
+	// anyway, because a busy server still accepts those.
+	if failed != nil && !(failed.Busy && (call.isRenewal() || call.isUnlock())) {
 		failed.allServers = true
 		return server, nil, failed
 	}
@@ -114,7 +120,9 @@ func (c *Caller) try(ctx context.Context, call *Call, timeout time.Duration) (se
 		if c.InOutage.Load() {
 			c.InOutage.Store(false)
 		}
-	case ctx.Err() == context.DeadlineExceeded && !call.isLock(): // a lock request that runs out of time says nothing about the server
+	// The server did not respond before the deadline. For a lock request, which may simply have
+	// been waiting in the queue, that is no sign of failure.
+	case ctx.Err() == context.DeadlineExceeded && !call.isLock():
 		c.servers.markFailed(server)
 	}
 	if failed != nil && call.isUnlock() && failed.Code == holdfast.CodeLimit {
@@ -151,10 +159,11 @@ type retries struct {
 // another connection or server.
 var errHalfTime = errors.New("half of the time is over")
 
-// attemptContext returns the context for one attempt. An unlock during shutdown often has no more
-// than responseTimeout left, which a single unresponsive server could use up. The attempt then gets
-// only half of the remaining time, because the key stays locked if the process exits before a
-// retry.
+// attemptContext returns the context for one attempt, which is usually ctx itself.
+//
+// The exception is an unlock with no more than responseTimeout left, as is common during shutdown.
+// A single unresponsive server could use up all of that time, and the key would stay locked after
+// the process exits. The attempt therefore gets only half of the remaining time.
 func attemptContext(ctx context.Context, call *Call, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if deadline, limited := ctx.Deadline(); limited && call.isUnlock() && timeout > 0 {
 		if left := time.Until(deadline); left > minHalved && left <= responseTimeout {
@@ -164,9 +173,10 @@ func attemptContext(ctx context.Context, call *Call, timeout time.Duration) (con
 	return ctx, func() {}
 }
 
-// add records a failed attempt that started at began.
+// add records a failed attempt. The began argument is when the attempt started.
 func (r *retries) add(failed *failure, began time.Time) {
-	// An attempt that took this long was waiting in a queue, so the outage starts only now.
+	// The retry timeout starts with the first failure. It starts again after a very long attempt:
+	// the server must have kept that request waiting in a queue, so the outage is new.
 	if r.failures == 0 || time.Since(began) > max(r.timeout, maxSilence) {
 		r.began, r.backoff = monotonic.Now(), 0
 	}
@@ -185,12 +195,12 @@ func (r *retries) add(failed *failure, began time.Time) {
 	}
 }
 
-// next decides what to do after a failed attempt that add has recorded. If the call should end, it
-// returns the failure to report. Otherwise it returns nil and whether all count servers have been
-// tried in this round. once is Call.NoRetry.
+// next decides what to do after a failed attempt that add has recorded. If the call should end,
+// next returns the failure to report. Otherwise it returns nil, and roundOver reports whether all
+// serverCount servers have been tried in this round. The noRetry argument is Call.NoRetry.
 //
-// If served is true, a server has served this client before. A permanent failure then does not end
-// the call, because an operator may be about to fix the configuration.
+// If everServed is true, a server has responded to this client before. A permanent failure then
+// does not end the call, because an operator may be about to fix the configuration.
 func (r *retries) next(failed *failure, once bool, count int, served bool) (last *failure, roundOver bool) {
 	switch {
 	case !failed.retry || once && failed.OutcomeUnknown:
@@ -204,10 +214,11 @@ func (r *retries) next(failed *failure, once bool, count int, served bool) (last
 }
 
 // rank orders failures by how much they reveal about the whole service; higher is more informative.
-// A busy server ranks highest, because it proves that the service is up: a caller that proceeds
-// without its lock during an outage must not do so then. Next comes a server's own error, which may
-// say, for example, which nodes are down. Denied access may be specific to one server, and a
-// missing response says nothing about the others.
+//
+// A busy server ranks highest, because it proves that the service is up. Some programs proceed
+// without their lock during an outage, and they must not mistake overload for one. Next comes an
+// error response from a server, which may say, for example, which nodes are down. Denied access may
+// be specific to one server. A missing response says nothing about the other servers.
 func (f *failure) rank() int {
 	switch {
 	case f.Busy:
@@ -266,9 +277,9 @@ func NextBackoff(backoff time.Duration) time.Duration {
 	return min(max(minBackoff, 2*backoff), MaxBackoff)
 }
 
-// finalError returns the call's error, given its last failure. A server returns some error codes
-// without consulting the lock table. Those reveal nothing about earlier attempts, so they inherit
-// OutcomeUnknown from them.
+// finalError returns the call's error, given its last failure. A server returns the codes below
+// without consulting the lock table, so they do not show whether an earlier attempt took effect.
+// For these codes, OutcomeUnknown is set if the outcome of any attempt is unknown.
 func (r *retries) finalError(last *failure) error {
 	switch last.Code {
 	case holdfast.CodeUnavailable, holdfast.CodeLimit, holdfast.CodeUnauthenticated, holdfast.CodeForbidden:

@@ -43,7 +43,7 @@ type servers struct {
 type search struct {
 	done   chan struct{}
 	found  *endpoint
-	failed *failure // found's failure if no server is available; otherwise nil
+	failed *failure // set if no server is available; the found field is then the server that failed
 }
 
 // rebuild recomputes s.all from the hosts, and drains the streams of endpoints that were removed.
@@ -96,8 +96,9 @@ func (s *servers) markFailed(e *endpoint) {
 	}
 }
 
-// next returns all servers in failover order, starting after the one that failed last. compare
-// reports whether to choose among them by ping. The caller must hold mu.
+// next returns all servers in failover order, starting after the one that failed last. byPing is
+// true if a host name has several addresses, in which case the caller should select the first
+// server that responds to a ping. The caller must hold mu.
 func (s *servers) next() (all []*endpoint, compare bool) {
 	after := slices.Index(s.all, s.lastFailed) + 1
 	compare = slices.ContainsFunc(s.hosts, func(h *host) bool { return len(h.addresses) > 0 })
@@ -132,9 +133,9 @@ func (s *servers) choose(ctx context.Context) (*endpoint, *failure) {
 	}
 }
 
-// find runs a search. When servers are compared by ping, it tries the known addresses first, and
-// resolves the names again only if all of them fail. Otherwise it takes the next server in order,
-// and resolves the names at the start of each round.
+// find selects the next server and stores it in result. If servers are selected by ping (see next),
+// it pings the known addresses, and resolves the names again only if all of them fail. Otherwise it
+// takes the next server in order, and resolves the names at the start of each round.
 func (s *servers) find(result *search) {
 	for more := true; more; {
 		s.mu.Lock()
@@ -176,7 +177,8 @@ func (s *servers) lookUpNames() (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, h := range s.hosts {
-		if len(found[i]) > 0 { // otherwise keep the old addresses, because DNS may be down
+		// If the lookup returned nothing, DNS may be down, so the host keeps its old addresses.
+		if len(found[i]) > 0 {
 			changed = h.setAddresses(found[i]) || changed
 		}
 	}

@@ -32,8 +32,8 @@ type stream struct {
 	received atomic.Uint64 // number of messages and pongs received
 	lastCall atomic.Int64  // when probeAfterStall was last called, in Unix nanoseconds
 
-	// missedCall is set when a renewal or an unlock times out, to one more than the value that
-	// received had when the call was sent. It is zero if that has never happened. See suspect.
+	// missedCall records the last renewal or unlock that timed out, for use by suspect. It is
+	// s.received at the time the call was sent, plus one, so that zero can mean "none".
 	missedCall atomic.Uint64
 
 	calls sync.Pool // completed *pendingCall values, for reuse
@@ -90,8 +90,8 @@ func newStream(e *endpoint, socket *websocket.Conn, header http.Header, interval
 	socket.SetReadLimit(maxResponseSize)
 	socket.SetPongHandler(func(string) error { s.received.Add(1); return nil })
 	socket.SetPingHandler(func(message string) error {
-		// Do not block the reader: the server may itself be blocked writing a pong, and not read
-		// until that write completes.
+		// Send the pong from another goroutine so that this one keeps reading. The server may be
+		// blocked writing a pong of its own, and may not read again until that write completes.
 		go socket.WriteControl(websocket.PongMessage, []byte(message), time.Now().Add(time.Second))
 		return nil
 	})

@@ -12,13 +12,15 @@ import (
 	"holdfast/internal/wire"
 )
 
-// inlineReadTimeout limits how long a caller reads its own response, during which it cannot notice
-// that its context is done. It also limits how long the connection has no reader afterwards.
+// inlineReadTimeout limits how long readInline blocks. It is short because the caller cannot notice
+// a canceled context during that time. It is also how long an idle stream goes without a reader
+// before readIdle starts one.
 const inlineReadTimeout = 5 * time.Millisecond
 
-// readInline reads a response on the calling goroutine. It is used when no other goroutine is
-// reading, because being woken by another goroutine takes longer than the server takes to respond.
-// Slow responses and other messages are left to read.
+// readInline reads a response on the calling goroutine, and is used when no other goroutine is
+// reading. This avoids a handoff between goroutines, which takes longer than the server takes to
+// respond. If the response is slow, or the data is not a single response message, readInline leaves
+// it to a goroutine that runs s.read.
 func (s *stream) readInline() {
 	if responses, err := wire.ReadResponses(s.conn.tryReadMessage(inlineReadTimeout), nil); err == nil {
 		s.conn.unread = nil

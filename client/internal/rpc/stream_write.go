@@ -59,7 +59,9 @@ func (s *stream) send(call *Call) (*pendingCall, error) {
 	if call.traceParent != "" {
 		s.outbox.open = appendField(s.outbox.open, fieldTrace, call.traceParent)
 	}
-	if wait > 0 { // a call that does not wait detects a dead server by its own timeout
+	// Only a waiting call relies on the heartbeat to detect a dead server. Other calls time out
+	// soon by themselves.
+	if wait > 0 {
 		s.tightenHeartbeat()
 	}
 	if s.canWriteDirectly() {
@@ -95,8 +97,8 @@ func (s *stream) canWriteDirectly() bool {
 		len(s.outbox.open) <= maxDirectWrite
 }
 
-// wake starts a goroutine that writes the outbox. If one is already writing, wake does nothing,
-// because flush calls it again afterwards. The caller must hold mu.
+// wake starts a goroutine that writes the outbox. If a write is already in progress, wake does
+// nothing, because flush calls wake again after that write. The caller must hold mu.
 func (s *stream) wake() {
 	if !s.writing && s.err == nil {
 		s.writing = true
@@ -142,8 +144,8 @@ func (s *stream) flush() {
 	s.mu.Unlock()
 	for _, message := range messages {
 		if err := s.socket.WriteMessage(websocket.TextMessage, message); err != nil {
-			// Give the reader time to close the stream first, because it usually learns the real
-			// reason.
+			// Close the stream only after a delay. The reader usually learns the real reason for
+			// the failure, and should close the stream with that error first.
 			time.AfterFunc(time.Second, func() { s.close(err) })
 			break
 		}

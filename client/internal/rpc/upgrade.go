@@ -65,7 +65,9 @@ func (u *upgradedConn) upgrade() error {
 	conn, ok := response.Body.(io.ReadWriteCloser)
 	if response.StatusCode != http.StatusSwitchingProtocols || !ok {
 		defer response.Body.Close()
-		if response.StatusCode == http.StatusTooManyRequests && response.Close { // without Close, only the upgrade was rejected
+		// A 429 response that closes the connection means that the server is busy. A 429 that keeps
+		// it open rejects only the upgrade, and HTTP requests may still succeed.
+		if response.StatusCode == http.StatusTooManyRequests && response.Close {
 			if body, err := readBody(response); err == nil {
 				if failed := failureFromResponse(u.endpoint.url, &Call{}, response, body); failed.Busy {
 					return failed.Error

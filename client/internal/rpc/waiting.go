@@ -34,9 +34,9 @@ func (e *endpoint) resendInterval() time.Duration {
 	return maxResendInterval
 }
 
-// hitProxyTimeout reports whether an attempt that failed after waiting for waited was cut off by a
-// proxy, which it assumes if the server still responds to a ping. If so, it records the timeout so
-// that later requests are resent sooner.
+// hitProxyTimeout reports whether a proxy cut off a failed attempt, which lasted for the duration
+// waited. It assumes so if the attempt got no response from the server although the server still
+// responds to a ping. It then records the duration, so that later requests are resent sooner.
 func (c *Caller) hitProxyTimeout(ctx context.Context, e *endpoint, failed *failure, waited, timeout time.Duration) bool {
 	rejected := failed.Cause == nil // the server itself responded, for example after losing its leader
 	silent := errors.Is(failed.Cause, context.DeadlineExceeded) || errors.Is(failed.Cause, errSilent)
@@ -71,7 +71,8 @@ type waitingCall struct {
 	open     []*waitingRequest // requests that have neither finished nor been dropped, oldest first
 }
 
-// send starts another request and returns true, unless the remaining wait is at most enough.
+// send starts another request and returns true. If the call's remaining wait is no longer than
+// minWait, it returns false instead.
 func (w *waitingCall) send(ctx context.Context, enough time.Duration) bool {
 	body, wait := w.appendBody(nil, time.Now())
 	if wait <= enough {
@@ -128,7 +129,9 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 	w.send(all, -1)
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
-	outcomeUnknown := false // a dropped request may have been granted
+	// outcomeUnknown is set once a request has been resent, because the request that it replaces
+	// may be granted without the client seeing the response.
+	outcomeUnknown := false
 	for {
 		select {
 		case r := <-w.ended:
@@ -140,8 +143,9 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 			case context.Cause(all) == errEvicted:
 				return nil, noResponse(e.url, errEvicted)
 			case len(w.open) > 0 && !r.failed.unreachable():
-				// Another request still holds the queue position: either r's successor, or its
-				// predecessor if r was a resend that was rejected, for example by a busy server.
+				// Ignore r's failure, because another request still holds the queue position.
+				// Either a newer request has replaced r, or r was the replacement and was rejected,
+				// for example by a busy server.
 			case w.sendAgain(all, r):
 				timer.Reset(interval)
 			default:

@@ -26,10 +26,10 @@ func (c *Caller) NewRequestID() string {
 	return c.requestPrefix + strconv.FormatUint(c.requestSeq.Add(1), 36)
 }
 
-// Withdraw withdraws uid's abandoned lock request with the ID request. withdrawn reports that the
-// request has no remaining effect, whether it was waiting, had been granted, or has yet to arrive.
-// If withdrawn is false, the servers cannot tell, and the request may have been granted. An error
-// means that no server responded.
+// Withdraw withdraws the lock request that uid sent with the given request ID. A true result means
+// that the request has no remaining effect, whether it was waiting, had been granted, or has yet to
+// arrive. A false result means that the servers cannot tell, so the request may have been granted.
+// An error means that no server responded.
 func (c *Caller) Withdraw(ctx context.Context, uid, request string) (withdrawn bool, err error) {
 	body, _ := json.Marshal(map[string]string{"uid": uid, "request": request}) // marshaling strings cannot fail
 	response, err := c.Do(ctx, &Call{

@@ -27,14 +27,16 @@ class Arguments(NamedTuple):
 def call_key_function(
     key: KeyFunction, function: Callable[..., Any], given: Arguments
 ) -> Any:
-    """Calls `key` for a call of `function` with the arguments `given`."""
+    """Calls the key function `key` with the arguments that the decorated
+    `function` was given."""
     *preferred, last = _candidates(key, function, given)
     for args, kwargs in preferred:
         try:
             return key(*args, **kwargs)
         except LookupError:
-            # It may read args[0] or kwargs["day"], which the caller has passed
-            # in the other way or has left at its default.
+            # The key function may read args[0] although the caller passed that
+            # argument by name, or kwargs["day"] although the caller passed it
+            # by position or omitted it. Try the next form.
             continue
     return key(*last.args, **last.kwargs)
 
@@ -42,12 +44,15 @@ def call_key_function(
 def _candidates(
     key: KeyFunction, function: Callable[..., Any], given: Arguments
 ) -> list[Arguments]:
-    """Returns the ways to call `key`, best first. There is at least one.
+    """Returns the possible argument lists for the key function `key`, best
+    first. There is at least one.
 
-    Parameters are matched by name, unless `key` has *args or **kwargs, a
-    required parameter that `function` lacks, or no matching parameter. Then it
-    receives the arguments as given or, if those do not fit, in the order of
-    the parameters of `function`."""
+    Normally, each parameter of `key` receives the argument of `function` that
+    has the same name. That is not possible if `key` has *args or **kwargs, has
+    a required parameter that `function` lacks, or shares no parameter name
+    with `function`. Then `key` receives the arguments as the caller passed
+    them or, if those do not fit, in the order of the parameters of `function`.
+    """
     try:
         signature = inspect.signature(key)
         call = inspect.signature(function).bind(*given.args, **given.kwargs)
@@ -91,8 +96,8 @@ def _candidates(
 def _match_by_name(
     signature: Signature, values: dict[str, Any]
 ) -> Arguments | None:
-    """Returns the values that a signature names, or None if a parameter
-    without a default has no value."""
+    """Picks the entry of `values` for each parameter in `signature`. Returns
+    None if a required parameter has no entry."""
     named: OrderedDict[str, Any] = OrderedDict()
     for name, parameter in signature.parameters.items():
         if name in values:

@@ -3,7 +3,8 @@
 import errno
 import socket
 
-# One for the keeper's stream, and the others for blocks that end.
+# The number of spare sockets: one for the keeper's stream, and the others for
+# unlocking at the end of a block.
 _SIZE = 3
 
 _OUT_OF_FILES = errno.EMFILE, errno.ENFILE
@@ -24,12 +25,14 @@ class Reserve:
 
     @property
     def is_short(self) -> bool:
-        """Whether it needs the next file descriptor that becomes free."""
+        """Whether the reserve is missing sockets, and so should get the next
+        file descriptor that becomes free."""
         return self._in_use and len(self._spares) < _SIZE
 
     def fill(self) -> bool:
-        """Sets sockets aside, as far as the limit allows. Returns False if the
-        limit has left the reserve empty."""
+        """Opens spare sockets until the reserve is full or the process reaches
+        its limit on open files. Returns False if the reserve is still
+        empty."""
         self._in_use = True
         return self.refill()
 
@@ -45,7 +48,8 @@ class Reserve:
         return True
 
     def open(self, family: int) -> socket.socket:
-        """Returns a new TCP socket or, at the limit, a spare one."""
+        """Returns a new TCP socket, or a spare one if the process has reached
+        its limit on open files."""
         while True:
             try:
                 return socket.socket(family)
@@ -54,7 +58,8 @@ class Reserve:
                 if spare is None:
                     raise
             if spare.family == family:
-                # A gevent socket is bound to the thread that created it.
+                # Wrap the descriptor in a new object, because a gevent socket
+                # works only in the thread that created it.
                 return socket.socket(family, fileno=spare.detach())
             spare.close()  # frees a descriptor for the next attempt
 

@@ -68,7 +68,9 @@ func (h *Handler) authenticate(x *exchange) (*auth.Caller, error) {
 			return caller, nil
 		}
 	}
-	done := httpserver.Dismiss(x.request) // other clients' lock requests must not wait for this delay
+	// The response to a wrong token is delayed. Mark the request as rejected first, so that other
+	// clients' lock requests do not wait for it as a possible unlock.
+	done := httpserver.Dismiss(x.request)
 	defer done()
 	h.attempts.Delay(x.request.RemoteAddr, h.options.Logger, x.request.Context().Done(), h.stopping.Done())
 	return nil, unauthenticated("Authorization: not a valid Bearer token")

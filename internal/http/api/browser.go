@@ -20,18 +20,20 @@ import (
 // methods on public routes are exempt.
 func (h *Handler) checkOrigin(r *http.Request, required access) error {
 	if r.Header["Origin"] == nil && r.Header["Sec-Fetch-Site"] == nil {
-		// The request is not from a browser, or is a same-origin request from an old browser. It
-		// may also be a GET over http:// to a host other than localhost, for example for an image,
-		// but then the page cannot read the response.
+		// Allow a request that has neither header. It is usually not from a browser, or is a
+		// same-origin request from an old browser. It may also be a cross-origin GET, for example
+		// for an image, sent over http:// to a host other than localhost. That is harmless, because
+		// the page cannot read the response.
 		return nil
 	}
 	checked := *r
 	if required != accessPublic {
-		checked.Method = http.MethodPost // Check allows every GET
+		// CrossOriginProtection.Check allows every GET, so have it treat the request as a POST.
+		checked.Method = http.MethodPost
 	}
-	// A proxy may report the host that the browser requested, and must do so if it rewrites Host to
-	// localhost. A cross-origin page cannot forge this header, because it would trigger a CORS
-	// preflight.
+	// Behind a proxy, X-Forwarded-Host is the host that the browser requested. A proxy that
+	// rewrites Host to localhost must send it. A cross-origin page cannot forge this header,
+	// because setting it would trigger a CORS preflight.
 	forwarded, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",") // each proxy appends a host
 	forwarded = strings.TrimSpace(forwarded)
 	local := certs.IsLoopbackHost(hostname(r.Host))

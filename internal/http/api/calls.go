@@ -31,7 +31,8 @@ func callRoute(op wire.Op, allowed wire.Fields) func(*Handler, *exchange) error 
 // run executes a lock, unlock, extend or check request, and appends the response to x.out.
 func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 	ctx := x.request.Context()
-	// For a forwarded request, the forwarding node handles withdrawals and undelivered grants.
+	// FailureCause is set only on the peer port, where other nodes forward requests. Those nodes
+	// handle withdrawals and undelivered grants, so the steps below are skipped.
 	if h.options.FailureCause != nil {
 		ctx, release := httpserver.WithFailureCause(ctx, h.options.FailureCause)
 		defer release()
@@ -41,7 +42,9 @@ func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 		return h.call(ctx, x, body)
 	}
 	if body.Wait > 0 && httpserver.ClientHalfClosed(ctx) {
-		body.Wait = 0 // do not queue it, but respond: the client may still be reading
+		// The client has closed its side of the connection, so do not queue the request. Still
+		// execute it, because the client may be reading the response.
+		body.Wait = 0
 	}
 	if ids := x.request.Header[headerRequest]; len(ids) > 0 && ids[0] != "" {
 		if body.RequestID, err = wire.ReadRequestID(headerRequest, ids[0]); err != nil {

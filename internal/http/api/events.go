@@ -72,12 +72,13 @@ func (x *exchange) watchRequest() (req holdfast.WatchRequest, err error) {
 	return req, nil
 }
 
-// maxPendingEvents limits the events buffered for one client. A client that falls further behind
-// reads from the store's buffer, and receives a gap event if it falls behind that too.
+// maxPendingEvents limits the events buffered for one client. If the client falls further behind,
+// its events wait in the store's own buffer. If that buffer overflows too, the client receives a
+// gap event.
 const maxPendingEvents = 128
 
-// sendEvents writes the events from pending to the client, batching those that are ready into one
-// write, and sends periodic heartbeats. It returns when pending is closed or the client
+// sendEvents writes the events from the channel to the client, batching those that are ready into
+// one write, and sends periodic heartbeats. It returns when the channel is closed or the client
 // disconnects.
 func (x *exchange) sendEvents(pending <-chan holdfast.Event) {
 	heartbeat := time.NewTicker(wire.HeartbeatInterval)

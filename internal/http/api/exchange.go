@@ -60,7 +60,9 @@ func (x *exchange) write(status int) {
 	}
 	header := x.writer.Header()
 	header["Content-Type"] = x.contentType
-	if len(x.out) > autoLengthLimit || x.waited { // the flush below keeps net/http from setting it
+	// net/http sets Content-Length itself only for a small response that is not flushed early. The
+	// response to a request that waited is flushed below.
+	if len(x.out) > autoLengthLimit || x.waited {
 		header.Set("Content-Length", strconv.Itoa(len(x.out)))
 	}
 	x.writeHeader(status)

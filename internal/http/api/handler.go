@@ -79,9 +79,9 @@ type Options struct {
 	// bound to it. If zero, DefaultBindGrace is used.
 	BindGrace time.Duration
 
-	// GracePeriod is how long a disconnected client keeps its queue positions if it asked for that,
-	// for example while a proxy reloads its configuration. If zero, [storeapi.DefaultGracePeriod]
-	// is used.
+	// GracePeriod is how long the server keeps the queue positions of a disconnected client, for
+	// example while a proxy reloads its configuration. It applies only to clients that send
+	// stream.HeaderKeepPlace. If zero, [storeapi.DefaultGracePeriod] is used.
 	GracePeriod time.Duration
 
 	// FailureCause is the cause with which a call's context is cancelled when its connection fails,
@@ -231,7 +231,7 @@ func (h *Handler) startingError() error {
 // stream after its last response. Other requests are still served. Stop is idempotent.
 func (h *Handler) Stop() { h.stop(errStopping) }
 
-// Begin records the server's listen address and TLS configuration. secure is nil without TLS.
+// Begin records the server's listen address and its TLS configuration, which is nil without TLS.
 func (h *Handler) Begin(at net.Addr, secure *tls.Config) {
 	h.certificate.Store(secure)
 	h.onLoopback.Store(certs.IsLoopbackAddr(at))

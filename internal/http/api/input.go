@@ -70,8 +70,8 @@ func (h *Handler) readBody(x *exchange) ([]byte, error) {
 func (x *exchange) closeAfterResponse() { x.writer.Header().Set("Connection", "close") }
 
 // readQuery parses the query string into x.query. It rejects parameters that are malformed,
-// duplicated or not in allowed, because a misspelled filter would otherwise silently match
-// everything.
+// duplicated or missing from the allowed list, because a misspelled filter would otherwise silently
+// match everything.
 func (x *exchange) readQuery(allowed []string) error {
 	raw := x.request.URL.RawQuery
 	if raw == "" {
@@ -96,7 +96,7 @@ func (x *exchange) readQuery(allowed []string) error {
 	return nil
 }
 
-// number parses the query parameter name as an integer from 1 to high. It returns zero if the
+// number parses the named query parameter as an integer from 1 to maxValue. It returns zero if the
 // parameter is absent.
 func (x *exchange) number(name string, high uint64) (uint64, error) {
 	text, given := x.query[name]

@@ -43,8 +43,8 @@ func (h *Handler) logAccess(x *exchange, took time.Duration) {
 		slog.String("remote", x.request.RemoteAddr))
 }
 
-// truncateMethod limits method, which the client controls, to the length of the longest valid
-// method.
+// truncateMethod shortens an HTTP method to the length of the longest valid one, so that a client
+// cannot fill the log with arbitrary text.
 func truncateMethod(method string) string { return method[:min(len(method), len(http.MethodOptions))] }
 
 // audit writes an audit log entry (see logs.Audit) that identifies the caller. It skips forwarded

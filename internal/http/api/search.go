@@ -56,16 +56,17 @@ func (h *Handler) searchLocks(ctx context.Context, req holdfast.ListRequest) (ho
 	return found, nil
 }
 
-// listPage executes a list request that needs no search. If the request filters by owner and that
-// owner's waiting request may have been truncated from a queue, listPage reads the full queue so
-// that it can include the request.
+// listPage executes a list request that needs no search. The store may truncate long queues. If the
+// request filters by owner, that can cut off the owner's own waiting request, so listPage then
+// reads the full queue in order to include it.
 func (h *Handler) listPage(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
 	page, err := h.service.List(ctx, req)
 	if err != nil || req.UID == "" {
 		return page, err
 	}
 	isOwner := func(w holdfast.Waiter) bool { return w.UID == req.UID }
-	// An owner with a shared hold may be waiting for an upgrade.
+	// Only an exclusive holder is certain not to be in the queue. An owner with a shared hold may
+	// be waiting for an upgrade.
 	isExclusiveOwner := func(h holdfast.Holder) bool { return h.UID == req.UID && h.Mode == holdfast.Exclusive }
 	for i, lock := range page.Locks {
 		truncated := lock.QueueLength > 0

@@ -36,7 +36,9 @@ func (h *Handler) openStream(x *exchange) error {
 		}
 	}
 	s, err := h.streams.Upgrade(x.writer, x.request, header, x.id)
-	if _, refused := errors.AsType[websocket.HandshakeError](err); !refused { // the connection was hijacked
+	// Unless the handshake was rejected, the connection has been hijacked. Set the status so that
+	// ServeHTTP writes no response.
+	if _, refused := errors.AsType[websocket.HandshakeError](err); !refused {
 		x.status = http.StatusSwitchingProtocols
 	}
 	if err != nil {

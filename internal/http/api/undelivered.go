@@ -18,7 +18,9 @@ type detachedContext struct {
 
 func (l detachedContext) Value(key any) any {
 	if value := l.Context.Value(key); value != nil {
-		return value // package context uses Value to find the parent that cancels a context
+		// Ask the server context first. Package context uses Value to find the parent that cancels
+		// a context, and it must not find the request context.
+		return value
 	}
 	return l.request.Value(key)
 }

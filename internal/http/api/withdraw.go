@@ -14,14 +14,16 @@ import (
 // request.
 const headerRequest = "Holdfast-Request"
 
-// callWithID is like call for a lock request that has a withdrawal ID. connected is cancelled when
+// callWithID is like call, for a lock request that has a withdrawal ID. connCtx is cancelled when
 // the client disconnects.
 func (h *Handler) callWithID(connected context.Context, x *exchange, body *wire.Request) (err error) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(connected))
 	defer cancel(nil)
 	var grace time.Duration
 	if body.Wait > 0 && stream.WantsKeepPlace(x.request.Header) {
-		grace = h.options.GracePeriod // revokeIfUndelivered revokes a grant made during this time
+		// Keep the request queued for a while after a disconnect. If it is granted during that
+		// time, revokeIfUndelivered revokes the grant.
+		grace = h.options.GracePeriod
 	}
 	defer context.AfterFunc(connected, func() {
 		time.AfterFunc(grace, func() { cancel(withdrawal.ErrDisconnected) })

@@ -73,9 +73,9 @@ func newBoundHolds(options Options, unlocks *unlockLog) *boundHolds {
 	return b
 }
 
-// renewed updates the bindings after a call has granted or extended the holds named by tokens,
-// which now last for at least ttl. from is the stream that carried the call, or nil for a plain
-// HTTP request. bind reports whether the request asked for binding.
+// renewed updates the bindings after a call has granted or renewed holds, which now last for at
+// least ttl. conn is the stream that carried the call, or nil for a plain HTTP request. The bind
+// argument reports whether the request asked to bind the holds.
 func (b *boundHolds) renewed(from *Connection, bind bool, uid string, tokens []holdfast.Token, ttl time.Duration) {
 	if !bind && b.count.Load() == 0 {
 		return
@@ -135,8 +135,9 @@ func (b *boundHolds) overdue(c *Connection) []ownedToken {
 	return holds
 }
 
-// updateDeadlines sets the deadlines of holds from the remaining TTLs in left, and unbinds the
-// holds that are missing from left. It ignores holds that are no longer bound to c.
+// updateDeadlines sets the deadlines of the given holds from their remaining TTLs. A hold that is
+// missing from ttls no longer exists, and is unbound. Holds that are no longer bound to c are
+// ignored.
 func (b *boundHolds) updateDeadlines(c *Connection, holds []ownedToken, left map[ownedToken]time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -205,10 +206,10 @@ func (b *boundHolds) release(c *Connection) {
 	}
 }
 
-// releaseUnextended makes one pass over the holds of the closed connection c, comparing the current
-// deadline of each with the one recorded in deadlines. It releases the holds whose deadline has not
-// moved, unbinds those that were renewed or no longer exist, and records the deadlines of the rest
-// for the next pass.
+// releaseUnextended makes one pass over the holds of the closed connection c. It compares each
+// hold's current deadline with the one that the previous pass stored in the deadlines map. If the
+// deadline has not moved, it releases the hold. If the hold was renewed or no longer exists, it
+// only unbinds the hold. In all other cases it stores the deadline for the next pass.
 func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]time.Time) error {
 	var done []ownedToken
 	unextended := map[string][]holdfast.Token{}
@@ -222,7 +223,7 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 		received := time.Now()
 		for _, hold := range holds {
 			left, held := ttls[hold]
-			deadline := received.Add(left) // too late by at most the duration of the query
+			deadline := received.Add(left) // overestimates the deadline by at most the query's duration
 			before, seen := deadlines[hold]
 			before = before.Add(renewalThreshold)
 			switch {
@@ -250,8 +251,9 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 }
 
 // unlockStillBound unlocks those tokens that are still bound to the closed connection c, and
-// returns them. A concurrent relock either unbinds its hold first or finds this unlock in the
-// unlockLog.
+// returns them. It records the unlock in the unlockLog before checking the bindings. If the owner
+// locks a key again concurrently (see relock.go), that request therefore either unbinds the hold in
+// time or finds this unlock in the log.
 func (b *boundHolds) unlockStillBound(c *Connection, uid string, tokens []holdfast.Token) ([]holdfast.Token, error) {
 	b.unlocks.begin(nil, uid, tokens)
 	defer b.unlocks.end(uid, tokens)
@@ -302,7 +304,8 @@ func byKey(holds []ownedToken) map[string][]ownedToken {
 
 // remainingTTLs returns the time until each current hold on key expires.
 func (b *boundHolds) remainingTTLs(key string) (map[ownedToken]time.Duration, error) {
-	state, err := b.service.GetLimited(b.ctx, key, 1) // limit the unneeded waiters; 0 means all
+	// Only the holders are needed. Ask for one waiter, because a limit of 0 would return them all.
+	state, err := b.service.GetLimited(b.ctx, key, 1)
 	if err != nil {
 		return nil, err
 	}

@@ -35,9 +35,10 @@ type Options struct {
 	Limits     Limits
 	Logger     *slog.Logger
 
-	// Arrivals returns the tracked connection that carried the request of ctx, or nil if that
-	// connection is not tracked. Only lock requests on tracked connections wait for earlier
-	// unlocks; see relock.go. If Arrivals is nil, no connection is tracked.
+	// Arrivals returns the tracked connection that carried the request with the context ctx, or nil
+	// if that connection is not tracked. Tracking records the order in which requests arrive, so
+	// only lock requests on tracked connections can wait for earlier unlocks; see relock.go. If
+	// Arrivals is nil, no connection is tracked.
 	Arrivals func(ctx context.Context) *arrival.Conn
 
 	// Revoke revokes a grant that will not be sent to the client. It is required only if Arrivals
@@ -92,8 +93,8 @@ func (r *Runner) InFlight() int { return int(r.load.inFlight.Load()) }
 // BoundHolds returns the number of holds that are bound to connections.
 func (r *Runner) BoundHolds() int { return int(r.bound.count.Load()) }
 
-// WithStop returns a copy of ctx that is also cancelled when stopping is, with the same cause. The
-// caller must call the returned function to release its resources.
+// WithStop returns a copy of ctx that is also cancelled when the stopping context is, with the same
+// cause. The caller must call the returned function to release its resources.
 func WithStop(ctx, stopping context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	unhook := context.AfterFunc(stopping, func() { cancel(context.Cause(stopping)) })
@@ -121,7 +122,7 @@ type Pending struct {
 // Step is the type of [Pending].Finish.
 type Step = func(ctx context.Context, out []byte) ([]byte, Pending, error)
 
-// Begin executes the non-blocking part of a call that arrived on the stream from, so that the
+// Begin executes the non-blocking part of a call that arrived on the stream conn, so that the
 // stream's reader can continue with the next call. If the call completes, Begin appends the
 // response to out. Otherwise it returns a Pending for the rest.
 func (r *Runner) Begin(ctx context.Context, from *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
@@ -144,14 +145,14 @@ func (r *Runner) Begin(ctx context.Context, from *Connection, body *wire.Request
 	return out, pending, nil
 }
 
-// startsWithoutBlocking reports whether start defers all blocking work for body to a Pending, even
-// with a store that is not NonBlocking.
+// startsWithoutBlocking reports whether Runner.start returns without blocking for this request,
+// whatever the store. That is the case if it leaves all blocking work to a Pending.
 func startsWithoutBlocking(body *wire.Request) bool {
 	return body.Op == wire.OpLock || body.Op == wire.OpUnlock && len(body.Rounded) == 0
 }
 
-// sequenced wraps do and all later steps of its call so that the store applies the call in arrival
-// order. in and end are the results of [storeapi.Store.Sequence].
+// sequenced wraps step, and all later steps of the same call, so that the store applies the call in
+// arrival order. The withSequence and end functions are the results of [storeapi.Store.Sequence].
 func sequenced(do Step, in func(context.Context) context.Context, end func()) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer func() {
@@ -256,7 +257,7 @@ func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lo
 	return wire.AppendGrant(out, grant), Pending{Granted: grant.Tokens}, nil
 }
 
-// lockStep returns the Step that continues a lock with the result of next.
+// lockStep returns a Step that calls the next function and passes its result to lockStarted.
 func (r *Runner) lockStep(call lockCall, next func(context.Context) (storeapi.Call[holdfast.Grant], error)) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer r.releaseUnlessPending(&pending)
@@ -350,8 +351,9 @@ func (r *Runner) unlock(ctx context.Context, from *Connection, body *wire.Reques
 	}}, nil
 }
 
-// detach returns a context for an unlock that is never cancelled. An unlock must take effect once
-// it has arrived, because many clients close the connection without waiting for the response.
+// detach returns a copy of ctx that is never cancelled, for use by an unlock. An unlock must take
+// effect once it has arrived, because many clients close the connection without waiting for the
+// response.
 func detach(ctx context.Context) context.Context {
 	if ctx.Done() == nil {
 		return ctx

@@ -8,11 +8,12 @@ import (
 )
 
 // loadShedder counts the calls in flight, including waiting lock requests, and rejects calls under
-// overload. It sheds the slowest calls first, and the calls that keep or free locks last:
+// overload. It rejects the slowest calls first, and renewals and unlocks last. Each kind of call is
+// rejected once the count reaches this share of the limit:
 //
-//   - lock requests with a wait at 75% of the limit;
-//   - other lock requests and checks at 87.5%;
-//   - unlocks and extensions at 100%.
+//   - 75% for lock requests with a wait;
+//   - 87.5% for other lock requests and checks;
+//   - 100% for unlocks and renewals.
 type loadShedder struct {
 	limit    int64 // zero means no limit
 	inFlight atomic.Int64

@@ -21,9 +21,9 @@ import (
 // again over another connection. If the relock overtakes the unlock inside the server, the unlock
 // then releases the hold that the relock has just confirmed.
 //
-// To prevent this, the response to a relock is withheld until every unlock that reached the server
-// before it has been applied. If one of those unlocks may have released one of its holds, the lock
-// request is applied again, which orders it after the unlock. No unlock is ever dropped.
+// To prevent this, the server withholds the response to a relock until it has applied every unlock
+// that arrived earlier. If such an unlock may have released one of the relocked holds, the server
+// applies the lock request again, which orders it after the unlock. No unlock is ever dropped.
 //
 // A grant of new holds skips this check, because no unlock can name a version that no client knows
 // yet. Versions only increase, so a grant is new if its versions are higher than any that this
@@ -36,8 +36,8 @@ type lockCall struct {
 	bind bool
 
 	waitEnd  time.Time // when Wait runs out; zero if the request does not wait
-	returned uint64    // returnedVersions.highest when the call started
-	unlocks  uint64    // unlockLog.now when the call started
+	returned uint64    // no client knew a higher version when the call started
+	unlocks  uint64    // the unlockLog's logical clock when the call started
 }
 
 // returnedVersions maintains an upper bound on the versions that clients may have received from
@@ -45,7 +45,9 @@ type lockCall struct {
 type returnedVersions struct {
 	started time.Time
 	newest  atomic.Uint64
-	current atomic.Bool // set once newest covers a grant made after started
+	// current is set once the server has seen a grant made after it started. Only then is the
+	// newest field an upper bound for the versions from before the restart too.
+	current atomic.Bool
 }
 
 func (v *returnedVersions) highest() uint64 {
@@ -137,7 +139,9 @@ func (call *lockCall) mayBeRelock(tokens []holdfast.Token) bool {
 
 // confirmStep returns the final Step of a lock request whose grant may be a relock.
 func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, from *arrival.Conn) Step {
-	call.returned = 0 // prevents the result of confirm from being confirmed again
+	// Clear the bound so that mayBeRelock returns false. Otherwise the grant that confirm returns
+	// would be confirmed again.
+	call.returned = 0
 	return r.lockStep(call, func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
 		confirmed, err := r.confirm(ctx, &call, grant, from)
 		return storeapi.Call[holdfast.Grant]{Result: confirmed}, err
@@ -149,22 +153,30 @@ func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, from *arrival.
 // applies the lock request again, after those unlocks, and returns the new result.
 func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Grant, from *arrival.Conn) (holdfast.Grant, error) {
 	granted := monotonic.Now()
-	latch.FromContext(ctx).Release() // otherwise the store would make the unlocks wait for this call
+	// Give up this call's place in the store's order. Otherwise the store would make the unlocks
+	// wait for this call while this call waits for them.
+	latch.FromContext(ctx).Release()
 	r.learnVersions(ctx, grant.Tokens[0])
 	from.WaitAll()
 	overlaps, inFlight := r.unlocks.overlaps(call)
-	stale := time.Since(granted) > grant.Exp/10 // exceeds the safety margin of the clients
+	// Clients keep a tenth of the TTL as a safety margin. If the wait took longer, the grant's TTL
+	// is too inaccurate to send.
+	stale := time.Since(granted) > grant.Exp/10
 	if !overlaps && !stale {
 		return grant, nil
 	}
-	// After this wait, any unlock that is still in flight has at least been ordered by the store.
+	// Give the unlocks in flight some time to finish. An unlock that is still running after that
+	// has at least been queued by the store, so the lock request below is applied after it.
 	for pause := time.Millisecond; inFlight && pause < arrival.Patience && timing.Sleep(ctx, pause); pause *= 2 {
 		_, inFlight = r.unlocks.overlaps(call)
 	}
 	req := call.LockRequest
-	req.Wait = 0 // the request must not wait while it holds some keys of the first grant
+	// Try without waiting first. The owner may still hold some keys from the first grant, and a
+	// request must not wait while it holds only some of its keys.
+	req.Wait = 0
 	again, err := r.service.Lock(ctx, req)
-	r.Revoke(call.UID, grant.Tokens) // keeps the holds that the second grant contains
+	// Revoke the first grant. This does not release the holds that the second grant also contains.
+	r.Revoke(call.UID, grant.Tokens)
 	req.Wait = time.Until(call.waitEnd).Truncate(time.Millisecond)
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked && req.Wait > 0 {
 		again, err = r.wait(ctx, call.from, req, func(ctx context.Context) (holdfast.Grant, error) { return r.service.Lock(ctx, req) })
@@ -175,9 +187,9 @@ func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Gra
 	return again, err
 }
 
-// learnVersions marks r.versions as current if the hold named by token was granted after this
-// server started. Until the server has seen such a hold, it must treat every grant as a possible
-// relock of a hold from before the restart.
+// learnVersions sets r.versions.current if the hold named by token was granted after this server
+// started. Until the server has seen such a hold, it must treat every grant as a possible relock of
+// a hold from before the restart.
 func (r *Runner) learnVersions(ctx context.Context, token holdfast.Token) {
 	if r.versions.current.Load() {
 		return

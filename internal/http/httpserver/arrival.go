@@ -12,18 +12,19 @@ import (
 )
 
 // A lock request may have to wait for the unlocks that arrived before it; see package calls.
-// Package arrival considers input handled as soon as its connection is read again. But net/http
-// reads again before a request has been handled, and over HTTP/2 even before its handler has
-// started. The code in this file pins the input during that time, so that it still counts as
-// unhandled.
+// Package arrival assumes that input has been handled as soon as its connection is read again. But
+// net/http reads again before a request has been handled, and over HTTP/2 even before its handler
+// has started. The code in this file covers that gap with an arrival.Pin, which keeps the input
+// marked as unhandled until the pin is released.
 
 // NewTracker returns a tracker for the listeners of a Server.
 func NewTracker() *arrival.Tracker {
-	return arrival.NewTracker(arrival.Options{Span: 1 << 20}) // exceeds the largest valid unlock
+	// The span, in bytes, is larger than any valid unlock request.
+	return arrival.NewTracker(arrival.Options{Span: 1 << 20})
 }
 
-// Arrivals returns the connection that carried the request of ctx, or nil if that connection is not
-// tracked.
+// Arrivals returns the connection that carried the request with the context ctx, or nil if that
+// connection is not tracked.
 func Arrivals(ctx context.Context) *arrival.Conn {
 	c, _ := ctx.Value(connKey{}).(net.Conn)
 	return arrival.Of(c)
@@ -49,16 +50,18 @@ func pinUnlock(r *http.Request) *arrival.Pin {
 // pinKey is the context key for the pin that pinUnlock returned.
 type pinKey struct{}
 
-// Dismiss declares that r will be rejected, so that no lock request waits for it. The handler must
-// call done before it returns.
+// Dismiss declares that r will be rejected. Lock requests then no longer wait for r as a possible
+// earlier unlock. The handler must call the returned function before it returns.
 func Dismiss(r *http.Request) (done func()) {
 	pin, _ := r.Context().Value(pinKey{}).(*arrival.Pin)
 	pin.Release()
-	if r.ProtoMajor == 2 { // the connection is still being read, and may carry other requests
+	// Do not suspend an HTTP/2 connection: it is still being read, and may carry other requests.
+	if r.ProtoMajor == 2 {
 		return func() {}
 	}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
-		c.unpinReadAhead() // the background read may have read this request ahead
+		// If backgroundRead buffered this request, it pinned the request too.
+		c.unpinReadAhead()
 	}
 	arrivals := Arrivals(r.Context())
 	arrivals.Suspend()
@@ -75,8 +78,8 @@ const (
 // request until its handler starts. net/http has no hook for that moment, so newStreams scans the
 // incoming bytes for the frames that open streams.
 //
-// A request that net/http rejects itself never reaches a handler. Its pin is cancelled after
-// [arrival.Patience].
+// A request that net/http rejects itself never reaches a handler. Its pin is cancelled after a
+// timeout, [arrival.Patience].
 type newStreams struct {
 	// These fields are used only by the reading goroutine.
 	header  []byte // the part of the current frame header that has been read
@@ -104,7 +107,8 @@ func (s *newStreams) scan(from *arrival.Conn, input []byte) {
 		}
 		s.payload = int(binary.BigEndian.Uint32(s.header) >> 8)
 		id := binary.BigEndian.Uint32(s.header[5:]) &^ (1 << 31)
-		if s.header[3] == frameHeaders && id > s.newest { // otherwise the frame contains trailers
+		// A HEADERS frame with a new ID opens a stream. One with an old ID carries trailers.
+		if s.header[3] == frameHeaders && id > s.newest {
 			s.newest = id
 			s.opened(from)
 		}

@@ -12,9 +12,9 @@ import (
 // net/http removes the Content-Length header from these requests, so this file inspects the raw
 // bytes instead.
 
-// IsUnambiguouslyChunked reports whether the chunked request of ctx has the exact header
-// "Transfer-Encoding: chunked" and no Content-Length. It returns false if it cannot tell. It must
-// be called before the body is read.
+// IsUnambiguouslyChunked reports whether a chunked request has the exact header "Transfer-Encoding:
+// chunked" and no Content-Length. ctx is the request's context. The function returns false if it
+// cannot tell, and must be called before the body is read.
 func IsUnambiguouslyChunked(ctx context.Context, method string) bool {
 	c, ok := ctx.Value(connKey{}).(*conn)
 	if !ok {

@@ -49,7 +49,7 @@ type conn struct {
 	hangup.Counter
 
 	maxHeaderBytes   int         // limit on the size of a request header
-	hasWriteDeadline bool        // the deadline may already have passed
+	hasWriteDeadline bool        // a write deadline has been set; it may already have passed
 	hasReadDeadline  atomic.Bool // false while net/http does its background read
 	failed           atomic.Bool // a read failed other than by EOF or a timeout
 	readAhead        []byte      // data buffered by backgroundRead for later reads
@@ -88,8 +88,8 @@ func (c *conn) Read(p []byte) (int, error) {
 }
 
 // http2Preface is the first thing that an HTTP/2 client sends. net/http consumes it in a read of
-// its own. Besides clients with TLS, Cloud Run with --use-http2 and Kubernetes ports with the
-// protocol kubernetes.io/h2c use HTTP/2, unencrypted.
+// its own. HTTP/2 also occurs without TLS, for example on Cloud Run with --use-http2 and on
+// Kubernetes ports with the protocol kubernetes.io/h2c.
 const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 // recordRead sets c.lastRead, and detects HTTP/2. net/http may need several reads for one header,
@@ -235,9 +235,10 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// WithFailureCause returns a context that is cancelled when the request context ctx is. Its cause
-// is lost if the connection failed, and the cause of ctx if the client closed it cleanly. The
-// caller must call the returned function to release the context's resources.
+// WithFailureCause returns a context that is cancelled when the request context ctx is. If the
+// connection failed, the new context's cause is failureCause. If the client closed the connection
+// cleanly, it is the cause of ctx. The caller must call the returned function to release the
+// context's resources.
 func WithFailureCause(ctx context.Context, lost error) (context.Context, func()) {
 	c, ok := ctx.Value(connKey{}).(*conn)
 	if !ok {

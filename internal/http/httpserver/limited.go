@@ -94,8 +94,8 @@ func (c *limitedConn) Close() error {
 
 func (c *limitedConn) CloseWrite() error { return CloseWrite(c.Conn) }
 
-// overflowConnOf returns the connection that carried the request of ctx if that connection exceeds
-// the limits, and nil otherwise.
+// overflowConnOf returns the connection that carried the request with the context ctx, or nil if
+// that connection is within the limits.
 func overflowConnOf(ctx context.Context) *overflowConn {
 	for c := ctx.Value(connKey{}); c != nil; {
 		if r, ok := c.(*overflowConn); ok {

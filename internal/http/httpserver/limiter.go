@@ -27,9 +27,9 @@ func NewLimiter(maxTotal, maxPerAddress int) *Limiter {
 	return &Limiter{maxTotal: maxTotal, maxPerAddress: maxPerAddress, perAddress: map[netip.Prefix]int{}}
 }
 
-// Acquire counts a connection from the remote address from. On success, the caller must call
-// release when the connection closes. If the connection would exceed a limit, release is nil and
-// exceeded describes the limit.
+// Acquire counts a connection from remoteAddr. On success, the caller must call the release
+// function when the connection closes. If the connection would exceed a limit, that function is
+// nil, and the exceeded result describes the limit.
 func (l *Limiter) Acquire(from string) (release func(), exceeded string) {
 	if l == nil {
 		return func() {}, ""

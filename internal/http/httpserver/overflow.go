@@ -8,9 +8,9 @@ import (
 )
 
 // A server keeps up to maxOverflowConns connections open beyond its limits. It evicts one of them
-// only when a new connection needs the slot, and only after the connection has had the minimum time
-// for its current phase. Idle clients therefore make room quickly for health probes, while clients
-// with high latency still have time to renew their locks.
+// only when a new connection needs the slot. Each step of a request protects the connection from
+// eviction for one of the times below. Idle clients therefore make room quickly for health probes,
+// while clients with high latency still have time to renew their locks.
 const (
 	maxOverflowConns = 128
 
@@ -122,8 +122,9 @@ func (c *overflowConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// handshakeDone gives the client one more round trip to send its request, which it needs with TLS
-// 1.2. The duration of the handshake serves as the estimate of a round trip.
+// handshakeDone protects c for one more round trip, because a TLS 1.2 client sends its request only
+// after the handshake is complete. The duration of the handshake serves as the estimate of a round
+// trip.
 func (c *overflowConn) handshakeDone() {
 	c.protect(min(time.Since(c.firstRead), handshakeTime) + firstByteTime)
 }

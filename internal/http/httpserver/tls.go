@@ -91,11 +91,12 @@ func (s *tlsListener) handshake(raw net.Conn) {
 	}
 }
 
-// overTLS wraps secured in the connection that is passed to net/http.
+// overTLS wraps a TLS connection in the connection type that is passed to net/http.
 //
-// Given a *tls.Conn, net/http would read HTTP/2 from it directly, and no conn could see the frames.
-// For HTTP/2 it therefore gets a connection that looks unencrypted, on which it recognizes the
-// protocol by the preface. serveHTTP restores the TLS state of the requests.
+// Given a *tls.Conn, net/http would read HTTP/2 from it directly, and this package could not
+// inspect the frames. For HTTP/2, overTLS therefore returns a connection that looks unencrypted, on
+// which net/http recognizes the protocol by its preface. serveHTTP restores the TLS state of the
+// requests.
 func (s *tlsListener) overTLS(secured *tls.Conn) net.Conn {
 	c := &tlsConn{secured: secured}
 	c.Conn, c.maxHeaderBytes, c.closing, c.arrivals = secured, s.server.limits.HeaderBytes, &s.server.closing, arrival.Of(secured)

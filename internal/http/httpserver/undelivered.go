@@ -11,12 +11,14 @@ import (
 	"holdfast/internal/platform/hangup"
 )
 
-// RevokeIfUndelivered arranges for revoke to be called with grant if the response to the request of
-// ctx does not reach the client. It must be called before the response is written.
+// RevokeIfUndelivered arranges for grant to be passed to the revoke function if the response does
+// not reach the client. ctx is the request's context. RevokeIfUndelivered must be called before the
+// response is written.
 //
-// Over HTTP/2, delivery is not tracked and revoke is never called. Instead, the function returns
-// false if the client has already disconnected, and the caller must revoke the grant. HTTP/2
-// clients never half-close, so a client that has closed its side is no longer reading.
+// Over HTTP/2, delivery is not tracked and the revoke function is never called. Instead,
+// RevokeIfUndelivered returns false if the client has already disconnected, and the caller must
+// revoke the grant. HTTP/2 clients never half-close, so a client that has closed its side is no
+// longer reading.
 func RevokeIfUndelivered(ctx context.Context, revoke func(delivery.Grant), grant delivery.Grant) bool {
 	c, tracker := trackerOf(ctx)
 	if tracker != nil {
@@ -26,15 +28,15 @@ func RevokeIfUndelivered(ctx context.Context, revoke func(delivery.Grant), grant
 	return c == nil || ctx.Err() == nil && !hangup.Ended(c)
 }
 
-// ClientHalfClosed reports whether the client has shut down its sending side after the request of
-// ctx. It always returns false over HTTP/2.
+// ClientHalfClosed reports whether the client has shut down its sending side after sending the
+// request with the context ctx. It always returns false over HTTP/2.
 func ClientHalfClosed(ctx context.Context) bool {
 	c, tracker := trackerOf(ctx)
 	return tracker != nil && hangup.Ended(c)
 }
 
-// trackerOf returns the connection that carried the request of ctx, and its grantTracker. The
-// tracker is nil over HTTP/2.
+// trackerOf returns the connection that carried the request with the context ctx, and that
+// connection's grantTracker. The tracker is nil over HTTP/2.
 func trackerOf(ctx context.Context) (net.Conn, *grantTracker) {
 	c, _ := ctx.Value(connKey{}).(net.Conn)
 	if one, ok := c.(*conn); ok && !one.http2.Load() {

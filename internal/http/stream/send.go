@@ -43,7 +43,7 @@ func (a *responseBatch) addError(id uint64, e *holdfast.Error) {
 	a.text = wire.AppendErrorResponse(a.text, id, e)
 }
 
-// moveFrom appends all responses in others to a, and leaves others empty.
+// moveFrom moves all responses from src to the end of a.
 func (a *responseBatch) moveFrom(others *responseBatch) {
 	if a.count == 0 {
 		*a, *others = *others, *a
@@ -66,12 +66,12 @@ func (a *responseBatch) message() []byte {
 	return append(a.text, ']')
 }
 
-// send queues the responses in a for writing, and empties a. If no other goroutine is writing, send
-// writes them itself. Otherwise it leaves them to that goroutine, and blocks only while more than
-// maxUnsent bytes are queued.
+// send queues the batch's responses for writing, and empties the batch. If no other goroutine is
+// writing, send writes them itself. Otherwise it leaves them to that goroutine, and blocks only
+// while more than maxUnsent bytes are queued.
 //
-// done lists the IDs to remove from s.calls. It is empty for calls that the reader completed
-// itself.
+// finishedIDs lists the calls to remove from s.calls. It is empty for calls that the reader
+// completed itself, which were never added to s.calls.
 func (s *Stream) send(a *responseBatch, done ...uint64) {
 	if a.count == 0 {
 		return
@@ -95,8 +95,8 @@ func (s *Stream) send(a *responseBatch, done ...uint64) {
 		return
 	}
 	s.writing = true
-	// More responses may be about to follow: even a call that the reader completed can unblock a
-	// waiting one.
+	// If other calls are running, wait briefly so that their responses can join this message. This
+	// applies to the reader too, because a call that it completed may have unblocked a waiting one.
 	if len(done) > 0 || len(s.calls) > 0 {
 		s.collect()
 	}

@@ -80,8 +80,8 @@ func (srv *Server) Count() int {
 // Wait blocks until no stream is open. If ctx is done first, Wait closes the remaining streams and
 // returns ctx's error.
 func (srv *Server) Wait(ctx context.Context) error {
-	// Count locks the mutex, which orders this call after each running.Add, as sync.WaitGroup
-	// requires.
+	// Besides saving work, this check locks srv.mu. That orders the Wait below after each
+	// running.Add, as sync.WaitGroup requires.
 	if srv.Count() == 0 {
 		return nil
 	}

@@ -56,11 +56,14 @@ const (
 // Headers in the response to the upgrade request.
 const (
 	headerMaxMessage = "Holdfast-Max-Message" // maximum size of a message to the server, in bytes
-	headerFields     = "Holdfast-Fields"      // comma-separated request fields that servers up to 7561f031 reject
+	// headerFields lists, separated by commas, the optional request fields that this server
+	// accepts. Servers up to version 7561f031 reject those fields and do not send the header.
+	headerFields = "Holdfast-Fields"
 )
 
-// upgrader can use small buffers, because read copies each message into a growable buffer and idle
-// connections return their write buffers to the pool.
+// upgrader upgrades HTTP connections to WebSockets. Small buffers are enough, because Stream.read
+// copies each message into a growable buffer, and idle connections return their write buffers to
+// the pool.
 var upgrader = websocket.Upgrader{
 	ReadBufferSize:  8 << 10,
 	WriteBufferSize: 16 << 10,
@@ -194,8 +197,8 @@ func (s *Stream) checkAlive() {
 	s.endIdleWorkers()
 	received := s.received.Load()
 	s.mu.Lock()
-	// A ping cannot be sent during a write, so a write does not count as silence. If the client is
-	// not reading, the write deadline closes the connection.
+	// Do not count the client as silent while a write is in progress, because no ping can be sent
+	// then. If the client is not reading, the write deadline closes the connection.
 	silent, pinged, closed := received == s.lastReceived && !s.writing, s.pinged, s.closed
 	s.lastReceived, s.pinged = received, silent
 	s.mu.Unlock()
@@ -338,9 +341,9 @@ func (s *Stream) contextOf(call *wire.Request) context.Context {
 	return s.detachedCtx
 }
 
-// respond runs one step of a call: its start, or before.Finish if that is set. If the call
-// completes, respond adds the response to a and records the metrics. Otherwise it returns the
-// Pending for the next step.
+// respond runs one step of a call. It starts the call, or continues it with previous.Finish if that
+// is set. If the call completes, respond adds the response to the batch and records the metrics.
+// Otherwise it returns the Pending for the next step.
 func (s *Stream) respond(ctx context.Context, began time.Time, call *wire.Request, before calls.Pending, a *responseBatch) (pending calls.Pending) {
 	a.next()
 	begin := len(a.text)

@@ -8,7 +8,7 @@ import (
 )
 
 // revokeUndelivered revokes the grants that did not reach the client before the connection closed.
-// received is the number of bytes that did reach it.
+// The argument is the number of bytes that the client received.
 func (s *Stream) revokeUndelivered(received uint64) {
 	s.mu.Lock()
 	grants := s.ledger.Undelivered(received)

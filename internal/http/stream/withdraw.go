@@ -37,7 +37,7 @@ type withdrawableCall struct {
 	stream *Stream
 	callID uint64
 	fast   withdrawal.FastRequest
-	queued *withdrawal.Request // replaces fast once the call has to wait
+	queued *withdrawal.Request // replaces the fast field once the call has to wait
 }
 
 // errPanicked marks the outcome of a call as unknown after a panic.
@@ -45,7 +45,7 @@ var errPanicked = errors.New("the call has panicked")
 
 // run executes one step of the call. After the last step, it reports the result to the registry.
 func (n withdrawableCall) run(ctx context.Context, out []byte, do calls.Step) (_ []byte, pending calls.Pending, err error) {
-	err = errPanicked // overwritten unless do panics
+	err = errPanicked // overwritten unless the step panics
 	defer func() {
 		switch {
 		case pending.Finish != nil:
@@ -59,8 +59,8 @@ func (n withdrawableCall) run(ctx context.Context, out []byte, do calls.Step) (_
 	return do(ctx, out)
 }
 
-// wrapNextStep wraps pending.Finish so that the next step also goes through run. If that step may
-// wait in the queue, it moves the request off the registry's fast path.
+// wrapNextStep wraps pending.Finish so that the next step is also executed by the run method. If
+// that step may wait in the queue, wrapNextStep moves the request off the registry's fast path.
 func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
 	if n.queued == nil {
 		n.fast.Keys = slices.Clone(n.fast.Keys) // the reader reuses the original slice
@@ -68,7 +68,7 @@ func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
 	if n.queued == nil && !pending.InOrder {
 		n.stream.mu.Lock()
 		if _, inFlight := n.stream.calls[n.callID]; !inFlight {
-			n.stream.calls[n.callID] = nil // makes the call visible to cancel
+			n.stream.calls[n.callID] = nil // lets Stream.cancel find the call
 		}
 		n.stream.mu.Unlock()
 		n.queued = n.stream.server.options.Requests.Promote(&n.fast, func() { n.stream.cancel(n.callID) })

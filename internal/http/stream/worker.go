@@ -26,9 +26,10 @@ const maxIdle = 256
 // jobListPool recycles the slices that hold the accepted calls of a message.
 var jobListPool = sync.Pool{New: func() any { return new([]job) }}
 
-// finishLater hands a pending call to a worker. All calls of one message that the store has
-// accepted share a worker, because waking a goroutine for each would dominate their cost. Any other
-// call may block for a long time, and gets its own worker.
+// finishLater hands a pending call to a worker. Calls that the store has accepted (see
+// calls.Pending.InOrder) finish soon, so all such calls in one message share a worker. Waking a
+// goroutine for each would dominate their cost. Any other call may block for a long time, and gets
+// its own worker.
 func (s *Stream) finishLater(began time.Time, call *wire.Request, pending calls.Pending) {
 	if !pending.InOrder {
 		s.dispatchAlone(job{began: began, call: *call, pending: pending})
@@ -80,7 +81,8 @@ func (s *Stream) dispatch(jobs *[]job) {
 func (s *Stream) endIdleWorkers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for !s.closed { // once closed is set, s.jobs may be closed
+	// Check s.closed before each send, because the s.jobs channel may be closed once it is set.
+	for !s.closed {
 		select {
 		case s.jobs <- nil:
 		default:
@@ -117,7 +119,9 @@ func (s *Stream) finish(jobs *[]job) {
 			ctx = accepted
 		}
 		if i > 0 && ctx.Err() != nil {
-			s.dispatch(&[]job{*j}) // revoking its grant may block
+			// The call was cancelled, and revoking its grant may block. Give it its own worker so
+			// that it does not delay the remaining calls.
+			s.dispatch(&[]job{*j})
 			continue
 		}
 		pending := s.respond(ctx, j.began, &j.call, j.pending, a)

@@ -19,9 +19,9 @@ type Broadcaster struct {
 	store storeapi.Store // delivers messages to the other servers
 }
 
-// NewBroadcaster returns a Broadcaster for the registry local, and subscribes it to the withdrawals
-// of other servers. store may be nil while the server is starting, in which case Withdraw must not
-// be called.
+// NewBroadcaster returns a Broadcaster for this server's registry, and subscribes it to the
+// withdrawals of other servers. The store may be nil while the server is starting, in which case
+// Withdraw must not be called.
 func NewBroadcaster(local *Registry, store storeapi.Store) *Broadcaster {
 	e := &Broadcaster{local: local, store: store}
 	if store != nil {

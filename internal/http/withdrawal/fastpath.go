@@ -90,8 +90,8 @@ func (r *Registry) EndFast(b *FastRequest, tokens []holdfast.Token, err error) e
 	if len(r.records) > 0 {
 		rec = r.records[b.ID]
 	}
-	// A cancelled request, or one with an unknown outcome, needs a record: a withdrawal may ask
-	// what became of it.
+	// Most requests need no record. The exceptions are a cancelled request and one with an unknown
+	// outcome, because a later withdrawal has to report what happened to them.
 	if rec == nil && (err == nil || storeapi.HadNoEffect(err) && holdfast.ErrorCode(err) != holdfast.CodeCancelled) {
 		if err == nil {
 			r.fast.add(b.hash, tokens)
@@ -105,7 +105,8 @@ func (r *Registry) EndFast(b *FastRequest, tokens []holdfast.Token, err error) e
 }
 
 // Promote moves b off the fast path because it has to wait, and registers it as [Registry.Begin]
-// does. If the request has been withdrawn since BeginFast, Promote calls withdraw immediately.
+// does. If the request has been withdrawn since BeginFast, Promote calls the withdraw function
+// immediately.
 func (r *Registry) Promote(b *FastRequest, withdraw func()) *Request {
 	defer r.fast.inFlight[b.hash%slots].Add(-1)
 	r.mu.Lock()

@@ -160,15 +160,15 @@ func (q *Request) End(tokens []holdfast.Token, err error) error {
 		rec.grants = append(rec.grants, tokens)
 	}
 	rec.uncertain = rec.uncertain || !granted && !storeapi.HadNoEffect(err)
-	// A request that was cancelled without effect counts as undone, because its client got no
-	// response.
+	// A request that was cancelled without effect is as good as withdrawn: it left no hold, and its
+	// client got no response.
 	rec.undone = rec.undone || holdfast.ErrorCode(err) == holdfast.CodeCancelled && storeapi.HadNoEffect(err)
 	q.remove()
 	return err
 }
 
-// end records that the request was undone and removes it. certain reports whether it is known to
-// have left no hold. The caller must hold Registry.mu.
+// end removes a request that was withdrawn or whose grant was revoked. The leftNoHold argument is
+// true if the request is known to have left no hold. The caller must hold Registry.mu.
 func (q *Request) end(certain bool) {
 	rec := q.record
 	rec.undone, rec.uncertain = rec.undone || certain, rec.uncertain || !certain
@@ -186,8 +186,8 @@ func (q *Request) remove() {
 // Withdraw withdraws all requests with the given id whose keys are within scope. It covers requests
 // in flight, requests granted in the last minute, and requests that arrive in the next minute.
 //
-// undone reports whether some such request is known to have left no hold. uncertain reports whether
-// some such request may have left one.
+// The undone result is true if at least one matching request is known to have left no hold. The
+// uncertain result is true if at least one may have left a hold. Both can be true.
 func (r *Registry) Withdraw(ctx context.Context, id ID, scope storeapi.Scope) (undone, uncertain bool) {
 	r.mu.Lock()
 	r.update(r.markWithdrawn(id, scope))
@@ -269,7 +269,9 @@ func (r *Registry) RevokeUndelivered(g delivery.Grant) {
 		r.mu.Unlock()
 		return
 	}
-	if i >= 0 { // otherwise the grant has already been evicted
+	// The grant is missing from the record if it has already been evicted. It must still be
+	// revoked.
+	if i >= 0 {
 		rec.grants = slices.Delete(rec.grants, i, i+1)
 	}
 	revoke := r.beginRevocation(rec, g.Tokens)
