@@ -84,17 +84,17 @@ type retainedHold struct {
 }
 
 // scheduleUnlock registers a retained hold, and unlocks it when its AtLeast period is over.
-func (c *Client) scheduleUnlock(left *retainedHold) {
+func (c *Client) scheduleUnlock(retained *retainedHold) {
 	c.owners.mu.Lock()
 	defer c.owners.mu.Unlock()
-	owner := c.owners.of(left.uid)
-	owner.retained = append(owner.retained, left)
+	owner := c.owners.of(retained.uid)
+	owner.retained = append(owner.retained, retained)
 	c.owners.retainedCount.Add(1)
-	time.AfterFunc(left.retention(), func() {
+	time.AfterFunc(retained.retention(), func() {
 		c.owners.mu.Lock()
 		defer c.owners.mu.Unlock()
-		left.elapsed = true
-		c.unlockRetained(left.uid)
+		retained.elapsed = true
+		c.unlockRetained(retained.uid)
 	})
 }
 
@@ -108,12 +108,12 @@ func (c *Client) unlockRetained(uid string) {
 	if owner == nil {
 		return
 	}
-	for _, left := range slices.Clone(owner.retained) {
-		if left.elapsed && !owner.isRequesting(left.tokens) {
-			owner.retained = slices.DeleteFunc(owner.retained, func(other *retainedHold) bool { return other == left })
+	for _, retained := range slices.Clone(owner.retained) {
+		if retained.elapsed && !owner.isRequesting(retained.tokens) {
+			owner.retained = slices.DeleteFunc(owner.retained, func(other *retainedHold) bool { return other == retained })
 			c.owners.retainedCount.Add(-1)
-			if len(left.tokens) > 0 {
-				c.unlockLater(holdfast.UnlockRequest{UID: uid, Tokens: left.tokens})
+			if len(retained.tokens) > 0 {
+				c.unlockLater(holdfast.UnlockRequest{UID: uid, Tokens: retained.tokens})
 			}
 		}
 	}

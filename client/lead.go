@@ -31,7 +31,7 @@ func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, toke
 	for {
 		began := clock.Now()
 		req := e.client.newHoldRequest(holdfast.Keys(e.key), e.options)
-		req.supervised = true
+		req.renewUntilUnlock = true
 		held, err := e.campaign(ctx, req)
 		if err == nil {
 			err = e.lead(ctx, held, work)

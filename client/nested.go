@@ -80,12 +80,12 @@ func (c *Client) outerHolds(ctx context.Context) iter.Seq[*Held] {
 // outerOwners returns the LockRequest.Within list for a request by uid. It lists the owners of the
 // holds that enclose ctx, innermost first, and then explicitOwners, which come from the Within
 // option. If there are more than MaxWithin owners, the outermost are dropped.
-func (c *Client) outerOwners(ctx context.Context, uid string, given []string) []string {
+func (c *Client) outerOwners(ctx context.Context, uid string, explicitOwners []string) []string {
 	var all, owners []string
 	for held := range c.outerHolds(ctx) {
 		all = append(all, held.uid)
 	}
-	for _, outer := range append(all, given...) {
+	for _, outer := range append(all, explicitOwners...) {
 		if outer != uid && len(owners) < holdfast.MaxWithin && !slices.Contains(owners, outer) {
 			owners = append(owners, outer)
 		}
@@ -119,8 +119,8 @@ func endsWith(ctx context.Context, ancestor *heldContext) bool {
 }
 
 // excludes reports whether ask conflicts with any of the keys that a hold has locked, heldKeys.
-func excludes(held []holdfast.Ask, ask holdfast.Ask) bool {
-	return slices.ContainsFunc(held, func(h holdfast.Ask) bool {
+func excludes(heldKeys []holdfast.Ask, ask holdfast.Ask) bool {
+	return slices.ContainsFunc(heldKeys, func(h holdfast.Ask) bool {
 		return h.Key == ask.Key && (h.Mode != holdfast.Shared || ask.Mode != holdfast.Shared || ask.Limit == 1)
 	})
 }

@@ -99,10 +99,10 @@ func (o *owners) add(h *Held, request *pendingLock) (mayHaveEnded bool) {
 // granted the same tokens. It returns the longest remaining AtLeast period of the affected holds.
 // The caller must hold owners.mu.
 func (o *owner) takeRetained(tokens []holdfast.Token) (retention time.Duration) {
-	for _, left := range o.retained {
-		others := slices.DeleteFunc(slices.Clone(left.tokens), func(t holdfast.Token) bool { return slices.Contains(tokens, t) })
-		if len(others) < len(left.tokens) {
-			left.tokens, retention = others, max(retention, left.retention())
+	for _, retained := range o.retained {
+		others := slices.DeleteFunc(slices.Clone(retained.tokens), func(t holdfast.Token) bool { return slices.Contains(tokens, t) })
+		if len(others) < len(retained.tokens) {
+			retained.tokens, retention = others, max(retention, retained.retention())
 		}
 	}
 	return retention
@@ -119,10 +119,10 @@ func (o *owners) granted(uid string, tokens []holdfast.Token) {
 }
 
 // remaining returns the tokens of a retained hold that no later hold has taken over.
-func (o *owners) remaining(left *retainedHold) []holdfast.Token {
+func (o *owners) remaining(retained *retainedHold) []holdfast.Token {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return left.tokens
+	return retained.tokens
 }
 
 // remove unregisters a hold that is no longer being renewed.

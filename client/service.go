@@ -107,9 +107,9 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 	// Use a context that outlives ctx if ctx is done or the servers are known to be down. It is not
 	// created for every call, because it adds a fifth to the cost of an unlock.
 	if !usual || ctx.Err() != nil && !rpc.Responded(ctx, err) {
-		late, cancel := c.unlockContext(ctx, limit)
+		detachedCtx, cancel := c.unlockContext(ctx, limit)
 		defer cancel()
-		keys, _, err = c.unlock(late, req, false)
+		keys, _, err = c.unlock(detachedCtx, req, false)
 	}
 	// End the unlock before calling the observer, which may lock the same keys again.
 	c.endUnlock(inFlight)
@@ -127,11 +127,11 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 // had expired or was released by force. Use it to confirm that the keys were held until the work
 // finished.
 func (c *Client) Release(ctx context.Context, uid string, tokens ...holdfast.Token) error {
-	var before []holdfast.Token // tokens released by an earlier attempt whose response was lost
-	keys, err := c.Unlock(ctx, holdfast.UnlockRequest{UID: uid, Tokens: tokens, Returned: &before})
-	if err == nil && len(keys)+len(before) < len(tokens) {
+	var alreadyReleased []holdfast.Token // tokens released by an earlier attempt whose response was lost
+	keys, err := c.Unlock(ctx, holdfast.UnlockRequest{UID: uid, Tokens: tokens, Returned: &alreadyReleased})
+	if err == nil && len(keys)+len(alreadyReleased) < len(tokens) {
 		held := slices.DeleteFunc(slices.Clone(tokens), func(t holdfast.Token) bool { return !slices.Contains(keys, t.Key) })
-		err = endedError(tokens, append(held, before...))
+		err = endedError(tokens, append(held, alreadyReleased...))
 	}
 	return err
 }
@@ -160,7 +160,7 @@ func callAndDecode[A any](ctx context.Context, c *Client, call *rpc.Call, read f
 //
 // If no server responds, unlock queues a background retry. A caller that will itself retry with a
 // new context once ctx is done sets callerRetries, and no background retry is queued in that case.
-func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, callerRetries bool) (_ []string, first bool, err error) {
+func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, callerRetries bool) (_ []string, firstAttempt bool, err error) {
 	req, err = req.Normal()
 	if err != nil {
 		return nil, false, err

@@ -66,11 +66,11 @@ func (u *unansweredUnlocks) remove(unlock *unansweredUnlock) {
 }
 
 // of returns the unlocks by uid in which at least one token satisfies match.
-func (u *unansweredUnlocks) of(uid string, named func(holdfast.Token) bool) (found []*unansweredUnlock) {
+func (u *unansweredUnlocks) of(uid string, match func(holdfast.Token) bool) (found []*unansweredUnlock) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, unlock := range u.all {
-		if unlock.UID == uid && slices.ContainsFunc(unlock.Tokens, named) {
+		if unlock.UID == uid && slices.ContainsFunc(unlock.Tokens, match) {
 			found = append(found, unlock)
 		}
 	}
@@ -80,14 +80,14 @@ func (u *unansweredUnlocks) of(uid string, named func(holdfast.Token) bool) (fou
 // finishUnlocks completes the unlocks by uid in which at least one token satisfies match. It waits
 // for those in flight, and retries those that got no response. It fails if no server is available
 // within timeout, which is interpreted like rpc.Call.Timeout.
-func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Duration, named func(holdfast.Token) bool) error {
-	if err := c.inFlight.await(ctx, uid, named); err != nil {
+func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Duration, match func(holdfast.Token) bool) error {
+	if err := c.inFlight.await(ctx, uid, match); err != nil {
 		return err
 	}
 	if c.unanswered.count.Load() == 0 {
 		return nil
 	}
-	for _, unlock := range c.unanswered.of(uid, named) {
+	for _, unlock := range c.unanswered.of(uid, match) {
 		_, err := c.caller.Do(ctx, &rpc.Call{Op: wire.OpUnlock, Unlock: unlock.UnlockRequest, Timeout: timeout})
 		if !rpc.Responded(ctx, err) {
 			if rejection, rejected := errors.AsType[*holdfast.Error](err); rejected {

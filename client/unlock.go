@@ -32,9 +32,9 @@ func (h *Held) Unlock(ctx context.Context) error {
 	if h == nil {
 		return nil
 	}
-	late, cancel := h.client.unlockContext(ctx, min(h.untilExpiry(), h.client.longestUnlock()))
+	detachedCtx, cancel := h.client.unlockContext(ctx, min(h.untilExpiry(), h.client.longestUnlock()))
 	defer cancel()
-	return h.unlock(ctx, late)
+	return h.unlock(ctx, detachedCtx)
 }
 
 // noLimit tells unlockContext not to set a time limit of its own.
@@ -50,7 +50,7 @@ func (c *Client) longestUnlock() time.Duration {
 
 // unlockContext returns the context for an unlock. It times out after limit, and outlives ctx by
 // unlockGrace after a cancellation or by deadlineGrace after a deadline.
-func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (late context.Context, cancel context.CancelFunc) {
+func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (detachedCtx context.Context, cancel context.CancelFunc) {
 	cause := errNoResponse
 	until := func(d time.Duration) {
 		if d < limit {
@@ -64,14 +64,14 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (late c
 	} else if deadline, ok := ctx.Deadline(); ok {
 		until(time.Until(deadline) + deadlineGrace)
 	}
-	late = context.WithoutCancel(ctx)
+	detachedCtx = context.WithoutCancel(ctx)
 	if limit == noLimit {
-		late, cancel = context.WithCancel(late)
+		detachedCtx, cancel = context.WithCancel(detachedCtx)
 	} else {
-		late, cancel = context.WithTimeoutCause(late, c.unlockTime(limit), cause)
+		detachedCtx, cancel = context.WithTimeoutCause(detachedCtx, c.unlockTime(limit), cause)
 	}
 	if ctx.Err() != nil {
-		return late, cancel
+		return detachedCtx, cancel
 	}
 	// Copy cancel for the closures below, because the return statement overwrites that variable.
 	end := cancel
@@ -80,7 +80,7 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (late c
 			time.AfterFunc(unlockGrace, end)
 		}
 	})
-	return late, func() { stop(); end() }
+	return detachedCtx, func() { stop(); end() }
 }
 
 // withContextCause adds the error and the cause of ctx to err if the unlock failed because ctx was
@@ -121,12 +121,12 @@ func (c *Client) unlockLater(req holdfast.UnlockRequest) {
 
 // unlock implements Unlock. ctx is the caller's context. The request runs with detachedCtx, which
 // comes from unlockContext and outlives ctx.
-func (h *Held) unlock(ctx, late context.Context) error {
+func (h *Held) unlock(ctx, detachedCtx context.Context) error {
 	h.stop(ErrUnlocked) // waits for the renewing goroutine, which must not outlive Unlock
-	sent, err := h.sendUnlock(late)
+	sent, err := h.sendUnlock(detachedCtx)
 	err = withContextCause(ctx, err)
 	if sent && h.client.observer != nil {
-		h.reportUnlock(late, err)
+		h.reportUnlock(detachedCtx, err)
 	}
 	return err
 }
@@ -165,8 +165,8 @@ func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 		return true, err
 	}
 	var returned []holdfast.Token
-	keys, first, err := h.client.unlock(ctx, holdfast.UnlockRequest{UID: h.uid, Tokens: tokens, Returned: &returned}, false)
-	if err == nil && first && !h.unlockSent && len(keys)+len(returned) < len(tokens) {
+	keys, firstAttempt, err := h.client.unlock(ctx, holdfast.UnlockRequest{UID: h.uid, Tokens: tokens, Returned: &returned}, false)
+	if err == nil && firstAttempt && !h.unlockSent && len(keys)+len(returned) < len(tokens) {
 		for _, token := range returned {
 			keys = append(keys, token.Key)
 		}
@@ -196,12 +196,12 @@ func (h *Held) ownTokens() []holdfast.Token {
 // checkReleased detects a forced release after an unlock found some of the hold's keys no longer
 // held. The heldKeys argument lists the keys that were still held. If the other keys cannot have
 // expired yet, they were released by force, and the hold's error becomes ErrEnded.
-func (h *Held) checkReleased(keys []string) {
+func (h *Held) checkReleased(heldKeys []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.err != ErrUnlocked || h.usable() <= 0 {
 		return
 	}
-	held := slices.DeleteFunc(slices.Clone(h.tokens), func(t holdfast.Token) bool { return !slices.Contains(keys, t.Key) })
+	held := slices.DeleteFunc(slices.Clone(h.tokens), func(t holdfast.Token) bool { return !slices.Contains(heldKeys, t.Key) })
 	h.err = endedError(h.tokens, held)
 }

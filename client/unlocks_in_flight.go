@@ -64,11 +64,11 @@ func (c *Client) endUnlock(unlock *unlockInFlight) {
 
 // await waits for the unlocks by uid that are in flight now and in which at least one token
 // satisfies match. It fails only if ctx is done first.
-func (u *unlocksInFlight) await(ctx context.Context, uid string, named func(holdfast.Token) bool) error {
+func (u *unlocksInFlight) await(ctx context.Context, uid string, match func(holdfast.Token) bool) error {
 	if u.count.Load() == 0 {
 		return nil
 	}
-	for _, ended := range u.endsOf(uid, named) {
+	for _, ended := range u.endsOf(uid, match) {
 		select {
 		case <-ended:
 		case <-ctx.Done():
@@ -80,11 +80,11 @@ func (u *unlocksInFlight) await(ctx context.Context, uid string, named func(hold
 
 // endsOf returns one channel for each unlock that await must wait for. The channel is closed when
 // the unlock ends.
-func (u *unlocksInFlight) endsOf(uid string, named func(holdfast.Token) bool) (ends []chan struct{}) {
+func (u *unlocksInFlight) endsOf(uid string, match func(holdfast.Token) bool) (ends []chan struct{}) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, unlock := range u.byUID[uid] {
-		if !slices.ContainsFunc(unlock.tokens, named) {
+		if !slices.ContainsFunc(unlock.tokens, match) {
 			continue
 		}
 		if unlock.ended == nil {

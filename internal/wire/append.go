@@ -66,10 +66,10 @@ func AppendGrant(dst []byte, grant holdfast.Grant) []byte {
 
 // AppendUnlocked appends the response to an unlock request. It lists the keys that the request
 // released, and alreadyUnlocked, the tokens that the same owner had unlocked earlier.
-func AppendUnlocked(dst []byte, keys []string, returned []holdfast.Token) []byte {
+func AppendUnlocked(dst []byte, keys []string, alreadyUnlocked []holdfast.Token) []byte {
 	dst = appendArray(append(dst, `{"unlocked":`...), keys, appendText)
-	if len(returned) > 0 {
-		dst = appendTokens(append(dst, `,"returned":`...), returned)
+	if len(alreadyUnlocked) > 0 {
+		dst = appendTokens(append(dst, `,"returned":`...), alreadyUnlocked)
 	}
 	return append(dst, '}')
 }

@@ -120,14 +120,14 @@ func (c *cursor) end() bool {
 	return !c.failed && c.pos == len(c.input)
 }
 
-func fastGrant(body []byte, asked []holdfast.Ask) (Grant, bool) {
+func fastGrant(body []byte, requestKeys []holdfast.Ask) (Grant, bool) {
 	c := cursor{input: body}
 	c.expect(`{"tokens":`)
-	tokens := make([]holdfast.Token, 0, len(asked))
+	tokens := make([]holdfast.Token, 0, len(requestKeys))
 	for i := 0; c.element(i); i++ {
 		expected := ""
-		if i < len(asked) {
-			expected = asked[i].Key
+		if i < len(requestKeys) {
+			expected = requestKeys[i].Key
 		}
 		tokens = append(tokens, c.token(expected))
 	}
@@ -137,14 +137,14 @@ func fastGrant(body []byte, asked []holdfast.Ask) (Grant, bool) {
 	return Grant{Tokens: tokens, Exp: Millis(exp)}, c.end()
 }
 
-func fastUnlocked(body []byte, named []holdfast.Token) ([]string, bool) {
+func fastUnlocked(body []byte, requestTokens []holdfast.Token) ([]string, bool) {
 	c := cursor{input: body}
 	c.expect(`{"unlocked":`)
-	keys := make([]string, 0, len(named))
+	keys := make([]string, 0, len(requestTokens))
 	for i := 0; c.element(i); i++ {
 		expected := ""
-		if i < len(named) {
-			expected = named[i].Key
+		if i < len(requestTokens) {
+			expected = requestTokens[i].Key
 		}
 		keys = append(keys, c.textReusing(expected))
 	}

@@ -210,14 +210,14 @@ func (d *reader) unknownField(name []byte) error {
 
 // unknownField returns the error for an unknown field name. objectPath is the location of the
 // enclosing object, and is empty for the top-level object.
-func unknownField(at string, name []byte) error {
+func unknownField(objectPath string, name []byte) error {
 	where, hint := "", ""
-	if at != "" {
-		where = at + ": "
+	if objectPath != "" {
+		where = objectPath + ": "
 	}
 	if lower := bytes.ToLower(name); !bytes.Equal(lower, name) && isField(lower) {
 		hint = fmt.Sprintf("; it is written %q", lower)
-	} else if ours := suggestedFields[string(lower)]; ours != "" && at == "" {
+	} else if ours := suggestedFields[string(lower)]; ours != "" && objectPath == "" {
 		hint = fmt.Sprintf("; did you mean %q?", ours)
 	}
 	return holdfast.Invalid("%sunknown field %s%s", where, quoted(name), hint)

@@ -42,8 +42,8 @@ type Released struct {
 func ReadGrant(body []byte) (holdfast.Grant, error) { return ReadGrantOf(body, nil) }
 
 // ReadGrantOf is like ReadGrant, but avoids allocations by reusing the strings in requestKeys.
-func ReadGrantOf(body []byte, asked []holdfast.Ask) (holdfast.Grant, error) {
-	resp, ok := fastGrant(body, asked)
+func ReadGrantOf(body []byte, requestKeys []holdfast.Ask) (holdfast.Grant, error) {
+	resp, ok := fastGrant(body, requestKeys)
 	var err error
 	if !ok {
 		resp, err = readComplete(body, func(a Grant) bool { return a.Tokens != nil })
@@ -56,8 +56,8 @@ func ReadUnlocked(body []byte) (Unlocked, error) { return ReadUnlockedOf(body, n
 
 // ReadUnlockedOf is like ReadUnlocked, but avoids allocations by reusing the key strings in
 // requestTokens.
-func ReadUnlockedOf(body []byte, named []holdfast.Token) (Unlocked, error) {
-	if keys, ok := fastUnlocked(body, named); ok {
+func ReadUnlockedOf(body []byte, requestTokens []holdfast.Token) (Unlocked, error) {
+	if keys, ok := fastUnlocked(body, requestTokens); ok {
 		return Unlocked{Unlocked: keys}, nil
 	}
 	return readComplete(body, func(a Unlocked) bool { return a.Unlocked != nil })
@@ -79,9 +79,9 @@ func ReadReleased(body []byte) ([]holdfast.Released, error) {
 
 // readComplete parses a response, and rejects it unless isComplete finds the required fields. This
 // detects valid JSON that came from a different service.
-func readComplete[T any](body []byte, complete func(T) bool) (T, error) {
+func readComplete[T any](body []byte, isComplete func(T) bool) (T, error) {
 	resp, err := Read[T](body)
-	if err == nil && !complete(resp) {
+	if err == nil && !isComplete(resp) {
 		err = unexpectedResponse(errMissingField)
 	}
 	return resp, err

@@ -130,10 +130,10 @@ const pingEvery = 4 * time.Second
 
 // awaitStall pings the server periodically until ctx is done. If a ping times out, it closes the
 // stalled channel and returns, because a request waiting on that server would never get a response.
-func (e *endpoint) awaitStall(ctx context.Context, found chan<- struct{}) {
+func (e *endpoint) awaitStall(ctx context.Context, stalled chan<- struct{}) {
 	for timing.Sleep(ctx, pingEvery) {
 		if e.sharedPing(ctx).silent {
-			close(found)
+			close(stalled)
 			return
 		}
 	}

@@ -33,7 +33,7 @@ type lazyStream struct {
 	current atomic.Pointer[stream] // nil until the first stream is opened; may be a closed stream
 
 	mu        sync.Mutex
-	opening   *opening
+	dialing   *dialAttempt
 	closed    bool          // do not open another stream, because nothing would close it
 	overflow  *lazyStream   // takes the calls beyond maxStreamCalls; nil until needed
 	refusedAt clock.Instant // when the last upgrade failed
@@ -42,7 +42,7 @@ type lazyStream struct {
 }
 
 // dialAttempt is an attempt to open a stream. All calls that need the stream share one attempt.
-type opening struct {
+type dialAttempt struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when the attempt has finished
 	// err is set if the server is unreachable, is busy, or belongs to another lock service. It may
@@ -118,9 +118,9 @@ func (l *lazyStream) overflowStream() *lazyStream {
 // meantime, because a proxy may leave the upgrade hanging for longer than a hold's TTL. A lock
 // request may wait in the queue for a long time, so it first needs to know that the server itself
 // is responsive.
-func (l *lazyStream) open(ctx context.Context, ended *stream, call *Call) (bool, error) {
+func (l *lazyStream) open(ctx context.Context, oldStream *stream, call *Call) (bool, error) {
 	l.mu.Lock()
-	if l.current.Load() != ended {
+	if l.current.Load() != oldStream {
 		l.mu.Unlock()
 		return true, nil
 	}
@@ -128,13 +128,13 @@ func (l *lazyStream) open(ctx context.Context, ended *stream, call *Call) (bool,
 		l.mu.Unlock()
 		return false, nil
 	}
-	o := l.opening
+	o := l.dialing
 	if o == nil {
-		o = &opening{done: make(chan struct{})}
-		var dialing context.Context
-		dialing, o.cancel = context.WithTimeout(context.Background(), responseTimeout)
-		l.opening = o
-		go l.dial(dialing, o)
+		o = &dialAttempt{done: make(chan struct{})}
+		var dialCtx context.Context
+		dialCtx, o.cancel = context.WithTimeout(context.Background(), responseTimeout)
+		l.dialing = o
+		go l.dial(dialCtx, o)
 	}
 	inBackground := l.retryIn > 0 && !call.isLock()
 	l.mu.Unlock()
@@ -151,7 +151,7 @@ func (l *lazyStream) open(ctx context.Context, ended *stream, call *Call) (bool,
 	}
 	select {
 	case <-o.done:
-		return o.err == nil && l.current.Load() != ended, o.err
+		return o.err == nil && l.current.Load() != oldStream, o.err
 	case <-halfTime:
 		return false, nil
 	case <-ctx.Done():
@@ -159,13 +159,13 @@ func (l *lazyStream) open(ctx context.Context, ended *stream, call *Call) (bool,
 	}
 }
 
-func (l *lazyStream) dial(ctx context.Context, o *opening) {
+func (l *lazyStream) dial(ctx context.Context, o *dialAttempt) {
 	defer o.cancel()
 	defer close(o.done)
 	socket, header, err := l.upgrade(ctx)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.opening = nil
+	l.dialing = nil
 	if l.closed {
 		if err == nil {
 			socket.Close()
@@ -230,8 +230,8 @@ func (l *lazyStream) upgrade(ctx context.Context) (*websocket.Conn, http.Header,
 func (l *lazyStream) close() {
 	l.mu.Lock()
 	l.closed = true
-	if l.opening != nil {
-		l.opening.cancel()
+	if l.dialing != nil {
+		l.dialing.cancel()
 	}
 	overflow := l.overflow
 	l.mu.Unlock()

@@ -108,12 +108,12 @@ func (c *Caller) exchange(ctx context.Context, e *endpoint, call *Call, body []b
 func (c *Caller) Open(ctx context.Context, call *Call) (*http.Response, error) {
 	var response *http.Response
 	// Work on a copy, so that the closure does not force the caller's Call onto the heap.
-	opening := *call
-	opening.open = func(e *endpoint) (failed *failure) {
-		response, failed = open(ctx, e, &opening)
+	openCall := *call
+	openCall.open = func(e *endpoint) (failed *failure) {
+		response, failed = open(ctx, e, &openCall)
 		return failed
 	}
-	if _, err := c.Do(ctx, &opening); err != nil {
+	if _, err := c.Do(ctx, &openCall); err != nil {
 		return nil, err
 	}
 	return response, nil

@@ -201,13 +201,13 @@ func (r *retries) add(failed *failure, began time.Time) {
 //
 // If everServed is true, a server has responded to this client before. A permanent failure then
 // does not end the call, because an operator may be about to fix the configuration.
-func (r *retries) next(failed *failure, once bool, count int, served bool) (last *failure, roundOver bool) {
+func (r *retries) next(failed *failure, noRetry bool, serverCount int, everServed bool) (last *failure, roundOver bool) {
 	switch {
-	case !failed.retry || once && failed.OutcomeUnknown:
+	case !failed.retry || noRetry && failed.OutcomeUnknown:
 		return failed, true
-	case !failed.allServers && r.failures%count != 0:
+	case !failed.allServers && r.failures%serverCount != 0:
 		return nil, false
-	case r.mostInformative.accessDenied, !served && (r.permanentStreak >= count || failed.allServers && failed.permanent):
+	case r.mostInformative.accessDenied, !everServed && (r.permanentStreak >= serverCount || failed.allServers && failed.permanent):
 		return r.bestFailure(), true
 	}
 	return nil, true

@@ -99,10 +99,10 @@ func (s *servers) markFailed(e *endpoint) {
 // next returns all servers in failover order, starting after the one that failed last. byPing is
 // true if a host name has several addresses, in which case the caller should select the first
 // server that responds to a ping. The caller must hold mu.
-func (s *servers) next() (all []*endpoint, compare bool) {
+func (s *servers) next() (all []*endpoint, byPing bool) {
 	after := slices.Index(s.all, s.lastFailed) + 1
-	compare = slices.ContainsFunc(s.hosts, func(h *host) bool { return len(h.addresses) > 0 })
-	return slices.Concat(s.all[after:], s.all[:after]), compare
+	byPing = slices.ContainsFunc(s.hosts, func(h *host) bool { return len(h.addresses) > 0 })
+	return slices.Concat(s.all[after:], s.all[:after]), byPing
 }
 
 // choose returns the server to use. If none is available, it returns the most informative failure
@@ -139,14 +139,14 @@ func (s *servers) choose(ctx context.Context) (*endpoint, *failure) {
 func (s *servers) find(result *search) {
 	for more := true; more; {
 		s.mu.Lock()
-		next, compare := s.next()
+		next, byPing := s.next()
 		roundOver := next[0] == s.all[0]
 		s.mu.Unlock()
 		result.found, result.failed = next[0], nil
-		if compare {
+		if byPing {
 			result.found, result.failed = fastest(next)
 		}
-		more = (!compare && roundOver || result.failed != nil) && s.lookUpNames()
+		more = (!byPing && roundOver || result.failed != nil) && s.lookUpNames()
 	}
 	s.mu.Lock()
 	s.search = nil

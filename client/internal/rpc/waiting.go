@@ -73,9 +73,9 @@ type waitingCall struct {
 
 // send starts another request and returns true. If the call's remaining wait is no longer than
 // minWait, it returns false instead.
-func (w *waitingCall) send(ctx context.Context, enough time.Duration) bool {
+func (w *waitingCall) send(ctx context.Context, minWait time.Duration) bool {
 	body, wait := w.appendBody(nil, time.Now())
-	if wait <= enough {
+	if wait <= minWait {
 		return false
 	}
 	attempt, drop := context.WithCancel(ctx)

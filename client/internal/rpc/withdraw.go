@@ -30,8 +30,8 @@ func (c *Caller) NewRequestID() string {
 // that the request has no remaining effect, whether it was waiting, had been granted, or has yet to
 // arrive. A false result means that the servers cannot tell, so the request may have been granted.
 // An error means that no server responded.
-func (c *Caller) Withdraw(ctx context.Context, uid, request string) (withdrawn bool, err error) {
-	body, _ := json.Marshal(map[string]string{"uid": uid, "request": request}) // marshaling strings cannot fail
+func (c *Caller) Withdraw(ctx context.Context, uid, requestID string) (withdrawn bool, err error) {
+	body, _ := json.Marshal(map[string]string{"uid": uid, "request": requestID}) // marshaling strings cannot fail
 	response, err := c.Do(ctx, &Call{
 		Method: http.MethodPost, Path: "withdraw", ResponseField: "withdrawn", Body: func([]byte) []byte { return body },
 	})

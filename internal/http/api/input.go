@@ -98,14 +98,14 @@ func (x *exchange) readQuery(allowed []string) error {
 
 // number parses the named query parameter as an integer from 1 to maxValue. It returns zero if the
 // parameter is absent.
-func (x *exchange) number(name string, high uint64) (uint64, error) {
+func (x *exchange) number(name string, maxValue uint64) (uint64, error) {
 	text, given := x.query[name]
 	if !given {
 		return 0, nil
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || n < 1 || n > high {
-		return 0, holdfast.Invalid("%s: must be a whole number from 1 to %d, not %.64q", name, high, text)
+	if err != nil || n < 1 || n > maxValue {
+		return 0, holdfast.Invalid("%s: must be a whole number from 1 to %d, not %.64q", name, maxValue, text)
 	}
 	return n, nil
 }

@@ -16,8 +16,8 @@ const headerRequest = "Holdfast-Request"
 
 // callWithID is like call, for a lock request that has a withdrawal ID. connCtx is cancelled when
 // the client disconnects.
-func (h *Handler) callWithID(connected context.Context, x *exchange, body *wire.Request) (err error) {
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(connected))
+func (h *Handler) callWithID(connCtx context.Context, x *exchange, body *wire.Request) (err error) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(connCtx))
 	defer cancel(nil)
 	var grace time.Duration
 	if body.Wait > 0 && stream.WantsKeepPlace(x.request.Header) {
@@ -25,7 +25,7 @@ func (h *Handler) callWithID(connected context.Context, x *exchange, body *wire.
 		// time, revokeIfUndelivered revokes the grant.
 		grace = h.options.GracePeriod
 	}
-	defer context.AfterFunc(connected, func() {
+	defer context.AfterFunc(connCtx, func() {
 		time.AfterFunc(grace, func() { cancel(withdrawal.ErrDisconnected) })
 	})()
 	withdraw := func() { cancel(withdrawal.ErrWithdrawn) }

@@ -76,7 +76,7 @@ func newBoundHolds(options Options, unlocks *unlockLog) *boundHolds {
 // renewed updates the bindings after a call has granted or renewed holds, which now last for at
 // least ttl. conn is the stream that carried the call, or nil for a plain HTTP request. The bind
 // argument reports whether the request asked to bind the holds.
-func (b *boundHolds) renewed(from *Connection, bind bool, uid string, tokens []holdfast.Token, ttl time.Duration) {
+func (b *boundHolds) renewed(conn *Connection, bind bool, uid string, tokens []holdfast.Token, ttl time.Duration) {
 	if !bind && b.count.Load() == 0 {
 		return
 	}
@@ -89,18 +89,18 @@ func (b *boundHolds) renewed(from *Connection, bind bool, uid string, tokens []h
 		if was {
 			b.remove(before, hold)
 		}
-		if from != nil && (was || bind) {
-			b.holds[hold] = from
-			if from.holds == nil {
-				from.holds = map[ownedToken]time.Time{}
+		if conn != nil && (was || bind) {
+			b.holds[hold] = conn
+			if conn.holds == nil {
+				conn.holds = map[ownedToken]time.Time{}
 			}
-			from.holds[hold] = deadline
+			conn.holds[hold] = deadline
 			b.count.Add(1)
 		}
 	}
-	if from != nil && len(from.holds) > max(1024, from.pruneAt) && b.ctx.Err() == nil {
-		from.pruneAt = 2 * len(from.holds)
-		b.background.Go(func() { b.prune(from) })
+	if conn != nil && len(conn.holds) > max(1024, conn.pruneAt) && b.ctx.Err() == nil {
+		conn.pruneAt = 2 * len(conn.holds)
+		b.background.Go(func() { b.prune(conn) })
 	}
 }
 
@@ -138,13 +138,13 @@ func (b *boundHolds) overdue(c *Connection) []ownedToken {
 // updateDeadlines sets the deadlines of the given holds from their remaining TTLs. A hold that is
 // missing from ttls no longer exists, and is unbound. Holds that are no longer bound to c are
 // ignored.
-func (b *boundHolds) updateDeadlines(c *Connection, holds []ownedToken, left map[ownedToken]time.Duration) {
+func (b *boundHolds) updateDeadlines(c *Connection, holds []ownedToken, ttls map[ownedToken]time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
 	for _, hold := range holds {
 		_, bound := c.holds[hold]
-		ttl, held := left[hold]
+		ttl, held := ttls[hold]
 		switch {
 		case bound && held:
 			c.holds[hold] = now.Add(ttl)

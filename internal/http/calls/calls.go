@@ -125,21 +125,21 @@ type Step = func(ctx context.Context, out []byte) ([]byte, Pending, error)
 // Begin executes the non-blocking part of a call that arrived on the stream conn, so that the
 // stream's reader can continue with the next call. If the call completes, Begin appends the
 // response to out. Otherwise it returns a Pending for the rest.
-func (r *Runner) Begin(ctx context.Context, from *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
+func (r *Runner) Begin(ctx context.Context, conn *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
 	var pending Pending
 	if r.NonBlocking || startsWithoutBlocking(body) {
 		var err error
-		out, pending, err = r.start(ctx, from, body, out)
+		out, pending, err = r.start(ctx, conn, body, out)
 		if pending.Finish == nil || pending.InOrder {
 			return out, pending, err
 		}
 	} else {
 		call := *body
-		pending.Finish = func(ctx context.Context, out []byte) ([]byte, Pending, error) { return r.start(ctx, from, &call, out) }
+		pending.Finish = func(ctx context.Context, out []byte) ([]byte, Pending, error) { return r.start(ctx, conn, &call, out) }
 	}
 	if body.Op != wire.OpCheck {
-		if in, end := r.Trusted.Sequence(body.UID, body.Keys, body.Tokens); in != nil {
-			pending.Finish = sequenced(pending.Finish, in, end)
+		if withSequence, end := r.Trusted.Sequence(body.UID, body.Keys, body.Tokens); withSequence != nil {
+			pending.Finish = sequenced(pending.Finish, withSequence, end)
 		}
 	}
 	return out, pending, nil
@@ -153,16 +153,16 @@ func startsWithoutBlocking(body *wire.Request) bool {
 
 // sequenced wraps step, and all later steps of the same call, so that the store applies the call in
 // arrival order. The withSequence and end functions are the results of [storeapi.Store.Sequence].
-func sequenced(do Step, in func(context.Context) context.Context, end func()) Step {
+func sequenced(step Step, withSequence func(context.Context) context.Context, end func()) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer func() {
 			if pending.Finish == nil {
 				end()
 			} else {
-				pending.Finish = sequenced(pending.Finish, in, end)
+				pending.Finish = sequenced(pending.Finish, withSequence, end)
 			}
 		}()
-		return do(in(ctx), out)
+		return step(withSequence(ctx), out)
 	}
 }
 
@@ -179,18 +179,18 @@ func (r *Runner) Do(ctx context.Context, body *wire.Request, out []byte) ([]byte
 
 // start admits a call and executes it. A lock or unlock that cannot complete immediately returns a
 // Pending; extend and check always run to completion.
-func (r *Runner) start(ctx context.Context, from *Connection, body *wire.Request, out []byte) (_ []byte, pending Pending, err error) {
+func (r *Runner) start(ctx context.Context, conn *Connection, body *wire.Request, out []byte) (_ []byte, pending Pending, err error) {
 	if !r.load.tryAcquire(body.Op, body.Wait) {
 		return out, pending, wire.OverLimit("requests: too many are in flight; ask again")
 	}
 	defer r.releaseUnlessPending(&pending) // deferred so that a panic does not leak the slot
 	switch body.Op {
 	case wire.OpLock:
-		return r.lock(ctx, from, body, out)
+		return r.lock(ctx, conn, body, out)
 	case wire.OpUnlock:
-		return r.unlock(ctx, from, body, out)
+		return r.unlock(ctx, conn, body, out)
 	case wire.OpExtend:
-		out, err = r.extend(ctx, from, body, out)
+		out, err = r.extend(ctx, conn, body, out)
 	case wire.OpCheck:
 		out, err = r.check(ctx, body, out)
 	}
@@ -204,12 +204,12 @@ func (r *Runner) releaseUnlessPending(pending *Pending) {
 	}
 }
 
-func (r *Runner) lock(ctx context.Context, from *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
+func (r *Runner) lock(ctx context.Context, conn *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
 	req, err := r.lockRequest(body)
 	if err != nil {
 		return out, Pending{}, err
 	}
-	call := lockCall{LockRequest: req, from: from, bind: body.Bind, returned: r.versions.highest(), unlocks: r.unlocks.now()}
+	call := lockCall{LockRequest: req, conn: conn, bind: body.Bind, returned: r.versions.highest(), unlocks: r.unlocks.now()}
 	if req.Wait > 0 {
 		call.waitEnd = monotonic.Now().Add(req.Wait)
 	}
@@ -240,15 +240,15 @@ func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lo
 	case lock.Receive != nil:
 		return out, Pending{InOrder: true, Finish: r.lockStep(*call, lock.Receive)}, nil
 	case lock.Wait != nil:
-		req, from, wait := call.LockRequest, call.from, lock.Wait
+		req, conn, wait := call.LockRequest, call.conn, lock.Wait
 		return out, Pending{Finish: r.lockStep(*call, func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
-			grant, err := r.wait(ctx, from, req, wait)
+			grant, err := r.wait(ctx, conn, req, wait)
 			return storeapi.Call[holdfast.Grant]{Result: grant}, err
 		})}, nil
 	}
 	grant := lock.Result
 	r.versions.add(grant.Tokens)
-	r.bound.renewed(call.from, call.bind, call.UID, grant.Tokens, max(call.Exp, grant.Exp))
+	r.bound.renewed(call.conn, call.bind, call.UID, grant.Tokens, max(call.Exp, grant.Exp))
 	if r.Arrivals != nil && call.mayBeRelock(grant.Tokens) {
 		if arrivals := r.Arrivals(ctx); arrivals != nil {
 			return out, Pending{Finish: r.confirmStep(*call, grant, arrivals)}, nil
@@ -269,7 +269,7 @@ func (r *Runner) lockStep(call lockCall, next func(context.Context) (storeapi.Ca
 // wait blocks until the queued request req is granted or fails. It gives up when the server stops,
 // and after Limits.Wait unless the request arrived on a stream.
 func (r *Runner) wait(
-	ctx context.Context, from *Connection, req holdfast.LockRequest, wait func(context.Context) (holdfast.Grant, error),
+	ctx context.Context, conn *Connection, req holdfast.LockRequest, wait func(context.Context) (holdfast.Grant, error),
 ) (holdfast.Grant, error) {
 	if req.Wait > 0 {
 		until, release := WithStop(ctx, r.Stopping)
@@ -277,7 +277,7 @@ func (r *Runner) wait(
 		ctx = until
 	}
 	limit := r.Limits.Wait
-	if limit == 0 || from != nil || req.Wait <= limit {
+	if limit == 0 || conn != nil || req.Wait <= limit {
 		return wait(ctx)
 	}
 	limited, end := context.WithCancelCause(ctx)
@@ -323,7 +323,7 @@ func (r *Runner) conflicts(ctx context.Context, req holdfast.LockRequest) []hold
 	return blockers[:min(len(blockers), holdfast.MaxBlockers)]
 }
 
-func (r *Runner) unlock(ctx context.Context, from *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
+func (r *Runner) unlock(ctx context.Context, conn *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
 	req, err := body.Unlock()
 	if err != nil {
 		return out, Pending{}, err
@@ -331,7 +331,7 @@ func (r *Runner) unlock(ctx context.Context, from *Connection, body *wire.Reques
 	var returned []holdfast.Token
 	req.Returned = &returned
 	ctx = detach(ctx)
-	r.unlocks.begin(from, req.UID, req.Tokens)
+	r.unlocks.begin(conn, req.UID, req.Tokens)
 	if len(body.Rounded) > 0 {
 		if err := r.checkRounded(ctx, body, r.wasUnlocked); err != nil {
 			r.unlocks.end(req.UID, req.Tokens)
@@ -370,7 +370,7 @@ func (r *Runner) finishUnlock(req holdfast.UnlockRequest, out []byte, keys []str
 	return wire.AppendUnlocked(out, keys, *req.Returned), nil
 }
 
-func (r *Runner) extend(ctx context.Context, from *Connection, body *wire.Request, out []byte) ([]byte, error) {
+func (r *Runner) extend(ctx context.Context, conn *Connection, body *wire.Request, out []byte) ([]byte, error) {
 	req, err := body.Extend()
 	if err != nil {
 		return out, err
@@ -388,7 +388,7 @@ func (r *Runner) extend(ctx context.Context, from *Connection, body *wire.Reques
 		return out, err
 	}
 	r.versions.add(extension.Tokens)
-	r.bound.renewed(from, body.Bind, req.UID, extension.Tokens, max(req.Exp, extension.Exp))
+	r.bound.renewed(conn, body.Bind, req.UID, extension.Tokens, max(req.Exp, extension.Exp))
 	r.bound.forget(req.UID, extension.Lost)
 	return wire.AppendExtension(out, extension), nil
 }

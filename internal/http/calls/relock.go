@@ -32,7 +32,7 @@ import (
 // lockCall is a lock request in progress.
 type lockCall struct {
 	holdfast.LockRequest
-	from *Connection // nil unless the call arrived on a stream
+	conn *Connection // nil unless the call arrived on a stream
 	bind bool
 
 	waitEnd  time.Time // when Wait runs out; zero if the request does not wait
@@ -91,14 +91,14 @@ func (l *unlockLog) slot(name latch.Name) *unlockSlot { return &l.slots[name%lat
 
 // begin records the start of an unlock. It must be called before the unlock is passed to the store,
 // and end must be called after the store returns.
-func (l *unlockLog) begin(from *Connection, uid string, tokens []holdfast.Token) {
+func (l *unlockLog) begin(conn *Connection, uid string, tokens []holdfast.Token) {
 	now := l.clock.Add(1)
 	for _, token := range tokens {
 		name := latch.NameOf(uid, token.Key)
 		s := l.slot(name)
 		s.mu.Lock()
 		s.inFlight++
-		s.began, s.name, s.stream = now, name, from.identity()
+		s.began, s.name, s.stream = now, name, conn.identity()
 		s.mu.Unlock()
 	}
 }
@@ -122,7 +122,7 @@ func (l *unlockLog) overlaps(call *lockCall) (overlaps, inFlight bool) {
 		name := latch.NameOf(call.UID, ask.Key)
 		s := l.slot(name)
 		s.mu.Lock()
-		intended := call.from != nil && s.stream == call.from.identity() && s.name == name && s.began > call.unlocks
+		intended := call.conn != nil && s.stream == call.conn.identity() && s.name == name && s.began > call.unlocks
 		if !intended {
 			overlaps = overlaps || s.inFlight > 0 || s.ended > call.unlocks
 			inFlight = inFlight || s.inFlight > 0
@@ -138,12 +138,12 @@ func (call *lockCall) mayBeRelock(tokens []holdfast.Token) bool {
 }
 
 // confirmStep returns the final Step of a lock request whose grant may be a relock.
-func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, from *arrival.Conn) Step {
+func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, arrivals *arrival.Conn) Step {
 	// Clear the bound so that mayBeRelock returns false. Otherwise the grant that confirm returns
 	// would be confirmed again.
 	call.returned = 0
 	return r.lockStep(call, func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
-		confirmed, err := r.confirm(ctx, &call, grant, from)
+		confirmed, err := r.confirm(ctx, &call, grant, arrivals)
 		return storeapi.Call[holdfast.Grant]{Result: confirmed}, err
 	})
 }
@@ -151,13 +151,13 @@ func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, from *arrival.
 // confirm waits until the unlocks that arrived before call have been handled. It returns grant if
 // none of them can have released its holds and the wait used little of their TTL. Otherwise it
 // applies the lock request again, after those unlocks, and returns the new result.
-func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Grant, from *arrival.Conn) (holdfast.Grant, error) {
+func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Grant, arrivals *arrival.Conn) (holdfast.Grant, error) {
 	granted := monotonic.Now()
 	// Give up this call's place in the store's order. Otherwise the store would make the unlocks
 	// wait for this call while this call waits for them.
 	latch.FromContext(ctx).Release()
 	r.learnVersions(ctx, grant.Tokens[0])
-	from.WaitAll()
+	arrivals.WaitAll()
 	overlaps, inFlight := r.unlocks.overlaps(call)
 	// Clients keep a tenth of the TTL as a safety margin. If the wait took longer, the grant's TTL
 	// is too inaccurate to send.
@@ -179,7 +179,7 @@ func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Gra
 	r.Revoke(call.UID, grant.Tokens)
 	req.Wait = time.Until(call.waitEnd).Truncate(time.Millisecond)
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked && req.Wait > 0 {
-		again, err = r.wait(ctx, call.from, req, func(ctx context.Context) (holdfast.Grant, error) { return r.service.Lock(ctx, req) })
+		again, err = r.wait(ctx, call.conn, req, func(ctx context.Context) (holdfast.Grant, error) { return r.service.Lock(ctx, req) })
 	}
 	if holdfast.ErrorCode(err) == holdfast.CodeUnavailable {
 		err = holdfast.Unknown(err) // the first grant took effect, and its revocation may have failed too

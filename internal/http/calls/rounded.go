@@ -17,7 +17,7 @@ import (
 // coincidence, because the client must mean the current one. If the owner does not hold the key,
 // the version is accepted if the isPastHold function returns true for it.
 func (r *Runner) checkRounded(
-	ctx context.Context, body *wire.Request, known func(ctx context.Context, uid string, token holdfast.Token) (bool, error),
+	ctx context.Context, body *wire.Request, isPastHold func(ctx context.Context, uid string, token holdfast.Token) (bool, error),
 ) error {
 	if _, err := (holdfast.UnlockRequest{UID: body.UID, Tokens: body.Tokens}).Normal(); err != nil {
 		return err
@@ -32,7 +32,7 @@ func (r *Runner) checkRounded(
 		if at >= 0 && lock.Holders[at].Version == token.Version {
 			continue
 		}
-		if past, err := known(ctx, body.UID, token); err != nil {
+		if past, err := isPastHold(ctx, body.UID, token); err != nil {
 			return err
 		} else if at >= 0 || !past {
 			return v.Err()

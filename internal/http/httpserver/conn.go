@@ -239,7 +239,7 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 // connection failed, the new context's cause is failureCause. If the client closed the connection
 // cleanly, it is the cause of ctx. The caller must call the returned function to release the
 // context's resources.
-func WithFailureCause(ctx context.Context, lost error) (context.Context, func()) {
+func WithFailureCause(ctx context.Context, failureCause error) (context.Context, func()) {
 	c, ok := ctx.Value(connKey{}).(*conn)
 	if !ok {
 		return ctx, func() {}
@@ -247,7 +247,7 @@ func WithFailureCause(ctx context.Context, lost error) (context.Context, func())
 	until, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	unhook := context.AfterFunc(ctx, func() {
 		if c.failed.Load() {
-			cancel(lost)
+			cancel(failureCause)
 		} else {
 			cancel(context.Cause(ctx))
 		}

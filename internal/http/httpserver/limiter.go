@@ -30,11 +30,11 @@ func NewLimiter(maxTotal, maxPerAddress int) *Limiter {
 // Acquire counts a connection from remoteAddr. On success, the caller must call the release
 // function when the connection closes. If the connection would exceed a limit, that function is
 // nil, and the exceeded result describes the limit.
-func (l *Limiter) Acquire(from string) (release func(), exceeded string) {
+func (l *Limiter) Acquire(remoteAddr string) (release func(), exceeded string) {
 	if l == nil {
 		return func() {}, ""
 	}
-	port, _ := netip.ParseAddrPort(from)
+	port, _ := netip.ParseAddrPort(remoteAddr)
 	address := auth.ClientNetwork(port.Addr())
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,6 +59,6 @@ func (l *Limiter) Acquire(from string) (release func(), exceeded string) {
 
 // AcquireConn counts a connection that was accepted elsewhere, such as on the Redis port, toward
 // the limits of s. See [Limiter.Acquire].
-func (s *Server) AcquireConn(from string) (release func(), exceeded string) {
-	return s.connections.Acquire(from)
+func (s *Server) AcquireConn(remoteAddr string) (release func(), exceeded string) {
+	return s.connections.Acquire(remoteAddr)
 }

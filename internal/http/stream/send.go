@@ -44,17 +44,17 @@ func (a *responseBatch) addError(id uint64, e *holdfast.Error) {
 }
 
 // moveFrom moves all responses from src to the end of a.
-func (a *responseBatch) moveFrom(others *responseBatch) {
+func (a *responseBatch) moveFrom(src *responseBatch) {
 	if a.count == 0 {
-		*a, *others = *others, *a
+		*a, *src = *src, *a
 		return
 	}
-	count := others.count
+	count := src.count
 	a.next()
-	a.text = append(a.text, others.text[1:]...)
-	a.grants, others.grants = append(a.grants, others.grants...), others.grants[:0]
+	a.text = append(a.text, src.text[1:]...)
+	a.grants, src.grants = append(a.grants, src.grants...), src.grants[:0]
 	a.count += count - 1
-	others.count = 0
+	src.count = 0
 }
 
 // message returns the batch as a WebSocket message: an object if it holds a single response, and an
@@ -72,8 +72,8 @@ func (a *responseBatch) message() []byte {
 //
 // finishedIDs lists the calls to remove from s.calls. It is empty for calls that the reader
 // completed itself, which were never added to s.calls.
-func (s *Stream) send(a *responseBatch, done ...uint64) {
-	if a.count == 0 {
+func (s *Stream) send(batch *responseBatch, finishedIDs ...uint64) {
+	if batch.count == 0 {
 		return
 	}
 	s.mu.Lock()
@@ -81,23 +81,23 @@ func (s *Stream) send(a *responseBatch, done ...uint64) {
 	for s.writing && len(s.unsent.text) > maxUnsent && !s.closed {
 		s.changed.Wait()
 	}
-	for _, id := range done {
+	for _, id := range finishedIDs {
 		delete(s.calls, id)
 	}
 	if s.closed {
-		s.ledger.Add(delivery.Unsent, a.grants...)
-		a.count = 0
+		s.ledger.Add(delivery.Unsent, batch.grants...)
+		batch.count = 0
 		s.changed.Broadcast()
 		return
 	}
-	s.unsent.moveFrom(a)
+	s.unsent.moveFrom(batch)
 	if s.writing {
 		return
 	}
 	s.writing = true
 	// If other calls are running, wait briefly so that their responses can join this message. This
 	// applies to the reader too, because a call that it completed may have unblocked a waiting one.
-	if len(done) > 0 || len(s.calls) > 0 {
+	if len(finishedIDs) > 0 || len(s.calls) > 0 {
 		s.collect()
 	}
 	s.write()

@@ -344,24 +344,24 @@ func (s *Stream) contextOf(call *wire.Request) context.Context {
 // respond runs one step of a call. It starts the call, or continues it with previous.Finish if that
 // is set. If the call completes, respond adds the response to the batch and records the metrics.
 // Otherwise it returns the Pending for the next step.
-func (s *Stream) respond(ctx context.Context, began time.Time, call *wire.Request, before calls.Pending, a *responseBatch) (pending calls.Pending) {
-	a.next()
-	begin := len(a.text)
-	text, pending, err := s.do(ctx, call, before, a.text)
+func (s *Stream) respond(ctx context.Context, began time.Time, call *wire.Request, previous calls.Pending, batch *responseBatch) (pending calls.Pending) {
+	batch.next()
+	begin := len(batch.text)
+	text, pending, err := s.do(ctx, call, previous, batch.text)
 	outcome := calls.OutcomeOK
 	switch {
 	case pending.Finish != nil:
-		a.undo()
+		batch.undo()
 		return pending
 	case err == nil:
-		a.text = text
+		batch.text = text
 		if call.Op == wire.OpLock {
-			a.grants = append(a.grants, delivery.Grant{UID: call.UID, Request: call.RequestID, Tokens: pending.Granted})
+			batch.grants = append(batch.grants, delivery.Grant{UID: call.UID, Request: call.RequestID, Tokens: pending.Granted})
 		}
 	default:
 		var e *holdfast.Error
 		e, outcome = s.errorResponse(ctx, call, err)
-		a.text = wire.AppendErrorResponse(a.text[:begin], call.ID, e)
+		batch.text = wire.AppendErrorResponse(batch.text[:begin], call.ID, e)
 	}
 	s.server.options.Counters.Count(calls.Operation(call), outcome, time.Since(began))
 	return pending
@@ -389,7 +389,7 @@ func (s *Stream) errorResponse(ctx context.Context, call *wire.Request, err erro
 
 // do runs one step of a call for respond, and appends the successful response to out. It converts a
 // panic to an error.
-func (s *Stream) do(ctx context.Context, call *wire.Request, before calls.Pending, out []byte) (_ []byte, pending calls.Pending, err error) {
+func (s *Stream) do(ctx context.Context, call *wire.Request, previous calls.Pending, out []byte) (_ []byte, pending calls.Pending, err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = calls.LogPanic(s.server.options.Calls.Logger, s.logID(call), "stream", call.Op.String(), value)
@@ -401,8 +401,8 @@ func (s *Stream) do(ctx context.Context, call *wire.Request, before calls.Pendin
 	}
 	out = wire.AppendHead(out, head)
 	body := len(out)
-	if before.Finish != nil {
-		out, pending, err = before.Finish(ctx, out)
+	if previous.Finish != nil {
+		out, pending, err = previous.Finish(ctx, out)
 	} else {
 		out, pending, err = s.beginCall(ctx, call, out)
 	}

@@ -44,7 +44,7 @@ type withdrawableCall struct {
 var errPanicked = errors.New("the call has panicked")
 
 // run executes one step of the call. After the last step, it reports the result to the registry.
-func (n withdrawableCall) run(ctx context.Context, out []byte, do calls.Step) (_ []byte, pending calls.Pending, err error) {
+func (n withdrawableCall) run(ctx context.Context, out []byte, step calls.Step) (_ []byte, pending calls.Pending, err error) {
 	err = errPanicked // overwritten unless the step panics
 	defer func() {
 		switch {
@@ -56,7 +56,7 @@ func (n withdrawableCall) run(ctx context.Context, out []byte, do calls.Step) (_
 			err = n.stream.server.options.Requests.EndFast(&n.fast, pending.Granted, err)
 		}
 	}()
-	return do(ctx, out)
+	return step(ctx, out)
 }
 
 // wrapNextStep wraps pending.Finish so that the next step is also executed by the run method. If

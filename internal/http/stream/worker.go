@@ -107,7 +107,7 @@ func (s *Stream) work(jobs *[]job) {
 
 // finish completes the calls in jobs and sends their responses.
 func (s *Stream) finish(jobs *[]job) {
-	a := batchPool.Get().(*responseBatch)
+	batch := batchPool.Get().(*responseBatch)
 	done := make([]uint64, 0, 16)
 	accepted := &acceptedContext{Context: s.ctx, stream: s}
 	// The store responds in order. Wait for the last call first, so that the others do not block.
@@ -124,9 +124,9 @@ func (s *Stream) finish(jobs *[]job) {
 			s.dispatch(&[]job{*j})
 			continue
 		}
-		pending := s.respond(ctx, j.began, &j.call, j.pending, a)
+		pending := s.respond(ctx, j.began, &j.call, j.pending, batch)
 		for pending.Finish != nil && j.ctx != nil {
-			pending = s.respond(ctx, j.began, &j.call, pending, a)
+			pending = s.respond(ctx, j.began, &j.call, pending, batch)
 		}
 		if pending.Finish != nil { // the lock request was queued
 			s.dispatchAlone(job{began: j.began, call: j.call, pending: pending})
@@ -136,19 +136,19 @@ func (s *Stream) finish(jobs *[]job) {
 			j.cancel(nil)
 		}
 		done = append(done, j.call.ID)
-		if len(a.text) > maxUnsent {
-			s.send(a, done...)
+		if len(batch.text) > maxUnsent {
+			s.send(batch, done...)
 			done = done[:0]
 		}
 	}
-	s.send(a, done...)
+	s.send(batch, done...)
 	clear(*jobs)
 	if 1 < cap(*jobs) && cap(*jobs) <= maxReusedCalls {
 		*jobs = (*jobs)[:0]
 		jobListPool.Put(jobs)
 	}
-	if cap(a.text) <= maxReusedBuffer {
-		batchPool.Put(a)
+	if cap(batch.text) <= maxReusedBuffer {
+		batchPool.Put(batch)
 	}
 }
 

@@ -143,17 +143,17 @@ func (q *Request) End(tokens []holdfast.Token, err error) error {
 	defer r.mu.Unlock()
 	granted := len(tokens) > 0 && err == nil
 	if rec.withdrawn && rec.scope.AllowsAll(q.keys) {
-		certain := storeapi.HadNoEffect(err)
+		leftNoHold := storeapi.HadNoEffect(err)
 		if granted {
 			r.mu.Unlock()
-			certain = r.revoke(rec.id.UID, tokens) != storeapi.RevokeUnknown
+			leftNoHold = r.revoke(rec.id.UID, tokens) != storeapi.RevokeUnknown
 			r.mu.Lock()
 		}
 		err = ErrWithdrawn
-		if !certain {
+		if !leftNoHold {
 			err = holdfast.Unknown(err)
 		}
-		q.end(certain)
+		q.end(leftNoHold)
 		return err
 	}
 	if granted {
@@ -169,9 +169,9 @@ func (q *Request) End(tokens []holdfast.Token, err error) error {
 
 // end removes a request that was withdrawn or whose grant was revoked. The leftNoHold argument is
 // true if the request is known to have left no hold. The caller must hold Registry.mu.
-func (q *Request) end(certain bool) {
+func (q *Request) end(leftNoHold bool) {
 	rec := q.record
-	rec.undone, rec.uncertain = rec.undone || certain, rec.uncertain || !certain
+	rec.undone, rec.uncertain = rec.undone || leftNoHold, rec.uncertain || !leftNoHold
 	q.remove()
 }
 
