@@ -54,8 +54,8 @@ func (a *Attempts) Failed(from netip.Addr, now time.Time) (delay time.Duration, 
 
 // Delay records a failed attempt from the ip:port address from and sleeps for the resulting delay.
 // It returns early if disconnected or stopping is closed.
-func (a *Attempts) Delay(from string, log *slog.Logger, disconnected, stopping <-chan struct{}) {
-	address, _ := netip.ParseAddrPort(from)
+func (a *Attempts) Delay(remoteAddr string, log *slog.Logger, disconnected, stopping <-chan struct{}) {
+	address, _ := netip.ParseAddrPort(remoteAddr)
 	delay, first := a.Failed(address.Addr(), time.Now())
 	if first {
 		log.Warn("many requests with wrong tokens; more of them are answered late", "address", address.Addr().String())

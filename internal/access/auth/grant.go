@@ -54,10 +54,10 @@ func (g grants) allowedRoots(verb Verbs, prefix string) []string { return g.scop
 func (g grants) scope(verb Verbs) storeapi.Scope {
 	scope := make(storeapi.Scope, 0, len(g)+1)
 	for _, grant := range g {
-		scope = append(scope, storeapi.Area{Prefix: grant.Prefix, Allowed: grant.Verbs&verb != 0})
+		scope = append(scope, storeapi.PrefixRule{Prefix: grant.Prefix, Allowed: grant.Verbs&verb != 0})
 	}
 	if len(g) == 0 || g[len(g)-1].Prefix != "" {
-		scope = append(scope, storeapi.Area{Prefix: "", Allowed: false}) // an empty scope would allow all keys
+		scope = append(scope, storeapi.PrefixRule{Prefix: "", Allowed: false}) // an empty scope would allow all keys
 	}
 	return scope
 }

@@ -29,12 +29,12 @@ const (
 const backdated = time.Hour
 
 // NewCA generates a self-signed CA with the given common name that expires life after now.
-func NewCA(name string, now time.Time, life time.Duration) (Pair, error) {
+func NewCA(name string, now time.Time, lifetime time.Duration) (Pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return Pair{}, err
 	}
-	template := newTemplate(name, now, life)
+	template := newTemplate(name, now, lifetime)
 	template.IsCA = true
 	template.BasicConstraintsValid = true
 	template.MaxPathLenZero = true
@@ -44,7 +44,7 @@ func NewCA(name string, now time.Time, life time.Duration) (Pair, error) {
 
 // New generates a certificate signed by authority. name is its common name, and hosts lists the DNS
 // names and IP addresses of a server or node.
-func (authority Pair) New(kind Kind, name string, hosts []string, now time.Time, life time.Duration) (Pair, error) {
+func (authority Pair) New(kind Kind, name string, hosts []string, now time.Time, lifetime time.Duration) (Pair, error) {
 	signer, err := authority.parse()
 	if err != nil {
 		return Pair{}, fmt.Errorf("the certificate authority is invalid: %w", err)
@@ -53,7 +53,7 @@ func (authority Pair) New(kind Kind, name string, hosts []string, now time.Time,
 	if err != nil {
 		return Pair{}, err
 	}
-	template := newTemplate(name, now, life)
+	template := newTemplate(name, now, lifetime)
 	template.KeyUsage = x509.KeyUsageDigitalSignature
 	if kind != ForClient {
 		template.ExtKeyUsage = append(template.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
@@ -71,11 +71,11 @@ func (authority Pair) New(kind Kind, name string, hosts []string, now time.Time,
 	return sign(template, signer.Leaf, key, signer.PrivateKey)
 }
 
-func newTemplate(name string, now time.Time, life time.Duration) *x509.Certificate {
+func newTemplate(name string, now time.Time, lifetime time.Duration) *x509.Certificate {
 	return &x509.Certificate{
 		Subject:   pkix.Name{CommonName: name},
 		NotBefore: now.Add(-backdated),
-		NotAfter:  now.Add(life),
+		NotAfter:  now.Add(lifetime),
 	}
 }
 

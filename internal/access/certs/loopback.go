@@ -16,7 +16,7 @@ func IsLoopbackHost(host string) bool {
 }
 
 // IsLoopbackAddr reports whether at is a TCP address on the loopback interface.
-func IsLoopbackAddr(at net.Addr) bool {
-	tcp, ok := at.(*net.TCPAddr)
+func IsLoopbackAddr(addr net.Addr) bool {
+	tcp, ok := addr.(*net.TCPAddr)
 	return ok && tcp.IP.IsLoopback()
 }

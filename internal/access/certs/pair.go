@@ -47,10 +47,10 @@ func parseCertificates(text []byte) ([]certificate, error) {
 // checkSignatures verifies the signature of each certificate whose issuer is also in all. This
 // detects corruption, since changing one character often yields a certificate that still parses but
 // has a different key.
-func checkSignatures(all []certificate) error {
-	for _, c := range all {
+func checkSignatures(bundle []certificate) error {
+	for _, c := range bundle {
 		signed := true
-		for _, issuer := range all {
+		for _, issuer := range bundle {
 			if !issuer.issued(c) {
 				continue
 			}

@@ -59,7 +59,7 @@ func tokensOf(key string, version uint64) []holdfast.Token {
 	return []holdfast.Token{{Key: key, Version: version}}
 }
 
-func withdraw(t *testing.T, r *Registry, id ID, scope ...storeapi.Area) bool {
+func withdraw(t *testing.T, r *Registry, id ID, scope ...storeapi.PrefixRule) bool {
 	undone, uncertain := r.Withdraw(t.Context(), id, scope)
 	return undone && !uncertain
 }

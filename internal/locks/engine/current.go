@@ -22,7 +22,7 @@ type currentState struct {
 	visible  storeapi.Scope
 	snapshot *table.Snapshot
 
-	owned       []table.Past // the holds of req.UID
+	owned       []table.HistoryRecord // the holds of req.UID
 	ownedCopied bool
 
 	waiting       []table.Waiting // the requests for the selected keys, in queue order
@@ -80,15 +80,15 @@ func (p *currentState) eachWaiting(yield func(*table.Waiting) bool) {
 	}
 }
 
-func (p *currentState) eachHeld(yield func(*table.Past)) {
+func (p *currentState) eachHeld(yield func(*table.HistoryRecord)) {
 	if p.ownedCopied {
 		for i := range p.owned {
 			yield(&p.owned[i])
 		}
 		return
 	}
-	keyOf := func(h *table.Past) string { return h.Key }
-	scan(p, p.snapshot.EachHeld, keyOf, func(h *table.Past) bool {
+	keyOf := func(h *table.HistoryRecord) string { return h.Key }
+	scan(p, p.snapshot.EachHeld, keyOf, func(h *table.HistoryRecord) bool {
 		yield(h)
 		return true
 	})

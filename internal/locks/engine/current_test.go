@@ -19,7 +19,7 @@ func applyLock(e *Engine, uid string, keys ...string) {
 // request reads.
 func readPresent(e *Engine, req holdfast.HistoryRequest, visible storeapi.Scope) (held, waiting []string) {
 	current := e.currentState(req, visible)
-	current.eachHeld(func(h *table.Past) { held = append(held, h.Key) })
+	current.eachHeld(func(h *table.HistoryRecord) { held = append(held, h.Key) })
 	current.eachWaiting(func(w *table.Waiting) bool {
 		waiting = append(waiting, w.UID)
 		return true

@@ -36,7 +36,7 @@ type Engine struct {
 	mu          sync.Mutex
 	table       *table.Table
 	clock       *lease.Clock // nil unless this process is the leader
-	formerClock *lease.Clock // kept briefly after leadership is lost; see formerlyUndelivered
+	formerClock *lease.Clock // kept briefly after leadership is lost; see undeliveredInFormerTerm
 
 	gracePeriod time.Duration // copied from the Service; determines how long formerClock is kept
 
@@ -407,8 +407,8 @@ func (e *Engine) reserveGrant(grant *table.Grant) (until time.Time) {
 
 // untilExpiry returns the time from now until a hold expires, in whole milliseconds, or 0 if until
 // has passed or is zero.
-func untilExpiry(now, until time.Time) time.Duration {
-	return max(0, until.Sub(now).Truncate(time.Millisecond))
+func untilExpiry(now, deadline time.Time) time.Duration {
+	return max(0, deadline.Sub(now).Truncate(time.Millisecond))
 }
 
 // currentClock returns the running lease clock, or nil if this process is not the leader.
@@ -421,7 +421,7 @@ func (e *Engine) currentClock() *lease.Clock {
 // undelivered records that a grant was not delivered (rule 9). undo is the command that revokes
 // those of its holds that no other response delivers, or nil if there are none. by is the clock
 // that recorded the failed delivery, and result is the outcome if undo succeeds.
-func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.Command, by *lease.Clock, result storeapi.RevokeResult) {
+func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.Command, clock *lease.Clock, result storeapi.RevokeResult) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.clock == nil {

@@ -23,8 +23,8 @@ func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdf
 	}
 	req.MaxVersion = cmp.Or(req.MaxVersion, s.engine.Version())
 	var released []holdfast.Released
-	for after := ""; ; {
-		cmd, next, err := s.engine.forceCommand(&req, after)
+	for afterUID := ""; ; {
+		cmd, next, err := s.engine.forceCommand(&req, afterUID)
 		if err == nil && len(cmd.Ended) > 0 {
 			var r Result
 			r, err = s.propose(ctx, cmd)
@@ -38,7 +38,7 @@ func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdf
 		case next == "":
 			return released, nil
 		}
-		after = next
+		afterUID = next
 	}
 }
 
@@ -46,12 +46,12 @@ func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdf
 // after the uid after. next is the value of after for the following batch, or "" at the end. If
 // req.AsOf is set, the table spares a hold that is renewed before the command is applied, just as
 // it does for an expiry.
-func (e *Engine) forceCommand(req *holdfast.ForceRequest, after string) (cmd table.Command, next string, err error) {
+func (e *Engine) forceCommand(req *holdfast.ForceRequest, afterUID string) (cmd table.Command, next string, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	cmd = table.Command{Op: table.Expire, Forced: true, Reason: req.Reason, By: req.By, AsOf: math.MaxUint64}
 	if req.UID == "" {
-		cmd.Ended, next = e.table.HoldsUpTo(req.Key, req.MaxVersion, after, holdBatch)
+		cmd.Ended, next = e.table.HoldsUpTo(req.Key, req.MaxVersion, afterUID, holdBatch)
 	} else if h := e.table.HoldAtVersion(req.UID, req.Key, req.MaxVersion); h != nil {
 		cmd.Ended = []table.OwnedToken{{UID: h.UID, Token: holdfast.Token{Key: h.Key, Version: h.Version}}}
 	}

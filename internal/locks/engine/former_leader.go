@@ -39,10 +39,10 @@ func (e *Engine) dropFormerClockLater() {
 	})
 }
 
-// formerlyUndelivered records in formerClock that a grant was not delivered, and returns the holds
+// undeliveredInFormerTerm records in formerClock that a grant was not delivered, and returns the holds
 // that no other response from that term delivered. known is false, and nothing is recorded, if this
 // process is the leader or its former clock counts no delivery of the grant.
-func (e *Engine) formerlyUndelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, known bool) {
+func (e *Engine) undeliveredInFormerTerm(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, known bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.clock != nil || e.formerClock == nil || !e.formerClock.HasDelivered(uid, tokens) {
@@ -79,7 +79,7 @@ func (s *Service) RevokeAsFormerLeader(uid string, tokens []holdfast.Token) bool
 		return false
 	}
 	term := log.Term()
-	undelivered, known := s.engine.formerlyUndelivered(uid, tokens)
+	undelivered, known := s.engine.undeliveredInFormerTerm(uid, tokens)
 	if len(undelivered) > 0 {
 		log.RevokeAtNextLeader(term, uid, func() []holdfast.Token { return undelivered })
 	}

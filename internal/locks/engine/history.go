@@ -40,9 +40,9 @@ func (s *Service) History(ctx context.Context, req holdfast.HistoryRequest, visi
 	return h, err
 }
 
-func (e *Engine) eachCurrentHold(key string, yield func(*table.Past)) {
+func (e *Engine) eachCurrentHold(key string, yield func(*table.HistoryRecord)) {
 	e.withLock(func() {
-		e.table.EachHeldOn(key, func(h *table.Past) {
+		e.table.EachHeldOn(key, func(h *table.HistoryRecord) {
 			h.Since = e.history.TimeOrStart(h.Since)
 			yield(h)
 		})
@@ -52,7 +52,7 @@ func (e *Engine) eachCurrentHold(key string, yield func(*table.Past)) {
 // addCurrent adds the current holds and the queued requests to a history page.
 func (e *Engine) addCurrent(page *history.Page, req holdfast.HistoryRequest, visible storeapi.Scope) {
 	current := e.currentState(req, visible)
-	current.eachHeld(func(h *table.Past) {
+	current.eachHeld(func(h *table.HistoryRecord) {
 		h.Since = e.history.TimeOrStart(h.Since)
 		page.AddCurrent(h)
 	})

@@ -36,7 +36,7 @@ func (e *Engine) scanCurrent(prefix string) (jobs.Scan, uint64) {
 	e.mu.Unlock()
 	return func(match func(key string) bool, yield func(*holdfast.PastHold)) {
 		var hold holdfast.PastHold
-		snapshot.EachHeld(prefix, func(p *table.Past) bool {
+		snapshot.EachHeld(prefix, func(p *table.HistoryRecord) bool {
 			if !strings.HasPrefix(p.Key, prefix) {
 				return false
 			}
@@ -60,7 +60,7 @@ func (e *Engine) annotateRuns(page *holdfast.History, visible storeapi.Scope) er
 			}
 			// The table is read first, so that a mark that ends in between is not missed.
 			e.mu.Lock()
-			e.table.EachHeldOn(key, func(p *table.Past) { marks = append(marks, history.CurrentHold(p)) })
+			e.table.EachHeldOn(key, func(p *table.HistoryRecord) { marks = append(marks, history.CurrentHold(p)) })
 			e.mu.Unlock()
 			marks = e.history.AppendHolds(marks, key)
 		}
@@ -84,8 +84,8 @@ func (e *Engine) countRuns(now int64, out *table.Outcome) {
 	if !counting {
 		return
 	}
-	for i := range out.Past {
-		if p := &out.Past[i]; p.End != "" {
+	for i := range out.History {
+		if p := &out.History[i]; p.End != "" {
 			e.runs.Ended(&p.Hold, p.End, e.highestVersion)
 		}
 	}
@@ -94,7 +94,7 @@ func (e *Engine) countRuns(now int64, out *table.Outcome) {
 // highestVersion returns the highest fencing token among the holds on key, or zero if the key is
 // free. The caller must hold mu.
 func (e *Engine) highestVersion(key string) (version uint64) {
-	e.table.EachHeldOn(key, func(p *table.Past) { version = max(version, p.Version) })
+	e.table.EachHeldOn(key, func(p *table.HistoryRecord) { version = max(version, p.Version) })
 	return version
 }
 

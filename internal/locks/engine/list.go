@@ -34,15 +34,15 @@ func (e *Engine) list(req holdfast.ListRequest) holdfast.Page {
 func (e *Engine) listInBatches(req holdfast.ListRequest, withLock func(read func())) (page holdfast.Page) {
 	req.Waiters = cmp.Or(req.Waiters, math.MaxInt)
 	for more := true; more; {
-		var large string
-		withLock(func() { large, more = e.addToPage(&page, &req) })
-		if large == "" {
+		var largeKey string
+		withLock(func() { largeKey, more = e.addToPage(&page, &req) })
+		if largeKey == "" {
 			continue
 		}
-		if lock := e.getLarge(large, req.Waiters, withLock); len(lock.Holders)+len(lock.Waiters) > 0 {
+		if lock := e.getLarge(largeKey, req.Waiters, withLock); len(lock.Holders)+len(lock.Waiters) > 0 {
 			page.Locks = append(page.Locks, lock)
 		}
-		req.After = large
+		req.After = largeKey
 	}
 	return page
 }
@@ -50,7 +50,7 @@ func (e *Engine) listInBatches(req holdfast.ListRequest, withLock func(read func
 // addToPage appends keys to page, up to a total of stateBatch holders and waiters, and advances
 // req.After to the last key added. more reports whether the page is still incomplete. If the next
 // key alone exceeds a batch, it is returned as large.
-func (e *Engine) addToPage(page *holdfast.Page, req *holdfast.ListRequest) (large string, more bool) {
+func (e *Engine) addToPage(page *holdfast.Page, req *holdfast.ListRequest) (largeKey string, more bool) {
 	budget := stateBatch
 	e.table.EachKey(req.Prefix, req.UID, req.After, req.Waited, func(key string) bool {
 		if len(page.Locks) == req.Limit {
@@ -61,7 +61,7 @@ func (e *Engine) addToPage(page *holdfast.Page, req *holdfast.ListRequest) (larg
 		if !fits {
 			more = true
 			if budget == stateBatch {
-				large = key
+				largeKey = key
 			}
 			return false
 		}
@@ -70,5 +70,5 @@ func (e *Engine) addToPage(page *holdfast.Page, req *holdfast.ListRequest) (larg
 		req.After = key
 		return true
 	})
-	return large, more
+	return largeKey, more
 }

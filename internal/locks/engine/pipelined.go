@@ -31,14 +31,14 @@ func SendLock(s *Service, log PipelinedLog, req holdfast.LockRequest) func(conte
 	if err != nil || len(req.Within) > 0 && s.engine.Level() < table.Level1 {
 		return nil
 	}
-	end := waitDeadline(req)
+	deadline := waitDeadline(req)
 	sent := log.Send(s.lockCommand(req))
 	if sent == nil {
 		return nil
 	}
 	return func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
 		r, err := sent.Receive()
-		return s.lockStarted(ctx, req, end, r, err)
+		return s.lockStarted(ctx, req, deadline, r, err)
 	}
 }
 

@@ -95,14 +95,14 @@ func (s *Service) StartLock(ctx context.Context, req holdfast.LockRequest) (stor
 	if err != nil {
 		return storeapi.Call[holdfast.Grant]{}, err
 	}
-	end := waitDeadline(req)
+	deadline := waitDeadline(req)
 	if len(req.Within) > 0 {
 		if err := s.needLevel(ctx, table.Level1); err != nil {
 			return storeapi.Call[holdfast.Grant]{}, err
 		}
 	}
 	r, err := s.propose(ctx, s.lockCommand(req))
-	return s.lockStarted(ctx, req, end, r, err)
+	return s.lockStarted(ctx, req, deadline, r, err)
 }
 
 // waitDeadline returns the time at which a request that arrives now stops waiting in the queue, or
@@ -116,12 +116,12 @@ func waitDeadline(req holdfast.LockRequest) time.Time {
 
 // lockStarted converts the result of a Lock command to a Call that is either complete or waits in
 // the queue until end.
-func (s *Service) lockStarted(ctx context.Context, req holdfast.LockRequest, end time.Time, r Result, err error) (storeapi.Call[holdfast.Grant], error) {
+func (s *Service) lockStarted(ctx context.Context, req holdfast.LockRequest, deadline time.Time, r Result, err error) (storeapi.Call[holdfast.Grant], error) {
 	grant, q, err := s.interpret(ctx, req, r, err)
 	if q == nil {
 		return storeapi.Call[holdfast.Grant]{Result: grant}, err
 	}
-	return storeapi.Call[holdfast.Grant]{Wait: func(ctx context.Context) (holdfast.Grant, error) { return s.waitInQueue(ctx, req, q, end) }}, nil
+	return storeapi.Call[holdfast.Grant]{Wait: func(ctx context.Context) (holdfast.Grant, error) { return s.waitInQueue(ctx, req, q, deadline) }}, nil
 }
 
 func (s *Service) lockCommand(req holdfast.LockRequest) table.Command {
@@ -156,14 +156,14 @@ func (s *Service) interpret(ctx context.Context, req holdfast.LockRequest, r Res
 // again on this process's log; if another node is the leader, raftstore forwards the request there.
 // A rejection is final: if an earlier attempt of the request is still queued, its position is
 // cancelled first.
-func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *queuePosition, end time.Time) (holdfast.Grant, error) {
+func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *queuePosition, deadline time.Time) (holdfast.Grant, error) {
 	for {
-		grant, err := s.waitForGrant(ctx, q, end)
+		grant, err := s.waitForGrant(ctx, q, deadline)
 		if err != errResubmit {
 			return grant, err
 		}
 		cmd := s.lockCommand(req)
-		cmd.Wait = time.Now().Before(end)
+		cmd.Wait = time.Now().Before(deadline)
 		r, err := s.propose(ctx, cmd)
 		if len(grant.Tokens) > 0 {
 			// Part of the expired grant may still be alive, because an upgrade can outlast the TTL
@@ -189,10 +189,10 @@ var errResubmit = errors.New("the wait has ended without an answer")
 // waitForGrant waits until q is granted, end passes, or ctx is done. It leaves nothing behind (rule
 // 9): it cancels the position unless other requests wait there, and revokes an undelivered grant.
 // Along with errResubmit it may return an expired grant.
-func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, end time.Time) (holdfast.Grant, error) {
+func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, deadline time.Time) (holdfast.Grant, error) {
 	select {
 	case <-q.done:
-	case <-time.After(time.Until(end)):
+	case <-time.After(time.Until(deadline)):
 	case <-ctx.Done():
 	case <-s.closing.Done():
 	}

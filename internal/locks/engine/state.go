@@ -161,9 +161,9 @@ func (e *Engine) waiter(w *table.Waiter, now time.Time) holdfast.Waiter {
 // age returns the wall-clock time elapsed since the Unix millisecond since. It returns zero if
 // since is unknown, or if the age is no greater than measured, the duration that this leader has
 // observed itself.
-func (e *Engine) age(since int64, measured time.Duration) time.Duration {
-	age := e.wallClock.now().Sub(time.UnixMilli(since)).Truncate(time.Millisecond)
-	if since == 0 || age <= measured {
+func (e *Engine) age(startMillis int64, measured time.Duration) time.Duration {
+	age := e.wallClock.now().Sub(time.UnixMilli(startMillis)).Truncate(time.Millisecond)
+	if startMillis == 0 || age <= measured {
 		return 0
 	}
 	return age

@@ -60,8 +60,8 @@ func (e *Engine) countPrefixes(now int64, out *table.Outcome) {
 			e.counts.ByPrefix.Add(token.Key, time.Duration(out.Grants[i].Waited)*time.Millisecond)
 		}
 	}
-	for i := range out.Past {
-		if p := &out.Past[i]; p.End == "" && p.Since > 0 {
+	for i := range out.History {
+		if p := &out.History[i]; p.End == "" && p.Since > 0 {
 			e.counts.ByPrefix.Add(p.Key, max(0, time.Duration(now-p.Since)*time.Millisecond))
 		}
 	}

@@ -17,7 +17,7 @@ const typicalRecordSize = 50
 // holds on a key. It is called after the key's records have been copied, so those holds end later
 // than all of the records.
 func (m *Memory) ReadByKey(
-	req holdfast.HistoryRequest, visible func(key string) bool, current func(key string, yield func(*table.Past)),
+	req holdfast.HistoryRequest, visible func(key string) bool, current func(key string, yield func(*table.HistoryRecord)),
 ) (holdfast.History, error) {
 	from := 0
 	if req.After != "" {
@@ -32,7 +32,7 @@ func (m *Memory) ReadByKey(
 	}
 	p.req.Limit = math.MaxInt32
 	m.lock()
-	since := m.beginning()
+	since := m.completeSince()
 	var deadlocks []byte
 	if from == 0 {
 		deadlocks = append(deadlocks, m.deadlocks.records...)
@@ -62,7 +62,7 @@ func (m *Memory) ReadByKey(
 }
 
 // appendLog appends the current holds on l's key to h, followed by its records, newest first.
-func appendLog(h *holdfast.History, l *logCopy, current func(key string, yield func(*table.Past))) {
+func appendLog(h *holdfast.History, l *logCopy, current func(key string, yield func(*table.HistoryRecord))) {
 	holds, waits := len(h.Holds), len(h.Abandoned)
 	for records := l.records; len(records) > 0; {
 		r, rest, err := readRecord(records)
@@ -77,7 +77,7 @@ func appendLog(h *holdfast.History, l *logCopy, current func(key string, yield f
 			h.Holds = append(h.Holds, pastHold(&r.past, r.end))
 		}
 	}
-	current(l.key, func(p *table.Past) { h.Holds = append(h.Holds, pastHold(p, 0)) })
+	current(l.key, func(p *table.HistoryRecord) { h.Holds = append(h.Holds, pastHold(p, 0)) })
 	slices.Reverse(h.Holds[holds:])
 	slices.Reverse(h.Abandoned[waits:])
 }

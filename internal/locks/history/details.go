@@ -12,14 +12,14 @@ import (
 //
 //	counter     1 + the version counter minus the hold's version, or 0 if unknown
 //	exp         the TTL in ms
-//	twoClocks   1 if table.Past.TwoClocks is set
+//	twoClocks   1 if table.HistoryRecord.TwoClocks is set
 type details struct {
 	counter   uint64
 	exp       uint64
 	twoClocks uint64
 }
 
-func appendDetails(b []byte, p *table.Past) []byte {
+func appendDetails(b []byte, p *table.HistoryRecord) []byte {
 	counter, twoClocks := uint64(0), uint64(0)
 	if p.Counter >= p.Version {
 		counter = 1 + p.Counter - p.Version
@@ -34,7 +34,7 @@ func (in *reader) details() details {
 	return details{in.number(holdfast.VersionEnd), in.number(maxMillis), in.number(1)}
 }
 
-func (d *details) addTo(p *table.Past) {
+func (d *details) addTo(p *table.HistoryRecord) {
 	if d.counter > 0 {
 		p.Counter = p.Version + d.counter - 1
 	}

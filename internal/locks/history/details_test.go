@@ -13,7 +13,7 @@ import (
 // Files up to 6b439c89 have the details of the records in separate parts, and those up to 7561f031 have none.
 func TestDetailsInEarlierFiles(t *testing.T) {
 	r := newRecorder(t, 0)
-	r.command(table.Outcome{Past: []table.Past{
+	r.command(table.Outcome{History: []table.HistoryRecord{
 		{Hold: holdfast.Hold{Key: "k", UID: "a", Version: 7, Exp: time.Minute}, Since: r.now, End: holdfast.EndExpired, Counter: 9, TwoClocks: true},
 		{Hold: holdfast.Hold{Key: "k", UID: "b"}, Since: r.now},
 		{Hold: holdfast.Hold{Key: "k", UID: "c", Version: 8, Mode: holdfast.Shared, Limit: 3, Note: "n"}, Since: r.now, End: holdfast.EndForced, Reason: "r"},

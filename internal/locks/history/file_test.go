@@ -27,9 +27,9 @@ func randomCommand(random *rand.Rand, r *recorder) table.Outcome {
 	case 2:
 		return table.Outcome{Grants: []table.Grant{{Tokens: []holdfast.Token{{Key: key, Version: 1}}, Waited: 5}}}
 	case 3:
-		return table.Outcome{Past: []table.Past{{Hold: holdfast.Hold{Key: key, UID: "gave up"}, Since: r.now}}}
+		return table.Outcome{History: []table.HistoryRecord{{Hold: holdfast.Hold{Key: key, UID: "gave up"}, Since: r.now}}}
 	}
-	return table.Outcome{Past: []table.Past{{
+	return table.Outcome{History: []table.HistoryRecord{{
 		Hold: holdfast.Hold{Key: key, UID: "u", Version: r.applied, Note: "n"}, Since: r.now, End: ends[random.IntN(len(ends))],
 	}}}
 }
@@ -177,7 +177,7 @@ func BenchmarkSave(b *testing.B) {
 	for i := range 1 << 19 {
 		r.applied++
 		r.now++
-		r.Add(r.applied, r.now, &table.Outcome{Past: []table.Past{{
+		r.Add(r.applied, r.now, &table.Outcome{History: []table.HistoryRecord{{
 			Hold: holdfast.Hold{Key: fmt.Sprintf("job/%d", i%64), UID: "worker-17", Version: 1 << 50}, Since: r.now - 3, End: holdfast.EndUnlocked,
 		}}})
 	}
@@ -191,7 +191,7 @@ func BenchmarkSave(b *testing.B) {
 func TestHistoryOutlastsClockThatIsSetBack(t *testing.T) {
 	r := newRecorder(t, 0)
 	r.unlocked("deploy/a", "a")
-	r.command(table.Outcome{Past: []table.Past{{Hold: holdfast.Hold{Key: "deploy/a", UID: "gave up"}, Since: r.now + time.Hour.Milliseconds()}}})
+	r.command(table.Outcome{History: []table.HistoryRecord{{Hold: holdfast.Hold{Key: "deploy/a", UID: "gave up"}, Since: r.now + time.Hour.Milliseconds()}}})
 	waits := r.ReadContention(NewContention(time.Time{}, nil), timeOf(r.now), 0).Prefixes
 	if len(waits) != 1 || waits[0].Waits != 1 || waits[0].Waited != 0 {
 		t.Errorf("waits: %+v, want a wait of 0 ms", waits)

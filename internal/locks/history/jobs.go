@@ -10,7 +10,7 @@ import (
 )
 
 // CurrentHold converts a hold that has not ended.
-func CurrentHold(p *table.Past) holdfast.PastHold { return pastHold(p, 0) }
+func CurrentHold(p *table.HistoryRecord) holdfast.PastHold { return pastHold(p, 0) }
 
 // EachHold yields the ended holds on the keys that match accepts. The pointer is valid only until
 // yield returns. EachHold returns the end of the latest record that was dropped from those keys.
@@ -73,7 +73,7 @@ func (m *Memory) Jobs(req holdfast.JobsRequest, visible func(key string) bool, c
 		current(match, yield)
 	}
 	summary := jobs.Summarize(scan, req, visible, now)
-	summary.Since = timeOf(max(since.UnixMilli(), m.droppedWith(req.Prefix)))
+	summary.Since = timeOf(max(since.UnixMilli(), m.completeSinceForPrefix(req.Prefix)))
 	summary.AllKeys = true
 	return summary
 }
@@ -81,12 +81,12 @@ func (m *Memory) Jobs(req holdfast.JobsRequest, visible func(key string) bool, c
 // EachHeld is a [jobs.Scan] of the holds that were granted through this process and are not known
 // to have ended.
 func (c *Recorder) EachHeld(match func(key string) bool, yield func(*holdfast.PastHold)) {
-	var held []table.Past
+	var held []table.HistoryRecord
 	c.mu.Lock()
 	now := c.now()
 	for _, h := range c.held {
 		if h.missingAt == 0 && h.expires >= now.Monotonic && match(h.Key) {
-			held = append(held, h.past(now))
+			held = append(held, h.historyRecord(now))
 		}
 	}
 	c.mu.Unlock()
@@ -144,7 +144,7 @@ func (c *Recorder) countEnds(ended []Ended, end holdfast.End) {
 }
 
 // forgetMarks removes the done marks among holds, which have ended. The caller must hold mu.
-func (c *Recorder) forgetMarks(holds []table.Past) {
+func (c *Recorder) forgetMarks(holds []table.HistoryRecord) {
 	if len(c.runs.marks) == 0 {
 		return
 	}

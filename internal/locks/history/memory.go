@@ -115,30 +115,30 @@ func (m *Memory) Enabled() bool { return m.limit > 0 }
 // ContinueAfter declares that the next Add follows the command with the index applied and the time
 // now, which is zero if unknown. If the memory has not seen all commands up to that one, it is
 // considered complete only from now on.
-func (m *Memory) ContinueAfter(applied uint64, now int64) {
+func (m *Memory) ContinueAfter(index uint64, now int64) {
 	m.lock()
 	defer m.mu.Unlock()
-	if applied <= m.applied {
+	if index <= m.applied {
 		return
 	}
-	m.applied = applied
+	m.applied = index
 	m.since, m.waits.since = now, now
 }
 
 // TimeOrStart returns since or, if since is zero and thus unknown, the time at which the history
 // starts.
-func (m *Memory) TimeOrStart(since int64) int64 {
-	if since != 0 {
-		return since
+func (m *Memory) TimeOrStart(millis int64) int64 {
+	if millis != 0 {
+		return millis
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.beginning()
+	return m.completeSince()
 }
 
-// beginning returns the time after which the memory is complete, or its creation time if nothing
+// completeSince returns the time after which the memory is complete, or its creation time if nothing
 // has been recorded yet. The caller must hold mu.
-func (m *Memory) beginning() int64 { return cmp.Or(m.since, m.created) }
+func (m *Memory) completeSince() int64 { return cmp.Or(m.since, m.created) }
 
 // Add records the holds, waits and deadlock in out. applied is the index of the command, and now is
 // its time.
@@ -153,7 +153,7 @@ func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 	if out.ClockStep < 0 {
 		m.clockSteppedBack(now)
 	}
-	if m.begun && len(out.Past) == 0 && len(out.Grants) == 0 && out.Status != table.Deadlock {
+	if m.begun && len(out.History) == 0 && len(out.Grants) == 0 && out.Status != table.Deadlock {
 		return // the common case for a Lock command, which avoids the mutex
 	}
 	m.mu.Lock()
@@ -162,8 +162,8 @@ func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 	if m.since == 0 {
 		m.since, m.waits.since = now, now
 	}
-	for i := range out.Past {
-		p := &out.Past[i]
+	for i := range out.History {
+		p := &out.History[i]
 		if p.Since == 0 {
 			p.Since = min(m.since, now)
 		}
@@ -341,13 +341,13 @@ func (m *Memory) deadlocksSince() int64 {
 	return max(cmp.Or(m.waits.since, m.created), m.deadlocks.dropped)
 }
 
-// sinceFor returns the time after which the memory has all records of key.
-func (m *Memory) sinceFor(key string) int64 {
+// completeSinceForKey returns the time after which the memory has all records of key.
+func (m *Memory) completeSinceForKey(key string) int64 {
 	if l, ok := m.keys[key]; ok {
-		return max(m.beginning(), l.dropped)
+		return max(m.completeSince(), l.dropped)
 	}
 	if g, ok := m.groups[Prefix(key)]; ok {
-		return max(m.beginning(), g.dropped)
+		return max(m.completeSince(), g.dropped)
 	}
-	return m.beginning()
+	return m.completeSince()
 }

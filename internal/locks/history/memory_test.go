@@ -43,7 +43,7 @@ func (r *recorder) command(out table.Outcome) {
 
 // unlocked adds a hold of 300 ms that its owner has released.
 func (r *recorder) unlocked(key, uid string) {
-	r.command(table.Outcome{Past: []table.Past{{
+	r.command(table.Outcome{History: []table.HistoryRecord{{
 		Hold: holdfast.Hold{Key: key, UID: uid, Version: 100 + r.applied}, Since: r.now + 700, End: holdfast.EndUnlocked,
 	}}})
 }
@@ -77,18 +77,18 @@ func TestRecordsAreReadAsTheyWere(t *testing.T) {
 	held := holdfast.Hold{Key: "deploy/production", UID: "ci-7", Mode: holdfast.Shared, Limit: 3, Version: 42, Note: "release 12"}
 	var want []holdfast.PastHold
 	for i, end := range ends {
-		past := table.Past{Hold: held, Since: began + 5, Waited: 77, End: end}
+		past := table.HistoryRecord{Hold: held, Since: began + 5, Waited: 77, End: end}
 		past.Version += uint64(i)
 		if end == holdfast.EndForced {
 			past.Note, past.Reason, past.By = "", "the runner is gone", "ops"
 		}
-		r.command(table.Outcome{Past: []table.Past{past}})
+		r.command(table.Outcome{History: []table.HistoryRecord{past}})
 		want = append([]holdfast.PastHold{{
 			Key: held.Key, UID: held.UID, Mode: held.Mode, Limit: held.Limit, Version: past.Version, Note: past.Note, Waited: 77 * time.Millisecond,
 			From: timeOf(began + 5), Until: timeOf(r.now), End: end, Reason: past.Reason, By: past.By,
 		}}, want...)
 	}
-	r.command(table.Outcome{Past: []table.Past{{Hold: holdfast.Hold{Key: held.Key, UID: "waiter", Note: "n"}, Since: r.now - 100}}})
+	r.command(table.Outcome{History: []table.HistoryRecord{{Hold: holdfast.Hold{Key: held.Key, UID: "waiter", Note: "n"}, Since: r.now - 100}}})
 	cycle := []holdfast.Link{{UID: "a", Key: "x"}, {UID: "b", Key: held.Key}}
 	r.command(table.Outcome{Status: table.Deadlock, Cycle: cycle})
 
@@ -139,7 +139,7 @@ func TestMomentSelectsHoldersAndWaiters(t *testing.T) {
 	start := r.now
 	add := func(uid string, waits, from, until int64, end holdfast.End) {
 		r.now = start + until - 1000
-		r.command(table.Outcome{Past: []table.Past{{Hold: holdfast.Hold{Key: "k", UID: uid, Version: 1}, Since: start + from, Waited: from - waits, End: end}}})
+		r.command(table.Outcome{History: []table.HistoryRecord{{Hold: holdfast.Hold{Key: "k", UID: uid, Version: 1}, Since: start + from, Waited: from - waits, End: end}}})
 	}
 	add("before", 0, 0, 1000, holdfast.EndUnlocked)
 	add("gave up", 1500, 1500, 2500, "")
@@ -272,7 +272,7 @@ func TestWaitsCountByPrefix(t *testing.T) {
 	r.now += 30 * int64(time.Hour/time.Millisecond)
 	wait(100, "deploy/a", "printer")
 	wait(250, "deploy/b")
-	r.command(table.Outcome{Past: []table.Past{{Hold: holdfast.Hold{Key: "app:1", UID: "gave up"}, Since: r.now - 1000}}})
+	r.command(table.Outcome{History: []table.HistoryRecord{{Hold: holdfast.Hold{Key: "app:1", UID: "gave up"}, Since: r.now - 1000}}})
 	present := NewContention(time.Time{}, func(prefix string) bool { return prefix != "printer" })
 	present.AddCurrent("deploy/c", 50*time.Millisecond)
 	got := r.ReadContention(present, timeOf(r.now).Add(time.Minute), 0)
@@ -336,12 +336,12 @@ func BenchmarkAdd(b *testing.B) {
 			for i := range names {
 				names[i] = fmt.Sprintf("job/%d", i)
 			}
-			out := table.Outcome{Past: []table.Past{{Hold: holdfast.Hold{UID: "worker-17", Version: 1 << 50}, End: holdfast.EndUnlocked}}}
+			out := table.Outcome{History: []table.HistoryRecord{{Hold: holdfast.Hold{UID: "worker-17", Version: 1 << 50}, End: holdfast.EndUnlocked}}}
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				r.applied++
 				r.now++
-				out.Past[0].Key, out.Past[0].Since = names[i%len(names)], r.now-3
+				out.History[0].Key, out.History[0].Since = names[i%len(names)], r.now-3
 				r.Add(r.applied, r.now, &out)
 			}
 		})
@@ -376,7 +376,7 @@ func TestLastHoldBeforeATime(t *testing.T) {
 	r.unlocked("k", "first")
 	r.unlocked("k", "last")
 	ended := r.now
-	r.command(table.Outcome{Past: []table.Past{{Hold: holdfast.Hold{Key: "k", UID: "gave up"}, Since: r.now}}})
+	r.command(table.Outcome{History: []table.HistoryRecord{{Hold: holdfast.Hold{Key: "k", UID: "gave up"}, Since: r.now}}})
 	r.now += 60_000
 	r.unlocked("k", "later")
 	at := func(ms int64) holdfast.HistoryRequest {

@@ -61,7 +61,7 @@ func SortTime(h *holdfast.PastHold) int64 {
 
 // CursorAfter returns a value for HistoryRequest.After that skips all entries whose [SortTime] is
 // time or later. Unlike History.Next, it means the same on all servers that share a Redis.
-func CursorAfter(time int64) string { return sortKey{time: time}.String() }
+func CursorAfter(sortTime int64) string { return sortKey{time: sortTime}.String() }
 
 // NewPage validates req and returns an empty page for it. The page includes only keys for which
 // visible returns true; a nil visible includes all keys.
@@ -99,7 +99,7 @@ func parseSortKey(text string) (p sortKey, err error) {
 func (p *Page) WantsCurrent() bool { return p.after.time >= currentOffset }
 
 // AddCurrent adds a current hold if it matches the request.
-func (p *Page) AddCurrent(h *table.Past) {
+func (p *Page) AddCurrent(h *table.HistoryRecord) {
 	if currentOffset+h.Since < p.oldest || h.Since-h.Waited > p.until || !p.matches(h.Key, h.UID) || !p.matchesSearch(h.Key, h.UID, h.Note) {
 		return
 	}
@@ -107,7 +107,7 @@ func (p *Page) AddCurrent(h *table.Past) {
 }
 
 // addEnded adds an ended hold that has no record in the memory.
-func (p *Page) addEnded(h *table.Past, end int64) {
+func (p *Page) addEnded(h *table.HistoryRecord, end int64) {
 	if end >= p.from && h.Since-h.Waited <= p.until && p.matches(h.Key, h.UID) && p.matchesSearch(h.Key, h.UID, h.Note) {
 		p.add(sortKey{end, h.Version, hash(h.Key, h.UID, uint64(h.Since))}, record{end: end, past: *h})
 	}
@@ -266,11 +266,11 @@ func (p *Page) result(since int64) holdfast.History {
 	return h
 }
 
-func idOf(p *table.Past) holdfast.Released {
+func idOf(p *table.HistoryRecord) holdfast.Released {
 	return holdfast.Released{Key: p.Key, UID: p.UID, Version: p.Version}
 }
 
-func pastHold(p *table.Past, end int64) holdfast.PastHold {
+func pastHold(p *table.HistoryRecord, end int64) holdfast.PastHold {
 	h := holdfast.PastHold{
 		Key: p.Key, UID: p.UID, Mode: p.Mode, Limit: p.Limit, Version: p.Version, Note: p.Note,
 		Waited: time.Duration(p.Waited) * time.Millisecond, From: timeOf(p.Since), End: p.End, Reason: p.Reason, By: p.By,
@@ -282,7 +282,7 @@ func pastHold(p *table.Past, end int64) holdfast.PastHold {
 	return h
 }
 
-func pastWait(p *table.Past, end int64) holdfast.PastWait {
+func pastWait(p *table.HistoryRecord, end int64) holdfast.PastWait {
 	return holdfast.PastWait{Key: p.Key, UID: p.UID, Mode: p.Mode, Limit: p.Limit, Note: p.Note, From: timeOf(p.Since), Until: timeOf(end)}
 }
 

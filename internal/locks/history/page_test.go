@@ -18,7 +18,7 @@ func TestAfterATimeComeTheEarlierHolds(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, uid := range []string{"c", "d"} {
-			p.AddCurrent(&table.Past{Since: r.now + int64(i), Hold: holdfast.Hold{Key: uid, UID: uid, Version: 200}})
+			p.AddCurrent(&table.HistoryRecord{Since: r.now + int64(i), Hold: holdfast.Hold{Key: uid, UID: uid, Version: 200}})
 		}
 		return r.Read(p).Holds
 	}
@@ -41,12 +41,12 @@ func TestHoldIsCurrentAfterARevokedUpgrade(t *testing.T) {
 		1000: 1, // Redis restores it with its beginning
 	} {
 		m := New(1 << 20)
-		m.Add(1, 2000, &table.Outcome{Past: []table.Past{{Hold: hold, Since: 1000, End: holdfast.EndUpgraded}}})
+		m.Add(1, 2000, &table.Outcome{History: []table.HistoryRecord{{Hold: hold, Since: 1000, End: holdfast.EndUpgraded}}})
 		page, err := NewPage(holdfast.HistoryRequest{Key: "k"}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		page.AddCurrent(&table.Past{Hold: hold, Since: again})
+		page.AddCurrent(&table.HistoryRecord{Hold: hold, Since: again})
 		if got := m.Read(page).Holds; len(got) != want || got[0].End != "" {
 			t.Errorf("held again from %d: got %+v, want %d holds, and that the first one is current", again, got, want)
 		}

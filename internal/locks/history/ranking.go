@@ -27,12 +27,12 @@ func (r *ranking[T]) top() *T {
 
 // move puts the element of at the back of class, removing it from its previous class, if any. at is
 // the element's rank.
-func (r *ranking[T]) move(of *T, at *rank, class int) {
-	at.leave()
+func (r *ranking[T]) move(element *T, position *rank, class int) {
+	position.leave()
 	for len(r.classes) <= class {
 		r.classes = append(r.classes, list.New())
 	}
-	*at = rank{r.classes[class], r.classes[class].PushBack(of)}
+	*position = rank{r.classes[class], r.classes[class].PushBack(element)}
 }
 
 func (at *rank) leave() {

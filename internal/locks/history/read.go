@@ -13,7 +13,7 @@ const maxCopyBytes = 64 << 10
 // Read adds the matching records to p and returns the finished page.
 func (m *Memory) Read(p *Page) holdfast.History {
 	m.lock()
-	since := m.beginning()
+	since := m.completeSince()
 	deadlocks := append([]byte(nil), m.deadlocks.records...)
 	p.deadlocksSince = m.deadlocksSince()
 	m.mu.Unlock()
@@ -21,7 +21,7 @@ func (m *Memory) Read(p *Page) holdfast.History {
 	if p.req.Key != "" {
 		var records []byte
 		m.lock()
-		since = m.sinceFor(p.req.Key)
+		since = m.completeSinceForKey(p.req.Key)
 		if l, ok := m.keys[p.req.Key]; ok {
 			records = append(records, l.records...)
 		}
@@ -35,15 +35,15 @@ func (m *Memory) Read(p *Page) holdfast.History {
 			p.addRecords(l.key, l.records)
 		}
 	})
-	return p.result(max(since, m.droppedWith(p.req.Prefix)))
+	return p.result(max(since, m.completeSinceForPrefix(p.req.Prefix)))
 }
 
-// droppedWith returns the time after which no key that may begin with prefix has lost records by
+// completeSinceForPrefix returns the time after which no key that may begin with prefix has lost records by
 // being evicted.
-func (m *Memory) droppedWith(prefix string) (last int64) {
+func (m *Memory) completeSinceForPrefix(prefix string) (last int64) {
 	m.lock()
 	defer m.mu.Unlock()
-	last = m.beginning()
+	last = m.completeSince()
 	for _, g := range m.groups {
 		if strings.HasPrefix(g.prefix, prefix) || strings.HasPrefix(prefix, g.prefix) {
 			last = max(last, g.dropped)
@@ -76,11 +76,11 @@ func (m *Memory) eachPart(matches func(key string) bool, yield func([]logCopy)) 
 
 // copyPart copies a batch of matching logs, starting at index from in m.all. It returns the index
 // at which to continue, and whether any logs remain.
-func (m *Memory) copyPart(part *logBatch, from int, matches func(key string) bool) (next int, more bool) {
+func (m *Memory) copyPart(part *logBatch, firstIndex int, matches func(key string) bool) (next int, more bool) {
 	part.logs, part.space = part.logs[:0], part.space[:0]
 	m.lock()
 	defer m.mu.Unlock()
-	for next = from; next < min(len(m.all), from+1024) && len(part.space) < maxCopyBytes; next++ {
+	for next = firstIndex; next < min(len(m.all), firstIndex+1024) && len(part.space) < maxCopyBytes; next++ {
 		if l := m.all[next]; l != nil && matches(l.key) {
 			start := len(part.space)
 			part.space = append(part.space, l.records...)

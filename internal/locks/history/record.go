@@ -45,7 +45,7 @@ const (
 )
 
 // appendPast appends the record of a hold or wait that ended at now.
-func appendPast(b []byte, now int64, p *table.Past) []byte {
+func appendPast(b []byte, now int64, p *table.HistoryRecord) []byte {
 	kind := kindWait
 	if p.End != "" {
 		kind = slices.Index(ends, p.End) + detailed
@@ -115,7 +115,7 @@ var errRecord = errors.New("not a record")
 // record is a decoded record. Its strings do not alias the log.
 type record struct {
 	end   int64
-	past  table.Past // without the key; not set for a deadlock
+	past  table.HistoryRecord // without the key; not set for a deadlock
 	cycle []holdfast.Link
 }
 
@@ -156,7 +156,7 @@ type reader struct {
 	last   int64 // end time of the last record read
 }
 
-func (in *reader) past(kind int, end int64) (p table.Past) {
+func (in *reader) past(kind int, end int64) (p table.HistoryRecord) {
 	if kind >= shared {
 		kind -= shared
 		p.Mode = holdfast.Shared

@@ -40,17 +40,17 @@ func (m Timestamp) Time() int64 { return m.Monotonic + m.Offset }
 
 // heldLock is a hold that was granted through this process and has not been seen to end.
 type heldLock struct {
-	table.Past        // Since is a Timestamp.Monotonic
-	expires    int64  // monotonic deadline; another process may have extended it
-	lastScan   uint64 // value of Recorder.scans when the store last reported the hold
-	missingAt  int64  // monotonic time when a scan missed it with no end reported, or zero
+	table.HistoryRecord        // Since is a Timestamp.Monotonic
+	expires             int64  // monotonic deadline; another process may have extended it
+	lastScan            uint64 // value of Recorder.scans when the store last reported the hold
+	missingAt           int64  // monotonic time when a scan missed it with no end reported, or zero
 }
 
 // Ended describes a hold that has ended, for [Recorder.Ended].
 type Ended struct {
 	holdfast.Released
-	Counter uint64      // see [table.Past]
-	Hold    *table.Past // the store's data for a hold unknown to the Recorder; nil if not fetched
+	Counter uint64               // see [table.HistoryRecord]
+	Hold    *table.HistoryRecord // the store's data for a hold unknown to the Recorder; nil if not fetched
 }
 
 // earlyEnd is the end of a hold that another process released and that is not in Recorder.held.
@@ -103,7 +103,7 @@ func (c *Recorder) now() Timestamp {
 // add records out as the outcome of the next command. The caller must hold mu.
 func (c *Recorder) add(now int64, out table.Outcome) {
 	c.applied++
-	c.forgetMarks(out.Past)
+	c.forgetMarks(out.History)
 	c.Add(c.applied, now, &out)
 }
 
@@ -136,7 +136,7 @@ func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, se
 		if now.Monotonic-began > time.Since(sent).Milliseconds()+grantMargin {
 			continue // another process granted it; this request only renewed it
 		}
-		c.held[id] = &heldLock{expires: now.Monotonic + req.Exp.Milliseconds(), lastScan: c.scans, Past: table.Past{Since: began, Waited: waited, Hold: holdfast.Hold{
+		c.held[id] = &heldLock{expires: now.Monotonic + req.Exp.Milliseconds(), lastScan: c.scans, HistoryRecord: table.HistoryRecord{Since: began, Waited: waited, Hold: holdfast.Hold{
 			Key: token.Key, UID: req.UID, Mode: req.Keys[i].Mode, Limit: req.Keys[i].Limit, Version: token.Version, Exp: req.Exp, Note: req.Note,
 		}}}
 		c.countGrant(token, began+now.Offset)
@@ -162,9 +162,9 @@ func (h *heldLock) extend(now Timestamp, exp time.Duration) {
 	h.Exp, h.expires = max(h.Exp, exp), max(h.expires, now.Monotonic+exp.Milliseconds())
 }
 
-// past returns the record of h, with Since converted to wall-clock time.
-func (h *heldLock) past(now Timestamp) table.Past {
-	p := h.Past
+// historyRecord returns the record of h, with Since converted to wall-clock time.
+func (h *heldLock) historyRecord(now Timestamp) table.HistoryRecord {
+	p := h.HistoryRecord
 	p.Since += now.Offset
 	return p
 }
@@ -174,14 +174,14 @@ func (h *heldLock) past(now Timestamp) table.Past {
 func (c *Recorder) sweep(now Timestamp) {
 	for _, h := range c.held {
 		if h.expires+sweepMargin < now.Monotonic {
-			delete(c.held, idOf(&h.Past))
-			p := h.past(now)
+			delete(c.held, idOf(&h.HistoryRecord))
+			p := h.historyRecord(now)
 			p.End = holdfast.EndUnknown
 			end := h.expires
 			if h.missingAt > 0 {
 				end = min(end, h.missingAt)
 			}
-			c.add(end+now.Offset, table.Outcome{Past: []table.Past{p}})
+			c.add(end+now.Offset, table.Outcome{History: []table.HistoryRecord{p}})
 		}
 	}
 	c.sweepAt = max(minSweep, 2*len(c.held))
@@ -216,7 +216,7 @@ func (c *Recorder) Read(p *Page, scan uint64) holdfast.History {
 			h.missingAt = now.Monotonic
 		}
 		if h.missingAt > 0 {
-			past := h.past(now)
+			past := h.historyRecord(now)
 			past.End = holdfast.EndUnknown
 			p.addEnded(&past, h.missingAt+now.Offset)
 		}
@@ -293,22 +293,22 @@ func (c *Recorder) EndedElsewhere(ended Ended, end holdfast.End, reason string) 
 
 // ended implements Ended. The caller must hold mu.
 func (c *Recorder) ended(now Timestamp, ended []Ended, end holdfast.End, reason, by string) {
-	out := table.Outcome{Past: make([]table.Past, 0, len(ended))}
+	out := table.Outcome{History: make([]table.HistoryRecord, 0, len(ended))}
 	for i := range ended {
 		e := &ended[i]
 		// Unless the store or this process knows more, only the end is known.
-		p := table.Past{Since: now.Time(), Hold: holdfast.Hold{Key: e.Key, UID: e.UID, Version: e.Version}}
+		p := table.HistoryRecord{Since: now.Time(), Hold: holdfast.Hold{Key: e.Key, UID: e.UID, Version: e.Version}}
 		if e.Hold != nil {
 			p = *e.Hold
 			p.TwoClocks = p.TwoClocks || p.Since < c.steppedAt
 		}
 		if h := c.held[e.Released]; h != nil {
 			h.Note = cmp.Or(p.Note, h.Note) // the store's note is the latest
-			p = h.past(now)
-			delete(c.held, idOf(&h.Past))
+			p = h.historyRecord(now)
+			delete(c.held, idOf(&h.HistoryRecord))
 		}
 		p.Counter, p.End, p.Reason, p.By = e.Counter, end, reason, by
-		out.Past = append(out.Past, p)
+		out.History = append(out.History, p)
 	}
 	c.add(now.Time(), out)
 }
@@ -321,7 +321,7 @@ func (c *Recorder) Abandoned(req *holdfast.LockRequest, queued time.Time) {
 	var out table.Outcome
 	for i := range req.Keys {
 		ask := &req.Keys[i]
-		out.Past = append(out.Past, table.Past{
+		out.History = append(out.History, table.HistoryRecord{
 			Since: now - time.Since(queued).Milliseconds(),
 			Hold:  holdfast.Hold{Key: ask.Key, UID: req.UID, Mode: ask.Mode, Limit: ask.Limit, Note: req.Note},
 		})
@@ -339,7 +339,7 @@ func (c *Recorder) Deadlock(cycle []holdfast.Link) {
 // Observe records that the store currently has the hold p, with a remaining TTL of exp, and fills
 // in when p was granted and how long its owner waited. If the hold was granted through another
 // process, the grant time is derived from held, its age according to the store.
-func (c *Recorder) Observe(p *table.Past, held, exp time.Duration) {
+func (c *Recorder) Observe(p *table.HistoryRecord, age, exp time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.now()
@@ -349,7 +349,7 @@ func (c *Recorder) Observe(p *table.Past, held, exp time.Duration) {
 		p.Since, p.Waited = h.Since+now.Offset, h.Waited
 		return
 	}
-	p.Since = now.Time() - held.Milliseconds()
+	p.Since = now.Time() - age.Milliseconds()
 	granted := int64(p.Version / 1000)
 	if granted <= now.Time() {
 		p.Since = max(p.Since, granted) // held includes the time before an upgrade

@@ -23,7 +23,7 @@ func TestHoldThatAnotherProcessExtendsHasNotEnded(t *testing.T) {
 			t.Fatal(err)
 		}
 		if present {
-			page.AddCurrent(&table.Past{Since: now.Monotonic - 10_000, Hold: holdfast.Hold{Key: "k", UID: "a", Version: token.Version}})
+			page.AddCurrent(&table.HistoryRecord{Since: now.Monotonic - 10_000, Hold: holdfast.Hold{Key: "k", UID: "a", Version: token.Version}})
 		}
 		return c.Read(page, 0).Holds
 	}
@@ -81,7 +81,7 @@ func TestTimesAreInexactIfTheClockOfTheStoreIsSetDuringAHold(t *testing.T) {
 		c.Sweep()
 		end := func(uid string, granted int64) {
 			hold := holdfast.Hold{Key: "k", UID: uid, Version: 7}
-			c.Ended([]Ended{{Released: holdfast.Released{Key: "k", UID: uid, Version: 7}, Hold: &table.Past{Hold: hold, Since: granted}}}, holdfast.EndExpired, "", "")
+			c.Ended([]Ended{{Released: holdfast.Released{Key: "k", UID: uid, Version: 7}, Hold: &table.HistoryRecord{Hold: hold, Since: granted}}}, holdfast.EndExpired, "", "")
 		}
 		before := now.Time()
 		now.Monotonic += 1000
@@ -89,7 +89,7 @@ func TestTimesAreInexactIfTheClockOfTheStoreIsSetDuringAHold(t *testing.T) {
 		granted := now.Time()
 		now.Offset += by.Milliseconds()
 		now.Monotonic += 1000
-		current := table.Past{Hold: holdfast.Hold{Key: "k", UID: "current", Version: uint64(granted) * 1000}}
+		current := table.HistoryRecord{Hold: holdfast.Hold{Key: "k", UID: "current", Version: uint64(granted) * 1000}}
 		if c.Observe(&current, time.Second, 0); !current.TwoClocks {
 			t.Errorf("set by %v: got %+v", by, current)
 		}

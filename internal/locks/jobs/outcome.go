@@ -46,9 +46,9 @@ func isValidMark(mark *holdfast.PastHold) bool {
 	return mark.End != holdfast.EndUndelivered && !onlyEndKnown
 }
 
-// setMark reports whether mark was locked by the machine of h while h was held. It compares fencing
+// createdMark reports whether mark was locked by the machine of h while h was held. It compares fencing
 // tokens where it can, because they order grants exactly and clocks do not.
-func setMark(h, mark *holdfast.PastHold) bool {
+func createdMark(h, mark *holdfast.PastHold) bool {
 	switch {
 	case mark.Version <= h.Version:
 		return false
@@ -93,8 +93,8 @@ func Annotate(page *holdfast.History, readMarks func(keys []string) ([]holdfast.
 		marksByRun[key] = append(marksByRun[key], &marks[i])
 	}
 	for _, h := range holds {
-		setByRun := func(mark *holdfast.PastHold) bool { return setMark(h, mark) }
-		if slices.ContainsFunc(marksByRun[h.Key], setByRun) && dependsOnMark(h) {
+		createdByRun := func(mark *holdfast.PastHold) bool { return createdMark(h, mark) }
+		if slices.ContainsFunc(marksByRun[h.Key], createdByRun) && dependsOnMark(h) {
 			h.Outcome = holdfast.JobSucceeded
 		}
 	}

@@ -163,10 +163,10 @@ func resolve(scan Scan, all []*latest, visible func(key string) bool) {
 	scan(func(key string) bool { return byKey[key] != nil && visible(key) }, func(h *holdfast.PastHold) {
 		job := byKey[h.Key]
 		if _, isMark := runKey(h.Key); isMark {
-			if job.lost != nil && setMark(job.lost, h) {
+			if job.lost != nil && createdMark(job.lost, h) {
 				job.lost = nil
 			}
-		} else if dependsOnMark(h) && setMark(h, job.mark) {
+		} else if dependsOnMark(h) && createdMark(h, job.mark) {
 			keepNewer(&job.success, h)
 		}
 	})

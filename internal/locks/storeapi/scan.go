@@ -41,20 +41,20 @@ type Cursor struct {
 }
 
 // keyRange is the set of keys that begin with prefix and sort after the string after.
-type keyRange struct{ prefix, after string }
+type keyRange struct{ prefix, afterKey string }
 
 // Cursor returns a cursor over the keys in the scope that begin with prefix and sort after the
 // string after.
-func (s Scope) Cursor(prefix, after string) *Cursor {
+func (s Scope) Cursor(prefix, afterKey string) *Cursor {
 	c := &Cursor{scope: s}
-	c.push(prefix, after)
+	c.push(prefix, afterKey)
 	return c
 }
 
 // push adds ranges for the allowed keys under prefix, to be read before all other ranges.
-func (c *Cursor) push(prefix, after string) {
+func (c *Cursor) push(prefix, afterKey string) {
 	for _, root := range slices.Backward(c.scope.Roots(prefix)) {
-		c.ranges = append(c.ranges, keyRange{root, after})
+		c.ranges = append(c.ranges, keyRange{root, afterKey})
 	}
 }
 
@@ -63,27 +63,27 @@ func (c *Cursor) Done() bool { return len(c.ranges) == 0 }
 
 // Range returns the keys to read next: those that begin with prefix and sort after the string
 // after.
-func (c *Cursor) Range() (prefix, after string) {
+func (c *Cursor) Range() (prefix, afterKey string) {
 	r := c.ranges[len(c.ranges)-1]
-	return r.prefix, r.after
+	return r.prefix, r.afterKey
 }
 
 // Advance moves the cursor past last, the last key that the caller has read from Range. An empty
 // last means that the caller has read the whole range, like an empty [holdfast.Page.Next].
-func (c *Cursor) Advance(last string) {
+func (c *Cursor) Advance(lastKey string) {
 	top := len(c.ranges) - 1
-	if last == "" {
+	if lastKey == "" {
 		c.ranges = c.ranges[:top]
 		return
 	}
-	area := c.scope.areaOf(last)
-	if area.Allowed {
-		c.ranges[top].after = last
+	rule := c.scope.ruleFor(lastKey)
+	if rule.Allowed {
+		c.ranges[top].afterKey = lastKey
 		return
 	}
 	// Continue after the excluded area, but first read the allowed areas nested in it.
-	c.ranges[top].after = greatestKey(area.Prefix)
-	c.push(area.Prefix, last)
+	c.ranges[top].afterKey = greatestKey(rule.Prefix)
+	c.push(rule.Prefix, lastKey)
 }
 
 // greatestKey returns a string that begins with prefix, and after which no valid key with that

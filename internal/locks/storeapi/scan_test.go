@@ -17,9 +17,9 @@ func TestCursorReadsEachAllowedKeyOnceInOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var scope Scope
 		for _, prefix := range rapid.SliceOfNDistinct(text(0, 3), 0, 6, rapid.ID[string]).Draw(t, "prefixes") {
-			scope = append(scope, Area{prefix, rapid.Bool().Draw(t, "allowed")})
+			scope = append(scope, PrefixRule{prefix, rapid.Bool().Draw(t, "allowed")})
 		}
-		slices.SortFunc(scope, func(a, b Area) int { return len(b.Prefix) - len(a.Prefix) })
+		slices.SortFunc(scope, func(a, b PrefixRule) int { return len(b.Prefix) - len(a.Prefix) })
 		keys := rapid.SliceOfNDistinct(text(1, 5), 20, 80, rapid.ID[string]).Draw(t, "keys")
 		slices.Sort(keys)
 		keysIn := func(prefix, after string) []string {

@@ -10,26 +10,26 @@ import (
 // Scope is a set of keys, described by prefixes. The areas are sorted by the length of their
 // prefix, longest first, and the first area that matches a key decides. A key that matches no area
 // is excluded, except that the zero value allows all keys.
-type Scope []Area
+type Scope []PrefixRule
 
-// Area allows or excludes all keys that begin with Prefix.
-type Area struct {
+// PrefixRule allows or excludes all keys that begin with Prefix.
+type PrefixRule struct {
 	Prefix  string `json:"prefix"`
 	Allowed bool   `json:"allowed"`
 }
 
-// areaOf returns the area that decides whether key is in the scope.
-func (s Scope) areaOf(key string) Area {
-	for _, area := range s {
-		if strings.HasPrefix(key, area.Prefix) {
-			return area
+// ruleFor returns the area that decides whether key is in the scope.
+func (s Scope) ruleFor(key string) PrefixRule {
+	for _, rule := range s {
+		if strings.HasPrefix(key, rule.Prefix) {
+			return rule
 		}
 	}
-	return Area{Allowed: len(s) == 0}
+	return PrefixRule{Allowed: len(s) == 0}
 }
 
 // Allows reports whether key is in the scope.
-func (s Scope) Allows(key string) bool { return s.areaOf(key).Allowed }
+func (s Scope) Allows(key string) bool { return s.ruleFor(key).Allowed }
 
 // AllowsAll reports whether all keys are in the scope.
 func (s Scope) AllowsAll(keys []holdfast.Ask) bool {
@@ -38,8 +38,8 @@ func (s Scope) AllowsAll(keys []holdfast.Ask) bool {
 
 // Covers reports whether every key with prefix is in the scope.
 func (s Scope) Covers(prefix string) bool {
-	return s.Allows(prefix) && !slices.ContainsFunc(s, func(area Area) bool {
-		return !area.Allowed && strings.HasPrefix(area.Prefix, prefix)
+	return s.Allows(prefix) && !slices.ContainsFunc(s, func(rule PrefixRule) bool {
+		return !rule.Allowed && strings.HasPrefix(rule.Prefix, prefix)
 	})
 }
 
@@ -50,13 +50,13 @@ func (s Scope) Roots(prefix string) []string {
 		return []string{prefix}
 	}
 	var roots []string
-	for _, area := range slices.Backward(s) { // shortest first
-		if !area.Allowed || !strings.HasPrefix(area.Prefix, prefix) {
+	for _, rule := range slices.Backward(s) { // shortest first
+		if !rule.Allowed || !strings.HasPrefix(rule.Prefix, prefix) {
 			continue
 		}
-		nested := slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(area.Prefix, root) })
+		nested := slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(rule.Prefix, root) })
 		if !nested {
-			roots = append(roots, area.Prefix)
+			roots = append(roots, rule.Prefix)
 		}
 	}
 	slices.Sort(roots)

@@ -66,9 +66,9 @@ func (t *Table) QueuedAt(position uint64) int64 {
 	return 0
 }
 
-// past returns the history record for h. version is the current value of the version counter.
-func (c *clock) past(h *hold, version uint64) Past {
-	return Past{
+// historyRecord returns the history record for h. version is the current value of the version counter.
+func (c *clock) historyRecord(h *hold, version uint64) HistoryRecord {
+	return HistoryRecord{
 		Hold: h.Hold, Since: c.wall(h.since), Waited: h.waited, Counter: version,
 		TwoClocks: h.since == 0 || h.since-h.waited < c.began,
 	}

@@ -57,7 +57,7 @@ func TestDurationsWhenClockIsSet(t *testing.T) {
 					table = reread(t, table)
 				}
 			}
-			past := out.Past[0]
+			past := out.History[0]
 			if past.Since != test.since || past.TwoClocks != test.twoClocks || out.Grants[0].Waited != test.waited {
 				t.Errorf("%s, snapshots %v: since %d, two clocks %v, waited %d, want %d, %v, %d",
 					name, snapshots, past.Since-begin, past.TwoClocks, out.Grants[0].Waited, test.since-begin, test.twoClocks, test.waited)

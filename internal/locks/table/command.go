@@ -142,8 +142,8 @@ type Outcome struct {
 	// The lease clock is driven by them. Their IDs are not set.
 	Events []holdfast.Event
 
-	// Past lists the holds that the command ended or upgraded, and the requests that it cancelled.
-	Past []Past
+	// History lists the holds that the command ended or upgraded, and the requests that it cancelled.
+	History []HistoryRecord
 
 	// WantedLevel is non-zero if the command ran into behavior that this higher level corrects. The
 	// leader should then raise the level.

@@ -75,15 +75,15 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 // step visits the owners that w waits for, and appends the unvisited ones to walk. It reports
 // whether w waits for a target, or for an owner that is known to wait for one.
 func (s *waitSearch) step(w *waiter, walk *[]string) bool {
-	end := s.r.uid
+	stopUID := s.r.uid
 	if len(s.r.within) > 0 {
-		end = "" // search past r's owner too, which may wait indirectly for an outer hold
+		stopUID = "" // search past r's owner too, which may wait indirectly for an outer hold
 	}
-	return !s.t.waitsFor(w, s.r, end, func(uid string, holds bool) bool {
+	return !s.t.waitsFor(w, s.r, stopUID, func(uid string, holds bool) bool {
 		if holds && s.r.stalls(uid) {
 			return false
 		}
-		if uid == end {
+		if uid == stopUID {
 			return true
 		}
 		leads, met := s.known[uid]
@@ -99,7 +99,7 @@ func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 // conflicting hold (holds is true) or a conflicting earlier request. It may omit an owner that is
 // reachable through one that it yields, unless that path runs through the owner end or the request
 // r, which the search for r does not visit.
-func (t *Table) waitsFor(w *waiter, r *request, end string, yield func(uid string, holds bool) bool) bool {
+func (t *Table) waitsFor(w *waiter, r *request, stopUID string, yield func(uid string, holds bool) bool) bool {
 	for i := range w.entries {
 		e := &w.entries[i]
 		first := t.firstHold(e.ask.Key)
@@ -116,7 +116,7 @@ func (t *Table) waitsFor(w *waiter, r *request, end string, yield func(uid strin
 			if !t.conflictingWaiters(w.request, e.ask, q, nil, func(c conflict) bool { return yield(c.uid(), false) }) {
 				return false
 			}
-		} else if !t.nearestConflicts(e, r, end, yield) {
+		} else if !t.nearestConflicts(e, r, stopUID, yield) {
 			return false
 		}
 	}
@@ -131,7 +131,7 @@ func (t *Table) waitsFor(w *waiter, r *request, end string, yield func(uid strin
 // It cannot stop at a request of the owner end, or at r, because the search does not continue from
 // those. Below Level3 it stops at r anyway, to agree with nodes that run an earlier release. It
 // then misses the waiters ahead of r, and r may wait needlessly until the level is raised.
-func (t *Table) nearestConflicts(e *queueEntry, r *request, end string, yield func(uid string, holds bool) bool) bool {
+func (t *Table) nearestConflicts(e *queueEntry, r *request, stopUID string, yield func(uid string, holds bool) bool) bool {
 	for v := e.prev; v != nil; v = v.prev {
 		exclusive := v.ask.Mode == holdfast.Exclusive
 		if !exclusive && e.ask.Mode == holdfast.Shared || v.waiter.uid == e.waiter.uid || t.covered(v.waiter.uid, v.ask) {
@@ -140,7 +140,7 @@ func (t *Table) nearestConflicts(e *queueEntry, r *request, end string, yield fu
 		if !yield(v.waiter.uid, false) {
 			return false
 		}
-		if !exclusive || v.waiter.uid == end {
+		if !exclusive || v.waiter.uid == stopUID {
 			continue
 		}
 		if v.waiter.request != r {
@@ -342,8 +342,8 @@ func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 
 // key returns the node for key, creating it and adding its holders to reached if necessary. The
 // node omits the hold of the owner except, if that is not empty.
-func (s *cycleSearch) key(key, except string) *searchedKey {
-	id := [2]string{key, except}
+func (s *cycleSearch) key(key, omitUID string) *searchedKey {
+	id := [2]string{key, omitUID}
 	k, ok := s.keys[id]
 	if ok {
 		return k
@@ -351,7 +351,7 @@ func (s *cycleSearch) key(key, except string) *searchedKey {
 	k = &searchedKey{key: key}
 	s.keys[id] = k
 	for h := range s.t.holdsOn(key) {
-		if h.UID != except {
+		if h.UID != omitUID {
 			s.addHolder(k, h)
 		}
 	}

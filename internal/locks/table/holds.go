@@ -206,38 +206,38 @@ func (s *holdSet) flushAll() {
 }
 
 // each yields the holds on key whose uid is greater than after, ordered by uid.
-func (s *holdSet) each(key, after string, yield func(*hold) bool) {
+func (s *holdSet) each(key, afterUID string, yield func(*hold) bool) {
 	hash := hashKey(key)
 	first := s.index.find(hash, key)
 	switch {
 	case first == nil:
 	case (*first).Mode == holdfast.Exclusive || *first == *s.recentSlot(hash):
-		if (*first).UID > after {
+		if (*first).UID > afterUID {
 			yield(*first)
 		}
 	default:
-		s.eachInTree(key, after, yield)
+		s.eachInTree(key, afterUID, yield)
 	}
 }
 
-func (s *holdSet) eachInTree(key, after string, yield func(*hold) bool) {
-	s.probe.Key, s.probe.UID = key, after
+func (s *holdSet) eachInTree(key, afterUID string, yield func(*hold) bool) {
+	s.probe.Key, s.probe.UID = key, afterUID
 	s.byKey.AscendHint(&s.probe, func(h *hold) bool {
-		return h.Key == key && (h.UID == after || yield(h))
+		return h.Key == key && (h.UID == afterUID || yield(h))
 	}, &s.hint)
 }
 
 // fromKey yields all holds whose key is at least key, ordered by key and uid.
-func (s *holdSet) fromKey(key string, yield func(*hold) bool) {
+func (s *holdSet) fromKey(firstKey string, yield func(*hold) bool) {
 	s.flushAll()
-	s.probe.Key, s.probe.UID = key, ""
+	s.probe.Key, s.probe.UID = firstKey, ""
 	s.byKey.Ascend(&s.probe, yield)
 }
 
 // eachOf yields the holds of uid whose key is at least key, ordered by key.
-func (s *holdSet) eachOf(uid, key string, yield func(*hold) bool) {
+func (s *holdSet) eachOf(uid, firstKey string, yield func(*hold) bool) {
 	s.flushAll()
-	s.probe.Key, s.probe.UID = key, uid
+	s.probe.Key, s.probe.UID = firstKey, uid
 	s.byUID.Ascend(&s.probe, func(h *hold) bool { return h.UID == uid && yield(h) })
 }
 

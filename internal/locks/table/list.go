@@ -43,9 +43,9 @@ func (t *Table) AnyHeld(keys []string) bool {
 // HoldsUpTo returns the holds on key whose version is at most version, ordered by uid. It examines
 // up to limit holds, starting after the uid after. To continue, pass next as after; next is empty
 // at the end.
-func (t *Table) HoldsUpTo(key string, version uint64, after string, limit int) (holds []OwnedToken, next string) {
-	last := after
-	t.holds.each(key, after, func(h *hold) bool {
+func (t *Table) HoldsUpTo(key string, version uint64, afterUID string, limit int) (holds []OwnedToken, next string) {
+	last := afterUID
+	t.holds.each(key, afterUID, func(h *hold) bool {
 		switch {
 		case limit == 0:
 			next = last
@@ -61,9 +61,9 @@ func (t *Table) HoldsUpTo(key string, version uint64, after string, limit int) (
 }
 
 // TokensOf returns up to limit tokens of uid whose keys are greater than after, ordered by key.
-func (t *Table) TokensOf(uid, after string, limit int) []holdfast.Token {
+func (t *Table) TokensOf(uid, afterKey string, limit int) []holdfast.Token {
 	var tokens []holdfast.Token
-	t.holds.eachOf(uid, after+"\x00", func(h *hold) bool { // the smallest string that sorts later
+	t.holds.eachOf(uid, afterKey+"\x00", func(h *hold) bool { // the smallest string that sorts later
 		if len(tokens) == limit {
 			return false
 		}
@@ -133,8 +133,8 @@ func (t *Table) EachPosition(yield func(position uint64) bool) {
 
 // List returns the states of up to limit of the keys that EachKey yields. more reports whether
 // others follow.
-func (t *Table) List(prefix, uid, after string, waited bool, limit int) (page []KeyState, more bool) {
-	t.EachKey(prefix, uid, after, waited, func(key string) bool {
+func (t *Table) List(prefix, uid, afterKey string, waitedOnly bool, limit int) (page []KeyState, more bool) {
+	t.EachKey(prefix, uid, afterKey, waitedOnly, func(key string) bool {
 		more = len(page) == limit
 		if !more {
 			page = append(page, t.Key(key))
@@ -147,21 +147,21 @@ func (t *Table) List(prefix, uid, after string, waited bool, limit int) (page []
 // EachKey yields, in bytewise order, the held or awaited keys that begin with prefix and are
 // greater than after, until yield returns false. If uid is not empty, it yields only keys that uid
 // holds or waits for. If waited is set, it yields only keys that have waiters.
-func (t *Table) EachKey(prefix, uid, after string, waited bool, yield func(key string) bool) {
+func (t *Table) EachKey(prefix, uid, afterKey string, waitedOnly bool, yield func(key string) bool) {
 	keys := t.keysFrom
 	switch {
 	case uid != "":
 		keys = func(from string, yield func(string) bool) { t.keysOfUID(uid, from, yield) }
-	case waited:
+	case waitedOnly:
 		keys = t.QueuedKeysFrom
 	}
-	keys(max(prefix, after), func(key string) bool {
+	keys(max(prefix, afterKey), func(key string) bool {
 		switch {
-		case key == after && after != "":
+		case key == afterKey && afterKey != "":
 			return true
 		case !strings.HasPrefix(key, prefix):
 			return false
-		case waited && !t.hasQueue(key):
+		case waitedOnly && !t.hasQueue(key):
 			return true
 		}
 		return yield(key)
@@ -169,12 +169,12 @@ func (t *Table) EachKey(prefix, uid, after string, waited bool, yield func(key s
 }
 
 // keysFrom yields the held or awaited keys in order, starting at from.
-func (t *Table) keysFrom(from string, yield func(string) bool) {
+func (t *Table) keysFrom(firstKey string, yield func(string) bool) {
 	queues := t.queues.Iter()
-	waited := queues.Seek(from)
+	waited := queues.Seek(firstKey)
 	more := true
 	last := ""
-	t.holds.fromKey(from, func(h *hold) bool {
+	t.holds.fromKey(firstKey, func(h *hold) bool {
 		for ; waited && more && queues.Key() <= h.Key; waited = queues.Next() {
 			last = queues.Key()
 			more = yield(last)
@@ -191,16 +191,16 @@ func (t *Table) keysFrom(from string, yield func(string) bool) {
 }
 
 // QueuedKeysFrom yields the keys that have waiters in order, starting at from.
-func (t *Table) QueuedKeysFrom(from string, yield func(string) bool) {
-	t.queues.Ascend(from, func(key string, _ *queue) bool { return yield(key) })
+func (t *Table) QueuedKeysFrom(firstKey string, yield func(string) bool) {
+	t.queues.Ascend(firstKey, func(key string, _ *queue) bool { return yield(key) })
 }
 
 // keysOfUID yields the keys that uid holds or waits for in order, starting at from.
-func (t *Table) keysOfUID(uid, from string, yield func(string) bool) {
+func (t *Table) keysOfUID(uid, firstKey string, yield func(string) bool) {
 	var waits []string
 	for _, w := range t.waitersOf(uid) {
 		for i := range w.asks {
-			if w.asks[i].Key >= from {
+			if w.asks[i].Key >= firstKey {
 				waits = append(waits, w.asks[i].Key)
 			}
 		}
@@ -208,7 +208,7 @@ func (t *Table) keysOfUID(uid, from string, yield func(string) bool) {
 	slices.Sort(waits)
 	waits = slices.Compact(waits)
 	more := true
-	t.holds.eachOf(uid, from, func(h *hold) bool {
+	t.holds.eachOf(uid, firstKey, func(h *hold) bool {
 		for ; more && len(waits) > 0 && waits[0] <= h.Key; waits = waits[1:] {
 			if waits[0] < h.Key {
 				more = yield(waits[0])

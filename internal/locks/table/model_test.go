@@ -271,7 +271,7 @@ func (m *model) cancel(cmd *Command, out *Outcome) {
 			tellOfRequest(holdfast.EventCancelled, w, out)
 			for _, ask := range w.asks {
 				gone := holdfast.Hold{Key: ask.Key, UID: w.uid, Mode: ask.Mode, Limit: ask.Limit, Note: w.note}
-				out.Past = append(out.Past, Past{Hold: gone, Since: w.since})
+				out.History = append(out.History, HistoryRecord{Hold: gone, Since: w.since})
 			}
 			m.queue = slices.Delete(m.queue, i, i+1)
 			return
@@ -289,7 +289,7 @@ func (m *model) revoke(cmd *Command, out *Outcome) {
 		prior, upgraded := m.prior[token]
 		if !upgraded {
 			m.end(*h, holdfast.EventReleased, "", out)
-			out.Past[len(out.Past)-1].End = holdfast.EndUndelivered
+			out.History[len(out.History)-1].End = holdfast.EndUndelivered
 			continue
 		}
 		m.tellOfPast(*h, holdfast.EndUndelivered, "", out)
@@ -402,7 +402,7 @@ func owned(h holdfast.Hold) OwnedToken {
 
 func (m *model) tellOfPast(h holdfast.Hold, end holdfast.End, reason string, out *Outcome) {
 	granted := m.granted[owned(h)]
-	out.Past = append(out.Past, Past{Hold: h, Since: granted.since, Waited: granted.waited, Counter: m.counter, End: end, Reason: reason})
+	out.History = append(out.History, HistoryRecord{Hold: h, Since: granted.since, Waited: granted.waited, Counter: m.counter, End: end, Reason: reason})
 }
 
 // Which requests can be granted.

@@ -11,7 +11,7 @@ func TestResetEmptiesEachFieldOfAnOutcome(t *testing.T) {
 	out := Outcome{
 		Status: Granted, Tokens: make([]holdfast.Token, 1), Lost: make([]holdfast.Token, 1), Freed: make([]holdfast.Released, 1),
 		Position: 1, Blockers: make([]holdfast.Blocker, 1), Cycle: make([]holdfast.Link, 1), OverLimit: "x",
-		Grants: make([]Grant, 1), Events: make([]holdfast.Event, 1), Past: make([]Past, 1), WantedLevel: Level3, LeaderSince: 1, ClockStep: 1,
+		Grants: make([]Grant, 1), Events: make([]holdfast.Event, 1), History: make([]HistoryRecord, 1), WantedLevel: Level3, LeaderSince: 1, ClockStep: 1,
 	}
 	fields := reflect.ValueOf(&out).Elem()
 	for i := range fields.NumField() {

@@ -190,7 +190,7 @@ func plain(out Outcome) Outcome {
 	out.Blockers = orNil(out.Blockers)
 	out.Cycle = orNil(out.Cycle)
 	out.Events = orNil(out.Events)
-	out.Past = orNil(out.Past)
+	out.History = orNil(out.History)
 	out.Grants = plainGrants(out.Grants)
 	return out
 }

@@ -85,16 +85,16 @@ func (s *holdSet) endReplay() {
 
 // treeOf sorts holds by less and bulk-loads them into a tree. first returns the string that less
 // compares first.
-func treeOf(holds []*hold, less func(a, b *hold) bool, first func(*hold) string) *btree.BTreeG[*hold] {
+func treeOf(holds []*hold, less func(a, b *hold) bool, sortField func(*hold) string) *btree.BTreeG[*hold] {
 	tree := newTree(less)
 	if len(holds) == 0 {
 		return tree
 	}
 	// Most strings differ within the eight bytes after their common prefix, and those bytes compare
 	// faster as an integer.
-	common := first(holds[0])
+	common := sortField(holds[0])
 	for _, h := range holds {
-		common = common[:commonPrefix(common, first(h))]
+		common = common[:commonPrefix(common, sortField(h))]
 	}
 	type sortable struct {
 		start uint64
@@ -103,7 +103,7 @@ func treeOf(holds []*hold, less func(a, b *hold) bool, first func(*hold) string)
 	order := make([]sortable, len(holds))
 	for i, h := range holds {
 		var start [8]byte
-		copy(start[:], first(h)[len(common):])
+		copy(start[:], sortField(h)[len(common):])
 		order[i] = sortable{binary.BigEndian.Uint64(start[:]), h}
 	}
 	slices.SortFunc(order, func(a, b sortable) int {

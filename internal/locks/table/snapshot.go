@@ -100,10 +100,10 @@ func (s *Snapshot) Key(key string, limit int) KeyState {
 }
 
 // EachHeld yields the holds ordered by key and uid, starting at key, until yield returns false.
-func (s *Snapshot) EachHeld(key string, yield func(*Past) bool) {
-	var p Past
+func (s *Snapshot) EachHeld(key string, yield func(*HistoryRecord) bool) {
+	var p HistoryRecord
 	s.holds.Ascend(&hold{Hold: holdfast.Hold{Key: key}}, func(h *hold) bool {
-		p = s.clock.past(h, s.version)
+		p = s.clock.historyRecord(h, s.version)
 		return yield(&p)
 	})
 }

@@ -146,7 +146,7 @@ func (o *Outcome) reset() {
 	truncate(&o.Blockers)
 	truncate(&o.Grants)
 	truncate(&o.Events)
-	truncate(&o.Past)
+	truncate(&o.History)
 }
 
 // truncate empties a slice for reuse. It frees a large one, because an owner may extend a million
@@ -281,7 +281,7 @@ func (t *Table) revoke(cmd *Command) {
 		t.out.Tokens = append(t.out.Tokens, token)
 		if h.prior == nil {
 			t.endHold(h, holdfast.EventReleased, "")
-			t.out.Past[len(t.out.Past)-1].End = holdfast.EndUndelivered
+			t.out.History[len(t.out.History)-1].End = holdfast.EndUndelivered
 			continue
 		}
 		t.recordHold(h, holdfast.EndUndelivered, "")
@@ -301,7 +301,7 @@ func (t *Table) expire(cmd *Command) {
 		case h == nil || h.renewedIndex > cmd.AsOf:
 		case cmd.Forced:
 			t.endHold(h, holdfast.EventForced, cmd.Reason)
-			t.out.Past[len(t.out.Past)-1].By = cmd.By
+			t.out.History[len(t.out.History)-1].By = cmd.By
 			t.out.Freed = append(t.out.Freed, holdfast.Released{Key: h.Key, UID: h.UID, Version: h.Version})
 		default:
 			t.endHold(h, holdfast.EventExpired, "")
@@ -317,7 +317,7 @@ func (t *Table) force(cmd *Command) {
 	}
 	for _, h := range holds {
 		t.removeHold(h, holdfast.EventForced, cmd.Reason)
-		t.out.Past[len(t.out.Past)-1].By = cmd.By
+		t.out.History[len(t.out.History)-1].By = cmd.By
 		t.out.Freed = append(t.out.Freed, holdfast.Released{Key: h.Key, UID: h.UID, Version: h.Version})
 	}
 	t.conflictRemoved(cmd.Key, holds[0].Mode)
@@ -381,7 +381,7 @@ func (t *Table) endHold(h *hold, how holdfast.EventType, reason string) {
 }
 
 // removeHold removes h. The caller must call conflictRemoved for its key. reason is an operator's
-// explanation, which goes into both the event and Outcome.Past. Details that only the history
+// explanation, which goes into both the event and Outcome.History. Details that only the history
 // records, such as By, are for the caller to add to Past.
 func (t *Table) removeHold(h *hold, how holdfast.EventType, reason string) {
 	t.holds.remove(h)

@@ -141,15 +141,15 @@ func (p *HistoryChecker) Report() Report {
 	if r.OK {
 		r.Findings = []Finding{} // encode as [] instead of null
 	}
-	r.Unseen = []Unseen{}
+	r.Unchecked = []Unchecked{}
 	if p.partial {
-		r.unseen(Gap, 1, "other servers change the locks, too, and this one may have missed some changes")
+		r.addUnchecked(Gap, 1, "other servers change the locks, too, and this one may have missed some changes")
 	}
-	r.unseen(Clocks, p.clocks, "a clock was set, or those of the servers differ: %d times contradict the versions, the first one at %s", p.clocks, formatTime(p.clockAt))
-	r.unseen(NoOrder, p.unordered, "it is not known what came before and what after the end of %d holds: a server of an earlier version recorded them, or missed their end", p.unordered)
-	r.unseen(ApparentOverlap, p.apparentOverlaps, "by the clocks, %d of these holds lasted until after the next grant; versions would tell whether that is so", p.apparentOverlaps)
+	r.addUnchecked(Clocks, p.clocks, "a clock was set, or those of the servers differ: %d times contradict the versions, the first one at %s", p.clocks, formatTime(p.clockAt))
+	r.addUnchecked(NoOrder, p.unordered, "it is not known what came before and what after the end of %d holds: a server of an earlier version recorded them, or missed their end", p.unordered)
+	r.addUnchecked(ApparentOverlap, p.apparentOverlaps, "by the clocks, %d of these holds lasted until after the next grant; versions would tell whether that is so", p.apparentOverlaps)
 	if p.clocks > 0 || p.queues.uncertain {
-		r.unseen(Passed, p.queues.suspects(), "the order of the queues of %d keys was not checked, since it depends on clocks", p.queues.suspects())
+		r.addUnchecked(Passed, p.queues.suspects(), "the order of the queues of %d keys was not checked, since it depends on clocks", p.queues.suspects())
 	}
 	return *r
 }

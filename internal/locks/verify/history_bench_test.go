@@ -34,7 +34,7 @@ func BenchmarkMillionHolds(b *testing.B) {
 		var past HistoryChecker
 		req := holdfast.HistoryRequest{ByKey: true, Limit: holdfast.MaxPage}
 		for more := true; more; more = req.After != "" {
-			page, err := memory.ReadByKey(req, nil, func(string, func(*table.Past)) {})
+			page, err := memory.ReadByKey(req, nil, func(string, func(*table.HistoryRecord)) {})
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -57,8 +57,8 @@ func (k *key) forget() {
 }
 
 // covers reports whether a hold in the mode held satisfies its owner's request for the mode asked.
-func covers(held, asked holdfast.Mode) bool {
-	return held == holdfast.Exclusive || asked == holdfast.Shared
+func covers(heldMode, askedMode holdfast.Mode) bool {
+	return heldMode == holdfast.Exclusive || askedMode == holdfast.Shared
 }
 
 // Excludes reports whether holds of two different owners in the modes a and b conflict (rule 2).

@@ -16,7 +16,7 @@ import (
 type queues struct {
 	uncertain  bool     // the timestamps come from more than one clock
 	owners     []uint64 // hash of the owner of every request
-	suspicious []pastOfKey
+	suspicious []keyHistory
 	size       int // number of holds and waits in suspicious
 	more       int // suspicious keys omitted because of maxSuspicious
 }
@@ -24,7 +24,7 @@ type queues struct {
 // maxSuspicious limits the number of holds and waits that are saved for the second check.
 const maxSuspicious = 1 << 20
 
-type pastOfKey struct {
+type keyHistory struct {
 	holds []holdfast.PastHold // sorted by version
 	waits []holdfast.PastWait
 }
@@ -38,7 +38,7 @@ func (q *queues) add(holds []holdfast.PastHold, waits []holdfast.PastWait) {
 	for i := range waits {
 		q.owners = append(q.owners, hashOf(waits[i].UID))
 	}
-	past := pastOfKey{holds, waits}
+	past := keyHistory{holds, waits}
 	if len(past.overtaken(func(string) bool { return true })) == 0 {
 		return
 	}
@@ -47,7 +47,7 @@ func (q *queues) add(holds []holdfast.PastHold, waits []holdfast.PastWait) {
 		q.more++
 		return
 	}
-	q.suspicious = append(q.suspicious, pastOfKey{slices.Clone(holds), slices.Clone(waits)})
+	q.suspicious = append(q.suspicious, keyHistory{slices.Clone(holds), slices.Clone(waits)})
 }
 
 func (q *queues) check(r *Report) {
@@ -80,7 +80,7 @@ func hashOf(uid string) uint64 { return maphash.String(seed, uid) }
 
 // overtaken converts the key's history to events and returns the findings about overtaken requests.
 // It considers only owners for which eligible returns true.
-func (past *pastOfKey) overtaken(eligible func(uid string) bool) (found []Finding) {
+func (past *keyHistory) overtaken(eligible func(uid string) bool) (found []Finding) {
 	var events []holdfast.Event
 	add := func(e holdfast.Event, what holdfast.EventType, version uint64, at time.Time) {
 		e.Type, e.Version, e.Time = what, version, at

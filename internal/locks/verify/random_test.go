@@ -80,7 +80,7 @@ func (s *service) step() {
 		s.apply(table.Command{Op: table.Force, Key: "r", Reason: "why"})
 	default:
 		var held []holdfast.Token
-		s.table.Snapshot().EachHeld("", func(p *table.Past) bool {
+		s.table.Snapshot().EachHeld("", func(p *table.HistoryRecord) bool {
 			held = append(held, holdfast.Token{Key: p.Key, Version: p.Version})
 			return true
 		})
@@ -102,7 +102,7 @@ func (s *service) pages(t *testing.T) (pages []holdfast.History) {
 	t.Helper()
 	req := holdfast.HistoryRequest{ByKey: true, Limit: 10}
 	for more := true; more; more = req.After != "" {
-		page, err := s.memory.ReadByKey(req, nil, func(key string, yield func(*table.Past)) {
+		page, err := s.memory.ReadByKey(req, nil, func(key string, yield func(*table.HistoryRecord)) {
 			s.table.EachHeldOn(key, yield)
 		})
 		if err != nil {

@@ -107,7 +107,7 @@ func TestLinesThatAreNoEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := stream.Report()
-	if fmt.Sprint(summary(r)) != "[unreadable]" || !strings.Contains(r.Unseen[0].Message, "line 3") {
+	if fmt.Sprint(summary(r)) != "[unreadable]" || !strings.Contains(r.Unchecked[0].Message, "line 3") {
 		t.Errorf("%+v", r)
 	}
 }

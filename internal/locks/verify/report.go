@@ -43,8 +43,8 @@ const (
 	ApparentOverlap Reason = "seeming"    // only timestamps suggest conflicting owners
 )
 
-// Unseen counts the occurrences of one Reason.
-type Unseen struct {
+// Unchecked counts the occurrences of one Reason.
+type Unchecked struct {
 	Reason  Reason `json:"reason"`
 	Count   int    `json:"count,omitempty"`
 	Message string `json:"message"`
@@ -52,13 +52,13 @@ type Unseen struct {
 
 // Report is the result of a check, as printed by holdfast verify.
 type Report struct {
-	OK       bool      `json:"ok"`            // the recording shows no violation
-	Events   int       `json:"events"`        // number of events, or of holds in a history
-	From     time.Time `json:"from,omitzero"` // time of the first event
-	To       time.Time `json:"to,omitzero"`   // time of the last event
-	Findings []Finding `json:"findings"`
-	More     int       `json:"more,omitempty"` // findings omitted after the first maxFindings
-	Unseen   []Unseen  `json:"unseen"`
+	OK        bool        `json:"ok"`            // the recording shows no violation
+	Events    int         `json:"events"`        // number of events, or of holds in a history
+	From      time.Time   `json:"from,omitzero"` // time of the first event
+	To        time.Time   `json:"to,omitzero"`   // time of the last event
+	Findings  []Finding   `json:"findings"`
+	More      int         `json:"more,omitempty"` // findings omitted after the first maxFindings
+	Unchecked []Unchecked `json:"unseen"`
 
 	// Incomplete means that there were no events, or that most of them had to be skipped.
 	Incomplete bool `json:"incomplete,omitempty"`
@@ -74,10 +74,10 @@ func (r *Report) addFinding(rule Rule, e *holdfast.Event, format string, args ..
 	r.Findings = append(r.Findings, Finding{Rule: rule, Key: e.Key, Event: e.ID, Time: e.Time, Message: fmt.Sprintf(format, args...)})
 }
 
-// unseen adds reason to the report if count is positive.
-func (r *Report) unseen(reason Reason, count int, format string, args ...any) {
+// addUnchecked adds reason to the report if count is positive.
+func (r *Report) addUnchecked(reason Reason, count int, format string, args ...any) {
 	if count > 0 {
-		r.Unseen = append(r.Unseen, Unseen{reason, count, fmt.Sprintf(format, args...)})
+		r.Unchecked = append(r.Unchecked, Unchecked{reason, count, fmt.Sprintf(format, args...)})
 	}
 }
 

@@ -266,21 +266,21 @@ func (s *StreamChecker) Report() Report {
 	if r.OK {
 		r.Findings = []Finding{} // encode as [] instead of null
 	}
-	r.Unseen = []Unseen{}
+	r.Unchecked = []Unchecked{}
 	n := &s.unchecked
-	r.unseen(Gap, n.gaps, "the record says in %s that events are missing", places(n.gaps))
+	r.addUnchecked(Gap, n.gaps, "the record says in %s that events are missing", places(n.gaps))
 	if s.Filtered {
 		if n.holes > 0 && n.owners == 1 {
-			r.unseen(OneOwner, 1, "all events are of %q: if only these were saved, a second owner is not seen", s.owner)
+			r.addUnchecked(OneOwner, 1, "all events are of %q: if only these were saved, a second owner is not seen", s.owner)
 		}
 	} else {
-		r.unseen(Missing, n.holes, "event IDs are missing in %s. If the events were saved with a prefix, or with a token for some keys, nothing is lost: check them with --filtered", places(n.holes))
+		r.addUnchecked(Missing, n.holes, "event IDs are missing in %s. If the events were saved with a prefix, or with a token for some keys, nothing is lost: check them with --filtered", places(n.holes))
 	}
-	r.unseen(Truncated, n.cut, "the beginning of %d files is in the middle of an event, which was left out", n.cut)
-	r.unseen(Unreadable, n.unreadable, "%d lines are not events, the first one is line %d", n.unreadable, n.firstUnreadable)
-	r.unseen(Repeated, n.repeated, "%d events have an ID that is not higher than the one before, and were left out: they are there twice, not in order, or of another service", n.repeated)
-	r.unseen(Forgotten, s.keys.forgotten, "%d keys in use were forgotten, since there are too many", s.keys.forgotten)
-	r.unseen(Passed, n.doubtful, "%d grants passed a request that was ahead in the queue. That is right if it waited for another hold of the same owner, or for one inside which that owner works", n.doubtful)
+	r.addUnchecked(Truncated, n.cut, "the beginning of %d files is in the middle of an event, which was left out", n.cut)
+	r.addUnchecked(Unreadable, n.unreadable, "%d lines are not events, the first one is line %d", n.unreadable, n.firstUnreadable)
+	r.addUnchecked(Repeated, n.repeated, "%d events have an ID that is not higher than the one before, and were left out: they are there twice, not in order, or of another service", n.repeated)
+	r.addUnchecked(Forgotten, s.keys.forgotten, "%d keys in use were forgotten, since there are too many", s.keys.forgotten)
+	r.addUnchecked(Passed, n.doubtful, "%d grants passed a request that was ahead in the queue. That is right if it waited for another hold of the same owner, or for one inside which that owner works", n.doubtful)
 	return *r
 }
 

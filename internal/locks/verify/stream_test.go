@@ -242,7 +242,7 @@ func summary(r Report) (all []string) {
 	for _, f := range r.Findings {
 		all = append(all, string(f.Rule))
 	}
-	for _, u := range r.Unseen {
+	for _, u := range r.Unchecked {
 		all = append(all, string(u.Reason))
 	}
 	return all

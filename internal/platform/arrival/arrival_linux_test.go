@@ -61,13 +61,13 @@ func (f *fixture) accept() net.Conn {
 	return c
 }
 
-// connect returns both ends of a connection without unsettled input.
+// connect returns both ends of a connection without pending input.
 func (f *fixture) connect() (client, server net.Conn) {
 	client, server = f.dial(), f.accept()
 	f.send(client, server, "x")
 	f.read(server, 8)
-	Of(server).Settle()
-	f.expect(false, "all input is settled")
+	Of(server).MarkHandled()
+	f.expect(false, "all input is handled")
 	return client, server
 }
 
@@ -140,7 +140,7 @@ func TestInputIsTrackedFromTheAcceptQueueToItsHandler(t *testing.T) {
 		f.read(server, 8)
 		stillWaits("after the read")
 		pin := Of(server).Pin()
-		Of(server).Settle()
+		Of(server).MarkHandled()
 		stillWaits("while the input is pinned")
 		copied := pin.Copy()
 		pin.Release()
@@ -150,7 +150,7 @@ func TestInputIsTrackedFromTheAcceptQueueToItsHandler(t *testing.T) {
 	})
 }
 
-func TestNextReadSettlesInput(t *testing.T) {
+func TestNextReadMarksInputHandled(t *testing.T) {
 	eachMode(t, func(f *fixture) {
 		client, server := f.connect()
 		f.send(client, server, "unlock")
@@ -162,7 +162,7 @@ func TestNextReadSettlesInput(t *testing.T) {
 			_, err := server.Read(make([]byte, 8))
 			failed <- err
 		}()
-		f.until("the input is settled", func() bool { return !f.wouldWait() })
+		f.until("the input is handled", func() bool { return !f.wouldWait() })
 		if err := server.SetReadDeadline(time.Unix(1, 0)); err != nil {
 			f.Fatal(err)
 		}
@@ -182,7 +182,7 @@ func TestLaterInputDoesNotProlongAWait(t *testing.T) {
 		f.send(laterClient, laterServer, "b")
 		f.expect(true, "two connections have input")
 		f.read(server, 8)
-		Of(server).Settle()
+		Of(server).MarkHandled()
 		if f.tracker.Waiting() != 0 {
 			f.Error("the request waits for input that arrived after it")
 		}
@@ -196,10 +196,10 @@ func TestTicketCoversOneSpanOfLongInput(t *testing.T) {
 		f.send(client, server, strings.Repeat("x", 64))
 		f.expect(true, "input in the kernel")
 		f.read(server, 8)
-		Of(server).Settle()
+		Of(server).MarkHandled()
 		f.expect(true, "half of the span was read")
 		f.read(server, 8)
-		Of(server).Settle()
+		Of(server).MarkHandled()
 		f.expect(false, "the whole span was read")
 	})
 }
@@ -272,7 +272,7 @@ func TestStuckInputIsCancelledOnce(t *testing.T) {
 	})
 }
 
-// Both connections have unsettled input, and the one whose input arrived later is read first.
+// Both connections have pending input, and the one whose input arrived later is read first.
 func TestPipelinesWaitInTheOrderOfArrival(t *testing.T) {
 	f := newFixture(t, Options{Span: 16, Ordered: true})
 	laterClient, later := f.connect()
@@ -285,7 +285,7 @@ func TestPipelinesWaitInTheOrderOfArrival(t *testing.T) {
 	waited := false
 	Of(later).WaitEarlier(func() {
 		waited = true
-		Of(earlier).Settle()
+		Of(earlier).MarkHandled()
 	})
 	if !waited {
 		t.Error("the later connection does not wait for the earlier one")

@@ -2,8 +2,8 @@ package arrival
 
 import "net"
 
-// Conn is the state of a tracked connection. Input that was read from the connection is unsettled
-// until the connection is read again, or until Settle is called.
+// Conn is the state of a tracked connection. Input that was read from the connection is pending
+// until the connection is read again, or until MarkHandled is called.
 //
 // A nil Conn stands for a connection that is not tracked: its methods do nothing and never wait.
 type Conn struct {
@@ -41,13 +41,13 @@ func (c *Conn) change(apply func()) {
 	c.tracker.update(&c.source)
 }
 
-// Settle declares that no request has to wait any longer for the input that was read so far.
-func (c *Conn) Settle() { c.change(c.settle) }
+// MarkHandled declares that no request has to wait any longer for the input that was read so far.
+func (c *Conn) MarkHandled() { c.change(c.markHandled) }
 
-// settle gives up the ticket in held, unless the kernel may have more input that belongs to it.
-func (c *Conn) settle() {
+// markHandled gives up the ticket in held, unless the kernel may have more input that belongs to it.
+func (c *Conn) markHandled() {
 	if !c.filled || c.taken >= c.tracker.options.Span {
-		c.held, c.taken = 0, 0
+		c.readTicket, c.taken = 0, 0
 	}
 }
 
@@ -72,7 +72,7 @@ func (c *Conn) HungUp() bool {
 	return c.hungUp
 }
 
-// WaitAll waits until all input that has reached the tracker's sockets is settled, including the
+// WaitAll waits until all input that has reached the tracker's sockets is handled, including the
 // input of c. The reader of c and the holder of a pin must not call it, because they would wait for
 // themselves.
 func (c *Conn) WaitAll() {
@@ -89,7 +89,7 @@ func (c *Conn) WaitAll() {
 	}
 }
 
-// WaitEarlier is like WaitAll, but may be called by the reader of c. If c has unsettled input, it
+// WaitEarlier is like WaitAll, but may be called by the reader of c. If c has pending input, it
 // waits only for input that arrived earlier, so two connections never wait for each other. The
 // tracker must be Ordered.
 //
@@ -113,7 +113,7 @@ func (c *Conn) WaitEarlier(beforeWait func()) {
 	}
 }
 
-// Pin keeps input unsettled while a goroutine other than the reader deals with it. The methods of
+// Pin keeps input pending while a goroutine other than the reader deals with it. The methods of
 // a nil Pin do nothing.
 type Pin struct {
 	tracker *Tracker

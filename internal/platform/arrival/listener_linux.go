@@ -58,7 +58,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 	accepted, err := l.Listener.Accept()
 	t.mu.Lock()
-	ticket := l.source.held
+	ticket := l.source.readTicket
 	if err != nil {
 		t.release(&l.source) // the server may be unable to accept for a long time
 	}

@@ -33,7 +33,7 @@ func newSocket(t *Tracker, c *net.TCPConn, ticket uint64) (*socket, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &socket{TCPConn: c, raw: raw, state: Conn{tracker: t, source: source{unread: ticket}}}
+	s := &socket{TCPConn: c, raw: raw, state: Conn{tracker: t, source: source{unreadTicket: ticket}}}
 	s.reading.attempt, s.writing.attempt = s.tryRead, s.tryWrite
 	return s, t.register(raw, &s.state.source)
 }
@@ -66,7 +66,7 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 	c, t, r := &s.state, s.state.tracker, &s.reading
 	first := r.err == nil
 	t.mu.Lock()
-	c.settle()
+	c.markHandled()
 	if first && t.options.Ordered && c.oldest() == 0 {
 		// The first attempt usually finds nothing. A peek tells that without the poll in hold.
 		t.update(&c.source)
@@ -78,8 +78,8 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 		t.mu.Lock()
 	}
 	t.hold(&c.source)
-	c.filled = true // until the result is known, Settle must keep the ticket
-	ticket := c.held
+	c.filled = true // until the result is known, MarkHandled must keep the ticket
+	ticket := c.readTicket
 	t.mu.Unlock()
 
 	r.n, r.err = syscall.Read(int(fd), r.buffer)
@@ -96,7 +96,7 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 		return true
 	}
 	c.ended = c.ended || r.err != syscall.EAGAIN
-	c.settle()
+	c.markHandled()
 	t.update(&c.source)
 	return r.err != syscall.EAGAIN
 }

@@ -64,10 +64,10 @@ func (t *Tracker) Cancelled() int {
 
 // source is a socket that receives input: a connection or a listener. A ticket of zero means none.
 type source struct {
-	fd     int
-	listen bool
-	unread uint64 // the ticket of input that is still in the kernel
-	held   uint64 // the ticket of input that was taken from the kernel and is not settled
+	fd           int
+	listen       bool
+	unreadTicket uint64 // the ticket of input that is still in the kernel
+	readTicket   uint64 // the ticket of input that was taken from the kernel and is not settled
 
 	suspended int  // see [Conn.Suspend]
 	busy      bool // see [Conn.SetBusy]
@@ -79,10 +79,10 @@ type source struct {
 
 // oldest returns the lower ticket of s. The ticket in held is never newer than the one in unread.
 func (s *source) oldest() uint64 {
-	if s.held != 0 {
-		return s.held
+	if s.readTicket != 0 {
+		return s.readTicket
 	}
-	return s.unread
+	return s.unreadTicket
 }
 
 // The following methods require that the caller holds t.mu.
@@ -125,8 +125,8 @@ func (t *Tracker) poll() {
 			return
 		}
 		s.hungUp = s.hungUp || hungUp
-		if s.unread == 0 && (!hungUp || s.listen || hasInput(fd)) {
-			s.unread = t.newTicket()
+		if s.unreadTicket == 0 && (!hungUp || s.listen || hasInput(fd)) {
+			s.unreadTicket = t.newTicket()
 		}
 		t.update(s)
 	})
@@ -138,16 +138,16 @@ func (t *Tracker) hold(s *source) {
 	if t.options.Ordered && s.oldest() == 0 {
 		t.poll()
 	}
-	s.held, s.unread = s.oldest(), 0
-	if s.held == 0 {
-		s.held = t.newTicket()
+	s.readTicket, s.unreadTicket = s.oldest(), 0
+	if s.readTicket == 0 {
+		s.readTicket = t.newTicket()
 	}
 	t.update(s)
 }
 
 // release gives up the ticket of the input that was taken from s.
 func (t *Tracker) release(s *source) {
-	s.held = 0
+	s.readTicket = 0
 	t.update(s)
 }
 
@@ -173,8 +173,8 @@ func (t *Tracker) wake() {
 	}
 }
 
-// await returns a channel that is closed when all input with a ticket up to horizon is settled, or
-// nil if it is settled already.
+// await returns a channel that is closed when all input with a ticket up to horizon is handled, or
+// nil if it is handled already.
 func (t *Tracker) await(horizon uint64) <-chan struct{} {
 	if !t.isBlocked(horizon) {
 		return nil
@@ -203,7 +203,7 @@ func (t *Tracker) tick() {
 		t.cancelled++
 		cancelled := heap.Pop(&t.blockers).(*entry)
 		if s := cancelled.source; s != nil {
-			s.held, s.unread = 0, 0
+			s.readTicket, s.unreadTicket = 0, 0
 		}
 	}
 	t.wake()

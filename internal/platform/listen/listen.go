@@ -32,18 +32,18 @@ type result struct {
 // first address may be in use on the second.
 const maxPortAttempts = 100
 
-// HalfTakenError means that the port is free on one address of localhost but in use on the other.
-type HalfTakenError struct {
+// LocalhostConflictError means that the port is free on one address of localhost but in use on the other.
+type LocalhostConflictError struct {
 	Address string
 	err     error
 }
 
-func (e *HalfTakenError) Error() string {
+func (e *LocalhostConflictError) Error() string {
 	return fmt.Sprintf("another process has %s, so clients that ask localhost could get either; "+
 		"choose another port, or listen at 127.0.0.1 in place of localhost", e.Address)
 }
 
-func (e *HalfTakenError) Unwrap() error { return e.err }
+func (e *LocalhostConflictError) Unwrap() error { return e.err }
 
 // TCP listens on address. If the host is localhost, it listens on each of 127.0.0.1 and ::1 that
 // the machine has.
@@ -89,7 +89,7 @@ func open(config net.ListenConfig, address string) ([]net.Listener, error) {
 		if err == nil {
 			return sockets, nil
 		}
-		if _, half := errors.AsType[*HalfTakenError](err); port != "0" || !half || tried == maxPortAttempts {
+		if _, conflict := errors.AsType[*LocalhostConflictError](err); port != "0" || !conflict || tried == maxPortAttempts {
 			return nil, err
 		}
 	}
@@ -109,7 +109,7 @@ func listenLocalhost(config net.ListenConfig, port string) (sockets []net.Listen
 			}
 			probe.Close()
 			if len(sockets) > 0 {
-				err = &HalfTakenError{net.JoinHostPort(host, port), err}
+				err = &LocalhostConflictError{net.JoinHostPort(host, port), err}
 			}
 			for _, socket := range sockets {
 				socket.Close()

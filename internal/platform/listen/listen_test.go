@@ -55,7 +55,7 @@ func TestPortOfLocalhostIsTakenAtOneAddress(t *testing.T) {
 	twoAddresses(t)
 	other := listen(t, "[::1]:0")
 	l, err := TCP(net.ListenConfig{}, "localhost:"+portOf(other))
-	if half, ok := errors.AsType[*HalfTakenError](err); !ok || half.Address != other.Addr().String() {
+	if half, ok := errors.AsType[*LocalhostConflictError](err); !ok || half.Address != other.Addr().String() {
 		t.Errorf("got %v, %v, want an error that names the address", l, err)
 	}
 	free := listen(t, "127.0.0.1:"+portOf(other)) // the failed attempt has left nothing

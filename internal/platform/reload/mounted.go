@@ -44,9 +44,9 @@ func mountPoints(mountinfo string) map[string]bool {
 }
 
 // reportReplaced calls f.Replaced for each file that has been unlinked since the state before.
-func (f *Files) reportReplaced(before []os.FileInfo) {
+func (f *Files) reportReplaced(previous []os.FileInfo) {
 	for i, info := range f.infos {
-		if f.Replaced != nil && isUnlinked(info) && !(isUnlinked(before[i]) && os.SameFile(before[i], info)) {
+		if f.Replaced != nil && isUnlinked(info) && !(isUnlinked(previous[i]) && os.SameFile(previous[i], info)) {
 			f.Replaced(f.names[i])
 		}
 	}

@@ -50,7 +50,7 @@ func (i *input) expect(batch []*job, moreInput bool) {
 	}
 	i.unqueued.Store(unqueued)
 	if unqueued == 0 {
-		i.arrivals.Settle()
+		i.arrivals.MarkHandled()
 	}
 }
 
@@ -68,7 +68,7 @@ func (i *input) markQueued(j *job) {
 	}
 	j.needsLatch = false
 	if i.unqueued.Add(-1) == 0 {
-		i.arrivals.Settle()
+		i.arrivals.MarkHandled()
 	}
 	i.started()
 }

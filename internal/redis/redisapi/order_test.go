@@ -218,7 +218,7 @@ func TestReleaseInAPipelineGoesFirst(t *testing.T) {
 }
 
 // The release is in a TLS record of its own, which TLS reads from the socket with the one before.
-func TestReleaseThatTLSHasBufferedIsNotSettled(t *testing.T) {
+func TestReleaseThatTLSHasBufferedIsStillPending(t *testing.T) {
 	options, dialTLS := secure(t)
 	options.NonBlocking = true
 	service := &slowFirstGet{Store: newMemory(t), began: make(chan struct{}), proceed: make(chan struct{})}

@@ -537,8 +537,8 @@ func (p *pair) checkCounter(counter int64) {
 // checkRecord checks the record that a script returns for an ended hold.
 func (p *pair) checkRecord(out *table.Outcome, uid, key, record string) {
 	got, ok := readRecord(key, record, p.now/1000)
-	for i := range out.Past {
-		want := out.Past[i].Hold
+	for i := range out.History {
+		want := out.History[i].Hold
 		if want.UID == uid && want.Key == key && want.Version != 0 {
 			want.Version = p.versions[want.Version]
 			if want.Version == 0 && ok {

@@ -59,7 +59,7 @@ const holdSize = 3*8 + 2*4 + 1
 
 // readRecord decodes a hold record as it is stored under k:KEY (see inlineHold in lua/keys.lua),
 // and reports whether it is well-formed. now is the Redis time in ms.
-func readRecord(key, record string, now int64) (*table.Past, bool) {
+func readRecord(key, record string, now int64) (*table.HistoryRecord, bool) {
 	record, isHold := strings.CutPrefix(record, "!")
 	if !isHold || len(record) < holdSize {
 		return nil, false
@@ -67,7 +67,7 @@ func readRecord(key, record string, now int64) (*table.Past, bool) {
 	numbers := []byte(record[:holdSize])
 	float := func(from int) int64 { return int64(math.Float64frombits(binary.LittleEndian.Uint64(numbers[from:]))) }
 	uid, note, complete := strings.Cut(record[holdSize:], "\x00")
-	p := &table.Past{Since: float(16) / 1000, Hold: holdfast.Hold{
+	p := &table.HistoryRecord{Since: float(16) / 1000, Hold: holdfast.Hold{
 		Key: key, UID: uid, Version: uint64(float(0)), Note: note,
 		Exp: time.Duration(binary.LittleEndian.Uint32(numbers[24:])) * time.Millisecond, Limit: int(binary.LittleEndian.Uint32(numbers[28:])),
 	}}
@@ -92,7 +92,7 @@ func endedHold(uid string, token holdfast.Token, counter uint64, record string, 
 	return history.Ended{Released: holdfast.Released{Key: token.Key, UID: uid, Version: token.Version}, Counter: counter, Hold: hold}
 }
 
-func endedAs(hold *table.Past, counter uint64) history.Ended {
+func endedAs(hold *table.HistoryRecord, counter uint64) history.Ended {
 	return history.Ended{Released: holdfast.Released{Key: hold.Key, UID: hold.UID, Version: hold.Version}, Counter: counter, Hold: hold}
 }
 

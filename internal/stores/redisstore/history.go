@@ -56,7 +56,7 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	// The summary by key omits current holds, because querying Redis for each key is too slow.
 	if req.ByKey {
 		s.past.Sweep()
-		h, err := s.past.ReadByKey(req, visible.Allows, func(string, func(*table.Past)) {})
+		h, err := s.past.ReadByKey(req, visible.Allows, func(string, func(*table.HistoryRecord)) {})
 		h.Partial = true
 		return h, err
 	}
@@ -79,7 +79,7 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 			}
 			for i := range lock.Holders {
 				h := &lock.Holders[i]
-				p := table.Past{Hold: holdfast.Hold{Key: lock.Key, UID: h.UID, Mode: h.Mode, Limit: h.Limit, Version: h.Version, Note: h.Note}}
+				p := table.HistoryRecord{Hold: holdfast.Hold{Key: lock.Key, UID: h.UID, Mode: h.Mode, Limit: h.Limit, Version: h.Version, Note: h.Note}}
 				s.past.Observe(&p, h.Held, h.Exp)
 				page.AddCurrent(&p)
 			}

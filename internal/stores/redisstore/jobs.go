@@ -61,7 +61,7 @@ func (s *Store) scanCurrent(ctx context.Context, prefix string, visible storeapi
 func (s *Store) appendHolders(holds []holdfast.PastHold, lock *holdfast.Lock) []holdfast.PastHold {
 	for i := range lock.Holders {
 		h := &lock.Holders[i]
-		p := table.Past{Hold: holdfast.Hold{Key: lock.Key, UID: h.UID, Mode: h.Mode, Version: h.Version, Note: h.Note}}
+		p := table.HistoryRecord{Hold: holdfast.Hold{Key: lock.Key, UID: h.UID, Mode: h.Mode, Version: h.Version, Note: h.Note}}
 		s.past.Observe(&p, h.Held, h.Exp)
 		holds = append(holds, history.CurrentHold(&p))
 	}

@@ -155,7 +155,7 @@ func printReport(r verify.Report, what string) error {
 	if r.More > 0 {
 		fmt.Printf("and %d more\n", r.More)
 	}
-	for _, u := range r.Unseen {
+	for _, u := range r.Unchecked {
 		fmt.Printf("not seen: %s\n", u.Message)
 	}
 	if !r.OK || r.Incomplete {

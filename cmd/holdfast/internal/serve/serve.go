@@ -284,7 +284,7 @@ func (c *Command) listen() (*listen.Listener, error) {
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		err = fmt.Errorf("cannot listen: %s is not an address of this machine; choose another with -H (--host)", c.Host)
 	case errors.Is(err, syscall.EADDRINUSE):
-		if half, ok := errors.AsType[*listen.HalfTakenError](err); ok {
+		if half, ok := errors.AsType[*listen.LocalhostConflictError](err); ok {
 			return nil, fmt.Errorf("cannot listen: %w (-p, --port; -H, --host)", half)
 		}
 		err = fmt.Errorf("cannot listen: port %d on %s is in use by another process; choose another with -p (--port)", c.Port, c.Host)

@@ -2,9 +2,9 @@ package table
 
 import "holdfast"
 
-// Past is the history record of a hold, or of a request that left a key's queue without a grant. A
+// HistoryRecord is the history record of a hold, or of a request that left a key's queue without a grant. A
 // request has no Version and no End; a current hold has a Version but no End.
-type Past struct {
+type HistoryRecord struct {
 	holdfast.Hold
 	Since  int64 // when it was granted or queued, in Unix ms; zero if unknown
 	Waited int64 // time spent in the queue before the grant, in ms
@@ -19,16 +19,16 @@ type Past struct {
 	By        string // set for EndForced
 }
 
-// recordHold adds a hold that is ending to Outcome.Past.
+// recordHold adds a hold that is ending to Outcome.History.
 func (t *Table) recordHold(h *hold, end holdfast.End, reason string) {
-	p := t.clock.past(h, t.version)
+	p := t.clock.historyRecord(h, t.version)
 	p.End, p.Reason = end, reason
-	t.out.Past = append(t.out.Past, p)
+	t.out.History = append(t.out.History, p)
 }
 
-// recordRequest adds one key of a request that is leaving the queue to Outcome.Past.
+// recordRequest adds one key of a request that is leaving the queue to Outcome.History.
 func (t *Table) recordRequest(r *request, ask *holdfast.Ask) {
-	t.out.Past = append(t.out.Past, Past{
+	t.out.History = append(t.out.History, HistoryRecord{
 		Hold:  holdfast.Hold{Key: ask.Key, UID: r.uid, Mode: ask.Mode, Limit: ask.Limit, Note: r.note},
 		Since: t.clock.wall(r.since),
 	})
@@ -54,19 +54,19 @@ func (r *request) waited(now int64) int64 {
 }
 
 // EachHeldOn yields the current holds on key.
-func (t *Table) EachHeldOn(key string, yield func(*Past)) {
+func (t *Table) EachHeldOn(key string, yield func(*HistoryRecord)) {
 	for h := range t.holdsOn(key) {
-		p := t.clock.past(h, t.version)
+		p := t.clock.historyRecord(h, t.version)
 		yield(&p)
 	}
 }
 
 // HeldBy returns the current holds of uid, ordered by key. It returns false if there are more than
 // limit.
-func (t *Table) HeldBy(uid string, limit int) ([]Past, bool) {
-	var held []Past
+func (t *Table) HeldBy(uid string, limit int) ([]HistoryRecord, bool) {
+	var held []HistoryRecord
 	t.holds.eachOf(uid, "", func(h *hold) bool {
-		held = append(held, t.clock.past(h, t.version))
+		held = append(held, t.clock.historyRecord(h, t.version))
 		return len(held) <= limit
 	})
 	if len(held) > limit {
