@@ -33,8 +33,8 @@ type Attempts struct {
 	failures    map[netip.Prefix]int
 }
 
-// Failed records a failed attempt from an address and returns how long to delay the response. first
-// reports whether this is the address's first delayed attempt in the current window.
+// Failed records a failed attempt from an address and returns how long to delay the response. The
+// second result is true for the address's first delayed attempt in the current window.
 func (a *Attempts) Failed(from netip.Addr, now time.Time) (delay time.Duration, first bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -52,8 +52,8 @@ func (a *Attempts) Failed(from netip.Addr, now time.Time) (delay time.Duration, 
 	return attemptDelay, a.failures[client] == freeAttempts+1
 }
 
-// Delay records a failed attempt from the ip:port address from and sleeps for the resulting delay.
-// It returns early if disconnected or stopping is closed.
+// Delay records a failed attempt from remoteAddr, which has the form ip:port, and sleeps for the
+// resulting delay. It returns early if either channel is closed.
 func (a *Attempts) Delay(remoteAddr string, log *slog.Logger, disconnected, stopping <-chan struct{}) {
 	address, _ := netip.ParseAddrPort(remoteAddr)
 	delay, first := a.Failed(address.Addr(), time.Now())

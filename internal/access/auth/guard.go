@@ -86,8 +86,9 @@ func (e *entry) wrapLockCall(
 	return lock, nil
 }
 
-// authorize returns the entry of the caller in ctx. It fails, in this order, if there is no entry,
-// if invalid (the request's validation error) is not nil, or if verb is denied on any of keys.
+// authorize returns the auth file entry of the caller in ctx. The invalid argument is the request's
+// validation error, or nil. authorize checks, in this order, that the caller has an entry, that the
+// request is valid, and that verb is allowed on all keys.
 func authorize(ctx context.Context, invalid error, verb Verbs, keys ...string) (*entry, error) {
 	e, err := currentEntry(ctx)
 	err = cmp.Or(err, invalid)
@@ -120,9 +121,9 @@ func (g *guard) StartUnlock(ctx context.Context, req holdfast.UnlockRequest) (st
 	return g.store.StartUnlock(ctx, req)
 }
 
-// Extend requires the lock permission on every key. A request without tokens extends only those of
-// the owner's holds whose keys the caller may lock. Unless the caller may lock all keys, the
-// response to such a request is marked as restricted.
+// Extend requires the lock permission on every key. A request without tokens normally extends all
+// holds of its owner. If the caller may lock only some keys, it extends only the holds on those
+// keys, and the response has Restricted set.
 func (g *guard) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	_, invalid := req.Normal()
 	e, err := authorize(ctx, invalid, Lock)
@@ -139,8 +140,8 @@ func (g *guard) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfas
 }
 
 // extendAllowed extends the holds of req.UID on keys that the caller may lock. It reports other
-// holds as skipped if the caller may list their keys. The response is always marked as restricted,
-// because the mark would otherwise reveal whether hidden holds exist.
+// holds as skipped if the caller may list their keys. It always sets Restricted in the response.
+// Setting it only when needed would reveal whether hidden holds exist.
 func (g *guard) extendAllowed(ctx context.Context, e *entry, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	if len(e.grants.allowedRoots(Lock, "")) == 0 {
 		return holdfast.Extension{}, e.errNoKeysAllowed(Lock, "")
@@ -180,7 +181,9 @@ func (g *guard) extendAllowed(ctx context.Context, e *entry, req holdfast.Extend
 		if len(some.Tokens) > 0 && (len(all.Tokens) == 0 || some.Exp < all.Exp) {
 			all.Exp = some.Exp
 		}
-		all.Tokens = append(all.Tokens, some.Tokens...) // holds that just ended are not reported as lost: the caller named none
+		// Ignore some.Lost: the caller did not name these holds, so one that has just ended is not
+		// reported.
+		all.Tokens = append(all.Tokens, some.Tokens...)
 	}
 	return all, nil
 }
@@ -245,7 +248,7 @@ func forbidden(format string, args ...any) error {
 	return &holdfast.Error{Code: holdfast.CodeForbidden, Message: fmt.Sprintf(format, args...)}
 }
 
-// may returns a CodeForbidden error unless at least one of the verbs in verb is allowed on key.
+// may returns a CodeForbidden error unless at least one of the given verbs is allowed on key.
 func (e *entry) may(verb Verbs, key string) error {
 	if e.grants.allow(verb, key) {
 		return nil
@@ -284,9 +287,11 @@ func (e *entry) mayChange(uid string, tokens []holdfast.Token) error {
 // hidden replaces the keys and uids in a deadlock cycle that the caller may not see.
 const hidden = "(hidden)"
 
-// redact removes from a deadlock error what the caller may not see. A key is visible if the caller
-// may lock or list it, and an owner is visible if it holds or waits for a visible key. Other errors
-// need no redaction, because blockers are always on keys that the caller may lock.
+// redact hides the keys and owners in a deadlock error that the caller may not see. A key is
+// visible if the caller may lock or list it. An owner is visible if it holds or waits for a visible
+// key.
+//
+// Other errors need no redaction, because blockers are always on keys that the caller may lock.
 func (e *entry) redact(err error) error {
 	deadlock, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || deadlock.Code != holdfast.CodeDeadlock {

@@ -110,8 +110,8 @@ func (c *Caller) entry() (*entry, error) {
 // for the audit log after the entry is removed.
 func (c *Caller) Name() string { return c.name }
 
-// AuthorizeService returns a CodeForbidden error unless the caller has at least one of verbs for
-// the whole service. For List, that means permission on every key.
+// AuthorizeService returns a CodeForbidden error unless the caller has at least one of the given
+// verbs for the whole service. For List, that means permission on every key.
 func (c *Caller) AuthorizeService(verbs Verbs) error {
 	e, err := c.entry()
 	if err != nil {
@@ -123,7 +123,8 @@ func (c *Caller) AuthorizeService(verbs Verbs) error {
 	return forbidden("%q needs the right %s", e.Name, strings.Join(verbs.Words(), " or "))
 }
 
-// AuthorizeKey returns a CodeForbidden error unless the caller has at least one of verbs on key.
+// AuthorizeKey returns a CodeForbidden error unless the caller has at least one of the given verbs
+// on key.
 func (c *Caller) AuthorizeKey(verbs Verbs, key string) error {
 	e, err := c.entry()
 	if err != nil {

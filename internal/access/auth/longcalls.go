@@ -19,7 +19,8 @@ type longCall struct {
 
 func (l *longCall) check() {
 	if l.allowed() != nil {
-		l.end(storeapi.ErrMayReconnect) // reserves the queue position for a client that has a new token
+		// This cause keeps the queue position, so that the client can retry with a new token.
+		l.end(storeapi.ErrMayReconnect)
 	}
 }
 
@@ -29,8 +30,9 @@ type longCalls struct {
 	open map[*longCall]struct{}
 }
 
-// begin registers a call and returns its context, which is canceled when ctx is done or when
-// allowed returns an error after a keyring change. The caller must call release.
+// begin registers a call and returns its context. The context is canceled when ctx is done, or when
+// the permission check fails after a keyring change. The allowed function performs that check. The
+// caller must call release.
 func (all *longCalls) begin(ctx context.Context, allowed func() error) (_ *longCall, release func()) {
 	l := &longCall{allowed: allowed}
 	l.Context, l.end = context.WithCancelCause(ctx)

@@ -29,8 +29,8 @@ func (e *entry) errNoKeysAllowed(verb Verbs, prefix string) error {
 	return forbidden("prefix %q: %q has no right to %v any key that begins so", prefix, e.Name, verb)
 }
 
-// list returns a page of the keys on which verb is allowed. Hidden keys do not affect whether a
-// next page is reported.
+// list returns a page of the keys on which verb is allowed. It sets Next only if another allowed
+// key follows, so the page does not reveal hidden keys.
 func (g *guard) list(ctx context.Context, e *entry, verb Verbs, req holdfast.ListRequest) (holdfast.Page, error) {
 	var page holdfast.Page
 	for lock, err := range e.grants.scope(verb).Locks(ctx, g.store, req) {

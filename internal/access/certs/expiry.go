@@ -10,13 +10,13 @@ import (
 const maxNotice = 30 * 24 * time.Hour
 
 // Expiry says when a certificate expires (At) and when it is due for renewal. Renewal is due 30
-// days before expiry, but not before 75% of the lifetime has passed, because some certificates are
-// valid for only a few days.
+// days before expiry. For a short-lived certificate, it is due later, once 75% of the lifetime has
+// passed.
 type Expiry struct{ At, Renewal time.Time }
 
-// ExpiryOf returns the expiry of the leaf certificate in file. If authorities is true, the file is
-// a CA bundle and the result is that of the CA that expires last, because an old CA may be left to
-// expire during a rotation.
+// ExpiryOf returns the expiry of the leaf certificate in file. If the authorities argument is true,
+// the file is a CA bundle, and ExpiryOf uses the CA that expires last. Earlier expiries do not
+// matter, because an old CA may be left to expire during a rotation.
 func ExpiryOf(file string, authorities bool) (Expiry, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -28,7 +28,7 @@ const (
 // backdated is how far in the past a new certificate becomes valid, to tolerate clock skew.
 const backdated = time.Hour
 
-// NewCA generates a self-signed CA with the given common name that expires life after now.
+// NewCA generates a self-signed CA with the given common name. It expires at now plus lifetime.
 func NewCA(name string, now time.Time, lifetime time.Duration) (Pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -15,7 +15,7 @@ func IsLoopbackHost(host string) bool {
 	return err == nil && address.Unmap().IsLoopback()
 }
 
-// IsLoopbackAddr reports whether at is a TCP address on the loopback interface.
+// IsLoopbackAddr reports whether addr is a TCP address on the loopback interface.
 func IsLoopbackAddr(addr net.Addr) bool {
 	tcp, ok := addr.(*net.TCPAddr)
 	return ok && tcp.IP.IsLoopback()

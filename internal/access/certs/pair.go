@@ -44,7 +44,7 @@ func parseCertificates(text []byte) ([]certificate, error) {
 	return found, checkSignatures(found)
 }
 
-// checkSignatures verifies the signature of each certificate whose issuer is also in all. This
+// checkSignatures verifies the signature of each certificate whose issuer is also in bundle. This
 // detects corruption, since changing one character often yields a certificate that still parses but
 // has a different key.
 func checkSignatures(bundle []certificate) error {
@@ -68,8 +68,8 @@ func checkSignatures(bundle []certificate) error {
 	return nil
 }
 
-// issued reports whether c names issuer as its issuer. It also compares key IDs, because a CA keeps
-// its name when its key is rotated.
+// issued reports whether c names the receiver as its issuer. It compares key IDs as well as names,
+// because a CA keeps its name when its key is rotated.
 func (issuer certificate) issued(c certificate) bool {
 	if !bytes.Equal(c.RawIssuer, issuer.RawSubject) {
 		return false

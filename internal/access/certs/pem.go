@@ -50,7 +50,8 @@ func readBlocks(content []byte) ([]block, error) {
 		}
 		body, endKind, rest, found := cutMarker(rest, "END")
 		if !found {
-			break // checkOutside reports the BEGIN marker
+			// The BEGIN marker stays in the remaining text, where checkOutside reports it.
+			break
 		}
 		beginLine := line + countNewlines(before)
 		bodyLine := beginLine + countNewlines(kind)

@@ -93,8 +93,8 @@ func isEncoded(match string) bool {
 var ErrNotFileName = errors.New("the value looks like a secret or the content of a file: " +
 	"save it to a file, and set the name of that file")
 
-// ReadFile is [os.ReadFile] for a name from a setting. If the file cannot be read and the name may
-// be a secret, the error does not contain the name.
+// ReadFile is like [os.ReadFile], for a file name that comes from a setting. If the file cannot be
+// read and the name may be a secret, the error does not contain the name.
 func ReadFile(name string) ([]byte, error) {
 	content, err := os.ReadFile(name)
 	if err == nil {

@@ -68,8 +68,8 @@ func (l *Ledger) Sent(end uint64) {
 // Empty reports whether the ledger has no grants that could still be undelivered.
 func (l *Ledger) Empty() bool { return len(l.entries) == 0 }
 
-// Prune drops the grants that have reached the client. It does nothing while the ledger is small. c
-// must be open.
+// Prune drops the grants that have reached the client. It does nothing while the ledger is small.
+// The connection c must be open.
 func (l *Ledger) Prune(c net.Conn) {
 	if l.size < max(l.pruneAt, minPruneAt) {
 		return
@@ -90,8 +90,8 @@ func (l *Ledger) Prune(c net.Conn) {
 	l.pruneAt = pruneGrowth * l.size
 }
 
-// Undelivered empties the ledger and returns the grants whose responses end beyond the first
-// received bytes.
+// Undelivered empties the ledger and returns the grants whose responses did not completely reach
+// the client. The argument is the number of bytes that the client has received.
 func (l *Ledger) Undelivered(received uint64) []Grant {
 	var lost []Grant
 	for _, a := range l.entries {

@@ -13,19 +13,20 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// holdBatch is the maximum number of holds that one command expires, force-releases or extends,
-// unless the client listed them individually. Other requests run between batches, so an owner with
-// thousands of holds does not stall them.
+// holdBatch is the maximum number of holds that one command expires, force-releases or extends.
+// Other requests run between batches, so an owner with thousands of holds does not stall them. The
+// limit does not apply to holds that a client lists individually.
 const holdBatch = 256
 
 // cancelBatch is the maximum number of unclaimed positions that are cancelled concurrently.
 const cancelBatch = 256
 
 // RunClock proposes Expire commands for expired holds until ctx is done, and then stops the lease
-// clock. While it runs, it also raises the table's level when a command asks for that. StartClock
-// must have been called first.
+// clock. While it runs, it also raises the table's feature level on demand; see raiseWantedLevels.
+// StartClock must have been called first.
 func (e *Engine) RunClock(ctx context.Context, log Log) {
-	go e.raiseWantedLevels(ctx, log) // not waited for: it may block on a membership change
+	// RunClock does not wait for this goroutine, which may block on a membership change.
+	go e.raiseWantedLevels(ctx, log)
 	defer func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
@@ -81,12 +82,12 @@ func (e *Engine) expireSome(ctx context.Context, log Log) bool {
 	return len(ended) == holdBatch
 }
 
-// ReservePositions reserves all queue positions in the table. A new leader calls it before its
-// first request, because the clients were waiting on another server and will retry to reclaim their
-// positions.
+// ReservePositions keeps all queue positions in the table for clients that have yet to reconnect. A
+// new leader calls it before it serves its first request. The waiting clients were connected to
+// another server, and will retry their requests to claim their positions.
 //
-// The returned function waits for the grace period, cancels the positions that no client has
-// claimed, and revokes any grants made to them (rule 9).
+// The returned function waits for the grace period. It then cancels the positions that no client
+// has claimed, and revokes any grants made to those positions (rule 9).
 func (e *Engine) ReservePositions() (cancelUnclaimed func(ctx context.Context, log Log, gracePeriod time.Duration)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -102,8 +103,9 @@ func (e *Engine) ReservePositions() (cancelUnclaimed func(ctx context.Context, l
 	}
 }
 
-// tryCancelUnclaimed cancels those of positions that have no waiting request, and revokes their
-// grants. It returns false if a command failed, in which case the caller must retry.
+// tryCancelUnclaimed cancels each of the given positions at which no request is waiting, and
+// revokes the grants that no client has claimed. It returns false if a command failed, in which
+// case the caller must retry.
 func (e *Engine) tryCancelUnclaimed(ctx context.Context, log Log, positions []uint64) bool {
 	var failed atomic.Bool
 	inParallel(positions, func(position uint64) {
@@ -132,8 +134,8 @@ func (e *Engine) tryCancelUnclaimed(ctx context.Context, log Log, positions []ui
 	return !failed.Load()
 }
 
-// inParallel calls do for each item in list, up to cancelBatch at a time, so that their commands
-// can share a disk write.
+// inParallel processes the items of list concurrently, up to cancelBatch at a time. The commands
+// that the items cause can then share a disk write.
 func inParallel[T any](list []T, do func(T)) {
 	for some := range slices.Chunk(list, cancelBatch) {
 		var all sync.WaitGroup

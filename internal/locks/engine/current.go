@@ -14,9 +14,9 @@ import (
 // Its methods yield everything that the request selects and possibly more, so the caller must still
 // filter.
 //
-// A snapshot is read without the engine's mutex, but it has no index of holds by owner or of queued
-// requests by key. These are copied from the table's indexes instead, if there are at most
-// stateBatch of them. Only a larger selection scans the snapshot.
+// It mostly reads from a snapshot, which does not need the engine's mutex. A snapshot cannot look
+// up holds by owner or queued requests by key, however. For those lookups, currentState copies up
+// to stateBatch results from the table. If there are more, it scans the snapshot instead.
 type currentState struct {
 	req      holdfast.HistoryRequest
 	visible  storeapi.Scope
@@ -94,15 +94,17 @@ func (p *currentState) eachHeld(yield func(*table.HistoryRecord)) {
 	})
 }
 
-// scan yields the items of an index whose keys p selects, until yield returns false. ascend must
-// yield the items in the order of their keys, starting at the key from. scan visits only one item
-// of each range of excluded keys.
+// scan yields the items of a sorted index whose keys match the history request, until yield returns
+// false. The ascend function must yield the items in key order, starting at the key that it is
+// given. scan skips ranges of keys that the caller may not see, and visits only one item of each
+// such range.
 func scan[T any](p *currentState, ascend func(from string, yield func(T) bool), keyOf func(T) string, yield func(T) bool) {
 	stopped := false
 	for cursor := p.visible.Cursor(cmp.Or(p.req.Key, p.req.Prefix), ""); !cursor.Done() && !stopped; {
 		prefix, after := cursor.Range()
 		excluded := ""
-		ascend(max(prefix, after+"\x00"), func(item T) bool { // the smallest string that sorts later
+		// Appending a zero byte gives the smallest string that sorts after the cursor's key.
+		ascend(max(prefix, after+"\x00"), func(item T) bool {
 			key := keyOf(item)
 			if !strings.HasPrefix(key, prefix) || p.req.Key != "" && key != p.req.Key {
 				return false

@@ -36,12 +36,13 @@ type Engine struct {
 	mu          sync.Mutex
 	table       *table.Table
 	clock       *lease.Clock // nil unless this process is the leader
-	formerClock *lease.Clock // kept briefly after leadership is lost; see undeliveredInFormerTerm
+	formerClock *lease.Clock // kept briefly after leadership is lost; see former_leader.go
 
 	gracePeriod time.Duration // copied from the Service; determines how long formerClock is kept
 
-	// inherited holds the last version and queue position assigned before the lease clock started.
-	// Only the table knows when those holds were granted and those waiters queued.
+	// inherited holds the last version and the last queue position that were assigned before the
+	// lease clock started. Holds and waiters up to those numbers predate this leader, so their
+	// start times must be read from the table.
 	inherited struct{ version, position uint64 }
 
 	queue map[uint64]*queuePosition // positions that have requests waiting on this server
@@ -53,7 +54,7 @@ type Engine struct {
 	wallClock  wallClock
 	clockSteps ClockSteps // for commands that the log has not stamped with a time
 
-	level         atomic.Uint32 // the table's level, readable without mu
+	level         atomic.Uint32 // the table's feature level, readable without mu
 	outOfVersions atomic.Bool   // see OutOfVersions
 
 	wantedLevel chan table.Level // passes [table.Outcome.WantedLevel] to raiseWantedLevels
@@ -75,12 +76,13 @@ type Engine struct {
 }
 
 // queuePosition tracks the requests on this server that wait for one queue position to be granted.
-// There is usually one, but an owner may retry before it has received a response.
+// There is usually one request, but an owner may retry before it has received a response.
 //
-// The lease clock counts a grant as one delivery per request, so each request must either respond
-// to its client or call Engine.undelivered. When no request is in the waiting state any more, a
-// Cancel command removes the position, even if an earlier attempt by the same owner has reserved
-// it.
+// When the position is granted, the lease clock counts one delivery for each request. Each request
+// must therefore either respond to its client or call Engine.undelivered.
+//
+// When the last waiting request leaves, a Cancel command removes the position. This happens even if
+// an earlier attempt by the same owner has reserved the position.
 type queuePosition struct {
 	position uint64
 	since    time.Time
@@ -156,10 +158,11 @@ func New(floor uint64) *Engine {
 	return e
 }
 
-// ApplyReplicated applies a command that was proposed by another process, or by this one before a
-// restart, so no request here awaits its result. If the command grants a position that has requests
-// waiting here, they are woken without the grant and must resubmit, because only the proposer knows
-// when the holds expire.
+// ApplyReplicated applies a command whose result no request on this server is waiting for. Such a
+// command was proposed by another process, or by this process before a restart.
+//
+// The command may grant a position at which local requests are waiting. Those requests are woken
+// without the grant and must resubmit, because only the proposer knows when the holds expire.
 func (e *Engine) ApplyReplicated(cmd *table.Command) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -187,8 +190,8 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	}
 	before := e.table.Version()
 	if cmd.Op == table.Shorten && e.clock != nil {
-		// This must precede the table change, because the clock reads inherited holds from the
-		// table.
+		// Shorten the leases before the table changes. The lease clock may still have to load a
+		// hold from the table, and must then see the old TTL.
 		e.clock.Shorten(cmd.UID, cmd.Tokens, cmd.Exp)
 	}
 	out = e.table.Apply(cmd)
@@ -249,9 +252,11 @@ func (e *Engine) addWaiter(position uint64) *queuePosition {
 	return q
 }
 
-// wakeWaiters wakes the requests at position and counts a delivery for each. grant is nil if the
-// position was not granted. A grant to a position without requests is kept in reservedGrants while
-// positions are reserved.
+// wakeWaiters wakes the requests at position. If the position was granted, it passes the grant to
+// them and counts one delivery for each. Otherwise grant is nil.
+//
+// A granted position may have no requests yet, because its client has not reconnected after a
+// leader change. The grant is then kept in e.reservedGrants; see ReservePositions.
 func (e *Engine) wakeWaiters(position uint64, grant *table.Grant) {
 	q, ok := e.queue[position]
 	switch {
@@ -275,7 +280,7 @@ func (e *Engine) wakeWaiters(position uint64, grant *table.Grant) {
 	}
 }
 
-// Redirect wakes all waiting requests and terminates all watchers, which must then be retried,
+// Redirect wakes all waiting requests and terminates all watchers, so that they are retried,
 // possibly on another server. The requests keep their queue positions.
 func (e *Engine) Redirect() {
 	e.feed.Reset()
@@ -329,8 +334,8 @@ func (e *Engine) remaining(key, uid string) (left, held time.Duration) {
 	return e.clock.Remaining(key, uid)
 }
 
-// reserve moves a request at q from waiting to reserved, so that its client can reconnect within
-// the grace period.
+// reserve moves one request at q from the waiting state to the reserved state, so that its client
+// can reconnect within the grace period.
 func (e *Engine) reserve(q *queuePosition) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -339,8 +344,8 @@ func (e *Engine) reserve(q *queuePosition) {
 }
 
 // endReservation ends the grace period of a reserved request. It returns false if other requests
-// still use the position. Otherwise it moves the request back to waiting, and the caller must
-// cancel the position or revoke its grant.
+// still use the position. Otherwise it moves the request back to the waiting state, and the caller
+// must cancel the position or revoke its grant.
 func (e *Engine) endReservation(q *queuePosition) (last bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -352,12 +357,12 @@ func (e *Engine) endReservation(q *queuePosition) (last bool) {
 	return true
 }
 
-// startCancel removes a waiting request from q. If it was the last one, startCancel returns a
-// Cancel command, even if an earlier attempt by the same owner has reserved the position. The
-// caller must propose the command and then call finishCancel.
+// startCancel removes a waiting request from q. If no other request is waiting there, it returns a
+// Cancel command. The caller must propose the command and then call finishCancel. A reservation by
+// an earlier attempt of the same owner does not prevent the cancellation.
 //
-// Otherwise the error is CodeLocked if other requests keep waiting, or errResubmit if the wait at q
-// had already ended.
+// If there is nothing to cancel, startCancel returns an error: CodeLocked if other requests keep
+// waiting, or errResubmit if the wait at q had already ended.
 func (e *Engine) startCancel(q *queuePosition) (*table.Command, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -372,10 +377,10 @@ func (e *Engine) startCancel(q *queuePosition) (*table.Command, error) {
 	return &table.Command{Op: table.Cancel, Position: q.position, AsOf: e.table.Applied()}, nil
 }
 
-// finishCancel must be called after proposing the command from startCancel. It reports whether the
-// position is still queued here, which happens if the owner retried in the meantime or the command
-// failed. After a failure the request becomes reserved, so that the cancellation can be retried
-// later.
+// finishCancel must be called after the command from startCancel has been proposed. It reports
+// whether the position is still queued on this server. That happens if the command failed, or if
+// the owner retried in the meantime. If the command failed, the request moves to the reserved
+// state, so that the cancellation can be retried later.
 func (e *Engine) finishCancel(q *queuePosition, failed bool) (queued bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -389,7 +394,7 @@ func (e *Engine) finishCancel(q *queuePosition, failed bool) (queued bool) {
 
 // deliver records that a response with tokens is about to be sent. It returns the earliest deadline
 // among the holds, or the zero time if this process is not the leader. If the response cannot be
-// sent, the caller must call undelivered.
+// sent, the caller must call [Engine.undelivered].
 func (e *Engine) deliver(uid string, tokens []holdfast.Token) (until time.Time) {
 	if e.clock == nil {
 		return time.Time{}
@@ -397,7 +402,8 @@ func (e *Engine) deliver(uid string, tokens []holdfast.Token) (until time.Time) 
 	return e.clock.Deliver(uid, tokens)
 }
 
-// reserveGrant is like deliver for a client that may reconnect within the grace period.
+// reserveGrant is like [Engine.deliver], but for a client that is disconnected and may reconnect
+// within the grace period.
 func (e *Engine) reserveGrant(grant *table.Grant) (until time.Time) {
 	if e.clock == nil {
 		return time.Time{}
@@ -405,8 +411,8 @@ func (e *Engine) reserveGrant(grant *table.Grant) (until time.Time) {
 	return e.clock.Reserve(grant.UID, grant.Tokens)
 }
 
-// untilExpiry returns the time from now until a hold expires, in whole milliseconds, or 0 if until
-// has passed or is zero.
+// untilExpiry returns the time left before deadline, in whole milliseconds. It returns 0 if the
+// deadline has passed or is the zero time.
 func untilExpiry(now, deadline time.Time) time.Duration {
 	return max(0, deadline.Sub(now).Truncate(time.Millisecond))
 }
@@ -418,9 +424,10 @@ func (e *Engine) currentClock() *lease.Clock {
 	return e.clock
 }
 
-// undelivered records that a grant was not delivered (rule 9). undo is the command that revokes
-// those of its holds that no other response delivers, or nil if there are none. by is the clock
-// that recorded the failed delivery, and result is the outcome if undo succeeds.
+// undelivered records that the response with a grant did not reach its client (rule 9). It returns:
+//   - the Revoke command for the holds that no other response delivers, or nil if there are none;
+//   - the lease clock that recorded the failed delivery;
+//   - the result to report if the command succeeds.
 func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.Command, clock *lease.Clock, result storeapi.RevokeResult) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -471,16 +478,17 @@ func (e *Engine) Snapshot() *table.Snapshot {
 	return e.table.Snapshot()
 }
 
-// Level returns the level of the table without taking the mutex.
+// Level returns the feature level of the table without taking the mutex.
 func (e *Engine) Level() table.Level { return table.Level(e.level.Load()) }
 
 // LastVersion is the version at which the engine stops accepting lock requests. It leaves enough
 // versions below [holdfast.VersionEnd] for requests that are already in flight or queued.
 const LastVersion = holdfast.VersionEnd - 1<<32
 
-// OutOfVersions reports whether the version counter has reached LastVersion, so that new lock
-// requests must be rejected. JSON numbers are exact only below [holdfast.VersionEnd]. Getting there
-// takes a wall clock that is wrong by two centuries, or thousands of restores.
+// OutOfVersions reports whether the version counter has reached LastVersion. New lock requests must
+// then be rejected, because JSON numbers are exact only below [holdfast.VersionEnd]. The counter
+// gets that high only if the wall clock is wrong by two centuries, or after thousands of restores
+// from backups.
 func (e *Engine) OutOfVersions() bool { return e.outOfVersions.Load() }
 
 // Version returns the last version granted.

@@ -77,8 +77,8 @@ func (e *Engine) ExtendLocally(cmd *table.Command) (Result, bool) {
 }
 
 // onlyExtended returns the holds that cmd renews, each with its new TTL. It returns nil if cmd does
-// anything else, or if a command that ends one of the holds may be in flight, because the log must
-// then order the two commands.
+// anything else. It also returns nil if a command that ends one of the holds may be in flight,
+// because the log must then decide which of the two commands comes first.
 func (e *Engine) onlyExtended(cmd *table.Command) []holdfast.Hold {
 	if e.clock == nil {
 		return nil

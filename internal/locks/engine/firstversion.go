@@ -38,13 +38,14 @@ var BuildTime = sync.OnceValue(func() time.Time {
 	return built
 })
 
-// FirstVersion returns the version floor for a table that has no saved state. It is the wall clock
-// in microseconds, so that versions increase across restarts (rule 5).
+// FirstVersion returns the starting value of the version counter for a table that has no saved
+// state. The value is the wall clock in microseconds, so that versions increase across restarts
+// (rule 5).
 //
 // A clock that is earlier than BuildTime, or beyond MaxClock, must be wrong. This happens, for
-// example, on a machine without a battery-backed clock that has not reached a time server yet. The
-// floor is then BuildTime plus the machine's uptime, and certain is false because versions would
-// decrease after a reboot.
+// example, on a machine that has no battery-backed clock and has not reached a time server yet. The
+// value is then BuildTime plus the machine's uptime. The second result is false in that case,
+// because versions would decrease after a reboot.
 func FirstVersion() (floor uint64, certain bool) {
 	return firstVersion(time.Now(), BuildTime(), uptime())
 }

@@ -10,9 +10,11 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Force releases the holds that req selects, in batches if there are many. It uses Expire commands
-// that list the holds, because those have the same effect on nodes of every release. A node that
-// does not know Command.Forced merely reports a different event type.
+// Force releases the holds that req selects, in batches if there are many.
+//
+// It proposes Expire commands with the Forced flag instead of Force commands. An Expire command
+// lists its holds, so it has the same effect on nodes of every release. A node that does not know
+// the flag merely reports a different event type.
 func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	req, err := req.Normal()
 	if err == nil {
@@ -42,10 +44,11 @@ func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdf
 	}
 }
 
-// forceCommand returns the command that releases the next batch of holds that req selects, starting
-// after the uid after. next is the value of after for the following batch, or "" at the end. If
-// req.AsOf is set, the table spares a hold that is renewed before the command is applied, just as
-// it does for an expiry.
+// forceCommand returns the command that releases the next batch of the holds that req selects. The
+// batch starts after afterUID. The result next is the afterUID for the following batch, or "" at
+// the end.
+//
+// If req.AsOf is set, a hold is not released if its owner renews it before the command is applied.
 func (e *Engine) forceCommand(req *holdfast.ForceRequest, afterUID string) (cmd table.Command, next string, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -16,15 +16,17 @@ type replicatedLog interface {
 	// Term returns a number that identifies this process's most recent period of leadership.
 	Term() uint64
 
-	// RevokeAtNextLeader asks the next leader to revoke an undelivered grant if this process has
-	// lost leadership since term, or is losing it now. In that case it calls unconfirmed to get the
-	// holds to revoke. The caller must read term before it records the grant as undelivered.
+	// RevokeAtNextLeader asks the next leader to revoke an undelivered grant. It acts only if this
+	// process has lost leadership since the given term, or is losing it now. It then calls the
+	// unconfirmed function to get the holds to revoke.
+	//
+	// The caller must call Term before it records the grant as undelivered.
 	RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token)
 }
 
-// formerClockMargin is how long the former lease clock is kept beyond the grace period after this
-// process loses leadership. An undelivered grant is revoked when its client's grace period ends,
-// and only that clock knows whether another response has delivered the grant.
+// formerClockMargin is how long a former leader keeps its lease clock beyond the grace period. The
+// clock is still needed when a client's grace period ends, because only that clock knows whether
+// another response has delivered the client's grant.
 const formerClockMargin = 15 * time.Second
 
 // dropFormerClockLater schedules formerClock to be freed. The caller must hold mu.
@@ -39,9 +41,11 @@ func (e *Engine) dropFormerClockLater() {
 	})
 }
 
-// undeliveredInFormerTerm records in formerClock that a grant was not delivered, and returns the holds
-// that no other response from that term delivered. known is false, and nothing is recorded, if this
-// process is the leader or its former clock counts no delivery of the grant.
+// undeliveredInFormerTerm records a failed delivery after this process has lost leadership. It
+// returns the holds that no other response from that term delivered.
+//
+// It records nothing and returns false if this process is the leader, or if e.formerClock has no
+// record of a response with the grant.
 func (e *Engine) undeliveredInFormerTerm(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, known bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -86,9 +90,9 @@ func (s *Service) RevokeAsFormerLeader(uid string, tokens []holdfast.Token) bool
 	return known
 }
 
-// unconfirmed returns the holds of a failed revocation that no response has delivered since clock
-// recorded the grant as undelivered. The owner may have retried in the meantime, while this process
-// was still the leader.
+// unconfirmed returns the holds in a failed Revoke command that still need to be revoked. It leaves
+// out holds that a response has delivered in the meantime, which happens if the owner retried while
+// this process was still the leader. clock is the lease clock that recorded the failed delivery.
 func (e *Engine) unconfirmed(undo *table.Command, clock *lease.Clock) []holdfast.Token {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -97,12 +101,14 @@ func (e *Engine) unconfirmed(undo *table.Command, clock *lease.Clock) []holdfast
 	})
 }
 
-// InheritedRevocation returns the command that revokes an undelivered grant of an earlier leader,
-// sparing the holds that this leader has confirmed to their owner. It returns nil if that leaves
-// nothing to revoke.
+// InheritedRevocation returns the command that revokes a grant that an earlier leader could not
+// deliver. The command leaves out the holds that this leader has since confirmed to their owner. If
+// no holds remain, the result is nil.
 func (e *Engine) InheritedRevocation(uid string, tokens []holdfast.Token) *table.Command {
 	e.mu.Lock()
-	defer e.mu.Unlock() // any hold confirmed after this point is newer than AsOf
+	// The check below and AsOf are read under one lock, so a hold that is confirmed later is newer
+	// than AsOf and survives the command.
+	defer e.mu.Unlock()
 	unconfirmed := e.notRenewedSince(uid, tokens, time.Time{})
 	if len(unconfirmed) == 0 {
 		return nil

@@ -28,8 +28,9 @@ func (s *Service) Jobs(ctx context.Context, req holdfast.JobsRequest, visible st
 	return s.engine.history.Jobs(req, visible.Allows, current, version, time.Now()), nil
 }
 
-// scanCurrent takes a snapshot of the table. It returns a scan of the snapshot's holds on keys with
-// prefix, which runs without the engine's mutex, and the snapshot's highest fencing token.
+// scanCurrent takes a snapshot of the table. It returns a function that scans the snapshot's holds
+// under prefix, and the snapshot's highest fencing token. The function runs without the engine's
+// mutex.
 func (e *Engine) scanCurrent(prefix string) (jobs.Scan, uint64) {
 	e.mu.Lock()
 	snapshot, version := e.table.Snapshot(), e.table.Version()
@@ -58,7 +59,8 @@ func (e *Engine) annotateRuns(page *holdfast.History, visible storeapi.Scope) er
 			if !visible.Allows(key) {
 				continue
 			}
-			// The table is read first, so that a mark that ends in between is not missed.
+			// Read the table before the history. A hold that ends in between then appears twice
+			// instead of being missed.
 			e.mu.Lock()
 			e.table.EachHeldOn(key, func(p *table.HistoryRecord) { marks = append(marks, history.CurrentHold(p)) })
 			e.mu.Unlock()
@@ -68,9 +70,11 @@ func (e *Engine) annotateRuns(page *holdfast.History, visible storeapi.Scope) er
 	})
 }
 
-// countRuns reports the outcome of a command, which was applied at the time now, to the job
-// counter. Every node tracks the time of the last success. Only the node that runs the lease clock
-// counts runs, so followers and a replay of the log count nothing. The caller must hold mu.
+// countRuns passes the outcome of a command to the job counter. now is the time of the command, in
+// Unix milliseconds. The caller must hold mu.
+//
+// Every node tracks the time of each job's last success. Only the leader counts runs, so followers
+// and a replay of the log count nothing.
 func (e *Engine) countRuns(now int64, out *table.Outcome) {
 	if !e.runs.Enabled() {
 		return

@@ -8,12 +8,12 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// levelRetryInterval is the time between attempts to raise a wanted level. An attempt fails while a
-// node is unreachable or runs an earlier release.
+// levelRetryInterval is the time between attempts to raise the feature level. An attempt fails
+// while a node is unreachable or runs an earlier release.
 const levelRetryInterval = 5 * time.Second
 
-// needLevel raises the table to at least level, which enables the commands and fields that require
-// it. It fails if any node does not support the level.
+// needLevel raises the table's feature level to the given level, if it is lower. It fails if any
+// node does not support that level.
 func (s *Service) needLevel(ctx context.Context, level table.Level) error {
 	if s.engine.Level() >= level {
 		return nil
@@ -22,7 +22,7 @@ func (s *Service) needLevel(ctx context.Context, level table.Level) error {
 	return err
 }
 
-// wantLevel asks raiseWantedLevels to raise the level. It does not block.
+// wantLevel asks raiseWantedLevels to raise the feature level. It does not block.
 func (e *Engine) wantLevel(level table.Level) {
 	select {
 	case e.wantedLevel <- level:
@@ -30,9 +30,11 @@ func (e *Engine) wantLevel(level table.Level) {
 	}
 }
 
-// raiseWantedLevels raises the table's level whenever a command runs into behavior that a higher
-// level corrects, until ctx is done. The level is not raised in advance, because earlier releases
-// cannot open the data afterwards, and most tables never need the correction.
+// raiseWantedLevels raises the table's feature level on demand, until ctx is done. The demand comes
+// from a command that ran into a defect that a higher level fixes.
+//
+// The level is not raised in advance, because earlier releases cannot open the data afterwards, and
+// most tables never need the fix.
 func (e *Engine) raiseWantedLevels(ctx context.Context, log Log) {
 	for {
 		var level table.Level

@@ -47,9 +47,11 @@ func (e *Engine) listInBatches(req holdfast.ListRequest, withLock func(read func
 	return page
 }
 
-// addToPage appends keys to page, up to a total of stateBatch holders and waiters, and advances
-// req.After to the last key added. more reports whether the page is still incomplete. If the next
-// key alone exceeds a batch, it is returned as large.
+// addToPage appends keys to page, and advances req.After to the last key added. One call adds at
+// most stateBatch holders and waiters. The second result is true if the page is still incomplete.
+//
+// If the next key alone has more than stateBatch holders and waiters, addToPage returns it as
+// largeKey, and the caller must read it with getLarge.
 func (e *Engine) addToPage(page *holdfast.Page, req *holdfast.ListRequest) (largeKey string, more bool) {
 	budget := stateBatch
 	e.table.EachKey(req.Prefix, req.UID, req.After, req.Waited, func(key string) bool {

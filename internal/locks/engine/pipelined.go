@@ -24,8 +24,8 @@ type SentCommand interface {
 }
 
 // SendLock submits a lock request to log without blocking, and returns a function for
-// [storeapi.Call.Receive]. It returns nil, and does nothing, if req is invalid, if the table's
-// level must be raised first, or if the log cannot accept the command immediately.
+// [storeapi.Call.Receive]. It does nothing and returns nil in three cases: req is invalid, the
+// table's feature level must be raised first, or the log cannot accept the command immediately.
 func SendLock(s *Service, log PipelinedLog, req holdfast.LockRequest) func(context.Context) (storeapi.Call[holdfast.Grant], error) {
 	req, err := req.Normal()
 	if err != nil || len(req.Within) > 0 && s.engine.Level() < table.Level1 {

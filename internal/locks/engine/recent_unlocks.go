@@ -7,13 +7,13 @@ import (
 	"holdfast"
 )
 
-// recentUnlocks is a cache of recently unlocked tokens. It lets the response to a retried unlock
-// differ from the response to unlocking an expired hold. An unlocked token never becomes valid
+// recentUnlocks is a cache of recently unlocked tokens. An unlock that finds no hold uses it to
+// tell a retry from an attempt to unlock an expired hold. An unlocked token never becomes valid
 // again, so entries cannot go stale.
 //
 // The cache is set-associative: each row holds eight hashes, newest first, and an insertion evicts
-// the row's oldest. It takes 512 KiB; a larger table would not fit in the CPU cache and would slow
-// down every unlock.
+// the oldest hash of its row. It takes 512 KiB. A larger one would not fit in the CPU cache and
+// would slow down every unlock.
 type recentUnlocks [1 << 13][8]uint64
 
 var recentUnlocksSeed = maphash.MakeSeed()
@@ -36,8 +36,8 @@ func (r *recentUnlocks) add(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// among returns those of tokens that uid had unlocked before the current command. released is the
-// subsequence of tokens that the current command unlocked.
+// among returns the tokens that uid had already unlocked before the current command. The released
+// argument lists the tokens that the current command unlocked, in the same order as in tokens.
 func (r *recentUnlocks) among(uid string, tokens, released []holdfast.Token) (found []holdfast.Token) {
 	for _, token := range tokens {
 		if len(released) > 0 && token == released[0] {

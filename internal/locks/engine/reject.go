@@ -7,8 +7,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// RejectLocally returns the result of a non-waiting Lock command without using the log, if the
-// table would reject the command and stay unchanged. This is the common case for clients that poll.
+// RejectLocally rejects a non-waiting Lock command without writing it to the log. That is possible
+// if the table would reject the command and stay unchanged, which is the common case for clients
+// that poll.
 //
 // It returns false if the command must go through the log. It also returns false if the mutex is
 // busy, because the log is then faster than waiting.

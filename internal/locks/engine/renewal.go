@@ -7,8 +7,8 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// NotRenewedSince returns the tokens whose holds still exist but have not been extended or locked
-// again by uid since moment.
+// NotRenewedSince returns the tokens whose holds still exist, and that uid has neither extended nor
+// locked again since the given time.
 func (e *Engine) NotRenewedSince(uid string, tokens []holdfast.Token, moment time.Time) (stale []holdfast.Token) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

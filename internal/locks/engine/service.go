@@ -114,8 +114,8 @@ func waitDeadline(req holdfast.LockRequest) time.Time {
 	return monotonic.Now().Add(req.Wait)
 }
 
-// lockStarted converts the result of a Lock command to a Call that is either complete or waits in
-// the queue until end.
+// lockStarted converts the result of a Lock command to a Call. The Call is either complete, or
+// waits in the queue until deadline.
 func (s *Service) lockStarted(ctx context.Context, req holdfast.LockRequest, deadline time.Time, r Result, err error) (storeapi.Call[holdfast.Grant], error) {
 	grant, q, err := s.interpret(ctx, req, r, err)
 	if q == nil {
@@ -131,9 +131,11 @@ func (s *Service) lockCommand(req holdfast.LockRequest) table.Command {
 	}
 }
 
-// interpret converts the result of a Lock command to a grant, an error, or a queue position that
-// the caller must wait at. A rejected request also gets a position if an earlier attempt of it is
-// still queued, so that the caller cancels it.
+// interpret converts the result of a Lock command to a grant, an error, or a queue position at
+// which the caller must wait.
+//
+// A rejected request normally yields an error. If an earlier attempt of the same request is still
+// queued, interpret returns that position instead, so that the caller cancels it.
 func (s *Service) interpret(ctx context.Context, req holdfast.LockRequest, r Result, err error) (holdfast.Grant, *queuePosition, error) {
 	switch {
 	case err != nil:
@@ -152,10 +154,13 @@ func (s *Service) interpret(ctx context.Context, req holdfast.LockRequest, r Res
 	return holdfast.Grant{}, r.queued, nil
 }
 
-// waitInQueue waits at q for a grant until end. After a leader change it proposes the Lock command
-// again on this process's log; if another node is the leader, raftstore forwards the request there.
-// A rejection is final: if an earlier attempt of the request is still queued, its position is
-// cancelled first.
+// waitInQueue waits at q for a grant until deadline.
+//
+// After a leader change, it proposes the Lock command again. If another node is now the leader,
+// raftstore forwards the request there.
+//
+// A rejection is final. Before waitInQueue reports one, it cancels any earlier attempt of the
+// request that is still queued.
 func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *queuePosition, deadline time.Time) (holdfast.Grant, error) {
 	for {
 		grant, err := s.waitForGrant(ctx, q, deadline)
@@ -166,8 +171,9 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 		cmd.Wait = time.Now().Before(deadline)
 		r, err := s.propose(ctx, cmd)
 		if len(grant.Tokens) > 0 {
-			// Part of the expired grant may still be alive, because an upgrade can outlast the TTL
-			// of its request. Revoking spares any hold that r delivers too.
+			// The previous grant expired before it could be delivered, but some of its holds may
+			// still exist, because an upgrade can outlast the TTL of its request. Revoke them. Any
+			// hold that the new result r also delivers is kept.
 			s.revoke(req.UID, grant.Tokens)
 		}
 		if err != nil {
@@ -186,9 +192,12 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 // then revoke the expired grant, if any.
 var errResubmit = errors.New("the wait has ended without an answer")
 
-// waitForGrant waits until q is granted, end passes, or ctx is done. It leaves nothing behind (rule
-// 9): it cancels the position unless other requests wait there, and revokes an undelivered grant.
-// Along with errResubmit it may return an expired grant.
+// waitForGrant waits until q is granted, the deadline passes, or ctx is done.
+//
+// It cleans up after a request that gives up (rule 9): it cancels the position unless other
+// requests wait there, and it revokes a grant that cannot be delivered.
+//
+// If the grant has already expired, waitForGrant returns it together with errResubmit.
 func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, deadline time.Time) (holdfast.Grant, error) {
 	select {
 	case <-q.done:
@@ -202,7 +211,8 @@ func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, deadline t
 		s.cancelAfterGrace(q)
 		return holdfast.Grant{}, storeapi.ErrMayReconnect
 	}
-	stopped := !ended || holdfast.ErrorCode(context.Cause(ctx)) == holdfast.CodeUnavailable // as opposed to cancelled by the client
+	// stopped is false only if the client itself cancelled the request.
+	stopped := !ended || holdfast.ErrorCode(context.Cause(ctx)) == holdfast.CodeUnavailable
 	if stopped && s.closing.Err() != nil && !q.isDone() {
 		// Keep the position, so that the client can claim it from the next leader.
 		return holdfast.Grant{}, holdfast.Unknown(ErrStopping())
@@ -235,12 +245,13 @@ func (s *Service) cancelAfterGrace(q *queuePosition) {
 	})
 }
 
-// afterGrace runs cleanUp in the background after the grace period. The same delay separates the
-// retries of a failed command. If the service stops first, cleanUp does not run and the next leader
-// cleans up instead.
+// afterGrace runs cleanUp in the background after the grace period. It also serves as the delay
+// before a failed command is retried. If the service stops first, cleanUp does not run, and the
+// next leader cleans up instead.
 func (s *Service) afterGrace(cleanUp func()) {
 	if s.closing.Err() != nil {
-		return // background.Wait may already have returned
+		// Start no goroutine, because Service.Wait may already have returned.
+		return
 	}
 	s.background.Go(func() {
 		if timing.Sleep(s.closing, s.gracePeriod) {
@@ -272,7 +283,8 @@ func (s *Service) leaveQueue(ctx context.Context, q *queuePosition) (*table.Gran
 		return q.grant, nil
 	case err != nil:
 		return nil, holdfast.Unknown(err)
-	case len(r.Blockers) == 0: // a queued position always has a blocker
+	case len(r.Blockers) == 0:
+		// A queued position always has a blocker, so the command did not find the position.
 		return nil, errResubmit
 	}
 	return nil, holdfast.Locked(r.Blockers)
@@ -290,8 +302,8 @@ func (s *Service) revokeUndelivered(ctx context.Context, uid string, tokens []ho
 	return cause
 }
 
-// revoke revokes those holds of a grant that no other response delivers. If the command fails, it
-// is retried in the background.
+// revoke revokes the holds of a grant, except those that another response delivers. If the command
+// fails, it is retried in the background.
 func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeResult {
 	log, replicated := s.log.(replicatedLog)
 	var term uint64
@@ -316,16 +328,18 @@ func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeRes
 	return result
 }
 
-// retryRevocation proposes a failed revocation again after the grace period, or hands it to the
-// next leader. clock is the clock that recorded the grant as undelivered during term. The table
-// spares any hold that its owner has renewed since the first attempt.
+// retryRevocation retries a failed Revoke command after the grace period. If leadership moves, it
+// hands the revocation to the next leader. clock and term are the lease clock and the leadership
+// term of the first attempt. A hold that its owner has renewed since then is not revoked.
 func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term uint64) {
 	if log, replicated := s.log.(replicatedLog); replicated {
 		log.RevokeAtNextLeader(term, undo.UID, func() []holdfast.Token { return s.engine.unconfirmed(undo, clock) })
 	}
 	s.afterGrace(func() {
 		if s.engine.currentClock() != clock {
-			// A newer clock may have renewed the holds without the table's knowledge.
+			// Stop retrying, because leadership has changed. The owner may have renewed the holds
+			// under the new lease clock. Such renewals can bypass the table, so the table would not
+			// know that the command is stale.
 			return
 		}
 		if _, err := s.log.Propose(context.Background(), *undo); err != nil {
@@ -337,8 +351,8 @@ func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term 
 // Abandon cleans up after a Lock or Extend command whose client was told that the outcome is
 // unknown. It ignores other commands.
 //
-// A client that was willing to wait will retry and must not lose its position, so its queue
-// position or grant is reserved as if its server had failed.
+// A client that was willing to wait will retry, and must not lose its place. Abandon therefore
+// keeps that client's queue position or grant for the grace period.
 func (s *Service) Abandon(cmd *table.Command, r Result) {
 	switch {
 	case cmd.Wait && r.Status == table.Granted:
@@ -448,8 +462,8 @@ func (s *Service) propose(ctx context.Context, cmd table.Command) (Result, error
 	return s.log.Propose(ctx, cmd)
 }
 
-// read performs a linearizable read: it waits for Log.Verify and then returns the result of get. If
-// invalid is not nil, it returns that validation error instead.
+// read performs a linearizable read: it waits for Log.Verify and then calls get. The invalid
+// argument is the request's validation error. If it is not nil, read returns it immediately.
 func read[T any](ctx context.Context, s *Service, invalid error, get func() T) (T, error) {
 	var zero T
 	if invalid != nil {

@@ -35,8 +35,9 @@ func (e *Engine) shortState(key string, limit int) (lock holdfast.Lock, fits boo
 	return e.state(key, limit, stateBatch)
 }
 
-// state returns the state of key with at most limit waiters. If that takes more than budget holders
-// and waiters, fits is false and the state is incomplete. The caller must hold mu.
+// state returns the state of key with at most limit waiters. It copies at most budget holders and
+// waiters in total. If the key has more, it returns an incomplete state and false. The caller must
+// hold mu.
 func (e *Engine) state(key string, limit, budget int) (lock holdfast.Lock, fits bool) {
 	lock = holdfast.Lock{Key: key, Holders: []holdfast.Holder{}, Waiters: []holdfast.Waiter{}}
 	queued := e.table.QueueLength(key)
@@ -84,9 +85,9 @@ func (e *Engine) firstHolders(keys []string) []holdfast.Lock {
 	return locks
 }
 
-// getLarge is like get for a state of any size. It reads holders and waiters from a snapshot, and
-// then fills in their times in batches, each under withLock. The times are zero for a hold or
-// waiter that has ended since the snapshot.
+// getLarge is like [Engine.get] for a key with any number of holders and waiters. It reads them
+// from a snapshot, and then fills in their times in batches, with one call of withLock per batch.
+// The times are zero for a hold or waiter that has ended since the snapshot.
 func (e *Engine) getLarge(key string, limit int, withLock func(read func())) holdfast.Lock {
 	lock := holdfast.Lock{Key: key}
 	var snapshot *table.Snapshot
@@ -133,7 +134,7 @@ func (e *Engine) holder(h *holdfast.Hold) holdfast.Holder {
 	holder := holdfast.Holder{UID: h.UID, Version: h.Version, Mode: h.Mode, Limit: h.Limit, Exp: left, Held: held, Note: h.Note}
 	if e.clock != nil {
 		holder.Heard = e.clock.SinceRenewal(h.Key, h.UID)
-		// Due must not be zero, which would mean that it is unknown.
+		// Replace a Due of exactly zero with -1 ms, because zero means unknown.
 		holder.Due = cmp.Or((h.Exp/3 - holder.Heard).Truncate(time.Millisecond), -time.Millisecond)
 	}
 	if h.Version <= e.inherited.version {
@@ -158,9 +159,9 @@ func (e *Engine) waiter(w *table.Waiter, now time.Time) holdfast.Waiter {
 	return waiter
 }
 
-// age returns the wall-clock time elapsed since the Unix millisecond since. It returns zero if
-// since is unknown, or if the age is no greater than measured, the duration that this leader has
-// observed itself.
+// age returns the wall-clock time elapsed since startMillis, a Unix time in milliseconds. The
+// measured argument is the part of that time that this leader has observed itself. age returns zero
+// if it would add nothing to that measurement, or if the start is unknown.
 func (e *Engine) age(startMillis int64, measured time.Duration) time.Duration {
 	age := e.wallClock.now().Sub(time.UnixMilli(startMillis)).Truncate(time.Millisecond)
 	if startMillis == 0 || age <= measured {

@@ -7,12 +7,15 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// ApplyAfterStepDown applies a command that this process proposed as the leader, after it has lost
-// leadership. Another leader may already have started the TTLs of the holds, so r is empty for a
-// Lock, Extend or Transact command, and the client must retry.
+// ApplyAfterStepDown applies a command that this process proposed while it was the leader, but that
+// was committed after it lost leadership.
 //
-// grants lists the holds that the command created. This process never delivers them, but a later
-// leader may.
+// For a Lock, Extend or Transact command, the Result is empty and the client must retry. This
+// process cannot report how long the holds will last, because another leader may already have
+// started their TTLs.
+//
+// The second result lists the holds that the command created. This process never delivers them, but
+// a later leader may.
 func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []table.Grant) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -41,9 +44,10 @@ func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []tabl
 	return r, grants
 }
 
-// Undelivered filters grants from ApplyAfterStepDown down to those that this process has not
-// delivered. It returns false while a lease clock is running here, because a later response could
-// still deliver them, and also if the former clock is no longer available.
+// Undelivered takes grants returned by ApplyAfterStepDown, and returns the ones that this process
+// has not delivered. It returns false if it cannot tell. That is the case while this process is the
+// leader, because a later response could still deliver a grant, and after the former lease clock
+// has been freed.
 func (e *Engine) Undelivered(grants []table.Grant) ([]table.Grant, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -22,8 +22,9 @@ func (e *Engine) StartClock() {
 	go inherit()
 }
 
-// startClock replaces the lease clock. The caller must hold mu, and must call inherit without
-// holding it. Existing holds may not expire until inherit has added them.
+// startClock replaces the lease clock. The caller must hold mu. The returned function adds the
+// existing holds to the new clock, and must be called without holding mu. Until it has added a
+// hold, that hold might not expire on time.
 func (e *Engine) startClock() (inherit func()) {
 	version := e.table.Version()
 	e.inherited.version, e.inherited.position = version, e.table.LastPosition()

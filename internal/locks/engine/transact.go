@@ -19,8 +19,8 @@ func (s *Service) Transact(ctx context.Context, t storeapi.Transaction) (storeap
 	if err := s.needLevel(ctx, table.Level2); err != nil {
 		return storeapi.TransactionResult{}, err
 	}
-	// The floor needs a separate command, because nodes at commit ab2d4f92 ignore Floor in a
-	// Transact command.
+	// Raise the version counter with a separate command, because nodes built from commit ab2d4f92
+	// ignore the Floor field of a Transact command.
 	if t.Floor > 0 {
 		if _, err := s.propose(ctx, table.Command{Op: table.RaiseVersion, Floor: t.Floor}); err != nil {
 			return storeapi.TransactionResult{}, err
@@ -61,9 +61,9 @@ func (s *Service) transactCommand(t *storeapi.Transaction) (table.Command, error
 	return cmd, nil
 }
 
-// recordChanges updates the lease clock for the existing holds that a Transact command changed.
-// They count as delivered, because their owner evidently knows them, and their TTLs may have become
-// shorter.
+// recordChanges updates the lease clock for the existing holds that a Transact command changed. It
+// marks the holds as delivered, because an owner that changes a hold evidently knows about it. It
+// also applies any TTL that has become shorter.
 func (e *Engine) recordChanges(cmd *table.Command) {
 	for i := range cmd.Changes {
 		if c := &cmd.Changes[i]; c.UID != "" && !c.Release && (c.Exp > 0 || c.NewNote != "") {

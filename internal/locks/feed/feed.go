@@ -6,8 +6,8 @@
 // cost of publishing does not grow with the number of watchers. When wake-ups become too frequent,
 // watchers pause between reads and receive events in batches.
 //
-// After the last watcher leaves, the feed retains the next Capacity events in case it resumes.
-// Later events are only counted.
+// After the last watcher leaves, the feed retains the next Capacity events in case that watcher
+// resumes. After that it stops storing events and only advances the ID.
 package feed
 
 import (
@@ -30,9 +30,9 @@ const segmentSize = 256
 type Feed struct {
 	mu sync.Mutex
 
-	// segments holds the newest events, at least Capacity of them once that many were published.
-	// Every segment but the last is full. Published events are immutable, so watchers read them
-	// without holding mu.
+	// segments holds the newest events. It retains at least Capacity events, once that many have
+	// been published. Every segment but the last is full. Published events are immutable, so
+	// watchers read them without holding mu.
 	segments [][]holdfast.Event
 	first    uint64 // ID of the first event in segments; meaningless while there are none
 	next     uint64 // ID of the next event
@@ -138,15 +138,16 @@ func (f *Feed) ExpectWatcher() {
 	f.retention = Capacity
 }
 
-// Watch returns the events that match req, starting after the ID req.After or, if that is zero,
-// with the next event published. See [holdfast.Service].
+// Watch returns the events that match req. It starts after the event whose ID is req.After. If
+// req.After is zero, it starts with the next event published. See [holdfast.Service].
 func (f *Feed) Watch(ctx context.Context, req holdfast.WatchRequest) iter.Seq2[holdfast.Event, error] {
 	f.mu.Lock()
 	f.watchers++
 	w := &watcher{feed: f, filter: filter{req.Prefix, req.UID}, after: cmp.Or(req.After, f.next-1), reset: f.reset}
 	f.mu.Unlock()
 	remove := sync.OnceFunc(f.removeWatcher)
-	stop := context.AfterFunc(ctx, remove) // even if the sequence is never ranged over
+	// Unregister the watcher when ctx ends, even if the caller never iterates over the events.
+	stop := context.AfterFunc(ctx, remove)
 	return func(yield func(holdfast.Event, error) bool) {
 		defer remove()
 		defer stop()

@@ -2,9 +2,9 @@ package feed
 
 import "holdfast"
 
-// PublishFrom is like Publish for events that another process has numbered consecutively, starting
-// at first. It skips events that the feed already has. If events are missing before first, watchers
-// receive a gap event. A feed must not mix Publish and PublishFrom.
+// PublishFrom is like Publish for events that another process has numbered consecutively. The
+// caller passes the ID of events[0]. Events that the feed already has are skipped. If the IDs leave
+// a gap, watchers receive a gap event. A feed must not mix Publish and PublishFrom.
 func (f *Feed) PublishFrom(first uint64, events []holdfast.Event) {
 	f.mu.Lock()
 	if first > f.next || f.interrupted {
@@ -22,8 +22,8 @@ func (f *Feed) Interrupt() {
 	f.interrupted = true
 }
 
-// Resume ends an interruption. next is the ID of the next event; if any were missed, watchers
-// receive a gap event.
+// Resume ends an interruption. The argument is the ID of the next event. If the feed has missed any
+// events, watchers receive a gap event.
 func (f *Feed) Resume(next uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -12,11 +12,12 @@ type group struct {
 	filter filter
 	size   int
 	woken  chan struct{} // closed at the first matching event; no watcher joins after that
-	after  uint64        // set before woken is closed; no event up to this ID matches
+	after  uint64        // last ID before the event that woke the group; zero after a gap
 }
 
-// shape is the length of a filter's prefix in bytes, and whether the filter has a uid. Publishing
-// an event takes one map lookup per distinct shape instead of one comparison per filter.
+// shape describes a filter by the length of its prefix in bytes, and by whether it has a uid. For a
+// given shape, only one filter can match an event. Publishing an event therefore takes one map
+// lookup per distinct shape, instead of one comparison per filter.
 type shape struct {
 	prefix int
 	uid    bool

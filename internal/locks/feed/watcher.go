@@ -22,7 +22,7 @@ type watcher struct {
 	after  uint64          // the ID of the last event read
 	reset  <-chan struct{} // value of Feed.reset when the watcher started
 
-	from    uint64 // value of after when the watcher last waited
+	from    uint64 // value of the after field when the watcher last waited
 	matches uint64 // number of matching events since then
 }
 
@@ -76,8 +76,8 @@ func (w *watcher) read() (events []holdfast.Event, gap holdfast.Event) {
 	return events, gap
 }
 
-// If fewer than one in rareMatchRatio events matches, waking a watcher for each match is cheaper
-// than having it filter every event.
+// rareMatchRatio separates rare matches from frequent ones. If fewer than one in this many events
+// matches, waking a watcher for each match is cheaper than having it filter every event.
 const rareMatchRatio = 1024
 
 // wait blocks until a matching event may be available or the watcher must stop. If matches are

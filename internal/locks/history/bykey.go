@@ -12,10 +12,11 @@ import (
 // typicalRecordSize is the size of a record with short names, in bytes.
 const typicalRecordSize = 50
 
-// ReadByKey returns a page for a request that has ByKey set. It adds whole keys, each with its
-// newest entry first, until the page has at least req.Limit entries. current must yield the current
-// holds on a key. It is called after the key's records have been copied, so those holds end later
-// than all of the records.
+// ReadByKey returns a page for a request that has ByKey set. It adds the complete history of one
+// key after another, newest entry first, until the page has at least req.Limit entries.
+//
+// The current function must yield the current holds on a key. ReadByKey calls it after copying the
+// key's records, so the holds that it yields end later than all of those records.
 func (m *Memory) ReadByKey(
 	req holdfast.HistoryRequest, visible func(key string) bool, current func(key string, yield func(*table.HistoryRecord)),
 ) (holdfast.History, error) {

@@ -41,9 +41,9 @@ func (d *details) addTo(p *table.HistoryRecord) {
 	p.Exp, p.TwoClocks = time.Duration(d.exp)*time.Millisecond, d.twoClocks == 1
 }
 
-// mergeDetails inserts details into the records in plain. Files written up to commit 6b439c89 store
-// the details in a separate part, with three zeros for a record that has none. It returns false if
-// the details do not match the records.
+// mergeDetails converts records from an older file format. Files written up to commit 6b439c89
+// store the details apart from the records, with three zeros for a record that has none.
+// mergeDetails returns the records with their details inserted, or false if the two do not match.
 func mergeDetails(plain, details []byte) (records []byte, ok bool) {
 	records = make([]byte, 0, len(plain)+len(details))
 	for len(plain) > 0 {

@@ -49,9 +49,10 @@ var ErrDamaged = errors.New("the history is damaged")
 // flushSize is the number of buffered bytes at which Save writes to its output.
 const flushSize = 64 << 10
 
-// Save starts saving the memory; now is the time of the last command. The returned function writes
-// the file to w, and may run while records are being added. Its argument applied must return the
-// index of the last command applied.
+// Save starts saving the history. now is the time of the last command.
+//
+// The returned function writes the file to w, and may run while records are being added. It takes a
+// callback that must return the index of the last command applied.
 func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64) error) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -84,7 +85,8 @@ func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64
 			}
 		})
 		m.lock()
-		// Read this after the keys: evicting one in the meantime has updated m.since or its group.
+		// Read m.since and the groups after the keys. If a key was evicted during the save, the
+		// loss of its records is then reflected in one of them.
 		since := m.since
 		for _, g := range m.groups {
 			b = appendPart(b, partGroup, func(b []byte) []byte { return binary.AppendUvarint(appendText(b, g.prefix), uint64(g.dropped)) })
@@ -223,8 +225,9 @@ func (m *Memory) readKey(in *reader, more keyDetails) {
 	m.evict()
 }
 
-// records validates the remaining input and returns a copy of it and the number of records. If
-// deadlocks is set, every record must be a deadlock; otherwise none may be.
+// records validates the rest of the input as a list of records, and returns a copy and their
+// number. If deadlocks is true, all records must be deadlock records. If it is false, the input
+// must not contain any.
 func (in *reader) records(deadlocks bool) (records []byte, n int) {
 	for rest := in.rest; len(rest) > 0; n++ {
 		r, others, err := readRecord(rest)

@@ -13,7 +13,8 @@ import (
 func CurrentHold(p *table.HistoryRecord) holdfast.PastHold { return pastHold(p, 0) }
 
 // EachHold yields the ended holds on the keys that match accepts. The pointer is valid only until
-// yield returns. EachHold returns the end of the latest record that was dropped from those keys.
+// yield returns. The result is the end time of the newest record that those keys have lost to the
+// size limit.
 func (m *Memory) EachHold(match func(key string) bool, yield func(*holdfast.PastHold)) (dropped time.Time) {
 	var last int64
 	var hold holdfast.PastHold
@@ -56,9 +57,11 @@ func eachHold(key string, records []byte, hold *holdfast.PastHold, yield func(*h
 	}
 }
 
-// Jobs summarizes the runs in the memory and among the current holds, which current yields. The
-// request must be in its normal form. Jobs ignores ended holds with a fencing token above
-// maxVersion, so that a caller can match the memory to a snapshot of the current holds.
+// Jobs summarizes the job runs in the history, together with the holds that the current function
+// yields. req must be normalized.
+//
+// Ended holds with a fencing token above maxVersion are ignored. If the current holds come from a
+// snapshot, this keeps the history consistent with that snapshot.
 func (m *Memory) Jobs(req holdfast.JobsRequest, visible func(key string) bool, current jobs.Scan, maxVersion uint64, now time.Time) holdfast.Jobs {
 	var since time.Time
 	scan := func(match func(key string) bool, yield func(*holdfast.PastHold)) {
@@ -101,14 +104,16 @@ func (c *Recorder) EachHeld(match func(key string) bool, yield func(*holdfast.Pa
 type runCounts struct {
 	jobs.Counter
 
-	// marks maps the key of each current done mark that was granted through this process to its
-	// fencing token. Recorder.mu guards it.
+	// marks maps each held KEY/done key to the fencing token of its hold. It covers only holds that
+	// were granted through this process. Recorder.mu guards it.
 	marks map[string]uint64
 }
 
-// JobCounter returns the counter of job runs. Of the servers that share a store, the one that
-// grants a done mark counts the success, and the one that releases a run's lock counts any other
-// outcome. Every server learns of an expiry, so only the one that granted the lock counts it.
+// JobCounter returns the counter of job runs. When several servers share a store, exactly one of
+// them counts each run:
+//   - A success is counted by the server that grants the KEY/done lock.
+//   - An expiry is counted by the server that granted the run's lock, although all servers see it.
+//   - Any other outcome is counted by the server that releases the run's lock.
 func (c *Recorder) JobCounter() *jobs.Counter { return &c.runs.Counter }
 
 // countGrant reports a new hold to the job counter. The caller must hold mu.
@@ -134,7 +139,7 @@ func (c *Recorder) countEnds(ended []Ended, end holdfast.End) {
 		grantedHere := c.held[e.Released]
 		switch {
 		case grantedHere == nil && end == holdfast.EndExpired:
-			// The server that granted the hold counts it.
+			// Do not count this expiry. The server that granted the hold counts it.
 		case e.Hold != nil:
 			c.runs.Ended(&e.Hold.Hold, end, markVersion)
 		case grantedHere != nil:
@@ -143,7 +148,8 @@ func (c *Recorder) countEnds(ended []Ended, end holdfast.End) {
 	}
 }
 
-// forgetMarks removes the done marks among holds, which have ended. The caller must hold mu.
+// forgetMarks removes the given holds, which have ended, from c.runs.marks. The caller must hold
+// mu.
 func (c *Recorder) forgetMarks(holds []table.HistoryRecord) {
 	if len(c.runs.marks) == 0 {
 		return

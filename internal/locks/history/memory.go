@@ -31,14 +31,14 @@ type Memory struct {
 	bySize ranking[group]
 	unused []*keyLog // evicted logs, kept for reuse
 
-	// since is the time after which the memory is complete, or zero if nothing has been recorded
+	// since is the time after which the history has no gaps, or zero if nothing has been recorded
 	// yet.
 	since   int64
 	created int64 // when the memory was created
-	begun   bool  // since has been set; lets Add check that without taking mu
+	begun   bool  // Add has initialized the since field; Add reads this without mu
 
-	// New records are buffered here until lock moves them to the logs. The logs are usually not in
-	// the CPU cache, so updating many in a row is faster.
+	// New records are buffered here until [Memory.lock] moves them to the logs of their keys. The
+	// logs are usually not in the CPU cache, so updating many in a row is faster.
 	recent        []recentRecord
 	recentRecords []byte
 
@@ -48,11 +48,13 @@ type Memory struct {
 	waits     waits
 }
 
-// fileCoverage describes which commands the loaded file already contains. The log replays those
-// commands after a restart, and they must not be recorded twice.
+// fileCoverage describes which commands the loaded history file already contains. After a restart,
+// those commands are replayed from the Raft log, and they must not be recorded twice.
 type fileCoverage struct {
-	time        int64  // no command in the file is later than this
-	partialUpTo uint64 // commands up to this index may be saved for some keys only; see Save
+	time int64 // no command in the file is later than this
+	// Commands up to this index were applied while the file was being written, so the file may
+	// contain their records for some keys only.
+	partialUpTo uint64
 }
 
 type recentRecord struct {
@@ -75,7 +77,7 @@ type keyLog struct {
 	dropped int64  // end time of the newest dropped record, or zero
 	index   int    // position in Memory.all
 	group   *group
-	rank    rank // in group.byRecords, classed by number of records
+	rank    rank // position in group.byRecords
 }
 
 // group tracks the keys that have the same [Prefix].
@@ -112,9 +114,9 @@ func Prefix(key string) string { return key[:strings.IndexAny(key, "/:")+1] }
 // Enabled reports whether the memory records anything.
 func (m *Memory) Enabled() bool { return m.limit > 0 }
 
-// ContinueAfter declares that the next Add follows the command with the index applied and the time
-// now, which is zero if unknown. If the memory has not seen all commands up to that one, it is
-// considered complete only from now on.
+// ContinueAfter tells the history that the next Add follows the command with the given index. now
+// is the time of that command, or zero if unknown. If the history has missed any command up to that
+// index, it counts as complete only from that time on.
 func (m *Memory) ContinueAfter(index uint64, now int64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -125,8 +127,8 @@ func (m *Memory) ContinueAfter(index uint64, now int64) {
 	m.since, m.waits.since = now, now
 }
 
-// TimeOrStart returns since or, if since is zero and thus unknown, the time at which the history
-// starts.
+// TimeOrStart returns millis if it is not zero. Zero stands for an unknown time, and is replaced by
+// the time at which the history starts.
 func (m *Memory) TimeOrStart(millis int64) int64 {
 	if millis != 0 {
 		return millis
@@ -136,12 +138,12 @@ func (m *Memory) TimeOrStart(millis int64) int64 {
 	return m.completeSince()
 }
 
-// completeSince returns the time after which the memory is complete, or its creation time if nothing
-// has been recorded yet. The caller must hold mu.
+// completeSince returns the time after which the history has no gaps. If nothing has been recorded
+// yet, that is the time at which m was created. The caller must hold mu.
 func (m *Memory) completeSince() int64 { return cmp.Or(m.since, m.created) }
 
-// Add records the holds, waits and deadlock in out. applied is the index of the command, and now is
-// its time.
+// Add records the holds, waits and deadlock in a command's outcome. The first two arguments are the
+// index and the time of the command.
 func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 	if m.limit < 0 {
 		return
@@ -187,8 +189,8 @@ func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 	}
 }
 
-// clockSteppedBack handles a wall clock that was stepped back to now. It caps all completeness
-// times at now, so that the memory does not claim to be complete only from some time in the future.
+// clockSteppedBack handles a wall clock that has jumped back. The times from which the history
+// counts as complete may now lie in the future, so it caps them at the current time.
 func (m *Memory) clockSteppedBack(now int64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -335,8 +337,8 @@ func (m *Memory) addDeadlock(now int64, cycle []holdfast.Link) {
 	}
 }
 
-// deadlocksSince returns the time after which the memory has all deadlocks. It uses waits.since
-// because, unlike m.since, that does not advance when keys are evicted.
+// deadlocksSince returns the time after which the history has all deadlocks. It starts from
+// m.waits.since instead of m.since, because evicting keys advances m.since but drops no deadlocks.
 func (m *Memory) deadlocksSince() int64 {
 	return max(cmp.Or(m.waits.since, m.created), m.deadlocks.dropped)
 }

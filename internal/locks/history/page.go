@@ -26,7 +26,7 @@ type Page struct {
 
 	deadlocksSince int64
 	wantsBefore    bool
-	before         *holdfast.PastHold // the last hold that ended before from
+	before         *holdfast.PastHold // the last hold that ended before req.From
 }
 
 // entry is a record or a current hold.
@@ -60,7 +60,7 @@ func SortTime(h *holdfast.PastHold) int64 {
 }
 
 // CursorAfter returns a value for HistoryRequest.After that skips all entries whose [SortTime] is
-// time or later. Unlike History.Next, it means the same on all servers that share a Redis.
+// sortTime or later. Unlike History.Next, this cursor is valid on all servers that share a Redis.
 func CursorAfter(sortTime int64) string { return sortKey{time: sortTime}.String() }
 
 // NewPage validates req and returns an empty page for it. The page includes only keys for which
@@ -231,8 +231,9 @@ func (p *Page) result(since int64) holdfast.History {
 		p.found = p.found[:p.req.Limit]
 		h.Next = p.found[p.req.Limit-1].String()
 	}
-	// ended and began describe the holds that are current (ended is false) or whose end was
-	// observed.
+	// The same hold can appear in several entries. Collect the holds whose state is certain,
+	// because they are current or their end was observed. The maps record whether each has ended
+	// and when it began, so that the next loop can skip outdated entries.
 	ended := map[holdfast.Released]bool{}
 	began := map[holdfast.Released]int64{}
 	for i := range p.found {
@@ -252,13 +253,13 @@ func (p *Page) result(since int64) holdfast.History {
 		case e.time < currentOffset && past.End == "":
 			h.Abandoned = append(h.Abandoned, pastWait(past, e.end))
 		case past.End == "" && hasEnded:
-			// The hold ended after the current holds were read.
+			// Skip this current hold. It ended after the current holds were read, and has a record.
 		case past.End == holdfast.EndUnknown && known:
-			// Another server that shares the Redis extended the hold, and this one assumed it had
-			// expired.
+			// Skip this record. This server assumed that the hold had expired, but another server
+			// that shares the Redis had extended it.
 		case past.End == holdfast.EndUpgraded && known && began[idOf(past)] < e.end:
-			// The upgrade was revoked, and Redis restored the shared hold with its original start
-			// time.
+			// Skip this record. The upgrade was revoked, and Redis restored the shared hold with
+			// its original start time.
 		default:
 			h.Holds = append(h.Holds, pastHold(past, e.end))
 		}

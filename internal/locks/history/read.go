@@ -38,8 +38,8 @@ func (m *Memory) Read(p *Page) holdfast.History {
 	return p.result(max(since, m.completeSinceForPrefix(p.req.Prefix)))
 }
 
-// completeSinceForPrefix returns the time after which no key that may begin with prefix has lost records by
-// being evicted.
+// completeSinceForPrefix returns the time after which no key under prefix has lost records by being
+// evicted as a whole.
 func (m *Memory) completeSinceForPrefix(prefix string) (last int64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -74,8 +74,8 @@ func (m *Memory) eachPart(matches func(key string) bool, yield func([]logCopy)) 
 	}
 }
 
-// copyPart copies a batch of matching logs, starting at index from in m.all. It returns the index
-// at which to continue, and whether any logs remain.
+// copyPart copies a batch of matching logs, starting at m.all[firstIndex]. It returns the index at
+// which to continue, and whether any logs remain.
 func (m *Memory) copyPart(part *logBatch, firstIndex int, matches func(key string) bool) (next int, more bool) {
 	part.logs, part.space = part.logs[:0], part.space[:0]
 	m.lock()

@@ -182,7 +182,7 @@ func (in *reader) past(kind int, end int64) (p table.HistoryRecord) {
 // maxMillis bounds times and durations in milliseconds. As a Unix time, it falls in the year 2109.
 const maxMillis = 1 << 42
 
-// number reads a varint, and fails if it exceeds high.
+// number reads a varint. A value above the given maximum marks the reader as failed.
 func (in *reader) number(high uint64) uint64 {
 	v, n := binary.Uvarint(in.rest)
 	if n <= 0 || v > high {

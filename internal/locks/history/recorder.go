@@ -11,9 +11,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Recorder builds a history from the operations that pass through this process. It is for a store
-// without a local lock table, in which other processes can change the same locks unobserved. It is
-// safe for concurrent use.
+// Recorder builds a history from the operations that pass through this process. It serves a store
+// without a local lock table, such as the Redis store, where other processes can change the same
+// locks unobserved. It is safe for concurrent use.
 type Recorder struct {
 	*Memory
 	clock func() Timestamp
@@ -22,12 +22,12 @@ type Recorder struct {
 	mu        sync.Mutex
 	applied   uint64
 	offset    int64 // Timestamp.Offset after the last clock step
-	steppedAt int64 // Unix ms of that step, by the later of the old and the new clock
+	steppedAt int64 // Unix ms of that step, by whichever clock setting is later
 	held      map[holdfast.Released]*heldLock
 	scans     uint64 // number of calls of BeginScan
-	sweepAt   int    // size of held that triggers the next sweep
+	sweepAt   int    // len(held) that triggers the next sweep
 	early     map[holdfast.Released]earlyEnd
-	pruneAt   int // size of early that triggers the next pruning
+	pruneAt   int // len(early) that triggers the next pruning
 	runs      runCounts
 }
 
@@ -43,7 +43,9 @@ type heldLock struct {
 	table.HistoryRecord        // Since is a Timestamp.Monotonic
 	expires             int64  // monotonic deadline; another process may have extended it
 	lastScan            uint64 // value of Recorder.scans when the store last reported the hold
-	missingAt           int64  // monotonic time when a scan missed it with no end reported, or zero
+	// missingAt is the monotonic time at which a scan found the hold gone although no end had been
+	// reported. It is zero if that has not happened.
+	missingAt int64
 }
 
 // Ended describes a hold that has ended, for [Recorder.Ended].
@@ -53,9 +55,9 @@ type Ended struct {
 	Hold    *table.HistoryRecord // the store's data for a hold unknown to the Recorder; nil if not fetched
 }
 
-// earlyEnd is the end of a hold that another process released and that is not in Recorder.held.
-// This process may yet learn that it granted the hold, because the grant and the notification of
-// the release arrive on different connections.
+// earlyEnd remembers that another process released a hold that the Recorder does not know. The hold
+// may still turn out to have been granted through this process. The grant and the notification of
+// the release arrive on different connections, so the notification can come first.
 type earlyEnd struct {
 	Ended
 	end    holdfast.End
@@ -107,8 +109,8 @@ func (c *Recorder) add(now int64, out table.Outcome) {
 	c.Add(c.applied, now, &out)
 }
 
-// Locked records that req was granted tokens. sent is when the request was sent, and queued is when
-// it was queued, or zero if it was granted immediately.
+// Locked records that req was granted tokens. The last two arguments are the times at which the
+// request was sent and queued. The queue time is zero if the request was granted immediately.
 func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, sent, queued time.Time) {
 	if !c.Enabled() {
 		return
@@ -130,11 +132,13 @@ func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, se
 			}
 			continue
 		}
-		// A version is the grant time in Unix microseconds, or higher if the counter is ahead of
-		// the clock.
+		// Derive the start of the hold from its version. A version is the grant time in Unix
+		// microseconds, or a higher number if the counter is ahead of the clock.
 		began := min(now.Monotonic, int64(token.Version/1000)-now.Offset)
 		if now.Monotonic-began > time.Since(sent).Milliseconds()+grantMargin {
-			continue // another process granted it; this request only renewed it
+			// The hold is older than this request, so another process granted it and this request
+			// only renewed it.
+			continue
 		}
 		c.held[id] = &heldLock{expires: now.Monotonic + req.Exp.Milliseconds(), lastScan: c.scans, HistoryRecord: table.HistoryRecord{Since: began, Waited: waited, Hold: holdfast.Hold{
 			Key: token.Key, UID: req.UID, Mode: req.Keys[i].Mode, Limit: req.Keys[i].Limit, Version: token.Version, Exp: req.Exp, Note: req.Note,
@@ -169,8 +173,8 @@ func (h *heldLock) historyRecord(now Timestamp) table.HistoryRecord {
 	return p
 }
 
-// sweep records the holds whose deadline has passed. Their end is EndUnknown, because another
-// process may have extended or released them.
+// sweep moves the holds whose deadline has passed to the history. It records their end as
+// EndUnknown, because another process may have extended or released them.
 func (c *Recorder) sweep(now Timestamp) {
 	for _, h := range c.held {
 		if h.expires+sweepMargin < now.Monotonic {
@@ -187,7 +191,8 @@ func (c *Recorder) sweep(now Timestamp) {
 	c.sweepAt = max(minSweep, 2*len(c.held))
 }
 
-// Sweep records the holds whose deadline has passed. It must be called before ReadByKey.
+// Sweep moves the holds whose deadline has passed to the history. It must be called before
+// ReadByKey.
 func (c *Recorder) Sweep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -203,10 +208,12 @@ func (c *Recorder) BeginScan() uint64 {
 	return c.scans
 }
 
-// Read adds the matching records to p and returns the page. scan is either zero, or the result of
-// BeginScan if [Recorder.Observe] has since been called for every current hold that p selects. A
-// tracked hold that the scan missed is reported with an unknown end, because the store may have
-// lost its data.
+// Read adds the matching records to p and returns the page.
+//
+// If the caller has passed every current hold that p selects to [Recorder.Observe], scan is the
+// number that BeginScan returned beforehand. Otherwise it must be zero. If the scan missed a hold
+// that the Recorder tracks, the store may have lost its data, so Read reports that hold with an
+// unknown end.
 func (c *Recorder) Read(p *Page, scan uint64) holdfast.History {
 	c.mu.Lock()
 	now := c.now()
@@ -274,8 +281,8 @@ func (c *Recorder) Ended(ended []Ended, end holdfast.End, reason, by string) {
 	c.ended(c.now(), ended, end, reason, by)
 }
 
-// EndedElsewhere records that another process has released a hold. It takes effect only if the hold
-// was, or turns out to have been, granted through this process.
+// EndedElsewhere records that another process has released a hold. Only holds that were granted
+// through this process get a record. The grant may be reported after this call; see earlyEnd.
 func (c *Recorder) EndedElsewhere(ended Ended, end holdfast.End, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -296,7 +303,8 @@ func (c *Recorder) ended(now Timestamp, ended []Ended, end holdfast.End, reason,
 	out := table.Outcome{History: make([]table.HistoryRecord, 0, len(ended))}
 	for i := range ended {
 		e := &ended[i]
-		// Unless the store or this process knows more, only the end is known.
+		// Start with a minimal record, and replace it below if the store or this process has
+		// details about the hold.
 		p := table.HistoryRecord{Since: now.Time(), Hold: holdfast.Hold{Key: e.Key, UID: e.UID, Version: e.Version}}
 		if e.Hold != nil {
 			p = *e.Hold
@@ -336,9 +344,9 @@ func (c *Recorder) Deadlock(cycle []holdfast.Link) {
 	c.add(c.now().Time(), table.Outcome{Status: table.Deadlock, Cycle: cycle})
 }
 
-// Observe records that the store currently has the hold p, with a remaining TTL of exp, and fills
-// in when p was granted and how long its owner waited. If the hold was granted through another
-// process, the grant time is derived from held, its age according to the store.
+// Observe records that the store currently has the hold p, with a remaining TTL of exp. It fills in
+// p.Since and, if known, p.Waited. age is how long the hold has existed according to the store. It
+// is used to estimate p.Since if the hold was granted through another process.
 func (c *Recorder) Observe(p *table.HistoryRecord, age, exp time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -352,7 +360,8 @@ func (c *Recorder) Observe(p *table.HistoryRecord, age, exp time.Duration) {
 	p.Since = now.Time() - age.Milliseconds()
 	granted := int64(p.Version / 1000)
 	if granted <= now.Time() {
-		p.Since = max(p.Since, granted) // held includes the time before an upgrade
+		// For an upgraded hold, age includes the time before the upgrade.
+		p.Since = max(p.Since, granted)
 	}
 	p.TwoClocks = granted > now.Time() || p.Since < c.steppedAt
 }

@@ -40,11 +40,11 @@ func (t *total) add(more total) {
 }
 
 // waitPrefix returns the prefix under which waits for key are counted. A key without a prefix is
-// counted by itself.
+// counted under its full name.
 func waitPrefix(key string) string { return cmp.Or(Prefix(key), key) }
 
-// add counts a wait that ended at now. waited may be negative if the wall clock was stepped back,
-// and then counts as zero.
+// add counts a wait that ended at the given time. A negative duration counts as zero; it can occur
+// if the wall clock was stepped back.
 func (w *waits) add(key string, now, waited int64) {
 	waited = max(0, waited)
 	number := max(0, now) / hourMillis
@@ -64,8 +64,8 @@ func (w *waits) add(key string, now, waited int64) {
 	h.prefixes[prefix] = &one
 }
 
-// dropShorter drops the prefix with the shortest total wait if that total is less than waited, and
-// reports whether it did.
+// dropShorter makes room for a new prefix whose wait has the given duration. It drops the prefix
+// with the shortest total wait if that total is shorter, and reports whether it dropped one.
 func (h *hour) dropShorter(waited int64) bool {
 	shortest := ""
 	for prefix, t := range h.prefixes {
@@ -85,8 +85,9 @@ type Contention struct {
 	totals  map[string]*total
 }
 
-// NewContention returns an empty report for waits that ended at or after from, rounded down to the
-// hour. It includes only prefixes for which visible returns true; a nil visible includes all.
+// NewContention returns an empty report of the waits that ended at or after the given time, which
+// is rounded down to the hour. The report includes only prefixes for which the visible function
+// returns true. If that function is nil, it includes all prefixes.
 func NewContention(from time.Time, visible func(prefix string) bool) *Contention {
 	return &Contention{from: from.UnixMilli(), visible: visible, totals: make(map[string]*total)}
 }

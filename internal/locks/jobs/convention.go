@@ -8,13 +8,16 @@ import (
 	"holdfast"
 )
 
-// DoneSuffix is appended to the key of a run to form the key of its done mark.
+// DoneSuffix turns the key of a job run into KEY/done. A run that succeeds locks that key to record
+// its success. This package calls that lock the done mark.
 const DoneSuffix = "/done"
 
-// runMarker starts the last segment of the uid of a run.
+// runMarker identifies the owner of a job run. It is the prefix of the last slash-separated segment
+// of the owner's uid.
 const runMarker = "once-"
 
-// The texts that start the note of a finished run. The user's note, if any, follows noteSeparator.
+// A run that failed or was skipped starts its note with one of these texts. The user's note, if
+// any, comes after noteSeparator.
 const (
 	failedWithStatus = "failed with status "
 	failedWithError  = "failed with error "
@@ -22,16 +25,20 @@ const (
 	noteSeparator    = ": "
 )
 
-// NoteTTL is the TTL of the lock request with which a run writes its outcome into its note. A
-// repeated lock request never shortens a lease, so this TTL only matters if the run's lock has just
-// ended. The request then creates a new hold, which this TTL identifies as not being a run.
+// NoteTTL is the TTL that a run uses when it writes its outcome into its note. It does that by
+// locking its key again.
+//
+// Locking a held key never shortens the lease, so the short TTL normally has no effect. If the
+// run's lock has just ended, however, the request creates a new hold. This unusual TTL keeps that
+// hold from being counted as another run.
 const NoteTTL = time.Millisecond
 
 // NoteTimeout limits how long a run waits for the server to record its outcome.
 const NoteTimeout = time.Second
 
-// RunUID marks a generated uid as that of a run. It returns uid unchanged if the result would be
-// too long.
+// RunUID returns the owner ID for a job run. It inserts "once-" before the last segment of a
+// generated uid, so "host/42/abc" becomes "host/42/once-abc". If the result would exceed
+// [holdfast.MaxUID], it returns uid unchanged.
 func RunUID(uid string) string {
 	if len(uid)+len(runMarker) > holdfast.MaxUID {
 		return uid
@@ -40,7 +47,7 @@ func RunUID(uid string) string {
 	return uid[:last] + runMarker + uid[last:]
 }
 
-// IsRunUID reports whether uid is marked as that of a run.
+// IsRunUID reports whether uid belongs to a job run; see [RunUID].
 func IsRunUID(uid string) bool {
 	slash := strings.LastIndexByte(uid, '/')
 	return slash >= 0 && strings.HasPrefix(uid[slash+1:], runMarker)
@@ -85,7 +92,7 @@ func parseNote(note string) (outcome holdfast.JobOutcome, failure, userNote stri
 	return "", "", note
 }
 
-// RecordsFailure reports whether note is that of a failed run.
+// RecordsFailure reports whether note says that a run failed.
 func RecordsFailure(note string) bool {
 	outcome, _, _ := parseNote(note)
 	return outcome == holdfast.JobFailed
@@ -93,7 +100,8 @@ func RecordsFailure(note string) bool {
 
 func isNumber(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
 
-// Name returns the name of the job that key is a run of.
+// Name returns the job name for the key of a run, which is the key without its last slash-separated
+// segment. A key with only one segment is its own job name.
 func Name(key string) string {
 	if slash := strings.LastIndexByte(key, '/'); slash > 0 {
 		return key[:slash]
@@ -101,13 +109,12 @@ func Name(key string) string {
 	return key
 }
 
-// runKey returns the key of the run that a done mark belongs to. For any other key, it returns the
-// key itself and false.
+// runKey turns KEY/done into KEY and returns true. It returns any other key unchanged, and false.
 func runKey(key string) (run string, isMark bool) { return strings.CutSuffix(key, DoneSuffix) }
 
-// machine returns the host in a generated uid, which has the form HOST/PID/RANDOM, or HOST/RANDOM
-// in a browser. It returns any other uid unchanged, except for the suffix that some clients add to
-// the uid of a done mark.
+// machine returns the host name in a generated uid. Such a uid has the form HOST/PID/RANDOM, or
+// HOST/RANDOM in a browser. Any other uid is returned whole. In both cases, machine first removes
+// the "/done" that some clients append to their uid when they lock KEY/done.
 func machine(uid string) string {
 	const minRandom = 16 // the length of the shortest random segment that a client generates
 	uid = strings.TrimSuffix(uid, DoneSuffix)

@@ -20,7 +20,7 @@ type Stats struct {
 	Runs        map[holdfast.JobOutcome]uint64 // the runs that this process has counted
 	LastSuccess time.Time                      // zero if no success is known
 
-	lastMark uint64 // the fencing token of the done mark behind LastSuccess
+	lastMark uint64 // the fencing token of the KEY/done hold that set LastSuccess
 }
 
 // A Counter keeps Stats for a configured list of key prefixes. The store decides which server
@@ -30,7 +30,7 @@ type Counter struct {
 	mu       sync.Mutex
 
 	loading sync.Mutex  // makes concurrent calls of Read wait for the scan
-	loaded  atomic.Bool // the done marks in the store have been read; see Read
+	loaded  atomic.Bool // Read has scanned the store for existing KEY/done holds
 }
 
 // SetPrefixes starts counting from zero for prefixes. It ignores empty and duplicate prefixes.
@@ -55,7 +55,7 @@ func (c *Counter) all() []*Stats {
 // Enabled reports whether the Counter has any prefix.
 func (c *Counter) Enabled() bool { return len(c.all()) > 0 }
 
-// update calls change for each prefix of key.
+// update calls change on the Stats of each configured prefix that matches key.
 func (c *Counter) update(key string, change func(*Stats)) {
 	for _, stats := range c.all() {
 		if strings.HasPrefix(key, stats.Prefix) {
@@ -66,8 +66,9 @@ func (c *Counter) update(key string, change func(*Stats)) {
 	}
 }
 
-// Granted reports a new hold. If it is a done mark, Granted updates the time of the last success,
-// and counts the success if count is true.
+// Granted tells the counter about a new hold. A hold on KEY/done means that a run succeeded, and
+// all other holds are ignored. Granted updates the time of the last success. If count is true, it
+// also counts the success.
 func (c *Counter) Granted(key string, version uint64, at time.Time, count bool) {
 	key, isMark := runKey(key)
 	if !isMark {
@@ -83,9 +84,12 @@ func (c *Counter) Granted(key string, version uint64, at time.Time, count bool) 
 	})
 }
 
-// Ended reports a hold that has ended, and counts it if it is a failed, skipped or lost run. Before
-// it counts a run as lost, it calls markVersion, which returns the fencing token of the current
-// hold on a KEY/done key, or zero if there is none.
+// Ended tells the counter about a hold that has ended. The hold is counted if it is a failed,
+// skipped or lost run.
+//
+// A run that seems lost may have succeeded before its lock ended. To check that, Ended calls
+// markVersion with KEY/done. The function must return the fencing token of the current hold on that
+// key, or zero if the key is free.
 func (c *Counter) Ended(hold *holdfast.Hold, end holdfast.End, markVersion func(key string) uint64) {
 	if !slices.ContainsFunc(c.all(), func(stats *Stats) bool { return strings.HasPrefix(hold.Key, stats.Prefix) }) {
 		return
@@ -95,18 +99,20 @@ func (c *Counter) Ended(hold *holdfast.Hold, end holdfast.End, markVersion func(
 		return
 	}
 	if outcome == holdfast.JobLost && markVersion(hold.Key+DoneSuffix) > hold.Version {
-		return // Granted has counted the run as a success.
+		// The run locked KEY/done, so Granted has already counted it as a success.
+		return
 	}
 	c.update(hold.Key, func(stats *Stats) { stats.Runs[outcome]++ })
 }
 
-// Reload makes the next Read scan the store. A store calls it after it has acquired done marks that
-// it did not report to Granted, such as those in a snapshot.
+// Reload makes the next Read scan the store. A store calls it when it has gained KEY/done holds
+// without calling Granted, for example by loading a snapshot.
 func (c *Counter) Reload() { c.loaded.Store(false) }
 
-// Read returns a copy of the Stats of each prefix. The first call, and the first after Reload, looks
-// for earlier successes in the Scan that open returns for each prefix. If open fails, the next call
-// tries again.
+// Read returns a copy of the Stats of each prefix.
+//
+// The first call, and the first call after Reload, scans the store for earlier successes. It calls
+// the open function to get a Scan for each prefix. If that fails, the next Read tries again.
 func (c *Counter) Read(open func(prefix string) (Scan, error)) []Stats {
 	c.loading.Lock()
 	defer c.loading.Unlock()

@@ -9,9 +9,9 @@ import (
 	"holdfast"
 )
 
-// Merge combines the summaries of servers that share a Redis backend, each of which knows only some
-// runs. It returns at most limit jobs. If a summary was truncated, Total and Failing are lower
-// bounds. summaries must not be empty.
+// Merge combines the summaries from several servers that share a Redis backend. Each server knows
+// only some of the runs. Merge returns at most limit jobs. If a summary was truncated, Total and
+// Failing are lower bounds. There must be at least one summary.
 func Merge(summaries []holdfast.Jobs, limit int) holdfast.Jobs {
 	merged := summaries[0]
 	merged.Jobs = []holdfast.Job{}
@@ -49,8 +49,9 @@ func Merge(summaries []holdfast.Jobs, limit int) holdfast.Jobs {
 	return merged
 }
 
-// laterRun returns the run that started or succeeded later. If a and b describe the same run, it
-// returns the description that says more. Either may be nil.
+// laterRun returns the more recent of two runs, except that it prefers any other run to a skipped
+// one. If a and b describe the same run, it returns the more detailed description. Either may be
+// nil.
 func laterRun(a, b *holdfast.JobRun) *holdfast.JobRun {
 	switch {
 	case a == nil || b == nil:
@@ -71,8 +72,9 @@ func laterRun(a, b *holdfast.JobRun) *holdfast.JobRun {
 	return a
 }
 
-// isSameRun reports whether two servers describe the same run. A server that knows only the done
-// mark of a success reports the mark's fencing token, and its own estimate of the time.
+// isSameRun reports whether a and b, which come from two servers, describe the same run. Their
+// fencing tokens usually match. A server that saw only the KEY/done hold reports that hold's token
+// instead, and no start time. Such a success is matched by its approximate end time.
 func isSameRun(a, b *holdfast.JobRun) bool {
 	bothSucceeded := a.Outcome == holdfast.JobSucceeded && b.Outcome == holdfast.JobSucceeded
 	sameSuccess := bothSucceeded && a.From.IsZero() != b.From.IsZero() && a.Until.Sub(b.Until).Abs() < time.Second

@@ -6,14 +6,18 @@ import (
 	"holdfast"
 )
 
-// mayBeRun reports whether h can be a run, whatever its uid and note are.
+// mayBeRun reports whether h could be the lock of a job run, judging by everything except its uid
+// and its note.
 func mayBeRun(h *holdfast.PastHold) bool {
 	_, isMark := runKey(h.Key)
 	return !isMark && h.Mode == holdfast.Exclusive && h.End != holdfast.EndUndelivered && h.Exp != NoteTTL
 }
 
-// ownOutcome returns the outcome that follows from h alone, or "" if h is not recognizably a run.
-// Unless the outcome is JobFailed or JobSkipped, a done mark can still prove that h succeeded.
+// ownOutcome returns the outcome of the job run h without consulting KEY/done. It returns "" if h
+// is not recognized as a run.
+//
+// JobFailed and JobSkipped are final. Any other result is provisional, because a hold on KEY/done
+// can still show that the run succeeded.
 func ownOutcome(h *holdfast.PastHold) (outcome holdfast.JobOutcome, failure string) {
 	if !mayBeRun(h) {
 		return "", ""
@@ -32,22 +36,24 @@ func ownOutcome(h *holdfast.PastHold) (outcome holdfast.JobOutcome, failure stri
 	return holdfast.JobUnknown, ""
 }
 
-// dependsOnMark reports whether a done mark could prove that h succeeded.
+// dependsOnMark reports whether KEY/done must be consulted to find the outcome of h. That is the
+// case if h could be a run and its note records no outcome.
 func dependsOnMark(h *holdfast.PastHold) bool {
 	noted, _, _ := parseNote(h.Note)
 	return noted == "" && mayBeRun(h)
 }
 
-// isValidMark reports whether mark, a hold on a KEY/done key, tells when a run succeeded. A server
-// with the Redis backend may have seen only the end of a hold; it then knows neither its TTL nor
-// when it was granted.
+// isValidMark reports whether a hold on KEY/done can be used as the record of a success. It cannot
+// if its grant was revoked, or if the time of its grant is unknown. The time is unknown if a server
+// with the Redis backend saw only the end of the hold.
 func isValidMark(mark *holdfast.PastHold) bool {
 	onlyEndKnown := mark.End != "" && mark.Exp == 0 && mark.From.Equal(mark.Until)
 	return mark.End != holdfast.EndUndelivered && !onlyEndKnown
 }
 
-// createdMark reports whether mark was locked by the machine of h while h was held. It compares fencing
-// tokens where it can, because they order grants exactly and clocks do not.
+// createdMark reports whether the run h created mark, a hold on KEY/done. It assumes so if the same
+// machine locked mark while h was held. To establish the order, it compares fencing tokens where it
+// can, because they are exact and clocks are not.
 func createdMark(h, mark *holdfast.PastHold) bool {
 	switch {
 	case mark.Version <= h.Version:
@@ -60,8 +66,9 @@ func createdMark(h, mark *holdfast.PastHold) bool {
 	return isValidMark(mark) && machine(mark.UID) == machine(h.UID)
 }
 
-// Annotate sets Outcome and Failure in the holds of page that are runs. It calls readMarks at most
-// once, with distinct KEY/done keys. readMarks must return the current and past holds on those keys.
+// Annotate sets the Outcome and Failure fields of the job runs in page. It calls readMarks at most
+// once, with distinct KEY/done keys. readMarks must return the current and past holds on those
+// keys.
 func Annotate(page *holdfast.History, readMarks func(keys []string) ([]holdfast.PastHold, error)) error {
 	holds := make([]*holdfast.PastHold, 0, len(page.Holds)+1)
 	for i := range page.Holds {

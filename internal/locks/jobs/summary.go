@@ -9,16 +9,17 @@ import (
 	"holdfast"
 )
 
-// A Scan yields the past holds and then the current holds on the keys that match accepts. If it
-// yields a hold twice, the later copy counts. The pointer is valid only until yield returns.
+// A Scan yields the past holds and then the current holds on the keys for which match returns true.
+// If it yields a hold twice, the later copy takes precedence. The pointer is valid only until yield
+// returns.
 type Scan func(match func(key string) bool, yield func(*holdfast.PastHold))
 
-// Summarize returns the jobs among the holds of scan. The request must be in its normal form, and
-// visible selects the keys that the caller may list. Summarize leaves Since, Partial and AllKeys to
-// the caller.
+// Summarize returns a summary of the jobs whose holds scan yields. req must be normalized. The
+// visible function selects the keys that the caller may list. The caller must fill in the Since,
+// Partial and AllKeys fields of the result.
 //
-// It scans twice. The first scan keeps a fixed amount of state per job, however many runs the job
-// has. The second reads only a few keys of each job that is returned.
+// Summarize scans twice. The first scan keeps a fixed amount of state per job, however many runs
+// the job has. The second scan reads only a few keys of each job in the result.
 func Summarize(scan Scan, req holdfast.JobsRequest, visible func(key string) bool, now time.Time) holdfast.Jobs {
 	all := collect(scan, func(key string) bool {
 		run, _ := runKey(key)
@@ -40,8 +41,9 @@ func Summarize(scan Scan, req holdfast.JobsRequest, visible func(key string) boo
 	return result
 }
 
-// firstJobs returns the first limit jobs in the order of a summary. It avoids sorting all of them,
-// because keys such as event/ID/handle make every run a job of its own.
+// firstJobs returns the first limit jobs, ordered by [rank] and then by name. It avoids sorting all
+// jobs because there can be very many: with keys such as event/ID/handle, every run is a separate
+// job.
 func firstJobs(all []*latest, limit int) []*latest {
 	compare := func(a, b *latest) int {
 		return cmp.Or(cmp.Compare(rank(a.outcome()), rank(b.outcome())), strings.Compare(a.name, b.name))
@@ -74,15 +76,15 @@ func rank(outcome holdfast.JobOutcome) int {
 // latest holds the newest hold of each kind for one job. A field is nil if there is no such hold.
 type latest struct {
 	name    string
-	mark    *holdfast.PastHold // a done mark
-	success *holdfast.PastHold // the run that locked mark; set by resolve
+	mark    *holdfast.PastHold // a hold on KEY/done
+	success *holdfast.PastHold // the run that created that hold; set by resolve
 	run     *holdfast.PastHold // any run that was not skipped
 	skipped *holdfast.PastHold
 	failed  *holdfast.PastHold
 	lost    *holdfast.PastHold // resolve clears it if the run succeeded before its lock ended
 }
 
-// keepNewer stores a copy of h in *kept, unless that has a higher fencing token.
+// keepNewer stores a copy of h in *kept, unless *kept already has a higher fencing token.
 func keepNewer(kept **holdfast.PastHold, h *holdfast.PastHold) {
 	if *kept == nil {
 		*kept = new(*h)
@@ -131,8 +133,9 @@ func collect(scan Scan, match func(key string) bool) []*latest {
 	return all
 }
 
-// outcome returns the outcome of the job's last run. A run that is newer than the newest done mark
-// cannot have succeeded, so this needs no second scan.
+// outcome returns the outcome of the job's last run. It can be called before resolve, because it
+// only compares fencing tokens: a run that started after the newest KEY/done hold has not
+// succeeded.
 func (l *latest) outcome() holdfast.JobOutcome {
 	switch {
 	case l.mark != nil && (l.run == nil || l.mark.Version > l.run.Version):
@@ -143,8 +146,11 @@ func (l *latest) outcome() holdfast.JobOutcome {
 	return holdfast.JobSkipped
 }
 
-// resolve finds the run that locked each job's newest done mark. It also drops a run that only
-// seemed lost: a successful run lets its lock expire if it must be held for a minimum time.
+// resolve performs the second scan. For each job, it finds the run that created the newest KEY/done
+// hold.
+//
+// It also clears the lost field if that run in fact succeeded. A successful run can look lost,
+// because it lets its lock expire when the lock must be held for a minimum time.
 func resolve(scan Scan, all []*latest, visible func(key string) bool) {
 	byKey := make(map[string]*latest)
 	for _, job := range all {
@@ -192,8 +198,8 @@ func (l *latest) summary(now time.Time) holdfast.Job {
 	return job
 }
 
-// successfulRun describes the run that locked l.mark. The run ends with the grant of the mark, even
-// if it kept its lock for longer.
+// successfulRun describes the run that created l.mark. The run counts as ending when it locked
+// KEY/done, even if it kept its own lock for longer.
 func (l *latest) successfulRun() holdfast.JobRun {
 	h := cmp.Or(l.success, l.mark)
 	key, _ := runKey(l.mark.Key)
@@ -207,7 +213,8 @@ func (l *latest) successfulRun() holdfast.JobRun {
 	return run
 }
 
-// runOf describes a hold whose Outcome is set. now is the end of the duration if h is still held.
+// runOf converts h to a JobRun. h.Outcome must be set. If h is still held, the duration is measured
+// up to the given time.
 func runOf(h *holdfast.PastHold, now time.Time) holdfast.JobRun {
 	_, _, note := parseNote(h.Note)
 	end := h.Until

@@ -24,8 +24,8 @@ type Name uint64
 
 var seed = maphash.MakeSeed()
 
-// NameOf returns the Name of the resource that words identify, such as an owner and a key. Names
-// are comparable only within one process.
+// NameOf returns the Name of the resource that the given strings identify, such as an owner and a
+// key. Names are comparable only within one process.
 func NameOf(words ...string) Name {
 	var h uint64
 	for _, word := range words {
@@ -148,8 +148,8 @@ func (g *Guard) HasSuccessor() bool {
 	})
 }
 
-// Requeue undoes Acquire for a request that must be retried. g stays queued, but guards that
-// arrived earlier may now go ahead of it.
+// Requeue undoes Acquire for a request that must be retried. The guard stays queued, but guards
+// that arrived earlier may now go ahead of it.
 func (g *Guard) Requeue() {
 	m := g.manager
 	m.mu.Lock()

@@ -2,13 +2,13 @@ package lease
 
 import "math/rand/v2"
 
-// firstRenewal returns a random starting point for renewal numbers, so that the ranges of two
-// clocks are unlikely to overlap. The number has as many digits as a version, and allows 2^51
-// renewals before it reaches 2^53.
+// firstRenewal returns a random starting point for numbering renewals, so that two clocks are
+// unlikely to use the same numbers. The result has as many digits as a fencing token. It leaves
+// room for 2^51 renewals below 2^53, the limit for exact JSON numbers.
 func firstRenewal() uint64 { return 1<<52 + rand.Uint64N(1<<51) }
 
-// AsOf returns the number of the latest renewal, which identifies the current moment for
-// [Clock.IsCurrent] and [Clock.EndUnlessRenewed].
+// AsOf returns the number of the latest renewal of any hold. The number serves as a logical
+// timestamp for [Clock.IsCurrent] and [Clock.EndUnlessRenewed].
 func (c *Clock) AsOf() uint64 { return c.renewals }
 
 // IsCurrent reports whether asOf came from this clock's AsOf. A value from another leader's clock

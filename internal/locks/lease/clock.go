@@ -60,11 +60,11 @@ type lease struct {
 	shared *sharedHold
 }
 
-// status is the delivery state of one version of a hold. The method delivered distinguishes the
-// states "held" and "undelivered" in the request diagram in internal/README.md.
+// status is the delivery state of one version of a hold. See [status.delivered], which separates
+// the states "held" and "undelivered" of the request diagram in internal/README.md.
 type status struct {
-	// deliveries counts the responses with this version that have been sent to the owner or are
-	// about to be.
+	// deliveries counts the responses that tell the owner about this version of the hold, including
+	// those that are about to be sent.
 	deliveries int32
 
 	// reserved is set if some of those responses are being kept for a client that may never
@@ -126,12 +126,12 @@ func (c *Clock) Apply(now time.Time, events []holdfast.Event) {
 	}
 }
 
-// renew starts or restarts the TTL of a hold at now.
+// renew starts or restarts the TTL of a hold at the given time.
 //
-// The deadline moves earlier only when an upgrade was revoked, in which case version is that of the
-// restored shared hold. The table no longer has the upgrade's TTL, so a later leader could not
-// honor the old deadline. If the owner never received the shared hold, or has since unlocked it,
-// the hold expires immediately.
+// Normally the deadline only moves later. The exception is a revoked upgrade, which restores the
+// shared hold and its lower version. The deadline is then recomputed from the shared hold's TTL,
+// because the table has forgotten the upgrade's TTL and a later leader could not honor it. If the
+// owner never received the shared hold, or has since unlocked it, the hold expires immediately.
 func (c *Clock) renew(now int64, key, uid string, version uint64, exp time.Duration) {
 	id := holdID{key, uid}
 	hash, l := c.find(id)
@@ -167,7 +167,8 @@ func (c *Clock) renew(now int64, key, uid string, version uint64, exp time.Durat
 }
 
 func (c *Clock) remove(now int64, id holdID) {
-	hash, l := c.leases.find(id) // not c.find: the hold is no longer in the table
+	// Bypass c.find, which would look in the table for a hold that is no longer there.
+	hash, l := c.leases.find(id)
 	switch {
 	case l != nil:
 		heap.Remove(&c.queue, l.index)
@@ -217,11 +218,12 @@ func (c *Clock) Reserve(uid string, tokens []holdfast.Token) (until time.Time) {
 }
 
 // Undelivered undoes a call of Deliver whose response could not be sent. It returns the tokens that
-// no other response delivers, which the caller must revoke, and the result that the revocation will
-// have.
+// no other response delivers, which the caller must revoke. It also returns the result to report
+// once they are revoked.
 //
-// The result is RevokeUnknown if a hold remains although its owner may not know about it, because
-// its delivery is only presumed or reserved.
+// The result is RevokeUnknown if a hold stays although its owner may not know about it. That
+// happens if an earlier leader may have delivered the hold, or if a response is being kept for a
+// client that may reconnect.
 func (c *Clock) Undelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, result storeapi.RevokeResult) {
 	result = storeapi.Revoked
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
@@ -247,9 +249,10 @@ func (c *Clock) HasDelivered(uid string, tokens []holdfast.Token) bool {
 	return delivered
 }
 
-// Unlocked records that uid sent an unlock for tokens. A token that matches no hold in the table
-// may name a shared hold that has been upgraded. If the upgrade is later revoked, that shared hold
-// must not live on, because its owner will not unlock it again.
+// Unlocked records that uid sent an unlock for tokens. This matters if a token names a shared hold
+// that has since been upgraded, because the table ignores such a token. If the upgrade is later
+// revoked, the shared hold is restored, but its owner will not unlock it again. Unlocked makes sure
+// that it then expires immediately.
 func (c *Clock) Unlocked(uid string, tokens []holdfast.Token) {
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
 		if s != &l.status {
@@ -258,8 +261,8 @@ func (c *Clock) Unlocked(uid string, tokens []holdfast.Token) {
 	})
 }
 
-// eachLease calls do with the lease and status of each token that names a current hold or the
-// shared hold that an upgrade replaced.
+// eachLease calls the given function with the lease and the status of each token. A token may name
+// a current hold, or the shared hold that an upgrade replaced. Other tokens are skipped.
 func (c *Clock) eachLease(uid string, tokens []holdfast.Token, do func(*lease, *status)) {
 	for _, token := range tokens {
 		if _, l := c.find(holdID{token.Key, uid}); l != nil {
@@ -286,8 +289,9 @@ func (c *Clock) NextDeadline() time.Time {
 	return c.start.Add(millis(c.queue.first().nextCheck))
 }
 
-// Expired yields up to limit expired holds, earliest deadline first. A hold stays in the clock
-// until Apply sees it end or renewed, and is yielded again every expiryRetryInterval until then.
+// Expired yields up to limit expired holds, earliest deadline first. It does not remove them. A
+// hold is yielded again every expiryRetryInterval, until Apply receives an event that ends or
+// renews it.
 func (c *Clock) Expired(limit int, yield func(key, uid string, version uint64)) {
 	now := time.Since(c.start).Milliseconds()
 	for range limit {

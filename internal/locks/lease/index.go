@@ -5,8 +5,9 @@ import (
 	"maps"
 )
 
-// index maps holds to their leases. Go's maps never shrink, so it is sharded into many small ones:
-// a shard that has lost most of its leases is rebuilt, which takes no longer than a few requests.
+// index maps holds to their leases. Go's maps never shrink, so the index is split into many small
+// shards. A shard that has lost most of its leases is rebuilt to free its memory. That takes no
+// longer than a few requests.
 type index struct {
 	seed   maphash.Seed
 	shards [256]shard

@@ -9,9 +9,10 @@ import (
 // NewLeader returns the clock for a new leader. Every hold in the table restarts its full TTL now,
 // and is presumed to have been delivered by an earlier leader.
 //
-// NewLeader takes constant time, because the clock creates leases lazily by calling inherited. That
-// function must return the current state of a hold that predates the clock, and nil for any other
-// hold. If the hold has since been upgraded, it must return the original shared hold.
+// NewLeader takes constant time, because the clock creates the leases lazily. It looks up each hold
+// with the given function. That function must return the current state of a hold that predates the
+// clock, and nil for any other hold. If the hold has since been upgraded, it must return the
+// original shared hold.
 //
 // A hold without a lease never expires. The caller must therefore pass every hold to
 // [Clock.Inherit], shortest TTL first, and then call [Clock.AllInherited].
@@ -28,9 +29,11 @@ func (c *Clock) Inherit(h *holdfast.Hold) { c.find(holdID{h.Key, h.UID}) }
 // AllInherited records that every hold has a lease, which turns off lazy creation.
 func (c *Clock) AllInherited() { c.inherited = nil }
 
-// find returns the lease for id, or nil. For an inherited hold it creates the lease on first use,
-// with a TTL that started at c.start. The hold's Exp may already reflect an extension that renew is
-// about to record; that is harmless, because the extension's deadline is later still.
+// find returns the lease for id, or nil. If the hold predates the clock, find creates its lease on
+// first use, with a TTL that started at c.start.
+//
+// The TTL in the table may already include an extension that [Clock.renew] is about to record. That
+// is harmless, because the extension sets an even later deadline.
 func (c *Clock) find(id holdID) (hash uint64, l *lease) {
 	hash, l = c.leases.find(id)
 	if l != nil || c.inherited == nil {

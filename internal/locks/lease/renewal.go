@@ -12,16 +12,19 @@ func (c *Clock) SinceRenewal(key, uid string) time.Duration {
 	return millis(c.roundedUp(time.Now()) - l.renewed)
 }
 
-// RenewedSince reports whether a response has confirmed uid's hold on key since moment. exp is the
-// hold's TTL. The result may be a false negative if the owner renewed the hold for less than exp.
+// RenewedSince reports whether uid has locked or extended key since the given time. It infers that
+// from the deadline and from exp, the hold's full TTL. It may therefore miss a renewal for a TTL
+// shorter than exp.
 func (c *Clock) RenewedSince(key, uid string, exp time.Duration, moment time.Time) bool {
 	_, l := c.find(holdID{key, uid})
 	switch {
 	case l == nil:
 		return false
-	case moment.Before(c.start): // every TTL restarted with the clock, so deadlines prove nothing
+	case moment.Before(c.start):
+		// The time predates this clock. Every TTL restarted with the clock, so a late deadline proves
+		// nothing. Check whether this leader has sent a response for the hold instead.
 		return l.deliveries > 0
 	}
-	const rounding = 2 // ms
+	const rounding = 2 // allowance for rounded deadlines, in ms
 	return l.deadline > (moment.Sub(c.start)+exp).Milliseconds()+rounding
 }

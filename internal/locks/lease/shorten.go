@@ -7,7 +7,7 @@ import (
 	"holdfast"
 )
 
-// Shorten caps the remaining TTL of uid's holds with these tokens at exp.
+// Shorten reduces the remaining TTL of the given holds to at most exp.
 func (c *Clock) Shorten(uid string, tokens []holdfast.Token, exp time.Duration) {
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
 		if s != &l.status {

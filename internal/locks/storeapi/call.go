@@ -35,8 +35,8 @@ func (c Call[T]) Finish(ctx context.Context) (T, error) {
 	return c.Result, nil
 }
 
-// Do starts an operation with start, which is a store's StartLock or StartUnlock, and waits for the
-// result.
+// Do starts an operation and waits for its result. The start argument is a store's StartLock or
+// StartUnlock method.
 func Do[R, T any](ctx context.Context, start func(context.Context, R) (Call[T], error), req R) (T, error) {
 	call, err := start(ctx, req)
 	if err != nil {

@@ -9,9 +9,9 @@ import (
 	"holdfast"
 )
 
-// Locks yields the locks in the scope that req selects, ordered by key, and stops after the first
-// error. It reads pages of req.Limit locks from service, and at most one page in each excluded
-// area, however many keys that area has.
+// Locks yields the locks that match req and are in the scope, ordered by key. It stops after the
+// first error. It reads from service in pages of req.Limit locks. It skips excluded prefixes, and
+// reads at most one page under each of them, however many keys are there.
 func (s Scope) Locks(ctx context.Context, service holdfast.Service, req holdfast.ListRequest) iter.Seq2[holdfast.Lock, error] {
 	return func(yield func(holdfast.Lock, error) bool) {
 		for cursor := s.Cursor(req.Prefix, req.After); !cursor.Done(); {
@@ -32,19 +32,21 @@ func (s Scope) Locks(ctx context.Context, service holdfast.Service, req holdfast
 	}
 }
 
-// Cursor guides an ordered scan through the keys of a scope, and skips the excluded areas. Until
-// Done reports true, the caller reads the first keys of Range, drops those that the scope does not
-// allow, and calls Advance.
+// Cursor guides an ordered scan through the keys of a scope, and skips the excluded prefixes. The
+// caller repeats three steps until Done returns true:
+// 1. Read the first few keys of the range that Range returns.
+// 2. Drop the keys that the scope does not allow.
+// 3. Call Advance.
 type Cursor struct {
 	scope  Scope
 	ranges []keyRange // a stack of the ranges that remain; the last one is read next
 }
 
-// keyRange is the set of keys that begin with prefix and sort after the string after.
+// keyRange is the set of keys that begin with prefix and sort after afterKey.
 type keyRange struct{ prefix, afterKey string }
 
-// Cursor returns a cursor over the keys in the scope that begin with prefix and sort after the
-// string after.
+// Cursor returns a cursor over the keys in the scope that begin with prefix and sort after
+// afterKey.
 func (s Scope) Cursor(prefix, afterKey string) *Cursor {
 	c := &Cursor{scope: s}
 	c.push(prefix, afterKey)
@@ -61,15 +63,15 @@ func (c *Cursor) push(prefix, afterKey string) {
 // Done reports whether all keys have been read.
 func (c *Cursor) Done() bool { return len(c.ranges) == 0 }
 
-// Range returns the keys to read next: those that begin with prefix and sort after the string
-// after.
+// Range returns the range to read next: the keys that begin with prefix and sort after afterKey.
 func (c *Cursor) Range() (prefix, afterKey string) {
 	r := c.ranges[len(c.ranges)-1]
 	return r.prefix, r.afterKey
 }
 
-// Advance moves the cursor past last, the last key that the caller has read from Range. An empty
-// last means that the caller has read the whole range, like an empty [holdfast.Page.Next].
+// Advance moves the cursor past lastKey, the last key that the caller has read from the current
+// range. An empty lastKey means that the caller has read the whole range, like an empty
+// [holdfast.Page.Next].
 func (c *Cursor) Advance(lastKey string) {
 	top := len(c.ranges) - 1
 	if lastKey == "" {
@@ -81,14 +83,14 @@ func (c *Cursor) Advance(lastKey string) {
 		c.ranges[top].afterKey = lastKey
 		return
 	}
-	// Continue after the excluded area, but first read the allowed areas nested in it.
+	// Continue after the excluded prefix, but first read any allowed prefixes nested in it.
 	c.ranges[top].afterKey = greatestKey(rule.Prefix)
 	c.push(rule.Prefix, lastKey)
 }
 
-// greatestKey returns a string that begins with prefix, and after which no valid key with that
-// prefix sorts. It is valid UTF-8 of the maximum key length, so that every server accepts it as
-// [holdfast.ListRequest.After].
+// greatestKey returns an upper bound for the valid keys that begin with prefix. The bound also
+// begins with prefix. It is valid UTF-8 of the maximum key length, so that every server accepts it
+// as [holdfast.ListRequest.After].
 func greatestKey(prefix string) string {
 	// The greatest character that a key may contain, indexed by the length of its encoding.
 	greatest := [...]string{"", "~", "\u07FF", "\uFFFF", "\U0010FFFF"}

@@ -7,9 +7,9 @@ import (
 	"holdfast"
 )
 
-// Scope is a set of keys, described by prefixes. The areas are sorted by the length of their
-// prefix, longest first, and the first area that matches a key decides. A key that matches no area
-// is excluded, except that the zero value allows all keys.
+// Scope is a set of keys, described by a list of rules. The rules are sorted by the length of their
+// prefix, longest first, and the first rule that matches a key applies. A key that matches no rule
+// is excluded. As an exception, an empty Scope allows all keys.
 type Scope []PrefixRule
 
 // PrefixRule allows or excludes all keys that begin with Prefix.
@@ -18,7 +18,7 @@ type PrefixRule struct {
 	Allowed bool   `json:"allowed"`
 }
 
-// ruleFor returns the area that decides whether key is in the scope.
+// ruleFor returns the rule that decides whether key is in the scope.
 func (s Scope) ruleFor(key string) PrefixRule {
 	for _, rule := range s {
 		if strings.HasPrefix(key, rule.Prefix) {
@@ -43,8 +43,8 @@ func (s Scope) Covers(prefix string) bool {
 	})
 }
 
-// Roots returns prefixes that together match all keys in the scope that begin with prefix. They
-// are sorted, and none begins with another. They may also match excluded keys.
+// Roots returns the prefixes that a scan must visit to find all allowed keys under prefix. The
+// results are sorted, and none is a prefix of another. They may also match excluded keys.
 func (s Scope) Roots(prefix string) []string {
 	if s.Allows(prefix) {
 		return []string{prefix}

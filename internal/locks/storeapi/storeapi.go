@@ -34,22 +34,25 @@ type Store interface {
 	// it changes nothing and returns a result whose Done field is false.
 	Transact(ctx context.Context, t Transaction) (TransactionResult, error)
 
-	// History returns a page of the past locks on the keys in visible; a nil scope includes all
-	// keys. It returns [ErrNoHistory] if the history is disabled.
+	// History returns a page of past locks. It includes only the keys in the given scope; a nil
+	// scope includes all keys. It returns [ErrNoHistory] if the history is disabled.
 	History(ctx context.Context, req holdfast.HistoryRequest, visible Scope) (holdfast.History, error)
 
-	// Jobs summarizes the job runs on the keys in visible. It fails as History does.
+	// Jobs summarizes the job runs on the keys in the given scope. It returns [ErrNoHistory] if the
+	// history is disabled.
 	Jobs(ctx context.Context, req holdfast.JobsRequest, visible Scope) (holdfast.Jobs, error)
 
-	// Contention returns wait times since from, grouped by key prefix, for up to limit of the
-	// prefixes that visible covers. A zero from includes all recorded waits. It returns
-	// [ErrNoHistory] if the history is disabled.
+	// Contention returns the wait times since the given time, grouped by key prefix. The zero time
+	// includes all recorded waits. The result has up to limit prefixes, each of which lies entirely
+	// within the given scope. Contention returns [ErrNoHistory] if the history is disabled.
 	Contention(ctx context.Context, from time.Time, limit int, visible Scope) (holdfast.Contention, error)
 
-	// Sequence records the arrival of an operation by uid on keys or tokens, so that operations on
-	// the same hold run in arrival order even if different goroutines execute them. The caller must
-	// run the operation with a context returned by in, and call end when the operation has
-	// finished. Both functions are nil if the operation needs no ordering.
+	// Sequence records the arrival of an operation by uid on keys or tokens. Operations on the same
+	// hold then run in arrival order, even if different goroutines execute them.
+	//
+	// The caller must pass the operation's context through the first returned function, and call
+	// the second when the operation has finished. Both functions are nil if the operation needs no
+	// ordering.
 	Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func())
 
 	// Revoke undoes a grant that Lock has already returned, because the response did not reach the
@@ -74,8 +77,9 @@ type Store interface {
 	OnAnnouncement(answer func(ctx context.Context, message []byte) bool) (others bool)
 }
 
-// RevokeResult describes the state of a grant's holds after [Store.Revoke]. The values are ordered
-// from least to most certain that nothing is held, so min combines the results of several holds.
+// RevokeResult describes the state of a grant's holds after [Store.Revoke]. A higher value means
+// more certainty that nothing is held. The result for several holds is therefore the minimum of
+// their results.
 type RevokeResult uint8
 
 const (
@@ -90,14 +94,16 @@ const (
 	Revoked
 )
 
-// DefaultGracePeriod is the default of --keep-places: how long a queue position stays reserved for
-// a client that may reconnect. The Redis store ignores the flag and always uses this value, which
-// docs/guarantees.md, load-balancers.md, redis-backend.md and tls-and-authentication.md quote.
+// DefaultGracePeriod is how long a queue position stays reserved for a client that may reconnect.
+// It is the default of --keep-places. The Redis store ignores that flag and always uses this value.
+//
+// The value is quoted in docs/guarantees.md, load-balancers.md, redis-backend.md and
+// tls-and-authentication.md.
 const DefaultGracePeriod = 5 * time.Second
 
-// ErrMayReconnect is the cause for cancelling the context of a Lock whose client may retry the
-// request, for example because the server that forwarded it has failed. The store then keeps the
-// queue position, or the undelivered grant, for the grace period (rule 9).
+// ErrMayReconnect is a cancellation cause for the context of a Lock call. It tells the store that
+// the client may retry the request, for example because the server that forwarded it has failed.
+// The store then keeps the queue position, or the undelivered grant, for the grace period (rule 9).
 var ErrMayReconnect = errors.New("the request has ended, and its client may reconnect")
 
 // HadNoEffect reports whether err proves that a request changed nothing. If it returns false, the

@@ -9,9 +9,12 @@ import (
 // Update is the part of a [Transaction] that concerns one key: a precondition and an optional
 // change.
 //
-// If UID is set, UID must hold Token with the note Note, and the hold is released, changed, or only
-// compared. If UID is empty, Token.Key must be free. A positive Exp then creates a hold for the
-// transaction's Owner with the note NewNote.
+// If UID is set, that owner must hold Token, and the hold's note must equal Note. Release ends the
+// hold, and NewNote and Exp change it. If none of the three is set, the Update is only a
+// precondition.
+//
+// If UID is empty, Token.Key must be free. A positive Exp then creates a hold for the transaction's
+// Owner, with NewNote as its note.
 type Update struct {
 	UID   string         `json:"uid"`
 	Token holdfast.Token `json:"token"`
@@ -41,15 +44,17 @@ type Transaction struct {
 	// tokens is finite, so the caller must check that Floor is plausible.
 	Floor uint64 `json:"floor,omitempty"`
 
-	// Keep allows the new holds to stay if the response is lost. It is for holds that only signal
-	// the transaction's releases to others. The releases are then applied even after a period
-	// without a leader, unless the transaction also compares a key or changes a hold that it does
-	// not release.
+	// Keep means that the new holds need not be revoked if the response is lost. It is meant for
+	// holds whose only purpose is to signal the transaction's releases to others.
+	//
+	// With Keep, the releases are applied even after a period without a leader. That does not apply
+	// if the transaction also compares a key, or changes a hold that it does not release.
 	Keep bool `json:"keep,omitempty"`
 }
 
-// CheckSize rejects a transaction that is too large to be applied in one step. New holds have the
-// limit of a lock request, because they are revoked like one if the response is lost.
+// CheckSize rejects a transaction that is too large to be applied in one step. A transaction may
+// create only as many holds as a lock request, because they are revoked in the same way if the
+// response is lost.
 func (t *Transaction) CheckSize() error {
 	if len(t.Changes) > MaxChanges {
 		return holdfast.Invalid("a transaction with %d keys; at most %d are allowed", len(t.Changes), MaxChanges)

@@ -1,17 +1,19 @@
 package table
 
-// clock tracks the wall clocks of successive leaders. No rule depends on it; it only supplies the
-// times in Past and the times reported for current holds and waiters.
+// clock tracks the wall clocks of successive leaders. It supplies the times in each
+// [HistoryRecord], and the times reported for current holds and waiters. No locking decision
+// depends on it.
 //
-// Table times are Unix milliseconds with all clock steps removed, so the difference between two of
-// them is a true duration as long as the leader is the same. A new leader's times are always later
-// than its predecessors', even if its clock is behind theirs.
+// The table keeps times as "table time": Unix milliseconds with all clock steps (jumps of the wall
+// clock) removed. The difference between two table times is therefore a true duration, as long as
+// the leader has not changed. A new leader's table times are always later than those of earlier
+// leaders, even if its wall clock is behind.
 type clock struct {
 	now     int64  // table time of the current command; zero if unknown
 	offset  int64  // wall-clock time minus table time
 	process uint64 // Command.Process of the last command
 	steps   int64  // Command.ClockSteps of the last command
-	began   int64  // table time of the first command from process
+	began   int64  // table time of the current process's first command
 }
 
 // follow advances the clock to the time of cmd. It returns by how much the leader's wall clock was
@@ -66,7 +68,8 @@ func (t *Table) QueuedAt(position uint64) int64 {
 	return 0
 }
 
-// historyRecord returns the history record for h. version is the current value of the version counter.
+// historyRecord returns the history record for h. version is the current value of the version
+// counter.
 func (c *clock) historyRecord(h *hold, version uint64) HistoryRecord {
 	return HistoryRecord{
 		Hold: h.Hold, Since: c.wall(h.since), Waited: h.waited, Counter: version,

@@ -188,8 +188,8 @@ type field struct {
 
 var errField = errors.New("not a message")
 
-// read decodes b by calling fields until the input is exhausted, skipping unknown fields. One call
-// is usually enough, because fields are written in number order.
+// read decodes b by calling the fields function until the input is exhausted. It skips unknown
+// fields. One call is usually enough, because fields are written in number order.
 func (m *message) read(b []byte, fields func()) {
 	m.b = b
 	m.advance()
@@ -275,7 +275,8 @@ func (m *message) millis(n protowire.Number, v *time.Duration) {
 	}
 }
 
-// time writes or reads a table time, which is stored as the leader's current wall-clock time.
+// time writes or reads a table time (see [clock]). The time is stored as a wall-clock time,
+// converted with the leader's current offset.
 func (m *message) time(n protowire.Number, v *int64) {
 	if wall := m.uint(n, uint64(m.clock.wall(*v))); m.reading {
 		*v = int64(wall)

@@ -19,7 +19,7 @@ const (
 	Expire                     // end expired holds
 	Force                      // release the holds of all owners on a key
 	RaiseVersion               // raise the version counter
-	RaiseLevel                 // enable commands that need a higher Level
+	RaiseLevel                 // raise the feature level
 	Shorten                    // reduce the TTL of holds
 	Transact                   // compare and change several keys atomically
 )
@@ -40,10 +40,10 @@ func (op Op) String() string {
 // Commands are stored in the log and sent between nodes; codec.go defines the format.
 type Command struct {
 	Op    Op
-	Level Level // RaiseLevel: the level to raise the table to
+	Level Level // RaiseLevel: the new feature level
 
 	// UID is the owner for Lock, Unlock, Extend, Shorten and Revoke. For Transact it is the owner
-	// of the new holds, and must have no other holds.
+	// of the new holds, and that owner must not have any other holds.
 	UID string
 
 	// Keys lists what a Lock command asks for, each key at most once. The table retains the slice,
@@ -53,8 +53,9 @@ type Command struct {
 	Note string        // Lock
 	Wait bool          // Lock: queue the request if it cannot be granted immediately
 
-	// Within lists the outer owners of a Lock command; see holdfast.LockRequest. It requires
-	// Level1. The table retains the slice.
+	// Within lists the outer owners of a Lock command: the owners whose locks the client holds
+	// while it sends this nested request. See [holdfast.LockRequest]. The field requires feature
+	// level 1. The table retains the slice.
 	Within []string
 	Limits Limits // Lock, Transact
 
@@ -64,27 +65,27 @@ type Command struct {
 	Ended   []OwnedToken // Expire: the expired holds
 	Changes []Change     // Transact: one per key
 
-	// AsOf is the value of Table.Applied when the caller decided on an Expire, Cancel or Revoke
-	// command. The command spares holds that were renewed, and requests that were retried, after
-	// that point.
+	// AsOf protects against stale Expire, Cancel and Revoke commands. The caller sets it to
+	// [Table.Applied] when it creates the command. If a hold is renewed or a request is retried
+	// after that point, the command leaves it alone.
 	AsOf     uint64
 	Position uint64 // Cancel: the queue position
 	Key      string // Force
 	Reason   string // Force, Expire with Forced
-	By       string // Force, Expire with Forced: the operator, if known; used only for Past
+	By       string // Force, Expire with Forced: the operator, if known; for the history
 
 	// Forced marks an Expire command as an operator's forced release. It affects only the outcome,
 	// never the table's state.
 	Forced bool
 	Floor  uint64 // RaiseVersion: the value to raise the version counter to
 
-	// Time is when the command was proposed, in Unix milliseconds. It is only reported, for example
-	// in Past; no rule depends on it.
+	// Time is when the command was proposed, in Unix milliseconds. The table uses it only for
+	// timestamps, such as those in the lock history. It never affects whether a lock is granted.
 	Time int64
 
-	// Process identifies the process whose clock supplied Time, and ClockSteps is the sum of that
-	// clock's steps since the process started, in milliseconds. Like Time, they affect only
-	// reported times. Process is not part of the encoded command.
+	// Process identifies the process whose wall clock supplied Time. ClockSteps is the total amount
+	// by which that clock has jumped since the process started, in milliseconds. Like Time, both
+	// fields affect only timestamps. Process is not part of the encoded command.
 	Process    uint64
 	ClockSteps int64
 }
@@ -114,20 +115,21 @@ const (
 type Outcome struct {
 	Status Status
 
-	// Tokens lists the holds that the command granted or kept (Lock, Transact), extended,
-	// shortened, or ended (Unlock, Revoke, Expire). They are in the order in which the command
-	// named them.
+	// Tokens lists the holds that the command acted on, in the order in which it named them. For
+	// Lock and Transact these are the granted or kept holds, for Extend and Shorten the changed
+	// ones, and for Unlock, Revoke and Expire the ended ones.
 	Tokens []holdfast.Token
 	Lost   []holdfast.Token    // Extend, Shorten: the tokens whose holds have ended
 	Freed  []holdfast.Released // Force, Expire with Forced: the released holds
 
-	// Position is the request's queue position if Status is Queued, including for a retry of a
-	// request that was already queued. If Status is Rejected, it is the position of an identical
-	// queued request, or 0.
+	// Position is the request's queue position if Status is Queued. A retry gets the position of
+	// the original request. If Status is Rejected, Position is the position of an identical request
+	// that is still queued, or 0 if there is none.
 	Position uint64
 
-	// Blockers is set if Status is Rejected, and by a Cancel command that found its request. Exp is
-	// always zero, because the table does not track deadlines.
+	// Blockers lists the holds and waiters that block the request. It is set if Status is Rejected,
+	// or if a Cancel command found its request in the queue. The Exp field of each blocker is zero,
+	// because the table does not track deadlines.
 	Blockers []holdfast.Blocker
 	Cycle    []holdfast.Link // Deadlock
 
@@ -145,8 +147,8 @@ type Outcome struct {
 	// History lists the holds that the command ended or upgraded, and the requests that it cancelled.
 	History []HistoryRecord
 
-	// WantedLevel is non-zero if the command ran into behavior that this higher level corrects. The
-	// leader should then raise the level.
+	// WantedLevel asks the leader to raise the feature level. It is non-zero if the command ran
+	// into a known defect that is fixed at this higher level.
 	WantedLevel Level
 
 	LeaderSince int64 // see [Snapshot.LeaderSince]

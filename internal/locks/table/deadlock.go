@@ -8,7 +8,7 @@ import (
 )
 
 // outerOwners returns the owners in cmd.Within that are stalled while cmd's request waits. It omits
-// those whose own holds block the request; the package comment explains why.
+// an owner whose own holds block the request; the package comment explains why.
 func (t *Table) outerOwners(cmd *Command) []string {
 	var ignored []string
 	for i := range cmd.Keys {
@@ -34,9 +34,12 @@ func (t *Table) outerOwners(cmd *Command) []string {
 	return slices.DeleteFunc(slices.Clone(cmd.Within), func(uid string) bool { return slices.Contains(ignored, uid) })
 }
 
-// waitSearch finds the waiters that r may pass over: those that wait, directly or transitively, for
-// a hold of an owner that r stalls. Such a hold is called a target. The search follows wait-for
-// edges between owners, and caches its results across all the waiters that it is asked about.
+// waitSearch finds the earlier waiters that the request r may overtake. A "target" is a hold of r's
+// owner or of one of r's outer owners. A waiter that waits for a target, directly or transitively,
+// cannot be granted before r anyway, so r may overtake it.
+//
+// The search follows wait-for edges between owners. It caches its results, so one waitSearch can
+// check many waiters.
 type waitSearch struct {
 	t *Table
 	r *request
@@ -72,12 +75,14 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 	return found
 }
 
-// step visits the owners that w waits for, and appends the unvisited ones to walk. It reports
-// whether w waits for a target, or for an owner that is known to wait for one.
+// step follows the wait-for edges from w, and appends the owners that it has not seen before to
+// *walk. It reports whether w waits for a target, either directly or through an owner that is
+// already known to wait for one.
 func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 	stopUID := s.r.uid
 	if len(s.r.within) > 0 {
-		stopUID = "" // search past r's owner too, which may wait indirectly for an outer hold
+		// Continue through r's owner too, because it may wait indirectly for an outer owner's hold.
+		stopUID = ""
 	}
 	return !s.t.waitsFor(w, s.r, stopUID, func(uid string, holds bool) bool {
 		if holds && s.r.stalls(uid) {
@@ -95,10 +100,13 @@ func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 	})
 }
 
-// waitsFor yields the owners that w would wait for if it passed over no waiter: those with a
-// conflicting hold (holds is true) or a conflicting earlier request. It may omit an owner that is
-// reachable through one that it yields, unless that path runs through the owner end or the request
-// r, which the search for r does not visit.
+// waitsFor yields the owners that w would wait for if it overtook no waiter. The second argument of
+// yield is true for the owner of a conflicting hold, and false for the owner of a conflicting
+// earlier request.
+//
+// To save time, waitsFor may skip an owner that the search will reach anyway through a yielded
+// owner. The search does not continue through the owner stopUID or the request r, so paths through
+// those two do not count.
 func (t *Table) waitsFor(w *waiter, r *request, stopUID string, yield func(uid string, holds bool) bool) bool {
 	for i := range w.entries {
 		e := &w.entries[i]
@@ -123,14 +131,17 @@ func (t *Table) waitsFor(w *waiter, r *request, stopUID string, yield func(uid s
 	return true
 }
 
-// nearestConflicts yields the owners of conflicting entries ahead of e in a queue without limits,
-// nearest first. It stops at the first exclusive entry, because every entry further ahead either
-// conflicts with that one or has the same owner. This keeps a walk through a queue linear in its
-// length.
+// nearestConflicts yields the owners of the conflicting entries ahead of e, nearest first. No
+// waiter in the queue may have a limit.
 //
-// It cannot stop at a request of the owner end, or at r, because the search does not continue from
-// those. Below Level3 it stops at r anyway, to agree with nodes that run an earlier release. It
-// then misses the waiters ahead of r, and r may wait needlessly until the level is raised.
+// It stops at the first exclusive entry. Every entry further ahead either conflicts with that entry
+// or has the same owner, so the search reaches it from there. This keeps a walk through a queue
+// linear in the queue's length.
+//
+// It must not stop at r or at a request of stopUID, because the search does not continue from
+// those. Below feature level 3 it stops at r anyway, to agree with nodes that run an earlier
+// release. It then misses the waiters ahead of r, and r may wait needlessly until the level is
+// raised.
 func (t *Table) nearestConflicts(e *queueEntry, r *request, stopUID string, yield func(uid string, holds bool) bool) bool {
 	for v := e.prev; v != nil; v = v.prev {
 		exclusive := v.ask.Mode == holdfast.Exclusive
@@ -154,7 +165,7 @@ func (t *Table) nearestConflicts(e *queueEntry, r *request, stopUID string, yiel
 	return true
 }
 
-// blocksOthers reports whether an owner that r stalls has a contended hold.
+// blocksOthers reports whether r's owner, or one of its outer owners, holds a key that has waiters.
 func (t *Table) blocksOthers(r *request) bool {
 	return t.hasContended(r.uid) || len(r.within) > 0 && slices.ContainsFunc(r.within, t.hasContended)
 }
@@ -166,8 +177,8 @@ func (t *Table) hasContended(uid string) bool {
 }
 
 // findCycle returns the shortest deadlock cycle that queuing r would create, or nil. Each owner in
-// the cycle waits for a hold of the next, and the first is an owner that r stalls. The package
-// comment explains cycles that involve limits.
+// the cycle waits for a hold of the next owner. The cycle starts with r's owner or one of its outer
+// owners. The package comment explains cycles that involve limits.
 func (t *Table) findCycle(r *request) []holdfast.Link {
 	if !t.blocksOthers(r) || !t.leadsBack(r) {
 		return nil
@@ -191,9 +202,9 @@ func (t *Table) findCycle(r *request) []holdfast.Link {
 	return s.shortestCycle()
 }
 
-// leadsBack is a cheap precheck for findCycle. It reports whether r waits, directly or through
-// other owners' holds, for a hold of an owner that r stalls; if not, there is no cycle. It does not
-// visit the other requests of r's owner, which may number in the thousands.
+// leadsBack is a cheap precheck for findCycle: if it returns false, there is no cycle. It reports
+// whether a chain of holders leads from r back to r's owner or to one of its outer owners. It is
+// cheap because it skips the other requests of r's owner, which may number in the thousands.
 func (t *Table) leadsBack(r *request) bool {
 	met := map[string]bool{}    // owners already seen
 	passed := map[string]bool{} // shared keys whose holders have all been seen
@@ -215,8 +226,9 @@ func (t *Table) leadsBack(r *request) bool {
 			}) {
 				return true
 			}
-			// req does not wait for its own owner's hold, but other requests may. So the key is
-			// finished only if that owner has been seen or does not hold it.
+			// The loop above skipped any hold of req's own owner, but other requests may wait for
+			// that hold. So the key can be skipped from now on only if that owner has already been
+			// seen or does not hold the key.
 			if shared && (met[req.uid] || t.holdOf(req.uid, key) == nil) {
 				passed[key] = true
 			}
@@ -239,12 +251,12 @@ func (t *Table) eachHolderConflict(r *request, ask *holdfast.Ask, yield func(con
 // cycleSearch holds the state of findCycle. It visits each owner, request and key at most once, so
 // it runs in linear time.
 //
-// Its choice of cycle must never change, because nodes that run different releases apply the same
-// log.
+// If there are several cycles, every release must choose the same one, because nodes that run
+// different releases apply the same log.
 type cycleSearch struct {
 	t       *Table
 	start   searchedOwner   // represents only the new request
-	targets []searchedOwner // owners that the new request stalls, its own owner first
+	targets []searchedOwner // the new request's owner, then its outer owners
 	owners  map[string]*searchedOwner
 	keys    map[[2]string]*searchedKey // indexed by key and by the owner whose hold is omitted
 	reached []*searchedOwner           // all other owners, in the order of discovery
@@ -263,7 +275,7 @@ type searchedOwner struct {
 	isTarget bool
 
 	from    *searchedOwner // predecessor on the shortest path from start
-	fromKey string         // the key that from waits for
+	fromKey string         // the key for which that predecessor waits
 }
 
 // searchedKey is a key whose holds conflict with a request.
@@ -279,15 +291,15 @@ type searchedKey struct {
 	visited  bool // shortestCycle has visited the holders
 }
 
-// blockedAsk is an ask of owner that can be granted once at most maxStuck of the key's holders are
-// stuck.
+// blockedAsk is a request for one key by the given owner. It can be granted when no more than
+// maxStuck of the key's holders are stuck.
 type blockedAsk struct {
 	owner    *searchedOwner
 	maxStuck int
 }
 
-// visitAll builds the wait-for graph, starting from r and from the queued requests that stall the
-// targets.
+// visitAll builds the wait-for graph. It starts from r and from the queued requests that stall the
+// owners in s.targets.
 func (s *cycleSearch) visitAll(r *request) {
 	s.visit(&s.start, r)
 	for i := range s.targets {
@@ -329,9 +341,11 @@ func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 		}
 		except := ""
 		if own != nil && o.uid != r.uid {
-			except = own.UID // o does not wait for that hold
+			// o is only an outer owner of r, and r does not wait for its own owner's hold.
+			except = own.UID
 		} else if own != nil {
-			maxStuck++ // its own hold does not conflict
+			// The owner's own hold does not block it, so one more holder may be stuck.
+			maxStuck++
 		}
 		k := s.key(ask.Key, except)
 		k.blocked = append(k.blocked, blockedAsk{o, maxStuck})
@@ -340,8 +354,8 @@ func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 	}
 }
 
-// key returns the node for key, creating it and adding its holders to reached if necessary. The
-// node omits the hold of the owner except, if that is not empty.
+// key returns the graph node for a key. On first use it creates the node and adds the key's holders
+// to s.reached. If omitUID is not empty, the node leaves out that owner's hold.
 func (s *cycleSearch) key(key, omitUID string) *searchedKey {
 	id := [2]string{key, omitUID}
 	k, ok := s.keys[id]
@@ -371,9 +385,9 @@ func (s *cycleSearch) addHolder(k *searchedKey, h *hold) {
 	o.holds = append(o.holds, k)
 }
 
-// releaseAll determines which owners are stuck. It starts by assuming that all are, and repeatedly
-// frees an owner whose requests can all be granted, as if it had released its holds. The owners
-// that remain are stuck.
+// releaseAll determines which owners are stuck. It first assumes that all owners are stuck. It then
+// repeatedly picks an owner whose requests can all be granted, and treats that owner's holds as
+// released. The owners that are never picked are stuck.
 func (s *cycleSearch) releaseAll() {
 	var free []*searchedOwner
 	check := func(o *searchedOwner) {
@@ -413,7 +427,8 @@ func (s *cycleSearch) releaseAll() {
 	}
 }
 
-// shortestCycle runs a breadth-first search through stuck owners for a path from start to a target.
+// shortestCycle returns the shortest path from s.start to an owner in s.targets, or nil. It runs a
+// breadth-first search through the stuck owners.
 func (s *cycleSearch) shortestCycle() []holdfast.Link {
 	next := []*searchedOwner{&s.start}
 	for ; len(next) > 0; next = next[1:] {
@@ -438,7 +453,7 @@ func (s *cycleSearch) shortestCycle() []holdfast.Link {
 	return nil
 }
 
-// firstTarget returns the first target that holds k.
+// firstTarget returns the first owner in s.targets that holds k.
 func (s *cycleSearch) firstTarget(k *searchedKey) *searchedOwner {
 	i := 0
 	for !slices.Contains(k.holders, &s.targets[i]) {
@@ -447,7 +462,7 @@ func (s *cycleSearch) firstTarget(k *searchedKey) *searchedOwner {
 	return &s.targets[i]
 }
 
-// cycleTo returns the path from start to last, which waits for key.
+// cycleTo returns the path from the start of the search to the given owner, which waits for key.
 func cycleTo(last *searchedOwner, key string) []holdfast.Link {
 	var cycle []holdfast.Link
 	for o := last; o != nil; o, key = o.from, o.fromKey {

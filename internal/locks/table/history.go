@@ -2,8 +2,10 @@ package table
 
 import "holdfast"
 
-// HistoryRecord is the history record of a hold, or of a request that left a key's queue without a grant. A
-// request has no Version and no End; a current hold has a Version but no End.
+// HistoryRecord is an entry of the lock history. It describes one of three things:
+//   - an ended hold, which has both Version and End set;
+//   - a current hold, which has only Version set;
+//   - a request that left a key's queue without a grant, which has neither set.
 type HistoryRecord struct {
 	holdfast.Hold
 	Since  int64 // when it was granted or queued, in Unix ms; zero if unknown

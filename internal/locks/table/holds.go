@@ -8,28 +8,30 @@ import (
 	"holdfast"
 )
 
-// holdSet stores all holds. A hold in the set is immutable; a change replaces it, so that snapshots
-// can share it.
+// holdSet stores all holds. A hold in the set is immutable, so that snapshots can share it. To
+// change a hold, the caller replaces it.
 //
-// The B-trees provide the orderings that listings, snapshots and lookups by owner need. Once they
-// outgrow the CPU cache, updating them costs far more than the rest of a command. So index finds a
-// key's holds without them, and a new hold is first buffered in recent. A short-lived hold never
-// reaches the trees.
+// Two B-trees keep the holds in order for listings, snapshots and lookups by owner. Once the trees
+// outgrow the CPU cache, updating them costs far more than the rest of a command. The set therefore
+// avoids them where it can: lookups by key use a hash index, and new holds start in a small buffer.
+// A short-lived hold never reaches the trees.
 //
-// Invariant: except during a replay, every hold is either in recent or in both trees.
+// Invariant: except during a replay, every hold is either in the buffer (the recent field) or in
+// both trees.
 type holdSet struct {
 	index keyIndex // for each held key, the hold with the lowest uid
 	n     int
 
-	// recent buffers holds that are not in the trees. Each is the only hold on its key, and the
-	// key's hash determines its slot. It is flushed to the trees when another hold needs the slot
-	// or a reader needs the ordering.
+	// recent buffers holds that are not in the trees yet. A buffered hold is always the only hold
+	// on its key, and the key's hash determines its slot. The hold moves to the trees when another
+	// hold needs the slot, or when a reader needs the holds in order.
 	recent [recentHolds]*hold
 
 	replaying bool // see BeginReplay
 
-	// ended lists the recent holds that the current command removed. The next command moves them to
-	// unused, where nothing refers to them, and alloc reuses them.
+	// These two lists recycle memory. A buffered hold that the current command removes goes to the
+	// ended list, because the command may still refer to it. The next command moves it to the
+	// unused list, from which alloc takes it.
 	ended, unused []*hold
 
 	byKey, byUID *btree.BTreeG[*hold] // ordered by (key, uid) and by (uid, key)
@@ -183,7 +185,7 @@ func (s *holdSet) remove(h *hold) {
 	s.index.remove(hash, h.Key)
 }
 
-// flush moves the hold in a slot of recent, if there is one, to the trees.
+// flush moves the hold in a slot of s.recent to the trees. It does nothing if the slot is empty.
 func (s *holdSet) flush(recent **hold) {
 	if h := *recent; h != nil {
 		*recent = nil
@@ -205,7 +207,7 @@ func (s *holdSet) flushAll() {
 	}
 }
 
-// each yields the holds on key whose uid is greater than after, ordered by uid.
+// each yields the holds on key whose uid sorts after afterUID, ordered by uid.
 func (s *holdSet) each(key, afterUID string, yield func(*hold) bool) {
 	hash := hashKey(key)
 	first := s.index.find(hash, key)
@@ -227,14 +229,14 @@ func (s *holdSet) eachInTree(key, afterUID string, yield func(*hold) bool) {
 	}, &s.hint)
 }
 
-// fromKey yields all holds whose key is at least key, ordered by key and uid.
+// fromKey yields all holds ordered by key and uid, starting at firstKey.
 func (s *holdSet) fromKey(firstKey string, yield func(*hold) bool) {
 	s.flushAll()
 	s.probe.Key, s.probe.UID = firstKey, ""
 	s.byKey.Ascend(&s.probe, yield)
 }
 
-// eachOf yields the holds of uid whose key is at least key, ordered by key.
+// eachOf yields the holds of uid ordered by key, starting at firstKey.
 func (s *holdSet) eachOf(uid, firstKey string, yield func(*hold) bool) {
 	s.flushAll()
 	s.probe.Key, s.probe.UID = firstKey, uid

@@ -9,8 +9,8 @@ import (
 // split in two, and two nearly empty segments are merged. No command ever has to rehash the whole
 // table, and memory is released as holds end.
 //
-// Its iteration order depends on the random hash seed. The table stays deterministic because
-// callers of each either sort the holds or only count them.
+// The order of [keyIndex.each] depends on the random hash seed. The table stays deterministic,
+// because the callers of that method sort the holds or only count them.
 type keyIndex struct {
 	// segments is indexed by the top depth bits of the hash. A segment with a smaller depth
 	// occupies several consecutive elements.

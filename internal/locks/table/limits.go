@@ -74,7 +74,7 @@ func (t *Table) exceededLimit(r *request, limits *Limits, wait bool) string {
 }
 
 // countOfUID returns the number of keys that uid holds or waits for. The first call builds
-// holdsOfUID by scanning all holds; addToUID then keeps it current.
+// t.holdsOfUID by scanning all holds. From then on, addToUID keeps that map up to date.
 func (t *Table) countOfUID(uid string) int {
 	if t.holdsOfUID == nil {
 		t.holdsOfUID = make(map[string]int)

@@ -13,9 +13,9 @@ func (t *Table) Version() uint64 { return t.version }
 // Applied returns the number of commands applied.
 func (t *Table) Applied() uint64 { return t.applied }
 
-// HoldAtVersion returns uid's hold on key if its version is at most version. If the hold is a later
-// upgrade, it returns the shared hold that the upgrade replaced, under the same condition.
-// Otherwise it returns nil.
+// HoldAtVersion returns the hold that uid had on key when the version counter was at the given
+// version, provided that uid still has it. If that hold has since been upgraded from shared to
+// exclusive, the result is the original shared hold. If there is no such hold, the result is nil.
 func (t *Table) HoldAtVersion(uid, key string, version uint64) *holdfast.Hold {
 	switch h := t.holdOf(uid, key); {
 	case h == nil:
@@ -40,9 +40,9 @@ func (t *Table) AnyHeld(keys []string) bool {
 	return slices.ContainsFunc(keys, func(key string) bool { return t.firstHold(key) != nil })
 }
 
-// HoldsUpTo returns the holds on key whose version is at most version, ordered by uid. It examines
-// up to limit holds, starting after the uid after. To continue, pass next as after; next is empty
-// at the end.
+// HoldsUpTo returns the holds on key that were granted at or before the given version, ordered by
+// uid. It examines up to limit holds whose uids sort after afterUID. To continue, pass the result
+// next as afterUID. An empty next means that no holds remain.
 func (t *Table) HoldsUpTo(key string, version uint64, afterUID string, limit int) (holds []OwnedToken, next string) {
 	last := afterUID
 	t.holds.each(key, afterUID, func(h *hold) bool {
@@ -60,10 +60,11 @@ func (t *Table) HoldsUpTo(key string, version uint64, afterUID string, limit int
 	return holds, next
 }
 
-// TokensOf returns up to limit tokens of uid whose keys are greater than after, ordered by key.
+// TokensOf returns up to limit tokens of uid whose keys sort after afterKey, ordered by key.
 func (t *Table) TokensOf(uid, afterKey string, limit int) []holdfast.Token {
 	var tokens []holdfast.Token
-	t.holds.eachOf(uid, afterKey+"\x00", func(h *hold) bool { // the smallest string that sorts later
+	// Appending a zero byte gives the smallest string that sorts after afterKey.
+	t.holds.eachOf(uid, afterKey+"\x00", func(h *hold) bool {
 		if len(tokens) == limit {
 			return false
 		}
@@ -86,8 +87,8 @@ func (t *Table) Blockers(position uint64) []holdfast.Blocker {
 	return t.out.Blockers
 }
 
-// OnlyExtended returns the holds that a Lock or Extend command would renew, provided that it would
-// change nothing else. Otherwise it returns nil.
+// OnlyExtended returns the holds that a Lock or Extend command would renew. It returns nil if the
+// command would also change something, for example by granting a key or raising a TTL.
 func (t *Table) OnlyExtended(cmd *Command) []holdfast.Hold {
 	var holds []holdfast.Hold
 	same := func(h *hold) bool {
@@ -131,8 +132,8 @@ func (t *Table) EachPosition(yield func(position uint64) bool) {
 	t.requests.Scan(func(r *request) bool { return yield(r.position) })
 }
 
-// List returns the states of up to limit of the keys that EachKey yields. more reports whether
-// others follow.
+// List returns the states of the keys that [Table.EachKey] yields for the same arguments. It stops
+// after limit keys, and its second result reports whether further keys follow.
 func (t *Table) List(prefix, uid, afterKey string, waitedOnly bool, limit int) (page []KeyState, more bool) {
 	t.EachKey(prefix, uid, afterKey, waitedOnly, func(key string) bool {
 		more = len(page) == limit
@@ -144,9 +145,10 @@ func (t *Table) List(prefix, uid, afterKey string, waitedOnly bool, limit int) (
 	return page, more
 }
 
-// EachKey yields, in bytewise order, the held or awaited keys that begin with prefix and are
-// greater than after, until yield returns false. If uid is not empty, it yields only keys that uid
-// holds or waits for. If waited is set, it yields only keys that have waiters.
+// EachKey yields the keys that are held or have waiters, in bytewise order, until yield returns
+// false. It yields only keys that begin with prefix and sort after afterKey. If uid is not empty,
+// it yields only keys that uid holds or waits for. If waitedOnly is set, it yields only keys that
+// have waiters.
 func (t *Table) EachKey(prefix, uid, afterKey string, waitedOnly bool, yield func(key string) bool) {
 	keys := t.keysFrom
 	switch {
@@ -168,7 +170,7 @@ func (t *Table) EachKey(prefix, uid, afterKey string, waitedOnly bool, yield fun
 	})
 }
 
-// keysFrom yields the held or awaited keys in order, starting at from.
+// keysFrom yields the keys that are held or have waiters, in order, starting at firstKey.
 func (t *Table) keysFrom(firstKey string, yield func(string) bool) {
 	queues := t.queues.Iter()
 	waited := queues.Seek(firstKey)
@@ -190,12 +192,12 @@ func (t *Table) keysFrom(firstKey string, yield func(string) bool) {
 	}
 }
 
-// QueuedKeysFrom yields the keys that have waiters in order, starting at from.
+// QueuedKeysFrom yields the keys that have waiters, in order, starting at firstKey.
 func (t *Table) QueuedKeysFrom(firstKey string, yield func(string) bool) {
 	t.queues.Ascend(firstKey, func(key string, _ *queue) bool { return yield(key) })
 }
 
-// keysOfUID yields the keys that uid holds or waits for in order, starting at from.
+// keysOfUID yields the keys that uid holds or waits for, in order, starting at firstKey.
 func (t *Table) keysOfUID(uid, firstKey string, yield func(string) bool) {
 	var waits []string
 	for _, w := range t.waitersOf(uid) {

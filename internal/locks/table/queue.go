@@ -23,7 +23,8 @@ type request struct {
 	within []string
 }
 
-// stalls reports whether uid is blocked while r waits, because it is r's owner or an outer owner.
+// stalls reports whether uid is r's owner or one of its outer owners. Those owners cannot proceed
+// while r waits.
 func (r *request) stalls(uid string) bool {
 	return uid == r.uid || len(r.within) > 0 && slices.Contains(r.within, uid)
 }
@@ -54,16 +55,17 @@ type queueEntry struct {
 type queue struct {
 	first, last *queueEntry
 
-	// exclusive is the first entry that asks for an exclusive hold, or nil, and limited is the
-	// number of entries with a limit. While limited is 0, the entries before exclusive can all
-	// share the key, so a search may skip them.
+	// exclusive is the first entry that asks for an exclusive hold, or nil. limited is the number
+	// of entries that have a limit. If no entry has a limit, the entries ahead of q.exclusive can
+	// all share the key, so a search for conflicts may skip them.
 	exclusive *queueEntry
 	limited   int
 
 	length int
 }
 
-// owner is the state of a uid that has queued requests or contended holds.
+// owner is the state of a uid that has queued requests or contended holds. A hold is contended if
+// its key has waiters.
 type owner struct {
 	uid       string
 	waiters   []*waiter // ordered by position
@@ -96,7 +98,8 @@ func (t *Table) updateOwner(o *owner) {
 	}
 }
 
-// updateOuter calls updateOwner after uid's entry in Table.nested has changed.
+// updateOuter must be called after t.nested[uid] has changed. It calls updateOwner if uid has an
+// entry in t.owners.
 func (t *Table) updateOuter(uid string) {
 	if o, ok := t.owners[uid]; ok {
 		t.updateOwner(o)
@@ -222,7 +225,8 @@ func (t *Table) dequeue(w *waiter) {
 func (t *Table) findSameRequest(r *request) *waiter {
 	same := func(w *waiter) bool { return w.uid == r.uid && slices.Equal(w.asks, r.asks) }
 	waiters := t.waitersOf(r.uid)
-	if len(waiters) > 2 { // a match is also in each key's queue, which may be shorter
+	// A match is also in the queue of each of its keys, so search the shortest list.
+	if len(waiters) > 2 {
 		q := t.shortestQueue(r.asks)
 		if q == nil {
 			return nil
@@ -257,7 +261,7 @@ func (t *Table) shortestQueue(asks []holdfast.Ask) *queue {
 	return shortest
 }
 
-// refresh updates the TTL and note of w from retry, a retry of the same request.
+// refresh copies the TTL and the note from a retried request to w, the queued original.
 func (t *Table) refresh(w *waiter, retry *request) {
 	changed := *w.request
 	changed.exp, changed.note, changed.sentIndex = retry.exp, retry.note, t.applied

@@ -2,9 +2,9 @@ package table
 
 import "holdfast"
 
-// WouldReject returns the blockers of a non-waiting Lock command if the table would reject it and
-// no identical request is queued. Otherwise it returns nil. The slice is valid until the next
-// Apply.
+// WouldReject predicts the result of a non-waiting Lock command without applying it. It returns the
+// blockers if the table would reject the command. It returns nil if the command is grantable, or if
+// an identical request is queued. The slice is valid until the next Apply.
 func (t *Table) WouldReject(cmd *Command) []holdfast.Blocker {
 	r := t.requestOf(cmd)
 	if t.grantable(r) || t.findSameRequest(r) != nil {

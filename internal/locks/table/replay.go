@@ -33,7 +33,8 @@ func (s *holdSet) replay(h *hold) (before *hold) {
 		s.n++
 		s.index.add(hash, h)
 	case (*first).Mode == holdfast.Exclusive:
-		before, *first = *first, h // same owner, because an exclusive hold is alone on its key
+		// An exclusive hold is alone on its key, so h must have the same owner and replaces it.
+		before, *first = *first, h
 	case h.Mode == holdfast.Exclusive:
 		before, *first = *first, h
 		s.byUID.Delete(before)
@@ -83,8 +84,8 @@ func (s *holdSet) endReplay() {
 	other.Wait()
 }
 
-// treeOf sorts holds by less and bulk-loads them into a tree. first returns the string that less
-// compares first.
+// treeOf sorts holds with the less function and bulk-loads them into a tree. sortField must return
+// the primary sort key that less uses.
 func treeOf(holds []*hold, less func(a, b *hold) bool, sortField func(*hold) string) *btree.BTreeG[*hold] {
 	tree := newTree(less)
 	if len(holds) == 0 {

@@ -37,9 +37,11 @@ func (t *Table) addBlockers(r *request) {
 	})
 }
 
-// eachConflict yields the conflicts of r: for each key, first the holders ordered by uid, then the
-// earlier waiters for which passOver is false. It stops and returns false as soon as yield returns
-// false. With a yield that always returns false, it therefore reports whether r can be granted.
+// eachConflict yields the conflicts of r, key by key: first the holders ordered by uid, then the
+// earlier waiters. It skips the waiters for which passOver returns true.
+//
+// It stops and returns false as soon as yield returns false. If yield always returns false, the
+// result is therefore true exactly when r has no conflicts.
 func (t *Table) eachConflict(r *request, passOver func(*waiter) bool, yield func(conflict) bool) bool {
 	for i := range r.asks {
 		ask := &r.asks[i]
@@ -68,8 +70,9 @@ func (t *Table) covered(uid string, ask *holdfast.Ask) bool {
 	return own != nil && own.Covers(ask.Mode)
 }
 
-// conflictingHolders yields the holders that conflict with uid's ask (rule 2). ask must not be
-// covered, and first must be the first hold on its key.
+// conflictingHolders yields the holders that conflict with a request by uid for one key (rule 2).
+// The caller must have checked that uid has no hold that already satisfies the request. It passes
+// in the key's first hold, as returned by firstHold.
 func (t *Table) conflictingHolders(uid string, ask *holdfast.Ask, first *hold, yield func(conflict) bool) bool {
 	if ask.Mode == holdfast.Shared && first.Mode == holdfast.Shared &&
 		(ask.Limit == 0 || t.countShared(ask.Key) < ask.Limit) {
@@ -84,8 +87,8 @@ func (t *Table) conflictingHolders(uid string, ask *holdfast.Ask, first *hold, y
 }
 
 // countShared returns the number of shared holds on key. Every request with a limit needs this
-// number, and a key may have thousands of holds, so it is cached in sharedHolds until the last one
-// ends.
+// number, and a key may have thousands of holds. The count is therefore cached in t.sharedHolds
+// until the key's last shared hold ends.
 func (t *Table) countShared(key string) int {
 	n, kept := t.sharedHolds[key]
 	if kept {
@@ -124,7 +127,8 @@ func (t *Table) updateShared(h *hold, delta int) {
 func (t *Table) conflictingWaiters(r *request, ask *holdfast.Ask, q *queue, passOver func(*waiter) bool, yield func(conflict) bool) bool {
 	e := q.first
 	if ask.Mode == holdfast.Shared && q.limited == 0 && ask.Limit == 0 {
-		e = q.exclusive // the entries before it are all compatible with ask
+		// The entries ahead of the first exclusive one are shared, so they cannot conflict.
+		e = q.exclusive
 	}
 	ahead := sharers{t: t, key: ask.Key, holders: -1}
 	for ; e != nil && e.waiter.position < r.position; e = e.next {
@@ -143,14 +147,14 @@ func (t *Table) conflictingWaiters(r *request, ask *holdfast.Ask, q *queue, pass
 	return true
 }
 
-// sharers counts the owners that would share a key before a request does: the holders, and the
-// earlier waiters that are treated as holders.
+// sharers counts the owners that would already share a key when a request is granted. These are the
+// current holders plus the earlier waiters, which count as if they held the key.
 type sharers struct {
 	t       *Table
 	key     string
 	holders int // -1 until a limit requires the count
 	waiters int
-	counted map[string]bool // owners with several requests that waiters already includes
+	counted map[string]bool // owners with several requests that were already counted
 }
 
 // add counts the owner of e and reports whether e conflicts with a shared request that has the

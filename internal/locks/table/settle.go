@@ -45,8 +45,9 @@ func (t *Table) addCandidate(w *waiter) {
 	}
 }
 
-// conflictRemoved adds candidates after a hold on key has ended or a waiter has left its queue.
-// mode is Shared for a shared hold or a shared waiter without a limit, and Exclusive otherwise.
+// conflictRemoved adds the waiters for key to the candidates, as far as they may now be grantable.
+// It is called after a hold on key has ended or a waiter has left the key's queue. mode is Shared
+// if that was a shared hold or a shared waiter without a limit, and Exclusive otherwise.
 func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	if t.queues.Len() == 0 {
 		return
@@ -63,8 +64,8 @@ func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	if mode == holdfast.Shared && q.limited == 0 {
 		e = q.exclusive
 	}
-	// sharing is a lower bound on the owners that share the key before e: the holders, plus the
-	// earlier waiters whose owners have only one request.
+	// sharing is a lower bound on the number of owners that would share the key when e is granted.
+	// It counts the holders, plus the earlier waiters whose owners have only one request.
 	sharing := 0
 	if q.limited > 0 {
 		sharing = t.countShared(key)
@@ -106,7 +107,7 @@ func (t *Table) addCandidatesAfter(e *queueEntry, q *queue) {
 	}
 }
 
-// holdGained adds candidates after r has been granted h.
+// holdGained adds the waiters that may have become grantable because r was granted h.
 func (t *Table) holdGained(r *request, h *hold) {
 	q, contended := t.queues.Get(h.Key)
 	if !contended {
@@ -114,8 +115,9 @@ func (t *Table) holdGained(r *request, h *hold) {
 	}
 	asksMore := len(t.waitersOf(h.UID)) > 0 || t.hasNested(h.UID)
 	if asksMore || q.limited > 0 {
-		// In all other cases, every request that waits for h was already waiting for r or for
-		// another hold of its owner.
+		// Requests that wait for h may now be waiting for more than before, which can allow others
+		// to overtake them. If the condition is false, nothing changes: each of those requests was
+		// already waiting for r or for another hold of r's owner.
 		t.addWaitingHolders()
 	}
 	// A waiter's limit stops applying once its owner holds the key.
@@ -124,8 +126,8 @@ func (t *Table) holdGained(r *request, h *hold) {
 	}
 }
 
-// mayHaveFilledLimit reports whether r, while it was queued, may have blocked waiters in q because
-// they would have used up its limit.
+// mayHaveFilledLimit reports whether r's limit may have held back other waiters in q while r was
+// queued. A later waiter must not take the last slot under an earlier waiter's limit.
 func (t *Table) mayHaveFilledLimit(r *request, h *hold, q *queue) bool {
 	if r.position == notQueued || h.Limit == 0 {
 		return false
@@ -137,16 +139,18 @@ func (t *Table) mayHaveFilledLimit(r *request, h *hold, q *queue) bool {
 	return sharing >= h.Limit
 }
 
-// holdLost adds candidates after uid has lost a hold or an upgrade. The hold may have covered part
-// of uid's queued requests, which now wait for other owners.
+// holdLost adds candidates after uid has lost a hold or an upgrade. A queued request of uid may
+// have relied on that hold for one of its keys. Such a request now has to wait for other owners,
+// which can allow their requests to overtake more waiters.
 func (t *Table) holdLost(uid string) {
 	if len(t.waitersOf(uid)) > 0 {
 		t.addWaitingHolders()
 	}
 }
 
-// requestQueued adds candidates after w has been queued. Requests that wait for an owner that w
-// stalls now also wait, transitively, for whatever w waits for.
+// requestQueued adds candidates after w has been queued. A request that waits for w's owner, or for
+// one of its outer owners, now also waits transitively for everything that w waits for. That can
+// allow other requests to overtake it.
 func (t *Table) requestQueued(w *waiter) {
 	if o := t.owner(w.uid); len(o.waiters) > 1 || o.contended > 0 || slices.ContainsFunc(w.within, t.isWaitedFor) {
 		t.addWaitingHolders()
@@ -160,7 +164,8 @@ func (t *Table) isWaitedFor(uid string) bool {
 	return ok
 }
 
-// addWaitingHolders adds the requests that may now pass over more waiters than before.
+// addWaitingHolders adds the requests that stall the owners in t.waitingHolders to the candidates.
+// Only those requests can overtake earlier waiters (rule 3).
 func (t *Table) addWaitingHolders() {
 	add := func(waiters []*waiter) {
 		for _, w := range waiters {

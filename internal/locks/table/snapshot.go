@@ -35,7 +35,7 @@ import (
 // A reader skips unknown fields, but rejects an unknown level.
 const magic = "HOLDFST\x01"
 
-// magicOf returns the magic bytes for a snapshot at level.
+// magicOf returns the magic bytes for a snapshot with the given feature level.
 func magicOf(level Level) []byte {
 	b := []byte(magic)
 	b[len(b)-1] += byte(level)
@@ -267,8 +267,8 @@ func (in *checkedReader) read(n int) []byte {
 	return in.buf
 }
 
-// damaged returns the error for an unreadable snapshot. how describes the damage if no read has
-// failed. A read error other than EOF is returned unchanged.
+// damaged returns the error for an unreadable snapshot. If no read has failed, the argument
+// describes the damage. A read error other than EOF is returned unchanged.
 func (in *checkedReader) damaged(how string) error {
 	switch {
 	case in.err == nil:
@@ -330,8 +330,8 @@ func (in *checkedReader) request(t *Table) {
 	}
 }
 
-// valid validates a record as if it were a lock request, because the table trusts its contents from
-// then on.
+// valid checks a hold or request from a snapshot with the validation for lock requests. The check
+// is needed here because the table trusts the values from then on.
 func (in *checkedReader) valid(req holdfast.LockRequest) bool {
 	if in.err != nil {
 		return false

@@ -32,7 +32,7 @@ type Table struct {
 	// for Command.AsOf.
 	applied uint64
 
-	// level never decreases.
+	// level is the feature level. It never decreases.
 	level Level
 
 	// holds has at most one hold per owner and key. An exclusive hold is the only hold on its key
@@ -52,8 +52,9 @@ type Table struct {
 	// nested maps a uid to the waiters that name it as an outer owner. No entry is empty.
 	nested map[string][]*waiter
 
-	// waitingHolders contains exactly the owners that have a contended hold and are stalled by a
-	// queued request.
+	// waitingHolders contains exactly the owners that both block others and wait themselves. Such
+	// an owner holds a key that has waiters, and is the owner or an outer owner of a queued
+	// request.
 	waitingHolders map[*owner]struct{}
 
 	queuedKeys  int            // total number of keys in all queued requests
@@ -66,13 +67,13 @@ type Table struct {
 	incoming request // reused for the current command's request, to avoid allocations
 }
 
-// hold is a holdfast.Hold with the table's own bookkeeping. Its Exp is the TTL that it restarts
-// with under a new leader.
+// hold is a holdfast.Hold with the table's own bookkeeping. Exp is the full TTL, not the remaining
+// time. A new leader restarts the hold's timer with this TTL.
 type hold struct {
 	holdfast.Hold
 
-	// renewedIndex is the value of Table.applied when the hold was granted or last renewed. Expire
-	// and Revoke commands with a lower AsOf spare the hold.
+	// renewedIndex is the value of Table.applied when the hold was granted or last renewed. An
+	// Expire or Revoke command with a lower AsOf is stale and does not end the hold.
 	renewedIndex uint64
 
 	since  int64 // table time of the grant; zero if unknown
@@ -232,9 +233,9 @@ func (t *Table) extend(cmd *Command) {
 	}
 }
 
-// shorten reduces the TTL that holds restart with after a restart or leader change. It is not a
-// renewal, so an Expire or Revoke command in flight still ends them. It emits no event; the engine
-// updates the lease clock directly.
+// shorten reduces the stored TTL of holds, which applies after a restart or a leader change.
+// Shortening does not count as a renewal, so an Expire or Revoke command in flight still ends the
+// holds. shorten emits no event, because the engine updates the lease clock directly.
 func (t *Table) shorten(cmd *Command) {
 	for _, token := range cmd.Tokens {
 		h := t.exactHold(cmd.UID, token)
@@ -288,7 +289,8 @@ func (t *Table) revoke(cmd *Command) {
 		restored := &hold{Hold: *h.prior, renewedIndex: t.applied, since: t.clock.now}
 		t.putHold(restored)
 		t.emitHold(holdfast.EventGranted, restored, restored.Exp, "")
-		// The owner may be waiting for others again, and may count against their limits.
+		// The owner is back to a shared hold. Its queued requests may have to wait for other owners
+		// again, and the hold may count against those owners' limits.
 		t.addWaitingHolders()
 		t.conflictRemoved(restored.Key, holdfast.Exclusive)
 	}
@@ -374,15 +376,16 @@ func (t *Table) extendHold(h *hold, exp time.Duration, note string) {
 	t.emitHold(holdfast.EventExtended, renewed, exp, "")
 }
 
-// endHold removes h and adds the waiters that it may have blocked to the candidates.
+// endHold removes h, and schedules the waiters that h may have blocked for reevaluation.
 func (t *Table) endHold(h *hold, how holdfast.EventType, reason string) {
 	t.removeHold(h, how, reason)
 	t.conflictRemoved(h.Key, h.Mode)
 }
 
-// removeHold removes h. The caller must call conflictRemoved for its key. reason is an operator's
-// explanation, which goes into both the event and Outcome.History. Details that only the history
-// records, such as By, are for the caller to add to Past.
+// removeHold removes h. The caller must then call conflictRemoved for the key.
+//
+// reason is an operator's explanation for a forced release. It goes into both the event and the
+// history record. The caller adds any details that only the history record has, such as By.
 func (t *Table) removeHold(h *hold, how holdfast.EventType, reason string) {
 	t.holds.remove(h)
 	t.updateShared(h, -1)

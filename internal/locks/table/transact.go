@@ -7,9 +7,13 @@ import (
 	"holdfast"
 )
 
-// Change is the part of a Transact command that concerns one key. If UID is empty, the key must be
-// free, and a positive Exp creates a hold for the command's owner. Otherwise UID must hold Token,
-// and the hold is released, changed, or only compared if no other field is set.
+// Change is the part of a Transact command that concerns one key.
+//
+// If UID is empty, the key must be free. A positive Exp then creates a hold for the command's
+// owner.
+//
+// If UID is set, that owner must hold Token. Release ends the hold, and NewNote and Exp change it.
+// If none of the three is set, the Change is only a precondition.
 type Change struct {
 	UID   string
 	Token holdfast.Token // has no version if UID is empty
@@ -50,7 +54,8 @@ func (t *Table) transact(cmd *Command) {
 	asks := r.asks // r points to t.incoming, which is reused
 	for i := range cmd.Changes {
 		switch c := &cmd.Changes[i]; {
-		case c.UID == "": // only compared
+		case c.UID == "":
+			// The key is free, so there is no hold to change. createHolds adds new holds below.
 		case c.Release:
 			t.endHold(t.exactHold(c.UID, c.Token), holdfast.EventReleased, "")
 		case c.NewNote != "" || c.Exp != 0:

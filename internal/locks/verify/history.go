@@ -14,17 +14,19 @@ const clockSkew = time.Second
 
 // HistoryChecker checks a server's history of past locks. The zero value is ready to use.
 //
-// Only versions establish order reliably. PastHold.Newest is the version counter when the hold
-// ended, so a conflicting hold must have a version either above Newest or below the hold's own.
-// Timestamps are used only to check queue order, and not at all if they contradict the versions
-// anywhere.
+// Only versions establish order reliably. A hold lasts from its own version up to PastHold.Newest,
+// the value of the version counter when it ended. No conflicting hold may have a version in that
+// range.
+//
+// Timestamps are used only to check queue order. If any timestamp contradicts the versions, that
+// check is skipped.
 type HistoryChecker struct {
 	report  Report
 	queues  queues
 	partial bool
 
 	unordered        int // number of holds without Newest
-	apparentOverlaps int // those of them that overlap a conflicting hold by timestamp
+	apparentOverlaps int // holds without Newest that seem to overlap a conflicting hold
 	clocks           int // number of timestamps that contradict the versions
 	clockAt          time.Time
 }
@@ -51,10 +53,13 @@ func (p *HistoryChecker) Add(h holdfast.History) {
 
 // addKey checks the holds and the abandoned waits of one key.
 func (p *HistoryChecker) addKey(holds []holdfast.PastHold, waits []holdfast.PastWait) {
-	if !p.partial { // with Redis, a server may record two ends out of order
+	// A partial history comes from the Redis backend, where a server may record the ends of two
+	// holds out of order. The counter cannot be checked then.
+	if !p.partial {
 		p.checkCounter(holds)
 	}
-	slices.Reverse(holds) // reversed, they are almost sorted by version
+	// The holds are newest first, so reversing them leaves little for the sort to do.
+	slices.Reverse(holds)
 	slices.SortStableFunc(holds, func(a, b holdfast.PastHold) int { return cmp.Compare(a.Version, b.Version) })
 	p.checkOwners(holds)
 	p.checkClocks(holds)

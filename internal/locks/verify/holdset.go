@@ -3,8 +3,8 @@ package verify
 import "holdfast"
 
 // holdSet stores the known holds on one key, at most one per owner. Its methods take constant time,
-// except when excluding finds a conflict. A pointer to a hold is valid until the next call of put
-// or remove. The zero value is an empty set.
+// except when [holdSet.excluding] finds a conflict. A pointer to a hold is valid until the next
+// call of put or remove. The zero value is an empty set.
 type holdSet struct {
 	holds      []hold         // in no particular order
 	byUID      map[string]int // indexes into holds; nil until the set exceeds maxUnindexed
@@ -84,8 +84,8 @@ func (s *holdSet) remove(uid string) {
 	s.holds = s.holds[:last]
 }
 
-// dispute marks h as a hold that has been reported as a violation, so that it no longer conflicts
-// with others.
+// dispute marks h as already reported in a violation. The set ignores a disputed hold when it looks
+// for further conflicts.
 func (s *holdSet) dispute(h *hold) {
 	s.count(h, -1)
 	h.disputed = true
@@ -106,11 +106,11 @@ func (s *holdSet) tallyOfOthers(uid string) tally {
 	return others
 }
 
-// others returns the number of owners except uid that have an undisputed hold.
+// others returns the number of owners other than uid that have an undisputed hold.
 func (s *holdSet) others(uid string) int { return s.tallyOfOthers(uid).all }
 
-// excluding returns the earliest undisputed hold of another owner that excludes a hold of uid in
-// mode, or nil.
+// excluding returns the earliest hold that conflicts with uid holding the key in the given mode, or
+// nil. It ignores disputed holds and uid's own hold.
 func (s *holdSet) excluding(uid string, mode holdfast.Mode) *hold {
 	if s.tallyOfOthers(uid).excluding(mode) == 0 {
 		return nil

@@ -23,8 +23,9 @@ type key struct {
 	complete bool // all holds are known, because an exclusive hold was seen
 	queue    queue
 
-	// grants lists the key's most recent grants, oldest first. They are kept across gaps, because a
-	// conflicting hold with an older version that still exists afterwards proves a violation.
+	// grants lists the key's most recent grants, oldest first. The list survives gaps in the
+	// events. If an older, conflicting hold turns up after a gap, it must have existed during these
+	// grants, which proves a violation.
 	grants []hold
 
 	last  time.Time // time of the last event
@@ -41,7 +42,7 @@ func (k *key) granted(h hold) {
 	k.grants = append(k.grants, h)
 }
 
-// grantedSince returns a later grant that h should have blocked, or nil.
+// grantedSince returns a grant that is newer than h and that h should have blocked, or nil.
 func (k *key) grantedSince(h *hold) *hold {
 	for i := range k.grants {
 		if g := &k.grants[i]; g.uid != h.uid && g.version > h.version && Excludes(g.mode, h.mode) {
@@ -56,7 +57,7 @@ func (k *key) forget() {
 	k.holds, k.complete, k.queue, k.last = holdSet{}, false, queue{}, time.Time{}
 }
 
-// covers reports whether a hold in the mode held satisfies its owner's request for the mode asked.
+// covers reports whether a hold in heldMode satisfies its owner's request for askedMode.
 func covers(heldMode, askedMode holdfast.Mode) bool {
 	return heldMode == holdfast.Exclusive || askedMode == holdfast.Shared
 }

@@ -7,14 +7,14 @@ import (
 	"holdfast"
 )
 
-// overlap tracks which past holds on a key existed at each grant. The caller iterates over the
-// holds in version order, calling advance and then add for each. A hold exists from its Version up
-// to and including its Newest.
+// overlap tracks which past holds on a key existed at the time of each grant. The caller iterates
+// over the holds in version order, and calls [overlap.advance] and then [overlap.add] for each
+// hold. A hold exists from its Version up to and including its Newest field.
 type overlap struct {
 	version uint64               // version of the grant being checked
-	byEnd   []*holdfast.PastHold // the holds that have not ended before version, sorted by Newest
+	byEnd   []*holdfast.PastHold // holds that have not ended yet, sorted by Newest
 	added   []*holdfast.PastHold // in the order of their versions; ended holds are removed lazily
-	total   tally                // of the existing holds
+	total   tally                // counts the existing holds
 	byUID   map[string]tally     // an owner may have two holds: a shared one, and its upgrade
 }
 
@@ -29,7 +29,7 @@ func newOverlap(holds []holdfast.PastHold) *overlap {
 	return o
 }
 
-// hasSpan reports whether h is known to have existed at some version.
+// hasSpan reports whether the range of versions during which h existed is known and not empty.
 func hasSpan(h *holdfast.PastHold) bool { return h.Newest != 0 && h.Newest >= h.Version }
 
 // advance removes the holds that ended before the grant of version.
@@ -60,8 +60,8 @@ func (o *overlap) count(h *holdfast.PastHold, change int) {
 	}
 }
 
-// excluding returns the earliest existing hold of another owner that excludes h, or nil. It takes
-// constant time if there is none.
+// excluding returns the earliest existing hold of another owner that conflicts with h, or nil. It
+// takes constant time if there is none.
 func (o *overlap) excluding(h *holdfast.PastHold) *holdfast.PastHold {
 	if o.total.excluding(h.Mode) == o.byUID[h.UID].excluding(h.Mode) {
 		return nil

@@ -9,10 +9,12 @@ import (
 	"holdfast"
 )
 
-// queues looks for overtaken requests in a history. Overtaking is legitimate if the waiter also
-// needs other keys, or if the overtaking owner has other holds, so only owners with a single
-// request are considered. Those owners are known only once the whole history has been read, so
-// suspicious keys are saved and checked again at the end.
+// queues looks for overtaken requests in a history.
+//
+// Overtaking is legitimate if the waiter also needs other keys, or if the overtaking owner has
+// other holds. The check therefore considers only owners with a single request. Which owners those
+// are is known only after the whole history has been read, so suspicious keys are saved and checked
+// again at the end.
 type queues struct {
 	uncertain  bool     // the timestamps come from more than one clock
 	owners     []uint64 // hash of the owner of every request
@@ -89,9 +91,12 @@ func (past *keyHistory) overtaken(eligible func(uid string) bool) (found []Findi
 	var last time.Time
 	for i, p := range past.holds {
 		if i > 0 && p.Version == past.holds[i-1].Version {
-			return nil // a shared hold restored by a revoked upgrade; its order is unknown
+			// A repeated version means that a revoked upgrade restored a shared hold. The order of
+			// events is then unknown, so the key is not checked.
+			return nil
 		}
-		if p.From.Before(last) { // skew between clocks; shift the hold to restore version order
+		if p.From.Before(last) {
+			// The times contradict the versions because of clock skew. Shift the hold to fit.
 			p.Until = p.Until.Add(last.Sub(p.From))
 			p.From = last
 		}
@@ -102,9 +107,11 @@ func (past *keyHistory) overtaken(eligible func(uid string) bool) (found []Findi
 		}
 		add(e, holdfast.EventGranted, p.Version, p.From)
 		switch p.End {
-		case "", holdfast.EndUpgraded: // the next grant replaces it
+		case "", holdfast.EndUpgraded:
+			// Add no end event: the hold still exists, or the grant of its upgrade replaces it.
 		case holdfast.EndUnknown:
-			add(e, holdfast.EventExpired, p.Version, p.From) // it may have ended immediately
+			// The end is unknown, so assume the earliest possible one.
+			add(e, holdfast.EventExpired, p.Version, p.From)
 		default:
 			add(e, holdfast.EventReleased, p.Version, p.Until)
 		}

@@ -18,7 +18,7 @@ type request struct {
 	singleKey  bool // it asks for no other key
 	aheadKnown bool // all requests ahead of it are known
 	count      int  // number of this owner's requests for the key
-	several    bool // there were several, so the other fields may describe any of them
+	several    bool // the owner had several requests, and the fields may describe any of them
 	overtaken  bool // already reported as overtaken
 }
 
@@ -28,17 +28,19 @@ type queue struct {
 	byUID    map[string]*list.Element
 	size     int // bytes
 
-	// several marks the owners that had more than one request at once. A later grant cannot be
-	// attributed to a particular one.
+	// several marks the owners that had more than one request queued at once. The checker cannot
+	// tell which of those requests a later grant belongs to.
 	several map[string]bool
 
-	// witnesses lists owners whose grants suggest that no unknown request is waiting; see complete.
+	// witnesses lists owners whose grants suggest that no unknown request is waiting; see
+	// [queue.complete].
 	witnesses []string
 }
 
-// complete reports whether all waiters are known. That is assumed once three different owners have
-// been granted the key when an unknown waiter would have blocked them. One grant is not enough,
-// because it may have passed over the waiter legitimately.
+// complete reports whether all waiters are known. Requests that were queued before the recording
+// started are unknown, but they would block other grants. So the queue counts as complete once
+// three different owners have received a grant that an unknown waiter would have blocked. One such
+// grant is not enough, because it may have overtaken the waiter legitimately.
 func (q *queue) complete() bool { return len(q.witnesses) == 3 }
 
 // addWitness records a grant to uid that an unknown waiter would have blocked.
@@ -100,10 +102,11 @@ func (q *queue) grantedBy(e *holdfast.Event) *request {
 	return nil
 }
 
-// checkOrder checks that the current grant overtakes no waiter (rule 3). Overtaking is allowed if
-// the waiter waits for another hold of the new owner, or of one of its outer owners, and events do
-// not show outer owners. So a violation is reported only if the waiter had nothing else to wait
-// for; other cases are merely counted.
+// checkOrder checks that the current grant overtakes no waiter (rule 3).
+//
+// Overtaking is allowed if the waiter waits for another hold of the new owner or of one of its
+// outer owners. Events do not show outer owners, so the checker cannot always tell. It reports a
+// violation only if the waiter had nothing else to wait for, and merely counts the other cases.
 func (s *StreamChecker) checkOrder(k *key) {
 	e := &s.current
 	own := k.queue.grantedBy(e)
@@ -112,19 +115,22 @@ func (s *StreamChecker) checkOrder(k *key) {
 	case k.queue.several[e.UID]:
 		return
 	case own == nil && !s.singleKey():
-		return // it may have been queued before the first event
+		// The request may have been queued before the recording started, so its position is
+		// unknown.
+		return
 	case own != nil || k.queue.complete():
 		s.checkPassed(k, own, free)
 	}
-	// The granted request either had to wait, or found the key free some time after the last event.
-	// In both cases, no earlier waiter remains.
+	// Check whether this grant shows that no unknown waiter remains. It does if the key was free
+	// and the request either waited its turn, or arrived some time after the key's last event.
 	if free && (own != nil && own.singleKey || own == nil && !k.last.IsZero() && e.Time.After(k.last)) {
 		k.queue.addWitness(e.UID)
 	}
 }
 
-// checkPassed checks the waiters that were ahead of the granted request. own is that request's
-// queue entry, or nil if it did not wait.
+// checkPassed checks the waiters that were ahead of the granted request. The own argument is that
+// request's queue entry, or nil if it did not wait. The free argument is true if no other owner
+// holds the key.
 func (s *StreamChecker) checkPassed(k *key, own *request, free bool) {
 	e := &s.current
 	asked := e.Time
@@ -137,15 +143,18 @@ func (s *StreamChecker) checkPassed(k *key, own *request, free bool) {
 			return
 		}
 		if held := k.holds.of(r.uid); held != nil && covers(held.mode, r.mode) {
-			continue // it waits for other keys
+			// This waiter already holds the key, so it is waiting for other keys.
+			continue
 		}
 		sameOrLess := r.mode == holdfast.Shared && e.Mode == holdfast.Shared && (r.limit == 0 || e.Limit > 0 && r.limit >= e.Limit)
 		if !r.aheadKnown {
-			return // it may be blocked by an unknown waiter
+			// An unknown waiter may be blocking this one, so nothing can be concluded.
+			return
 		}
 		if !free && !sameOrLess || !r.singleKey || r.several {
 			s.unchecked.doubtful++
-			return // it may in turn block the requests behind it
+			// This waiter may be blocked legitimately, and may in turn block those behind it.
+			return
 		}
 		if !r.overtaken && asked.Sub(r.since) >= s.tolerance {
 			r.overtaken = true

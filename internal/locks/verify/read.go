@@ -74,8 +74,9 @@ type reader struct {
 
 	headers bool // inside the HTTP headers that curl -i prints
 
-	// unread is the number of the previous line if it was a fragment. A fragment counts as
-	// unreadable only if more lines follow, because a recording may end in the middle of an event.
+	// unread is the line number of the previous line if that line was incomplete, and zero
+	// otherwise. An incomplete line counts as unreadable only if more lines follow, because a
+	// recording may end in the middle of an event.
 	unread int
 
 	id, event string // fields of the current server-sent event

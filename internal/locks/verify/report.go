@@ -43,7 +43,8 @@ const (
 	ApparentOverlap Reason = "seeming"    // only timestamps suggest conflicting owners
 )
 
-// Unchecked counts the occurrences of one Reason.
+// Unchecked describes a part of the recording that could not be checked, and counts how often its
+// Reason occurred.
 type Unchecked struct {
 	Reason  Reason `json:"reason"`
 	Count   int    `json:"count,omitempty"`

@@ -13,8 +13,9 @@ import (
 type StreamChecker struct {
 	Prefix string // only keys with this prefix are checked
 
-	// Filtered declares that the recording has all events for some keys and none for the rest.
-	// Missing IDs are then attributed to the other keys instead of being treated as lost events.
+	// Filtered declares that the recording has all events for some keys and none for the rest. The
+	// checker then assumes that missing IDs belong to the other keys, and does not treat them as
+	// lost events.
 	Filtered bool
 
 	// tolerance is the time difference below which the order of two requests is considered
@@ -31,8 +32,9 @@ type StreamChecker struct {
 	keys   keys
 	newest hold // the grant with the highest version
 
-	// current is the event being checked. Its neighbors show whether it belongs to a request for
-	// several keys; they are empty next to a gap.
+	// These are the event being checked and its two neighbors. The neighbors show whether the
+	// current event belongs to a request for several keys. A neighbor is empty if there is a gap on
+	// that side.
 	before, current, after holdfast.Event
 
 	lastID    uint64 // highest ID seen
@@ -238,8 +240,9 @@ func (s *StreamChecker) checkVersion(h hold) {
 	s.newest = h
 }
 
-// checkExisting checks an event about a hold that was granted earlier, and returns the hold. If its
-// grant was not seen, the hold must predate all grants that were.
+// checkExisting checks an event about a hold that was granted earlier, and returns the hold. If the
+// recording does not contain that grant, the hold must be older than all recorded grants, and must
+// not conflict with any of them.
 func (s *StreamChecker) checkExisting(k *key) *hold {
 	e := &s.current
 	if own := k.holds.of(e.UID); own != nil && own.version == e.Version {

@@ -13,7 +13,8 @@ func (t *tally) add(mode holdfast.Mode, change int) {
 	}
 }
 
-// excluding returns how many of the holds exclude another owner's hold in mode.
+// excluding returns how many of the counted holds conflict with another owner's hold in the given
+// mode.
 func (t tally) excluding(mode holdfast.Mode) int {
 	if mode == holdfast.Exclusive {
 		return t.all

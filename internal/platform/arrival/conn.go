@@ -2,8 +2,9 @@ package arrival
 
 import "net"
 
-// Conn is the state of a tracked connection. Input that was read from the connection is pending
-// until the connection is read again, or until MarkHandled is called.
+// Conn is the tracker's state for one connection. Input that was read from the connection is
+// pending, which means that later requests wait for it. It counts as handled once the connection is
+// read again or MarkHandled is called.
 //
 // A nil Conn stands for a connection that is not tracked: its methods do nothing and never wait.
 type Conn struct {
@@ -12,8 +13,8 @@ type Conn struct {
 	// Guarded by tracker.mu.
 	source
 	lastRead uint64 // the ticket of the most recent read
-	taken    int    // bytes that were read under the ticket in held
-	filled   bool   // the last read filled its buffer, so the kernel may have more of the same input
+	taken    int    // bytes read under the current readTicket
+	filled   bool   // the last read filled its buffer, so more input may be in the kernel
 }
 
 // Of returns the state of the tracked connection below TLS and other wrappers of c, or nil.
@@ -30,7 +31,7 @@ func Of(c net.Conn) *Conn {
 	}
 }
 
-// change applies a change to the state of c.
+// change calls apply with the tracker's mutex held, and then updates the tracker.
 func (c *Conn) change(apply func()) {
 	if c == nil {
 		return
@@ -41,18 +42,20 @@ func (c *Conn) change(apply func()) {
 	c.tracker.update(&c.source)
 }
 
-// MarkHandled declares that no request has to wait any longer for the input that was read so far.
+// MarkHandled declares that the input read so far no longer needs to delay other requests.
 func (c *Conn) MarkHandled() { c.change(c.markHandled) }
 
-// markHandled gives up the ticket in held, unless the kernel may have more input that belongs to it.
+// markHandled gives up c.readTicket. It keeps the ticket if the last read filled its buffer,
+// because the rest of the same request may still be in the kernel. After Options.Span bytes, it
+// gives up the ticket in any case.
 func (c *Conn) markHandled() {
 	if !c.filled || c.taken >= c.tracker.options.Span {
 		c.readTicket, c.taken = 0, 0
 	}
 }
 
-// Suspend makes requests ignore the input of c until Resume is called. It is for a connection that
-// may not be read for a long time. Calls nest.
+// Suspend stops the input of c from delaying other requests until Resume is called. It is meant for
+// a connection that may not be read for a long time. Calls nest.
 func (c *Conn) Suspend() { c.change(func() { c.suspended++ }) }
 
 // Resume undoes one call of Suspend.
@@ -73,8 +76,8 @@ func (c *Conn) HungUp() bool {
 }
 
 // WaitAll waits until all input that has reached the tracker's sockets is handled, including the
-// input of c. The reader of c and the holder of a pin must not call it, because they would wait for
-// themselves.
+// input of c. Neither the goroutine that reads c nor the holder of a [Pin] may call it, because
+// they would wait for themselves.
 func (c *Conn) WaitAll() {
 	if c == nil {
 		return
@@ -89,9 +92,9 @@ func (c *Conn) WaitAll() {
 	}
 }
 
-// WaitEarlier is like WaitAll, but may be called by the reader of c. If c has pending input, it
-// waits only for input that arrived earlier, so two connections never wait for each other. The
-// tracker must be Ordered.
+// WaitEarlier is like WaitAll, but the goroutine that reads c may call it. If c has pending input,
+// WaitEarlier waits only for input that arrived earlier, so two connections never wait for each
+// other. It requires Options.Ordered.
 //
 // If WaitEarlier has to block, it calls beforeWait first.
 func (c *Conn) WaitEarlier(beforeWait func()) {
@@ -113,8 +116,8 @@ func (c *Conn) WaitEarlier(beforeWait func()) {
 	}
 }
 
-// Pin keeps input pending while a goroutine other than the reader deals with it. The methods of
-// a nil Pin do nothing.
+// Pin keeps input pending while it is processed by a goroutine other than the connection's reader.
+// The methods of a nil Pin do nothing.
 type Pin struct {
 	tracker *Tracker
 	entry   entry
@@ -146,7 +149,8 @@ func (p *Pin) Copy() *Pin {
 	return p.tracker.pin(p.entry.ticket)
 }
 
-// Active reports whether p is neither released nor cancelled after [Patience].
+// Active reports whether p still delays other requests. It returns false after Release, and after
+// the pin has timed out; see [Patience].
 func (p *Pin) Active() bool {
 	if p == nil {
 		return false

@@ -49,8 +49,9 @@ type listener struct {
 	source  source
 }
 
-// Accept returns a connection that has inherited the ticket of the accept queue. The listener
-// keeps that ticket until the queue is empty.
+// Accept returns the next connection. The listener's ticket covers everything in the accept queue,
+// so the connection's initial input gets that ticket. The listener also keeps the ticket until the
+// queue is empty.
 func (l *listener) Accept() (net.Conn, error) {
 	t := l.tracker
 	if err := l.raw.Read(l.hasConnection); err != nil {
@@ -60,13 +61,15 @@ func (l *listener) Accept() (net.Conn, error) {
 	t.mu.Lock()
 	ticket := l.source.readTicket
 	if err != nil {
-		t.release(&l.source) // the server may be unable to accept for a long time
+		// Accepting may keep failing for a long time, and requests must not wait for that.
+		t.release(&l.source)
 	}
 	t.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	defer l.hasConnection(uintptr(l.source.fd)) // the next Accept may be a long time away
+	// Give up the ticket now if the queue is empty, because the next Accept may come much later.
+	defer l.hasConnection(uintptr(l.source.fd))
 	tracked, err := newSocket(t, accepted.(*net.TCPConn), ticket)
 	if err != nil {
 		return accepted, nil // the kernel is out of memory or epoll watches: serve it untracked
@@ -74,13 +77,15 @@ func (l *listener) Accept() (net.Conn, error) {
 	return tracked, nil
 }
 
-// hasConnection reports whether the accept queue is not empty, and holds a ticket if so.
+// hasConnection reports whether a connection is waiting in the accept queue. The listener keeps a
+// ticket if there is one, and gives up its ticket otherwise.
 func (l *listener) hasConnection(fd uintptr) bool {
 	t := l.tracker
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if l.source.ended {
-		return true // Accept returns the error
+		// The listener is closed. Returning true lets Accept proceed and report the error.
+		return true
 	}
 	t.hold(&l.source)
 	if isReadable(int(fd)) {

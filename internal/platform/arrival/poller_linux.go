@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// poller is an edge-triggered epoll set on which no thread ever sleeps. The kernel lists its
+// poller is an edge-triggered epoll set that is only polled, never waited on. The kernel lists the
 // sockets in the order in which they became readable, and removes a socket when it is closed.
 type poller struct {
 	fd     int
@@ -25,7 +25,8 @@ func (p *poller) add(fd int) error {
 	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, fd, &event))
 }
 
-// poll calls ready for each socket that has become readable since the last poll, and still is.
+// poll calls the ready function for each socket that has become readable since the last poll and is
+// still readable.
 func (p *poller) poll(ready func(fd int, hungUp bool)) {
 	for p.events != nil {
 		n, err := unix.EpollWait(p.fd, p.events, 0)

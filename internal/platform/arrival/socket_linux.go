@@ -27,7 +27,7 @@ type transfer struct {
 	err     error
 }
 
-// newSocket tracks c. Input that has arrived before gets the given ticket.
+// newSocket starts tracking c. Input that is already in the socket gets the given ticket.
 func newSocket(t *Tracker, c *net.TCPConn, ticket uint64) (*socket, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -40,7 +40,7 @@ func newSocket(t *Tracker, c *net.TCPConn, ticket uint64) (*socket, error) {
 
 func (s *socket) tracked() *Conn { return &s.state }
 
-// Read settles the input of earlier reads, and then reads like a net.TCPConn.
+// Read marks the input of earlier reads as handled, and then reads like a net.TCPConn.
 func (s *socket) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
@@ -68,7 +68,8 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 	t.mu.Lock()
 	c.markHandled()
 	if first && t.options.Ordered && c.oldest() == 0 {
-		// The first attempt usually finds nothing. A peek tells that without the poll in hold.
+		// The first attempt usually finds no input. Peek first, to avoid the epoll call in t.hold
+		// in that case.
 		t.update(&c.source)
 		t.mu.Unlock()
 		_, _, r.err = syscall.Recvfrom(int(fd), r.buffer[:1], syscall.MSG_PEEK)
@@ -78,7 +79,8 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 		t.mu.Lock()
 	}
 	t.hold(&c.source)
-	c.filled = true // until the result is known, MarkHandled must keep the ticket
+	// Assume a full buffer until the read returns, so that MarkHandled keeps the ticket.
+	c.filled = true
 	ticket := c.readTicket
 	t.mu.Unlock()
 
@@ -101,7 +103,8 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 	return r.err != syscall.EAGAIN
 }
 
-// Write writes like a net.TCPConn. The connection is suspended while the client does not read.
+// Write writes like a net.TCPConn. If the write blocks because the client is not reading, the
+// connection is suspended until the write ends; see [Conn.Suspend].
 func (s *socket) Write(p []byte) (int, error) {
 	w := &s.writing
 	w.mu.Lock()

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// Patience is the longest wait for earlier input. It is counted in ticks of a timer, so a stall
-	// of the process uses up only one tick.
+	// Patience is the longest time that a request waits for earlier input. It is counted in ticks
+	// of a timer instead of elapsed time, so a stall of the whole process uses up only one tick.
 	Patience = patienceTicks * tickInterval
 
 	patienceTicks = 30
@@ -17,12 +17,13 @@ const (
 
 // Options configure a [Tracker].
 type Options struct {
-	// Span is the number of bytes of uninterrupted input after which a connection gives up its
-	// ticket. It must be at least the size of the largest request that others have to wait for.
+	// Span is the number of bytes that one ticket covers at most, so that a client that sends
+	// continuously cannot delay others forever. It must be at least the size of the largest request
+	// that others have to wait for.
 	Span int
 
-	// Ordered numbers tickets in the order in which the input arrived, as [Conn.WaitEarlier]
-	// requires. It costs up to two more system calls per read.
+	// Ordered makes the tracker issue tickets in the order in which the input arrived, as
+	// [Conn.WaitEarlier] requires. It costs up to two more system calls per read.
 	Ordered bool
 }
 
@@ -66,8 +67,8 @@ func (t *Tracker) Cancelled() int {
 type source struct {
 	fd           int
 	listen       bool
-	unreadTicket uint64 // the ticket of input that is still in the kernel
-	readTicket   uint64 // the ticket of input that was taken from the kernel and is not settled
+	unreadTicket uint64 // for input that is still in the kernel
+	readTicket   uint64 // for input that has been read and is still pending
 
 	suspended int  // see [Conn.Suspend]
 	busy      bool // see [Conn.SetBusy]
@@ -77,7 +78,8 @@ type source struct {
 	entry entry // in Tracker.blockers
 }
 
-// oldest returns the lower ticket of s. The ticket in held is never newer than the one in unread.
+// oldest returns the older of the two tickets of s, or zero if it has none. readTicket is never
+// newer than unreadTicket.
 func (s *source) oldest() uint64 {
 	if s.readTicket != 0 {
 		return s.readTicket
@@ -132,8 +134,9 @@ func (t *Tracker) poll() {
 	})
 }
 
-// hold must be called before input is taken from the kernel. Otherwise there would be a moment at
-// which neither the kernel nor the tracker knows of it.
+// hold moves the ticket of s from unreadTicket to readTicket, or issues a ticket if s has none. It
+// must be called before input is read from the kernel. Otherwise there would be a moment at which
+// neither the kernel nor the tracker knows of that input.
 func (t *Tracker) hold(s *source) {
 	if t.options.Ordered && s.oldest() == 0 {
 		t.poll()
@@ -145,7 +148,7 @@ func (t *Tracker) hold(s *source) {
 	t.update(s)
 }
 
-// release gives up the ticket of the input that was taken from s.
+// release gives up s.readTicket.
 func (t *Tracker) release(s *source) {
 	s.readTicket = 0
 	t.update(s)
@@ -161,7 +164,7 @@ func (t *Tracker) update(s *source) {
 	t.wake()
 }
 
-// isBlocked reports whether input with a ticket up to horizon is not settled.
+// isBlocked reports whether any pending input has a ticket less than or equal to horizon.
 func (t *Tracker) isBlocked(horizon uint64) bool {
 	return len(t.blockers) > 0 && t.blockers[0].ticket <= horizon
 }
@@ -173,8 +176,8 @@ func (t *Tracker) wake() {
 	}
 }
 
-// await returns a channel that is closed when all input with a ticket up to horizon is handled, or
-// nil if it is handled already.
+// await returns a channel that is closed when all input with a ticket up to horizon has been
+// handled. It returns nil if no such input is pending.
 func (t *Tracker) await(horizon uint64) <-chan struct{} {
 	if !t.isBlocked(horizon) {
 		return nil

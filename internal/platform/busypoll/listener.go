@@ -14,16 +14,17 @@ const (
 	// several are active, the CPU has better things to do than spin.
 	othersIdle = 5 * time.Millisecond
 
-	// sleepEvery makes every 64th read block when GOMAXPROCS is 1, because the Go scheduler checks
-	// other connections only then. That many reads take about 2 ms.
+	// sleepEvery makes every 64th read block instead of polling when GOMAXPROCS is 1. The Go
+	// scheduler checks other connections only while the goroutine is blocked. 64 reads take about 2
+	// ms.
 	sleepEvery = 64
 
 	// maxMisses caps pollPolicy.misses, so that at most 64 reads in a row skip polling.
 	maxMisses = 9
 )
 
-// lastActive records the connection that most recently received data, and since when it has been
-// the only one to do so, in nanoseconds since start.
+// lastActive records the connection that most recently received data. It also records when that
+// connection became the only active one, in nanoseconds since the process started.
 var lastActive struct {
 	policy atomic.Pointer[pollPolicy]
 	since  atomic.Int64
@@ -91,10 +92,13 @@ func (p *pollPolicy) end(began, now time.Time) {
 	}
 	switch {
 	case p.polling && p.fast:
-		p.misses = max(0, p.misses-1) // decay slowly: the data may have been waiting already
+		// Reduce the count only by one. A success proves little, because the data may have arrived
+		// before the poll began.
+		p.misses = max(0, p.misses-1)
 	case p.polling:
 		p.misses = min(p.misses+1, maxMisses)
-		p.skip = 1 << p.misses >> 3 // zero for the first two misses, which may be random
+		// Back off exponentially. The result is zero for the first two misses, which may be chance.
+		p.skip = 1 << p.misses >> 3
 	}
 	p.mustSleep, p.polling = false, false
 	if lastActive.policy.Load() != p {

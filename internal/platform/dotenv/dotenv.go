@@ -106,8 +106,8 @@ func (p *parser) read(text string, line int) int {
 	return len(text) - len(rest)
 }
 
-// ignore records a line that is not an assignment. "NAME:value" was probably meant as one, so it
-// gives NAME an error unless the variable is already set.
+// ignore records a line that is not an assignment. A line of the form "NAME:value" was probably
+// meant as an assignment, so the variable gets an error, unless it is already set.
 func (p *parser) ignore(text string, line int) {
 	if name, rest := scanName(text); name != "" && strings.HasPrefix(rest, ":") {
 		if _, set := p.file.Values[name]; !set {

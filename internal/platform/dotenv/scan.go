@@ -70,9 +70,9 @@ func scanSeparator(text string) (rest string, ok bool) {
 // scanQuoted scans a quoted value at the start of text and returns the text after the closing
 // quote. Backslashes stay in the value.
 //
-// A quote can close the value only if nothing but a comment follows it on its line. The first
-// unescaped quote closes the value if it can. Otherwise the last escaped quote before it that can
-// close the value does so, which allows a value such as "C:\data\".
+// A quote qualifies as the closing quote only if nothing but a comment follows it on its line. The
+// scan ends at the first unescaped quote, and the last qualifying quote up to that point closes the
+// value. An escaped quote can therefore close a value such as "C:\data\".
 func scanQuoted(text string) (value, rest string, ok bool) {
 	if text == "" || !isQuote(text[0]) {
 		return "", "", false
@@ -97,8 +97,8 @@ func atEndOfStatement(text string) bool {
 	return text == "" || text[0] == '\n' || text[0] == '#'
 }
 
-// unquotedValue returns the value in line, the text after a separator that scanQuoted did not
-// accept. Like Node's dotenv, it still strips matching outer quotes, as in 'a' 'b'.
+// unquotedValue extracts a value that scanQuoted did not accept. line is the rest of the line after
+// the separator. Like Node's dotenv, it still strips matching outer quotes, as in 'a' 'b'.
 func unquotedValue(line string) string {
 	value, _ := WithoutComment(line)
 	value = strings.TrimFunc(value, isSpace)

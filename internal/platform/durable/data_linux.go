@@ -40,11 +40,12 @@ func control(file *os.File, sync func(fd int) error) error {
 	return errors.Join(err, failed)
 }
 
-// writeOut sends a file's dirty pages to the disk without flushing the disk's cache. This is also
-// the first step of fdatasync. Doing it separately turns one long system call into two short ones.
-// When a call blocks for more than about 100 µs, the Go scheduler hands its P to another thread,
-// and on a fast disk that costs more than the rest of the call. Without writeOut, throughput drops
-// by up to 25%.
+// writeOut sends a file's dirty pages to the disk without flushing the disk's cache.
+//
+// fdatasync would do this as its first step, but doing it separately turns one long system call
+// into two short ones. When a call blocks for more than about 100 µs, the Go scheduler hands the
+// goroutine's processor to another thread. On a fast disk, that handoff costs more than the rest of
+// the call. Without writeOut, throughput drops by up to 25%.
 //
 // No error may be ignored, not even EPERM or EINVAL, because it could report a failed writeback
 // that fdatasync will not report again.

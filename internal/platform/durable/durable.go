@@ -44,7 +44,8 @@ func WriteFile(path string, b []byte) error {
 //
 // If the process is killed, the next call cleans up its temporary file.
 func Replace(path string, write func(io.Writer) error) error {
-	unfinished, _ := filepath.Glob(path + ".[0-9]*") // temporary names used by releases up to 7561f031
+	// Remove temporary files left by releases up to commit 7561f031, which used numbered names.
+	unfinished, _ := filepath.Glob(path + ".[0-9]*")
 	for _, name := range unfinished {
 		os.Remove(name)
 	}

@@ -26,8 +26,8 @@ func deliveryOf(s syscall.RawConn) (delivery, bool) {
 		d.acknowledged = info.Unacked == 0 && info.Notsent_bytes == 0
 		return d, true
 	}
-	// A reset empties the send queue, so Unacked is useless here. A connection also reaches this
-	// state after a complete, orderly close, so compare the byte counts instead.
+	// The connection is closed, either by a reset or by an orderly shutdown. A reset empties the
+	// send queue, so Unacked is zero in both cases. Compare the byte counts instead.
 	d.acknowledged = info.Notsent_bytes == 0 && info.Bytes_acked >= info.Bytes_sent-info.Bytes_retrans
 	d.reset = !d.acknowledged
 	return d, true

@@ -32,7 +32,8 @@ type result struct {
 // first address may be in use on the second.
 const maxPortAttempts = 100
 
-// LocalhostConflictError means that the port is free on one address of localhost but in use on the other.
+// LocalhostConflictError means that the port is free on one address of localhost but in use on the
+// other.
 type LocalhostConflictError struct {
 	Address string
 	err     error
@@ -101,7 +102,8 @@ func listenLocalhost(config net.ListenConfig, port string) (sockets []net.Listen
 	for _, host := range []string{"127.0.0.1", "::1"} {
 		socket, err := config.Listen(context.Background(), "tcp", net.JoinHostPort(host, port))
 		if err != nil {
-			// The error for a missing address varies by system, so probe it with an ephemeral port.
+			// Find out whether the port is taken or the machine lacks this address. The error for a
+			// missing address varies by system, so try again with an ephemeral port.
 			probe, failed := config.Listen(context.Background(), "tcp", net.JoinHostPort(host, "0"))
 			if failed != nil {
 				missing = err

@@ -9,12 +9,13 @@ import (
 // levels are the levels that a server logs at, in ascending order.
 var levels = [...]slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError, LevelAudit}
 
-// ByLevel returns a handler that passes each record to the handler that newHandler has created for
-// the record's level. The handlers of log/slog give their writer nothing but bytes, so this is how
-// a writer learns the level of a line.
+// ByLevel returns a handler that uses a separate handler for each log level. It lets a program send
+// each level to a different writer. A single writer cannot tell the levels apart, because the
+// handlers of log/slog pass it nothing but bytes.
 //
 // newHandler is called once for each of slog's four named levels and for [LevelAudit]. A record at
-// any other level goes to the handler for the next lower of these, or else to the one for debug.
+// any other level goes to the handler for the next lower of these levels. A record below LevelDebug
+// goes to the debug handler.
 func ByLevel(newHandler func(slog.Level) slog.Handler) slog.Handler {
 	var h levelHandlers
 	for i, level := range levels {
@@ -43,7 +44,7 @@ func (h *levelHandlers) Handle(ctx context.Context, r slog.Record) error {
 }
 
 func (h *levelHandlers) WithAttrs(attrs []slog.Attr) slog.Handler {
-	// Each handler owns the slice that it is given.
+	// Clone attrs, because each handler takes ownership of the slice that it is given.
 	return ByLevel(func(level slog.Level) slog.Handler { return h.of(level).WithAttrs(slices.Clone(attrs)) })
 }
 

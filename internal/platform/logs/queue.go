@@ -39,8 +39,8 @@ type Queue struct {
 }
 
 // NewQueue returns a queue that writes to out. When writing resumes after lines were dropped, the
-// queue calls report with their number. report should write one short line to the writer that it is
-// given, which accepts the line even if the queue is full.
+// queue calls the report function with the number of dropped lines. That function should write one
+// short line to the writer that it is given. The writer accepts the line even if the queue is full.
 func NewQueue(out io.Writer, report func(out io.Writer, lines uint64)) *Queue {
 	q := &Queue{out: out, wake: make(chan struct{}, 1), report: report}
 	go q.write()
@@ -53,8 +53,8 @@ func (q *Queue) Dropped() uint64 { return q.dropped.Load() }
 // Write queues one complete line, or drops it if the queue is full. It never blocks or fails.
 func (q *Queue) Write(line []byte) (int, error) { return q.add(line, maxQueued) }
 
-// Important returns a writer for complete lines that may also use the queue's reserve, so that they
-// are dropped last.
+// Important returns a writer for lines that should be dropped last. They may use extra space when
+// the queue is otherwise full. Each Write must be a complete line.
 func (q *Queue) Important() io.Writer { return importantWriter{q} }
 
 type importantWriter struct{ q *Queue }

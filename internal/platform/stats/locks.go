@@ -28,9 +28,9 @@ func NewCounts() *Counts {
 	return &Counts{Waited: NewHistogram(Durations), Abandoned: NewHistogram(Durations), Held: NewHistogram(Durations), ByPrefix: new(Prefixes)}
 }
 
-// RecordsJob reports whether key is a job's completion marker, as set by the clients' Once and by
-// `holdfast run --done`. Such a hold is meant to expire, so its expiry does not indicate a crashed
-// owner.
+// RecordsJob reports whether key has the form KEY/done. The clients' Once functions and `holdfast
+// run --done` lock such a key to record that a job has completed. That hold is meant to expire, so
+// its expiry does not indicate a crashed owner.
 func RecordsJob(key string) bool { return strings.HasSuffix(key, "/done") }
 
 // Locks is a snapshot of a store's lock metrics.

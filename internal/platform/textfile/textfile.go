@@ -20,8 +20,8 @@ const (
 	UTF32
 )
 
-// marks are the byte-order marks. UTF-32LE comes first, since its mark begins with that
-// of UTF-16LE.
+// marks are the byte-order marks. UTF-32LE must come before UTF-16LE, because its mark starts with
+// the same two bytes.
 var marks = []struct {
 	mark     string
 	encoding Encoding
@@ -50,8 +50,8 @@ func Detect(text []byte) (encoding Encoding, mark int) {
 	return UTF8, 0
 }
 
-// Decode returns text in UTF-8 without a byte-order mark. Text in an unknown encoding is
-// returned unchanged; parsing it reports the error.
+// Decode returns text in UTF-8 without a byte-order mark. Text in an unknown encoding is returned
+// unchanged, and the caller's parser is left to reject it.
 func Decode(text []byte) ([]byte, error) {
 	encoding, mark := Detect(text)
 	text = text[mark:]
