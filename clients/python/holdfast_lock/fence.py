@@ -132,7 +132,7 @@ def _normalize(tokens: Iterable[Any]) -> list[Token]:
         if type(version) is not int or not 0 < version < _VERSION_END:
             raise Invalid(f'key "{key}": no grant has version {version!r}')
         if versions.setdefault(key, version) != version:
-            raise Invalid(f'key "{key}" is shown with different versions')
+            raise Invalid(f'key "{key}" appears with different versions')
     if not versions:
         raise Invalid("at least one token is needed")
     ordered = sorted(versions.items(), key=lambda item: item[0].encode())
