@@ -168,7 +168,7 @@ func ValidKeys(keys []string) error {
 		return Invalid("keys: at least one key is needed")
 	}
 	if len(keys) > MaxKeys {
-		return Invalid("keys: %d keys; at most %d can be asked at once", len(keys), MaxKeys)
+		return Invalid("keys: %d keys; at most %d can be requested at once", len(keys), MaxKeys)
 	}
 	for _, key := range keys {
 		if err := ValidKey(key); err != nil {
@@ -254,7 +254,7 @@ func (a *Ask) valid() error {
 	case a.Limit < 0 || a.Limit > MaxLimit:
 		return Invalid("limit: key %q: must be from 1 to %d", a.Key, MaxLimit)
 	case a.Limit > 0 && a.Mode != Shared:
-		return Invalid(`limit: key %q: goes with mode "shared" only`, a.Key)
+		return Invalid(`limit: key %q: requires mode "shared"`, a.Key)
 	}
 	return nil
 }
@@ -270,7 +270,7 @@ func dedupeAsks(asks []Ask) ([]Ask, error) {
 	for _, ask := range asks {
 		first, again := seen[ask.Key]
 		if again && first != ask {
-			return nil, Invalid("keys: key %q is asked twice, in different modes", ask.Key)
+			return nil, Invalid("keys: key %q is requested twice with different modes", ask.Key)
 		}
 		if !again {
 			seen[ask.Key] = ask

@@ -148,7 +148,7 @@ func parseURL(text string) (*url.URL, error) {
 	case server.Host == "":
 		return nil, fmt.Errorf("server %q: names no host", text)
 	case server.RawQuery != "" || server.Fragment != "" || server.User != nil:
-		return nil, fmt.Errorf("server %q: must be a scheme, a host and a path, and nothing else", text)
+		return nil, fmt.Errorf("server %q: must contain only a scheme, a host and a path", text)
 	}
 	return server.JoinPath("/"), nil
 }

@@ -386,7 +386,7 @@ func TestErrorNamesTheSilentServer(t *testing.T) {
 		"backup": func(ctx context.Context, c *client.Client) error { return c.Backup(ctx, io.Discard, "") },
 	} {
 		withScript(t, "a", []line{{after: 100 * time.Hour}}, func(t *testing.T, c *client.Client, _ *script) {
-			if err := call(t.Context(), c); err == nil || !strings.Contains(err.Error(), "a does not answer: it takes too long") {
+			if err := call(t.Context(), c); err == nil || !strings.Contains(err.Error(), "a does not answer: the request timed out") {
 				t.Errorf("%s: %v", name, err)
 			}
 		})

@@ -66,7 +66,7 @@ func TestServerOfAnotherServiceIsRefused(t *testing.T) {
 			ids.Delete("three")
 			w.network.sever()
 			_, err = c.Hold(t.Context(), holdfast.Keys("x"))
-			if err == nil || !strings.Contains(err.Error(), "two belongs to another lock service than one: ") || !strings.Contains(err.Error(), "one cluster or share one Redis") {
+			if err == nil || !strings.Contains(err.Error(), "two belongs to a different lock service than one: ") || !strings.Contains(err.Error(), "one cluster or share one Redis") {
 				t.Errorf("plain: %t: %v", plain, err)
 			}
 			if left, err := other.Check(t.Context(), []string{"x"}); left || err != nil {
@@ -97,7 +97,7 @@ func TestReplacedServiceIsUsedWithAWarning(t *testing.T) {
 
 // Some servers speak TLS already, or have other access tokens.
 func TestServerThatRefusesTheClientIsNotTheOnlyOne(t *testing.T) {
-	speaksTLS := line{status: 400, body: `{"error":"invalid","message":"this port speaks TLS: ask https://"}`}
+	speaksTLS := line{status: 400, body: `{"error":"invalid","message":"this port speaks TLS: use https://"}`}
 	noToken := line{status: 401, body: `{"error":"unauthenticated","message":"not a valid Bearer token"}`}
 	for _, rejection := range []line{speaksTLS, noToken} {
 		withScript(t, "a b c", []line{rejection, isRefused, isFree}, func(t *testing.T, c *client.Client, s *script) {
@@ -218,7 +218,7 @@ func TestServiceIsNamedByTheServer(t *testing.T) {
 		check(t, c)
 		ids.away.Store(true)
 		c.Close() // the next call connects again
-		if _, err := c.Check(t.Context(), []string{"x"}); err == nil || !strings.Contains(err.Error(), "belongs to another lock service") {
+		if _, err := c.Check(t.Context(), []string{"x"}); err == nil || !strings.Contains(err.Error(), "belongs to a different lock service") {
 			t.Errorf("plain: %t: %v", plain, err)
 		}
 		ids.RoundTripper.(*http.Transport).CloseIdleConnections()

@@ -80,7 +80,7 @@ func TestSlowAnswerIsReadToItsEnd(t *testing.T) {
 				if (err != nil) != test.fails || time.Since(began) > 20*time.Second {
 					t.Errorf("%v after %v", err, time.Since(began))
 				}
-				if err != nil && !strings.Contains(err.Error(), "it takes too long") {
+				if err != nil && !strings.Contains(err.Error(), "the request timed out") {
 					t.Error(err)
 				}
 			})

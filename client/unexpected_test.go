@@ -40,7 +40,7 @@ func TestCallGoesOnAfterTheAnswerOfAnotherService(t *testing.T) {
 			withScript(t, "a", []line{foreign}, func(t *testing.T, c *client.Client, s *script) {
 				_, err := c.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x")})
 				rejection, ok := errors.AsType[*holdfast.Error](err)
-				if !ok || rejection.Code != holdfast.CodeUnavailable || !rejection.OutcomeUnknown || !strings.Contains(err.Error(), "not that of a lock service") {
+				if !ok || rejection.Code != holdfast.CodeUnavailable || !rejection.OutcomeUnknown || !strings.Contains(err.Error(), "not from a lock service") {
 					t.Errorf("got %+v", err)
 				}
 				if strings.Contains(err.Error(), "secret") {

@@ -9,9 +9,9 @@ import (
 // A URL must not contain a password, but if it does, no log may show it.
 func TestErrorAboutAURLShowsNoPassword(t *testing.T) {
 	for text, want := range map[string]string{
-		"https://u:secret@h":       `server "…@h": must be a scheme, a host and a path, and nothing else`,
-		"https://u:secret@again@h": `server "…@h": must be a scheme, a host and a path, and nothing else`,
-		"u:secret@h:3000":          `server "…@h:3000": must be a scheme, a host and a path, and nothing else`,
+		"https://u:secret@h":       `server "…@h": must contain only a scheme, a host and a path`,
+		"https://u:secret@again@h": `server "…@h": must contain only a scheme, a host and a path`,
+		"u:secret@h:3000":          `server "…@h:3000": must contain only a scheme, a host and a path`,
 		"redis://:secret@h":        `server "…@h": must begin with http:// or https://`,
 		"https://u:secret%zz@h":    `server "…@h": is not a valid URL`,
 		"https://u:secret/more@h":  `server "…@h": is not a valid URL`,

@@ -117,7 +117,7 @@ func TestWatchRefusesOtherServices(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	events, err := c.Watch(ctx, holdfast.WatchRequest{})
-	if holdfast.ErrorCode(err) != holdfast.CodeUnavailable || !strings.Contains(err.Error(), "not that of a lock service") {
+	if holdfast.ErrorCode(err) != holdfast.CodeUnavailable || !strings.Contains(err.Error(), "not from a lock service") {
 		t.Errorf("got %v, %v", events, err)
 	}
 }

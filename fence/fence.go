@@ -65,11 +65,11 @@ func normalize(tokens []holdfast.Token) ([]holdfast.Token, error) {
 	})
 	tokens = slices.Compact(tokens)
 	if len(tokens) > holdfast.MaxKeys {
-		return nil, holdfast.Invalid("tokens: %d tokens; at most %d can be shown at once", len(tokens), holdfast.MaxKeys)
+		return nil, holdfast.Invalid("tokens: %d tokens; at most %d can be checked at once", len(tokens), holdfast.MaxKeys)
 	}
 	for i := 1; i < len(tokens); i++ {
 		if tokens[i].Key == tokens[i-1].Key {
-			return nil, holdfast.Invalid("tokens: key %q is shown twice, with different versions", tokens[i].Key)
+			return nil, holdfast.Invalid("tokens: key %q appears twice with different versions", tokens[i].Key)
 		}
 	}
 	return tokens, nil

@@ -78,7 +78,7 @@ func TestMalformedNodeRequestErrorNamesTheField(t *testing.T) {
 		{OpLock, false, ``, "body: is empty"},
 		{OpLock, false, `[]`, "body: must be a JSON object"},
 		{OpLock, false, `uid=u&keys=a`, "body: broken JSON at byte 0"},
-		{OpLock, false, `{"uid":"u","keys":"a"}{}`, "body: something follows"},
+		{OpLock, false, `{"uid":"u","keys":"a"}{}`, "body: unexpected data after"},
 		{OpLock, false, `{"uid":"u","keys":"a","x":}`, "body: broken JSON"},
 		{OpLock, false, "\xff\xfe{\x00}\x00", "body: is encoded as UTF-16"},
 		{OpLock, false, `{"keys":"a"}`, "uid: is missing"},

@@ -111,7 +111,7 @@ func (d *reader) end() error {
 	if err == io.EOF {
 		return nil
 	}
-	return holdfast.Invalid("body: something follows the JSON object at byte %d", d.tokens.InputOffset())
+	return holdfast.Invalid("body: unexpected data after the JSON object at byte %d", d.tokens.InputOffset())
 }
 
 // scalar reads a value of the given kind and returns its JSON, which is valid until the next read.

@@ -320,7 +320,7 @@ func (r *Request) Lock() (holdfast.LockRequest, error) {
 		}
 	}
 	if !used {
-		return holdfast.LockRequest{}, holdfast.Invalid(`limit: goes with mode "shared" only, and every key says "exclusive"`)
+		return holdfast.LockRequest{}, holdfast.Invalid(`limit: requires mode "shared", but every key has mode "exclusive"`)
 	}
 	r.Limit = 0 // moved into the keys; clearing it lets Lock be called again
 	return holdfast.LockRequest{UID: r.UID, Keys: r.Keys, Exp: r.Exp, Wait: r.Wait, Note: r.Note, Within: r.Within}, nil
@@ -353,7 +353,7 @@ func (r *Request) Check() ([]string, error) {
 		return nil, err
 	}
 	if r.hasKeyObjects {
-		return nil, holdfast.Invalid("keys: must be a string or an array of strings; a check asks for no mode or limit")
+		return nil, holdfast.Invalid("keys: must be a string or an array of strings; a check takes no mode or limit")
 	}
 	return lists.Map(r.Keys, func(ask holdfast.Ask) string { return ask.Key }), nil
 }

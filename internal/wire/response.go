@@ -87,7 +87,7 @@ func readComplete[T any](body []byte, isComplete func(T) bool) (T, error) {
 	return resp, err
 }
 
-var errMissingField = errors.New("a field of the answer is missing")
+var errMissingField = errors.New("a field of the response is missing")
 
 // responseOptions decode JSON directly into the types of package holdfast. Their field names match
 // the JSON names except for case and underscores, and the JSON encodes durations as milliseconds.
@@ -111,7 +111,7 @@ func Read[T any](body []byte) (T, error) {
 // unexpectedResponse returns the error for a response that did not come from a lock service. The
 // outcome of the request is then unknown.
 func unexpectedResponse(cause error) *holdfast.Error {
-	e := holdfast.Unavailable(cause, "the answer is not that of a lock service")
+	e := holdfast.Unavailable(cause, "the response is not from a lock service")
 	e.OutcomeUnknown = true
 	return e
 }

@@ -95,8 +95,8 @@ func TestInvalidMessages(t *testing.T) {
 	for message, want := range map[string]string{
 		``:                                 "body: is empty; a JSON object is needed",
 		`[]`:                               "message: an array without a request",
-		good + good:                        "body: something follows the JSON object at byte",
-		"[" + good + "]]":                  "body: something follows the JSON object at byte",
+		good + good:                        "body: unexpected data after the JSON object at byte",
+		"[" + good + "]]":                  "body: unexpected data after the JSON object at byte",
 		"[" + good + "," + good:            "body: broken JSON at byte",
 		"[" + good + `,{"id":}]`:           "body: broken JSON at byte",
 		"[" + good + good + "]":            "body: broken JSON at byte",

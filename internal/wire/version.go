@@ -24,7 +24,7 @@ type RoundedVersion struct {
 
 // Err returns the error to report if the version matches no hold.
 func (v RoundedVersion) Err() *holdfast.Error {
-	return holdfast.Invalid("%s: %s names no hold, and seems to be rounded%s", v.path, v.text, allDigitsNeeded)
+	return holdfast.Invalid("%s: %s matches no lock, and seems to be rounded%s", v.path, v.text, allDigitsNeeded)
 }
 
 // RoundedError returns the error for a version that arrived as a string in the named field and

@@ -20,7 +20,7 @@ var errSilent = errors.New("nothing was received from it")
 func noResponse(server *url.URL, cause error) *failure {
 	why := cause.Error()
 	if errors.Is(cause, context.DeadlineExceeded) {
-		why = "it takes too long"
+		why = "the request timed out"
 	}
 	known, transient := diagnose(cause)
 	if known != "" {

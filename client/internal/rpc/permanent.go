@@ -33,13 +33,13 @@ func diagnosePermanent(cause error, text string) string {
 		return text
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](cause); ok {
-		return "it speaks no TLS; is it at http://?"
+		return "it does not use TLS; is it at http://?"
 	}
 	if strings.Contains(text, `malformed HTTP response "\x15\x03`) { // a TLS alert
 		return "it speaks TLS; is it at https://?"
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](cause); ok {
-		return text + "; name the authority in HOLDFAST_CA or in the TLS options of the client"
+		return text + "; set the certificate authority in HOLDFAST_CA or in the TLS options of the client"
 	}
 	if _, ok := errors.AsType[x509.HostnameError](cause); ok {
 		return text + "; use a name that is in the certificate, or add this one to it"
@@ -48,7 +48,7 @@ func diagnosePermanent(cause error, text string) string {
 		return text + "; the certificate of the server cannot be used"
 	}
 	if strings.Contains(text, "remote error: tls: ") && strings.Contains(text, "certificate") {
-		return text + "; it wants another client certificate: see HOLDFAST_CLIENT_CERT"
+		return text + "; it requires a different client certificate: see HOLDFAST_CLIENT_CERT"
 	}
 	if parsing, ok := errors.AsType[*url.Error](cause); ok && parsing.Op == "parse" || strings.Contains(text, "invalid proxy address") {
 		return "the URL of the proxy is not valid: " + text

@@ -189,7 +189,7 @@ func timeoutOr(ctx context.Context, err error) error {
 func readBody(response *http.Response) ([]byte, error) {
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponseSize+1))
 	if err == nil && len(body) > maxResponseSize {
-		err = fmt.Errorf("the answer has more than %d bytes", maxResponseSize)
+		err = fmt.Errorf("the response is larger than %d bytes", maxResponseSize)
 	}
 	return body, err
 }

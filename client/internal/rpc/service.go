@@ -51,7 +51,7 @@ func (s *service) check(address string, header http.Header) *failure {
 		s.id, s.addresses = id, []string{address}
 		return nil
 	}
-	e := holdfast.Unavailable(nil, "%s belongs to another lock service than %s: several servers must be one cluster or share one Redis",
+	e := holdfast.Unavailable(nil, "%s belongs to a different lock service than %s: all servers must form one cluster or share one Redis",
 		address, s.addresses[0])
 	e.RetryAfter = 0
 	return &failure{Error: e, retry: true, permanent: true}

@@ -69,9 +69,9 @@ const statusTimeout = -1
 
 var (
 	errClosed   = errors.New("the connection was closed")
-	errEnded    = errors.New("the connection takes no more calls")
-	errFull     = errors.New("the connection carries as many calls as it may")
-	errTooLarge = errors.New("the call is larger than a message may be")
+	errEnded    = errors.New("the connection accepts no more calls")
+	errFull     = errors.New("the connection has reached its limit of concurrent calls")
+	errTooLarge = errors.New("the call exceeds the maximum message size")
 )
 
 // newStream returns a stream that takes ownership of socket. header is from the handshake response.

@@ -100,7 +100,7 @@ func (s *stream) deliver(responses []wire.Response) error {
 			return fmt.Errorf("the server did not understand a message: %w", wire.ReadError(response.Body))
 		}
 		if response.Status <= 0 {
-			return errors.New("an answer has no status")
+			return errors.New("a response has no status")
 		}
 		if call, waits := s.pending[response.ID]; waits {
 			delete(s.pending, response.ID)

@@ -38,7 +38,7 @@ func isServiceError(status int, e *holdfast.Error) bool {
 // unexpectedResponse returns the failure for a response that did not come from a lock server.
 func unexpectedResponse(server *url.URL, status int, body []byte) *failure {
 	e := wire.ReadError(nil)
-	e.Message = fmt.Sprintf("%s: the answer, status %d, is not that of a lock service", server.Host, status)
+	e.Message = fmt.Sprintf("%s: the response (status %d) is not from a lock service", server.Host, status)
 	if status == http.StatusBadRequest && server.Scheme == "http" && bytes.Contains(body, []byte("HTTPS")) {
 		e.Message += "; is it at https://?"
 	}
