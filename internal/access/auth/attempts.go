@@ -58,7 +58,7 @@ func (a *Attempts) Delay(remoteAddr string, log *slog.Logger, disconnected, stop
 	address, _ := netip.ParseAddrPort(remoteAddr)
 	delay, first := a.Failed(address.Addr(), time.Now())
 	if first {
-		log.Warn("many requests with wrong tokens; more of them are answered late", "address", address.Addr().String())
+		log.Warn("many requests have invalid tokens; delaying the responses to further attempts", "address", address.Addr().String())
 	}
 	if delay == 0 {
 		return

@@ -103,7 +103,7 @@ func withLineNumber(text []byte, err error) error {
 // Add appends e. If that would make the file invalid, it returns an error and leaves f unchanged.
 func (f *File) Add(e Entry) error {
 	if slices.ContainsFunc(f.Entries, func(other Entry) bool { return other.Name == e.Name }) {
-		return fmt.Errorf("%q is there already: revoke it first, or choose another name", e.Name)
+		return fmt.Errorf("%q already exists: revoke it first, or choose another name", e.Name)
 	}
 	longer := File{append(slices.Clone(f.Entries), e)}
 	if err := longer.valid(); err != nil {
@@ -138,7 +138,7 @@ func (f *File) valid() error {
 			return fmt.Errorf("%q: %w", e.Name, err)
 		}
 		if names[e.Name] {
-			return fmt.Errorf("%q: there are two entries of that name", e.Name)
+			return fmt.Errorf("%q: two entries have this name", e.Name)
 		}
 		names[e.Name] = true
 		var by any = e.SHA256
@@ -146,7 +146,7 @@ func (f *File) valid() error {
 			by = e.Certificate
 		}
 		if other, taken := knownBy[by]; taken {
-			return fmt.Errorf("%q: is known by the same as %q", e.Name, other)
+			return fmt.Errorf("%q: has the same token or certificate as %q", e.Name, other)
 		}
 		knownBy[by] = e.Name
 	}
@@ -162,7 +162,7 @@ func (e *Entry) valid() error {
 	case e.Certificate != "" && !wellFormed(e.Certificate):
 		return fmt.Errorf("certificate: must be a name of at most %d bytes", MaxName)
 	case e.UID != "" && holdfast.ValidUID(e.UID) != nil:
-		return fmt.Errorf("uid: %q begins no uid", e.UID)
+		return fmt.Errorf("uid: %q is not a valid uid prefix", e.UID)
 	case len(e.Grants) > MaxGrants:
 		return fmt.Errorf("grants: %d; at most %d are allowed", len(e.Grants), MaxGrants)
 	}
@@ -170,11 +170,11 @@ func (e *Entry) valid() error {
 	for _, g := range e.Grants {
 		switch {
 		case g.Prefix != "" && holdfast.ValidKey(g.Prefix) != nil:
-			return fmt.Errorf("grants: %q begins no key", g.Prefix)
+			return fmt.Errorf("grants: %q is not a valid key prefix", g.Prefix)
 		case seen[g.Prefix]:
-			return fmt.Errorf("grants: two on %q", g.Prefix)
+			return fmt.Errorf("grants: duplicate prefix %q", g.Prefix)
 		case g.Prefix != "" && g.Verbs&serviceVerbs != 0:
-			return fmt.Errorf("grants: %v on %q: it is about no key, and belongs to the empty prefix", g.Verbs&serviceVerbs, g.Prefix)
+			return fmt.Errorf("grants: %v on %q: this permission does not apply to keys, so it requires the empty prefix", g.Verbs&serviceVerbs, g.Prefix)
 		}
 		seen[g.Prefix] = true
 	}

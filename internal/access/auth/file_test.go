@@ -28,9 +28,9 @@ func TestFileIsReadAsWritten(t *testing.T) {
 		t.Errorf("got %+v, %v", read, err)
 	}
 	for want, e := range map[string]Entry{
-		"revoke it first":     {Name: "ops", Certificate: "c"},
-		"name: must be":       {Name: "\xff", Certificate: "c"},
-		"the same as \"ops\"": {Name: "c", Certificate: "ops laptop"},
+		"revoke it first": {Name: "ops", Certificate: "c"},
+		"name: must be":   {Name: "\xff", Certificate: "c"},
+		"the same token or certificate as \"ops\"": {Name: "c", Certificate: "ops laptop"},
 	} {
 		if err := file.Add(e); err == nil || !strings.Contains(err.Error(), want) || len(file.Entries) != 3 {
 			t.Errorf("%q is added: %v, want %s", e.Name, err, want)
@@ -128,14 +128,14 @@ func TestInvalidFileIsRefused(t *testing.T) {
 		{"an unknown verb", entry(`"grants":[{"prefix":"a","verbs":["lick"]}]`), `"lick" is not a verb; the verbs are lock, check, list, watch, force, admin, metrics`},
 		{"admin of some keys", entry(`"grants":[{"prefix":"a","verbs":["lock","admin"]}]`), `admin on "a"`},
 		{"metrics of some keys", entry(`"grants":[{"prefix":"a","verbs":["metrics"]}]`), `metrics on "a"`},
-		{"two rights on a prefix", entry(`"grants":[{"prefix":"a","verbs":[]},{"prefix":"a","verbs":[]}]`), `two on "a"`},
-		{"an invalid prefix", entry(`"grants":[{"prefix":"\u0000","verbs":[]}]`), "begins no key"},
-		{"a prefix that is too long", entry(`"grants":[{"prefix":"` + strings.Repeat("x", 513) + `","verbs":[]}]`), "begins no key"},
-		{"an invalid uid", entry(`"uid":"\u0001","grants":[]`), "begins no uid"},
+		{"two rights on a prefix", entry(`"grants":[{"prefix":"a","verbs":[]},{"prefix":"a","verbs":[]}]`), `duplicate prefix "a"`},
+		{"an invalid prefix", entry(`"grants":[{"prefix":"\u0000","verbs":[]}]`), "not a valid key prefix"},
+		{"a prefix that is too long", entry(`"grants":[{"prefix":"` + strings.Repeat("x", 513) + `","verbs":[]}]`), "not a valid key prefix"},
+		{"an invalid uid", entry(`"uid":"\u0001","grants":[]`), "not a valid uid prefix"},
 		{"too many rights", entry(grants(MaxGrants + 1)), "257; at most 256"},
-		{"a name twice", `{"tokens":[{"name":"n","certificate":"c","grants":[]},{"name":"n","certificate":"d","grants":[]}]}`, "two entries of that name"},
-		{"a hash twice", `{"tokens":[{"name":"n","sha256":"` + hash + `","grants":[]},{"name":"m","sha256":"` + hash + `","grants":[]}]}`, `the same as "n"`},
-		{"a certificate twice", `{"tokens":[{"name":"n","certificate":"c","grants":[]},{"name":"m","certificate":"c","grants":[]}]}`, `the same as "n"`},
+		{"a name twice", `{"tokens":[{"name":"n","certificate":"c","grants":[]},{"name":"n","certificate":"d","grants":[]}]}`, "two entries have this name"},
+		{"a hash twice", `{"tokens":[{"name":"n","sha256":"` + hash + `","grants":[]},{"name":"m","sha256":"` + hash + `","grants":[]}]}`, `the same token or certificate as "n"`},
+		{"a certificate twice", `{"tokens":[{"name":"n","certificate":"c","grants":[]},{"name":"m","certificate":"c","grants":[]}]}`, `the same token or certificate as "n"`},
 	} {
 		if _, err := ParseFile([]byte(test.text)); err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v, want %s", test.name, err, test.want)

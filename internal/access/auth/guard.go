@@ -253,7 +253,7 @@ func (e *entry) may(verb Verbs, key string) error {
 	if e.grants.allow(verb, key) {
 		return nil
 	}
-	return forbidden("key %q: %q has no right to %s it", key, e.Name, strings.Join(verb.Words(), " or "))
+	return forbidden("key %q: %q has no permission to %s it", key, e.Name, strings.Join(verb.Words(), " or "))
 }
 
 func (e *entry) mayUse(uid string) error {

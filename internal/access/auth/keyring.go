@@ -101,7 +101,7 @@ func (c *Caller) entry() (*entry, error) {
 		e = c.ring.current.Load().tokens[c.hash]
 	}
 	if e == nil {
-		return nil, &holdfast.Error{Code: holdfast.CodeUnauthenticated, Message: "credentials are missing, or not valid any more"}
+		return nil, &holdfast.Error{Code: holdfast.CodeUnauthenticated, Message: "credentials are missing or no longer valid"}
 	}
 	return e, nil
 }
@@ -120,7 +120,7 @@ func (c *Caller) AuthorizeService(verbs Verbs) error {
 	if e.grants.match("").Verbs&verbs&serviceVerbs != 0 || verbs&List != 0 && e.grants.allowAll(List, "") {
 		return nil
 	}
-	return forbidden("%q needs the right %s", e.Name, strings.Join(verbs.Words(), " or "))
+	return forbidden("%q needs the permission %s", e.Name, strings.Join(verbs.Words(), " or "))
 }
 
 // AuthorizeKey returns a CodeForbidden error unless the caller has at least one of the given verbs
@@ -138,7 +138,7 @@ func (c *Caller) AuthorizeKey(verbs Verbs, key string) error {
 func (c *Caller) AuthorizePrefix(verb Verbs, prefix string) error {
 	e, err := c.entry()
 	if err == nil && !e.grants.allowAll(verb, prefix) {
-		return forbidden("prefix %q: %q has no right to %v every key that begins so", prefix, e.Name, verb)
+		return forbidden("prefix %q: %q has no permission to %v every key with this prefix", prefix, e.Name, verb)
 	}
 	return err
 }
@@ -167,7 +167,7 @@ func currentEntry(ctx context.Context) (*entry, error) { return callerOf(ctx).en
 
 // UnknownCertificate returns the error for a verified client certificate whose name has no entry.
 func UnknownCertificate(name string) *holdfast.Error {
-	message := "the client certificate has no common name, by which the auth file would know the caller"
+	message := "the client certificate has no common name to look up in the auth file"
 	if name != "" {
 		message = fmt.Sprintf("the auth file has no entry for the client certificate, whose common name is %q", name)
 	}

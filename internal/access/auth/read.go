@@ -24,9 +24,9 @@ func (g *guard) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Pa
 
 func (e *entry) errNoKeysAllowed(verb Verbs, prefix string) error {
 	if prefix == "" {
-		return forbidden("%q has no right to %v any key", e.Name, verb)
+		return forbidden("%q has no permission to %v any key", e.Name, verb)
 	}
-	return forbidden("prefix %q: %q has no right to %v any key that begins so", prefix, e.Name, verb)
+	return forbidden("prefix %q: %q has no permission to %v any key with this prefix", prefix, e.Name, verb)
 }
 
 // list returns a page of the keys on which verb is allowed. It sets Next only if another allowed

@@ -86,7 +86,7 @@ func OpenServer(files Files, auth tls.ClientAuthType, protos ...string) (*Source
 		return nil, errors.New("a certificate is missing")
 	}
 	if (files.CA == "") != (auth == tls.NoClientCert) {
-		return nil, errors.New("verifying client certificates needs an authority, and an authority is used only for that")
+		return nil, errors.New("verifying client certificates requires a certificate authority, and a certificate authority has no other use here")
 	}
 	return s, s.Reload()
 }
@@ -97,7 +97,7 @@ func OpenServer(files Files, auth tls.ClientAuthType, protos ...string) (*Source
 func OpenPeer(files Files) (*Source, error) {
 	s := &Source{files: files, auth: tls.RequireAndVerifyClientCert, peers: true}
 	if files.Cert == "" || files.CA == "" {
-		return nil, errors.New("a node needs a certificate, its key and an authority")
+		return nil, errors.New("a node needs a certificate, its key and a certificate authority")
 	}
 	return s, s.Reload()
 }

@@ -30,7 +30,7 @@ func (h *Handler) authorize(x *exchange, required access) error {
 		return nil
 	}
 	if required == accessUnset {
-		return &holdfast.Error{Code: holdfast.CodeForbidden, Message: "the server does not say who may use this path"}
+		return &holdfast.Error{Code: holdfast.CodeForbidden, Message: "the server defines no access rule for this path"}
 	}
 	caller, err := h.authenticate(x)
 	if err != nil {

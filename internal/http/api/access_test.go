@@ -257,7 +257,7 @@ func TestClusterIsVisibleWithTheRightToListAllKeys(t *testing.T) {
 	l.addCaller("most", "", auth.Grant{Prefix: "", Verbs: auth.List}, auth.Grant{Prefix: "a/", Verbs: 0})
 	l.do("GET", "/cluster", "", authorization("Bearer "+l.tokens["all"])).WantStatus(200)
 	l.do("GET", "/cluster", "", authorization("Bearer "+l.tokens["most"])).
-		WantError(403, "forbidden", `"most" needs the right list or admin`)
+		WantError(403, "forbidden", `"most" needs the permission list or admin`)
 }
 
 func TestListAndGetSayWhichKeysTheCallerMayForce(t *testing.T) {
@@ -277,14 +277,14 @@ func TestForbiddenNamesTheKeyOrTheUID(t *testing.T) {
 	l.addCaller("t", "mine-", auth.Grant{Prefix: "a/", Verbs: auth.Lock})
 	with := authorization("Bearer " + l.tokens["t"])
 	l.do("POST", "/lock", `{"uid":"mine-1","keys":["a/x","b/x"]}`, with).
-		WantError(403, "forbidden", `key "b/x": "t" has no right to lock it`)
+		WantError(403, "forbidden", `key "b/x": "t" has no permission to lock it`)
 	l.do("POST", "/lock", `{"uid":"yours-1","keys":"a/x"}`, with).
 		WantError(403, "forbidden", `uid "yours-1": "t" may only use uids that begin with "mine-", and each owner needs its own`)
 	l.do("GET", "/locks?prefix=b/", "", with).
-		WantError(403, "forbidden", `prefix "b/": "t" has no right to list any key that begins so`)
-	l.do("GET", "/locks", "", with).WantError(403, "forbidden", `"t" has no right to list any key`)
-	l.do("GET", "/locks?key=a/x", "", with).WantError(403, "forbidden", `key "a/x": "t" has no right to list it`)
-	l.do("GET", "/backup", "", with).WantError(403, "forbidden", `"t" needs the right admin`)
+		WantError(403, "forbidden", `prefix "b/": "t" has no permission to list any key with this prefix`)
+	l.do("GET", "/locks", "", with).WantError(403, "forbidden", `"t" has no permission to list any key`)
+	l.do("GET", "/locks?key=a/x", "", with).WantError(403, "forbidden", `key "a/x": "t" has no permission to list it`)
+	l.do("GET", "/backup", "", with).WantError(403, "forbidden", `"t" needs the permission admin`)
 	l.do("POST", "/lock", `{"uid":"mine-1"}`, with).WantError(400, "invalid", "keys: is missing")
 	l.do("POST", "/lock", `{"uid":"mine-1"}`).WantError(401, "unauthenticated", "credentials are missing")
 	l.do("POST", "/lock", `{"uid":"mine-1"}`, certified("vm-7", true)).
@@ -385,7 +385,7 @@ func TestReasonForNotReadyRequiresAToken(t *testing.T) {
 		l := newGuarded(t)
 		l.addCaller("known", "")
 		l.handler.options.Ready = func(context.Context) error { return err }
-		const withoutReason = "not ready: the log of the server says why"
+		const withoutReason = "not ready: see the server log for the reason"
 		l.do("GET", "/readyz", "").WantError(503, "unavailable", withoutReason)
 		l.do("GET", "/readyz", "", authorization("Bearer hf_wrong")).WantError(503, "unavailable", withoutReason)
 		l.do("GET", "/readyz", "", authorization("Bearer "+l.tokens["known"])).WantError(503, "unavailable", why)

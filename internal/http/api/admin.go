@@ -94,7 +94,7 @@ var typeBytes = []string{"application/octet-stream"}
 // a checksum so that truncation can be detected.
 func (h *Handler) backup(x *exchange) error {
 	if h.options.Backup == nil {
-		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this store keeps nothing that a backup would help"}
+		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this store has no state to back up"}
 	}
 	reason, err := x.reason()
 	if err != nil {
@@ -119,7 +119,7 @@ func (h *Handler) backup(x *exchange) error {
 // that point can still be reported in an error response.
 type lazyHeaderWriter struct{ x *exchange }
 
-var errClientDisconnected = errors.New("the client has gone")
+var errClientDisconnected = errors.New("the client has disconnected")
 
 func (l lazyHeaderWriter) Write(b []byte) (int, error) {
 	if !l.x.headerSent() {

@@ -92,7 +92,7 @@ func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
 		{"limit 0", "/lock", `{"uid":"u","keys":"a","mode":"shared","limit":0}`, "limit: "},
 		{"limit with exclusive", "/lock", `{"uid":"u","keys":"a","limit":2}`, "limit: "},
 		{"an unknown mode", "/lock", `{"uid":"u","keys":"a","mode":"write"}`, "mode: "},
-		{"the same key in two modes", "/lock", `{"uid":"u","keys":["a",{"key":"a","mode":"shared"}]}`, `keys: key "a" is asked twice`},
+		{"the same key in two modes", "/lock", `{"uid":"u","keys":["a",{"key":"a","mode":"shared"}]}`, `keys: key "a" is requested twice`},
 
 		{"broken UTF-8", "/lock", "{\"uid\":\"\xc3\x28\",\"keys\":\"a\"}", "body: broken JSON"},
 		{"half a surrogate pair", "/lock", `{"uid":"u","keys":"\udc00"}`, "body: broken JSON"},
@@ -102,8 +102,8 @@ func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
 		{"broken JSON", "/lock", `{"uid":"u","keys":`, "body: broken JSON at byte 18"},
 		{"no JSON", "/lock", `uid=u&keys=a`, "body: broken JSON at byte 0"},
 		{"an array", "/lock", `[{"uid":"u","keys":"a"}]`, "body: must be a JSON object"},
-		{"trailing garbage", "/lock", `{"uid":"v","keys":"a"}}`, "body: something follows"},
-		{"a second request", "/unlock", `{"uid":"u","tokens":[` + token + `]}{"uid":"u"}`, "body: something follows"},
+		{"trailing garbage", "/lock", `{"uid":"v","keys":"a"}}`, "body: unexpected data after"},
+		{"a second request", "/unlock", `{"uid":"u","tokens":[` + token + `]}{"uid":"u"}`, "body: unexpected data after"},
 		{"an unknown field", "/lock", `{"uid":"u","keys":"a","expp":5}`, `unknown field "expp"`},
 		{"a field in another case", "/lock", `{"UID":"u","keys":"a"}`, `unknown field "UID"`},
 		{"a field twice", "/lock", `{"uid":"u","keys":"a","keys":"b"}`, `field "keys" is given twice`},
@@ -134,9 +134,9 @@ func TestRequestFromAnotherOriginIsRefusedAndChangesNothing(t *testing.T) {
 		{"Origin", "https://evil.example"},
 		{"Origin", "null"},
 	} {
-		s.Do("POST", "/lock", `{"uid":"u","keys":"a"}`, header...).WantError(403, "forbidden", "a web page of another origin")
-		s.Do("POST", "/unlock", unlock, header...).WantError(403, "forbidden", "a web page of another origin")
-		s.Do("DELETE", "/locks/held", "", header...).WantError(403, "forbidden", "a web page of another origin")
+		s.Do("POST", "/lock", `{"uid":"u","keys":"a"}`, header...).WantError(403, "forbidden", "cross-origin requests")
+		s.Do("POST", "/unlock", unlock, header...).WantError(403, "forbidden", "cross-origin requests")
+		s.Do("DELETE", "/locks/held", "", header...).WantError(403, "forbidden", "cross-origin requests")
 	}
 	if is := state(); is != was {
 		t.Errorf("state after the refusal: %s\nwant                    %s", is, was)

@@ -44,9 +44,9 @@ func (h *Handler) checkOrigin(r *http.Request, required access) error {
 	if forwarded != "" && h.origins.Check(&checked) == nil {
 		return nil
 	}
-	message := "a web page of another origin may not ask here"
+	message := "cross-origin requests from web pages are not allowed"
 	if forwarded == "" && local {
-		message += "; if it is the page of this service behind a proxy, let the proxy send X-Forwarded-Host"
+		message += "; if this is the web UI behind a proxy, configure the proxy to send X-Forwarded-Host"
 	}
 	return &holdfast.Error{Code: holdfast.CodeForbidden, Message: message}
 }
@@ -79,8 +79,8 @@ func (h *Handler) checkHost(x *exchange) error {
 	}
 	return &holdfast.Error{
 		Code: holdfast.CodeForbidden,
-		Message: "Host: this service listens on localhost, and answers to that name and its addresses only; " +
-			"let a proxy send Host: localhost, or the client a token",
+		Message: "Host: this service listens on localhost and accepts only that name and its addresses; " +
+			"configure the proxy to send Host: localhost, or the client to send a token",
 	}
 }
 

@@ -39,7 +39,7 @@ func TestOtherOriginsReachOnlyPublicRoutes(t *testing.T) {
 			if test.same || right.verb == "" {
 				answer.WantStatus(cmp.Or(right.refused, 200))
 			} else {
-				answer.WantError(403, "forbidden", "a web page of another origin")
+				answer.WantError(403, "forbidden", "cross-origin requests")
 			}
 			readable := w.Header().Get("Access-Control-Allow-Origin") == "*"
 			if len(w.Header()["Set-Cookie"]) > 0 || readable != (path == "/openapi.yaml") {

@@ -143,7 +143,7 @@ func (x *exchange) mayForce() wire.MayForce {
 // count handles GET /count.
 func (h *Handler) count(x *exchange) error {
 	if h.options.Count == nil {
-		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this store does not count"}
+		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this store does not support counting"}
 	}
 	count, err := h.options.Count(x.request.Context())
 	if err != nil {

@@ -163,7 +163,7 @@ func TestUnexpectedFailureIsUnavailableAndLogged(t *testing.T) {
 			s := openOver(t, &fakeService{fail: fail}, Options{Logger: log.logger()})
 			for _, call := range everyCall {
 				answer := s.Do(call.method, call.path, call.body).WantStatus(503).
-					WantBody(`{"error":"unavailable","message":"an unexpected failure; the log of the server has more","outcome":"unknown"}`)
+					WantBody(`{"error":"unavailable","message":"internal error; see the server log for details","outcome":"unknown"}`)
 				if answer.Header.Get("Retry-After") != "1" {
 					t.Errorf("Retry-After %q, want 1", answer.Header.Get("Retry-After"))
 				}

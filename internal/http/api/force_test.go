@@ -63,7 +63,7 @@ func TestForceOfOneOwnerThatIsDead(t *testing.T) {
 	s.Do("DELETE", "/locks/k?uid=", "").WantError(400, "invalid", "uid: must not be empty")
 	s.Do("DELETE", "/locks/k?as_of=x", "").WantError(400, "invalid", "as_of: ")
 	for _, other := range []uint64{1, state.AsOf + 1000} {
-		s.Do("DELETE", fmt.Sprintf("/locks/k?as_of=%d", other), "").WantError(400, "invalid", "as_of: the server was restarted since then, or another one became the leader")
+		s.Do("DELETE", fmt.Sprintf("/locks/k?as_of=%d", other), "").WantError(400, "invalid", "as_of: the server has restarted or the leader has changed since then")
 	}
 	seen := fmt.Sprintf("/locks?key=k&uid=u&as_of=%d", state.AsOf)
 	s.Do("POST", "/extend", `{"uid":"u"}`).WantStatus(200)

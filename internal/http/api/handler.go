@@ -206,12 +206,12 @@ func New(service storeapi.Store, options Options) *Handler {
 }
 
 // errStopping is the error for requests that are waiting when the server stops.
-var errStopping = holdfast.Unavailable(nil, "the server is stopping; ask again")
+var errStopping = holdfast.Unavailable(nil, "the server is stopping; try again")
 
 // Errors for requests that need the store before it has been opened.
 var (
-	errStarting          = holdfast.Unavailable(nil, "the server is starting; ask again")
-	errWaitingForCluster = noCluster("the server is starting: it waits for a node of its cluster; if there is no cluster yet, the node that --first-node names begins it once all servers in --join run")
+	errStarting          = holdfast.Unavailable(nil, "the server is starting; try again")
+	errWaitingForCluster = noCluster("the server is starting: it is waiting for a node of its cluster; if there is no cluster yet, the node named by --first-node creates it once all servers in --join are running")
 )
 
 func noCluster(message string) *holdfast.Error {

@@ -45,7 +45,7 @@ func (h *Handler) readyz(x *exchange) error {
 func (h *Handler) notReady(x *exchange, err error) error {
 	if h.options.Keyring != nil {
 		if _, unknown := h.authenticate(x); unknown != nil {
-			return holdfast.Unavailable(err, "not ready: the log of the server says why")
+			return holdfast.Unavailable(err, "not ready: see the server log for the reason")
 		}
 	}
 	if e, ok := errors.AsType[*holdfast.Error](err); ok && e.Code == holdfast.CodeUnavailable {

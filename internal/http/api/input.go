@@ -37,7 +37,7 @@ func (h *Handler) readBody(x *exchange) ([]byte, error) {
 		if !strings.EqualFold(coding, "identity") {
 			return nil, &holdfast.Error{
 				Code:    holdfast.CodeUnsupportedMedia,
-				Message: fmt.Sprintf("Content-Encoding: %q is not understood; send the JSON as it is", coding),
+				Message: fmt.Sprintf("Content-Encoding: %q is not supported; send uncompressed JSON", coding),
 			}
 		}
 	}

@@ -73,8 +73,8 @@ func TestLimitsOnKeys(t *testing.T) {
 
 func TestConnectionsAreLimited(t *testing.T) {
 	for name, limits := range map[string]Limits{
-		"connections: 3 are open":                 {Server: httpserver.Limits{Connections: 3}},
-		"connections: 3 of your address are open": {Server: httpserver.Limits{ConnectionsPerAddress: 3}},
+		"connections: 3 are open":                   {Server: httpserver.Limits{Connections: 3}},
+		"connections: 3 from your address are open": {Server: httpserver.Limits{ConnectionsPerAddress: 3}},
 	} {
 		var log jsonLog
 		s := openOver(t, openStore(t), Options{Limits: limits, Logger: log.logger()})
@@ -113,7 +113,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 			return ""
 		})
 		// Refused connections do not fill the log.
-		if line := log.awaitLines(t, "connections are refused", 1)[0]; "connections: "+line["reason"].(string) != name+"; more are not allowed" {
+		if line := log.awaitLines(t, "rejecting connections", 1)[0]; "connections: "+line["reason"].(string) != name+"; more are not allowed" {
 			t.Errorf("logged %v, want the reason %s", line, name)
 		}
 	}
@@ -165,7 +165,7 @@ func TestStreamsOfAnAddressAreLimited(t *testing.T) {
 	if err == nil || response.StatusCode != 429 || response.Header.Get("Retry-After") != "1" {
 		t.Errorf("third stream: got %v, %v, want status 429 with Retry-After: 1", response, err)
 	}
-	s.Do("GET", "/events", "").WantError(429, "limit", "streams: 2 of your address are open")
+	s.Do("GET", "/events", "").WantError(429, "limit", "streams: 2 from your address are open")
 	s.Do("GET", "/locks", "").WantStatus(200)
 	c.Close()
 	apitest.Eventually(t, func() string {

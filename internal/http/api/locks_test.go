@@ -115,7 +115,7 @@ func TestCount(t *testing.T) {
 	s.PostAsync(t.Context(), "/lock", `{"uid":"w","keys":["a","b"],"wait":3600000}`)
 	s.AwaitQueue("b", "w")
 	s.Do("GET", "/count", "").WantStatus(200).WantBody(`{"holds":2,"waiters":1}`)
-	open(t).Do("GET", "/count", "").WantError(404, "not_found", "path: this store does not count")
+	open(t).Do("GET", "/count", "").WantError(404, "not_found", "path: this store does not support counting")
 }
 
 // Requests reuse buffers from a pool. Whether two requests get the same one depends on the runtime, hence

@@ -177,7 +177,7 @@ func TestAnotherHostIsAcceptedWithAToken(t *testing.T) {
 	s.Do("POST", "/check", body, "Authorization", "Bearer "+token).WantStatus(200)
 	s.Do("POST", "/check", body, "Authorization", "Bearer wrong").WantError(401, "unauthenticated", "Authorization: ")
 	refusal := s.Do("POST", "/check", body).WantError(403, "forbidden", "Host: ")
-	if !strings.Contains(refusal.Body, "let a proxy send Host: localhost") {
+	if !strings.Contains(refusal.Body, "configure the proxy to send Host: localhost") {
 		t.Errorf("got %s, want what to configure", refusal.Body)
 	}
 }
@@ -198,13 +198,13 @@ func TestPageBehindAProxyIsOfItsOwnOrigin(t *testing.T) {
 	}
 	own := "http://" + proxied.Address
 	for _, other := range []string{"http://evil.example", "http://localhost", "null"} {
-		force("", other).WantError(403, "forbidden", "a web page of another origin")
+		force("", other).WantError(403, "forbidden", "cross-origin requests")
 	}
-	force("cross-site", own).WantError(403, "forbidden", "a web page of another origin")
+	force("cross-site", own).WantError(403, "forbidden", "cross-origin requests")
 	force("", own).WantStatus(200)
 
 	silent := s.behindNginx(strings.Replace(plainNginx, "proxy_pass", "proxy_set_header Host localhost; proxy_pass", 1))
-	refusal := silent.Do("DELETE", "/locks/k?reason=test", "", "Origin", "http://"+silent.Address).WantError(403, "forbidden", "a web page")
+	refusal := silent.Do("DELETE", "/locks/k?reason=test", "", "Origin", "http://"+silent.Address).WantError(403, "forbidden", "cross-origin requests")
 	if !strings.Contains(refusal.Body, "X-Forwarded-Host") {
 		t.Errorf("got %s, want what to configure", refusal.Body)
 	}

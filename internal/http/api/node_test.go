@@ -97,7 +97,7 @@ func TestLimitsAndRightsApplyToNodeClients(t *testing.T) {
 	l.addCaller("t", "mine-", auth.Grant{Prefix: "a/", Verbs: auth.Lock})
 	with := authorization("Bearer " + l.tokens["t"])
 	l.do("POST", "/api/lock", `{"uid":"mine-1","keys":"a/x"}`, with).WantStatus(200)
-	l.do("POST", "/api/lock", `{"uid":"mine-1","keys":"b/x"}`, with).WantError(403, "forbidden", `key "b/x": "t" has no right to lock it`)
+	l.do("POST", "/api/lock", `{"uid":"mine-1","keys":"b/x"}`, with).WantError(403, "forbidden", `key "b/x": "t" has no permission to lock it`)
 	l.do("POST", "/api/lock", `{"uid":"yours","keys":"a/x"}`, with).WantError(403, "forbidden", `uid "yours"`)
 	l.do("POST", "/api/lock", `{"uid":"mine-1","keys":"a/x"}`).WantError(401, "unauthenticated", "credentials are missing")
 }

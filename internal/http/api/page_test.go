@@ -29,6 +29,6 @@ func TestUnchangedFileOfThePageIsNotSentAgain(t *testing.T) {
 		t.Errorf("got %q with %v, want no body and the same ETag", again.Body, again.Header)
 	}
 	for _, name := range []string{"none.js", "..", "%2e%2e%2fui.go", "page", "", strings.Repeat("a", 1000)} {
-		s.Do("GET", "/ui/"+name, "").WantError(404, "not_found", "path: the page has no such file")
+		s.Do("GET", "/ui/"+name, "").WantError(404, "not_found", "path: the web UI has no such file")
 	}
 }

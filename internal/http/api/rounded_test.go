@@ -28,7 +28,7 @@ func TestRoundedVersionIsRefusedAndChangesNothing(t *testing.T) {
 		tokens := fmt.Sprintf(`[{"key":"b","version":%d},{"key":"a","version":%s}]`, other, byCJSON(version))
 		for path, field := range map[string]string{"/unlock": "tokens", "/extend": "tokens", "/api/unlock": "keys"} {
 			answer := s.Post(path, `{"uid":"u","`+field+`":`+tokens+`}`).WantStatus(400)
-			if want := field + "[1].version: " + byCJSON(version) + " names no hold, and " + refusal; !strings.Contains(answer.Body, want) {
+			if want := field + "[1].version: " + byCJSON(version) + " matches no lock, and " + refusal; !strings.Contains(answer.Body, want) {
 				t.Errorf("%s: got %s, want %s", path, answer.Body, want)
 			}
 		}

@@ -137,7 +137,7 @@ func (x *exchange) notAllowed(allowed []string) error {
 }
 
 func notFound(path string) error {
-	message := "path: there is nothing here; /openapi.yaml lists what there is"
+	message := "path: no such route; /openapi.yaml lists all routes"
 	if strings.HasPrefix(path, "/locks/") {
 		message = "path: a slash in a key must be written %2F"
 	}

@@ -39,7 +39,7 @@ func (h *Handler) asset(x *exchange) error { return x.file(x.key) }
 func (x *exchange) file(name string) error {
 	file, ok := ui.Files[name]
 	if !ok {
-		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: the page has no such file"}
+		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: the web UI has no such file"}
 	}
 	header := x.writer.Header()
 	maps.Copy(header, ui.Header)

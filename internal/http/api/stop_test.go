@@ -34,7 +34,7 @@ func TestStopEndsWaitingRequests(t *testing.T) {
 			t.Fatal(result.Err)
 		}
 		result.Response.WantError(503, "unavailable", "the server is stopping").
-			WantBody(`{"error":"unavailable","message":"the server is stopping; ask again"}`)
+			WantBody(`{"error":"unavailable","message":"the server is stopping; try again"}`)
 		if got := result.Response.Header.Get("Retry-After"); got != "1" {
 			t.Errorf("Retry-After %q, want 1", got)
 		}

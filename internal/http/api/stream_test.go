@@ -22,7 +22,7 @@ func TestStreamRequiresAWebSocket(t *testing.T) {
 	s.Do("GET", "/stream", "", append(upgrade[:4:4], "Sec-WebSocket-Version", "12")...).WantError(400, "invalid", "Upgrade: ")
 	// A page of another origin may not open a stream. Old browsers send only Origin.
 	for _, header := range [][]string{{"Origin", "https://evil.example"}, {"Sec-Fetch-Site", "cross-site"}} {
-		s.Do("GET", "/stream", "", append(upgrade[:8:8], header...)...).WantError(403, "forbidden", "a web page of another origin")
+		s.Do("GET", "/stream", "", append(upgrade[:8:8], header...)...).WantError(403, "forbidden", "cross-origin requests")
 	}
 	_, response, err := websocket.DefaultDialer.Dial("ws://"+s.Address+"/stream", http.Header{"Origin": {"http://" + s.Address}})
 	if err != nil {
@@ -69,12 +69,12 @@ func TestRightsAreCheckedForEachCallOfAStream(t *testing.T) {
 		c.Send(`{"id":1,"op":"lock","uid":"u","keys":"a/1","exp":60000}`)
 		c.Next().WantStatus(200)
 		for _, test := range []struct{ call, message string }{
-			{`"op":"lock","uid":"u","keys":["a/1","b/1"]`, `key \"b/1\": \"t\" has no right to lock it`},
-			{`"op":"lock","uid":"u","keys":"b/1","wait":1000`, `key \"b/1\": \"t\" has no right to lock it`},
+			{`"op":"lock","uid":"u","keys":["a/1","b/1"]`, `key \"b/1\": \"t\" has no permission to lock it`},
+			{`"op":"lock","uid":"u","keys":"b/1","wait":1000`, `key \"b/1\": \"t\" has no permission to lock it`},
 			{`"op":"lock","uid":"v","keys":"a/2"`, `uid \"v\": \"t\" may only use uids that begin with \"u\", and each owner needs its own`},
 			{`"op":"unlock","uid":"u","tokens":[{"key":"b/1","version":1}]`, `key \"b/1\": `},
 			{`"op":"extend","uid":"u","tokens":[{"key":"b/1","version":1}]`, `key \"b/1\": `},
-			{`"op":"check","keys":"b/1"`, `key \"b/1\": \"t\" has no right to check it`},
+			{`"op":"check","keys":"b/1"`, `key \"b/1\": \"t\" has no permission to check it`},
 		} {
 			c.Send(`{"id":2,` + test.call + `}`)
 			answer := c.Next().WantStatus(403)

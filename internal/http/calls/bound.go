@@ -197,7 +197,7 @@ func (b *boundHolds) release(c *Connection) {
 	for {
 		err := b.releaseUnextended(c, deadlines)
 		if err != nil && !warned && b.ctx.Err() == nil {
-			b.logger.Warn("holds of a lost connection cannot be released yet", "error", err)
+			b.logger.Warn("the locks of a lost connection cannot be released yet", "error", err)
 			warned = true
 		}
 		if len(b.holdsOf(c)) == 0 || !timing.Sleep(b.ctx, b.grace) {

@@ -181,7 +181,7 @@ func (r *Runner) Do(ctx context.Context, body *wire.Request, out []byte) ([]byte
 // Pending; extend and check always run to completion.
 func (r *Runner) start(ctx context.Context, conn *Connection, body *wire.Request, out []byte) (_ []byte, pending Pending, err error) {
 	if !r.load.tryAcquire(body.Op, body.Wait) {
-		return out, pending, wire.OverLimit("requests: too many are in flight; ask again")
+		return out, pending, wire.OverLimit("requests: too many are in flight; try again")
 	}
 	defer r.releaseUnlessPending(&pending) // deferred so that a panic does not leak the slot
 	switch body.Op {

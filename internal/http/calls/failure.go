@@ -22,7 +22,7 @@ func LogPanic(log *slog.Logger, id, method, path string, value any) *holdfast.Er
 }
 
 func internalError(cause error) *holdfast.Error {
-	e := holdfast.Unavailable(cause, "an unexpected failure; the log of the server has more")
+	e := holdfast.Unavailable(cause, "internal error; see the server log for details")
 	e.OutcomeUnknown = true
 	return e
 }

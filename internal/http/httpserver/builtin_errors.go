@@ -52,11 +52,11 @@ func builtinErrorAsJSON(status int, p []byte, maxHeaderBytes int) []byte {
 		e.Code = holdfast.CodeTooLarge
 		e.Message = fmt.Sprintf("header: larger than %d bytes", maxHeaderBytes)
 	case http.StatusNotImplemented:
-		e.Message = "Transfer-Encoding: only chunked is understood"
+		e.Message = "Transfer-Encoding: only chunked is supported"
 	case http.StatusHTTPVersionNotSupported:
-		e.Message = "only HTTP/1.0 and HTTP/1.1 are understood"
+		e.Message = "only HTTP/1.0 and HTTP/1.1 are supported"
 	case http.StatusExpectationFailed:
-		e.Message = "Expect: only 100-continue is understood"
+		e.Message = "Expect: only 100-continue is supported"
 	default:
 		e.Message = "malformed HTTP request"
 		if _, detail, ok := bytes.Cut(p[:bytes.IndexByte(p, '\r')], []byte(": ")); ok {

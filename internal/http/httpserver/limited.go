@@ -39,7 +39,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		return &limitedConn{accepted, release}, nil
 	}
 	if l.logged.Allow() {
-		l.server.log.Warn("connections are refused", "address", accepted.RemoteAddr().String(), "reason", exceeded)
+		l.server.log.Warn("rejecting connections", "address", accepted.RemoteAddr().String(), "reason", exceeded)
 	}
 	return l.overflow.add(accepted, exceeded), nil
 }

@@ -42,7 +42,7 @@ func (l *Limiter) Acquire(remoteAddr string) (release func(), exceeded string) {
 	case l.maxTotal > 0 && l.total >= l.maxTotal:
 		return nil, fmt.Sprintf("%d are open; more are not allowed", l.total)
 	case l.maxPerAddress > 0 && l.perAddress[address] >= l.maxPerAddress:
-		return nil, fmt.Sprintf("%d of your address are open; more are not allowed", l.perAddress[address])
+		return nil, fmt.Sprintf("%d from your address are open; more are not allowed", l.perAddress[address])
 	}
 	l.total++
 	l.perAddress[address]++

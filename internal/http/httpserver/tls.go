@@ -113,7 +113,7 @@ func (s *tlsListener) overTLS(secured *tls.Conn) net.Conn {
 func (s *tlsListener) handshakeFailed(raw net.Conn, err error) {
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
 		raw.SetWriteDeadline(time.Now().Add(time.Second))
-		raw.Write(wire.RawHTTPError(http.StatusBadRequest, holdfast.Invalid("this port speaks TLS: ask https://")))
+		raw.Write(wire.RawHTTPError(http.StatusBadRequest, holdfast.Invalid("this port speaks TLS: use https://")))
 	}
 	if s.ctx.Err() == nil && !certs.LeftBeforeHandshake(err) && s.logged.Allow() {
 		s.server.log.Warn("a TLS handshake failed", "address", raw.RemoteAddr().String(), "error", err)

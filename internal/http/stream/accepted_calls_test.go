@@ -117,5 +117,5 @@ func TestInvalidAcceptedCallIsRefused(t *testing.T) {
 	s := openOver(t, servicetest.Pipelined{Store: openStore(t)}, api.Options{})
 	c := s.OpenStream()
 	c.Send(`{"id":1,"op":"lock","uid":"u","keys":"a","limit":2}`)
-	c.Next().WantBody(`{"id":1,"status":400,"error":"invalid","message":"limit: key \"a\": goes with mode \"shared\" only"}`)
+	c.Next().WantBody(`{"id":1,"status":400,"error":"invalid","message":"limit: key \"a\": requires mode \"shared\""}`)
 }

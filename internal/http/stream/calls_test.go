@@ -91,7 +91,7 @@ func TestInvalidMessages(t *testing.T) {
 		`{"id":5,"op":"unlock","uid":"u","tokens":[],"bind":1}`: `{"id":5` + refused + `"bind: must be true or false, not 1`,
 		`{"id":5,"op":"check","keys":"a","bind":true}`:          `{"id":5` + refused + `"unknown field \"bind\"`,
 		`{"id":5,"id":6,"op":"check","keys":"a"}`:               `{"id":0` + refused + `"field \"id\" is given twice`,
-		`{"id":5,"op":"check","keys":"a"} {}`:                   `{"id":0` + refused + `"body: something follows`,
+		`{"id":5,"op":"check","keys":"a"} {}`:                   `{"id":0` + refused + `"body: unexpected data after`,
 		`[{"id":5,"op":"lock","uid":"u","keys":"a"},{"id":6,]`:  `{"id":0` + refused + `"body: broken JSON`,
 		`[{"id":5,"op":"lock","uid":"u","keys":"a"}`:            `{"id":0` + refused + `"body: broken JSON`,
 		many(4097): `{"id":0` + refused + `"message: more than 4096 requests`,
@@ -125,7 +125,7 @@ func TestIDOfACallInFlightIsRefused(t *testing.T) {
 		c.Send(`{"id":1,"op":"lock","uid":"v","keys":"a","wait":60000}`)
 		for _, op := range []string{`"check","keys":"a"`, `"lock","uid":"v","keys":"b","wait":9`} {
 			c.Send(`{"id":1,"op":` + op + `}`)
-			c.Next().WantBody(`{"id":0,"status":400,"error":"invalid","message":"id: 1 is that of a request that is in flight"}`)
+			c.Next().WantBody(`{"id":0,"status":400,"error":"invalid","message":"id: 1 is already used by a request in flight"}`)
 		}
 		s.Unlock("u", "a", version)
 		c.Next().WantStatus(200)
@@ -149,7 +149,7 @@ func TestRefusalDoesNotUseTheIDOfACallInFlight(t *testing.T) {
 				c.Send(`{"id":1,"op":"lock","uid":"v","keys":"a","exp":60000,"wait":60000}`)
 				s.AwaitQueue("a", "v")
 				c.Send(test.message)
-				c.Next().WantBody(`{"id":0,"status":400,"error":"invalid","message":"id: 1 is that of a request that is in flight"}`)
+				c.Next().WantBody(`{"id":0,"status":400,"error":"invalid","message":"id: 1 is already used by a request in flight"}`)
 				s.Unlock("u", "a", version)
 				c.Next().Mask("exp").WantBody(`{"id":1,"status":200,"tokens":[{"key":"a","version":#}],"exp":#}`)
 			}, func(o *api.Options) { o.Limits = test.limits })
@@ -174,7 +174,7 @@ func TestPanicIsAnswered(t *testing.T) {
 	for _, nonBlocking := range []bool{true, false} {
 		s := openOver(t, faultyService{openStore(t)}, api.Options{NonBlocking: nonBlocking})
 		c := s.OpenStream()
-		const unknown = `"status":503,"retry_after":1,"error":"unavailable","message":"an unexpected failure; the log of the server has more","outcome":"unknown"}`
+		const unknown = `"status":503,"retry_after":1,"error":"unavailable","message":"internal error; see the server log for details","outcome":"unknown"}`
 		c.Send(`{"id":1,"op":"check","keys":"a"}`)
 		c.Next().WantBody(`{"id":1,` + unknown)
 		c.Send(`{"id":2,"op":"unlock","uid":"u","tokens":[{"key":"a","version":1}]}`)

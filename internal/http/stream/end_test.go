@@ -29,7 +29,7 @@ func TestStreamsAreClosedGracefullyOnShutdown(t *testing.T) {
 		s.AwaitQueue("a", "v")
 		stopped := make(chan struct{})
 		go func() { defer close(stopped); s.Stop() }()
-		c.Next().WantBody(`{"id":1,"status":503,"retry_after":1,"error":"unavailable","message":"the server is stopping; ask again"}`)
+		c.Next().WantBody(`{"id":1,"status":503,"retry_after":1,"error":"unavailable","message":"the server is stopping; try again"}`)
 		if a, b := c.CloseCode(), idle.CloseCode(); a != websocket.CloseGoingAway || b != websocket.CloseGoingAway {
 			t.Errorf("closed with %d and %d, want %d", a, b, websocket.CloseGoingAway)
 		}

@@ -298,7 +298,7 @@ func (s *Stream) begin(call *wire.Call, arrived time.Time) {
 	case taken:
 		// Respond with ID 0, or the client would mistake this error for the response to the request
 		// in flight.
-		s.reject(0, &call.Request, holdfast.Invalid("id: %d is that of a request that is in flight", call.ID))
+		s.reject(0, &call.Request, holdfast.Invalid("id: %d is already used by a request in flight", call.ID))
 	case call.Err != nil:
 		s.reject(call.ID, &call.Request, call.Err.(*holdfast.Error))
 	case ends:

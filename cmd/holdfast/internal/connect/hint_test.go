@@ -9,9 +9,9 @@ import (
 
 func TestHintNamesWhatMayBeWrongWithTheURL(t *testing.T) {
 	refused := exit.With(exit.Unavailable, "no server is available: localhost:3000 does not answer: connection refused; is it running there (holdfast serve)?")
-	noTLS := exit.With(exit.Unavailable, "no server is available: localhost:3000 does not answer: it speaks no TLS; is it at http://?")
+	noTLS := exit.With(exit.Unavailable, "no server is available: localhost:3000 does not answer: it does not use TLS; is it at http://?")
 	reset := exit.With(exit.Unavailable, "no server is available: localhost does not answer: connection reset by peer")
-	nothing := exit.With(exit.Rejected, "path: there is nothing here")
+	nothing := exit.With(exit.Rejected, "path: no such route")
 	for _, test := range []struct {
 		server string
 		err    error
@@ -25,7 +25,7 @@ func TestHintNamesWhatMayBeWrongWithTheURL(t *testing.T) {
 		{"https://locks.internal", refused, " locks.internal has no port, so port 443 was used; servers listen on port 3000 by default"},
 		{"http://localhost:3000/lock", nothing, "; remove /lock from the server URL, unless a proxy requires it"},
 		{"http://localhost:3000/", nothing, ""},
-		{"localhost", exit.With(exit.Unavailable, "no server is available: the server is stopping; ask again"), ""},
+		{"localhost", exit.With(exit.Unavailable, "no server is available: the server is stopping; try again"), ""},
 		{"localhost", exit.With(exit.NotAcquired, "not acquired"), ""},
 		{"localhost", errors.New("does not answer: refused"), ""},
 	} {
