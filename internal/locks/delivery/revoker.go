@@ -57,6 +57,6 @@ func isRetryable(err error) bool {
 
 func (r *Revoker) log(err error) {
 	if err != nil && r.logged.Allow() {
-		r.Logger.Warn("the locks of a client that has disconnected may last until their time to live has ended", "error", err)
+		r.Logger.Warn("the locks of a disconnected client may remain held until their TTL expires", "error", err)
 	}
 }

@@ -62,7 +62,7 @@ func (e *Engine) forceCommand(req *holdfast.ForceRequest, afterUID string) (cmd 
 		return cmd, next, nil
 	}
 	if e.clock == nil || !e.clock.IsCurrent(req.AsOf) {
-		return cmd, "", holdfast.Invalid("as_of: the server was restarted since then, or another one became the leader: look at the lock again")
+		return cmd, "", holdfast.Invalid("as_of: the server has restarted or the leader has changed since then: read the lock again")
 	}
 	cmd.AsOf = e.table.Applied()
 	cmd.Ended = slices.DeleteFunc(cmd.Ended, func(h table.OwnedToken) bool { return !e.clock.EndUnlessRenewed(h.Key, h.UID, req.AsOf) })

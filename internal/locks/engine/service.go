@@ -190,7 +190,7 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 // errResubmit means that a wait ended without a result, because the leader changed or the granted
 // hold expired before it could be delivered. The caller must propose the Lock command again and
 // then revoke the expired grant, if any.
-var errResubmit = errors.New("the wait has ended without an answer")
+var errResubmit = errors.New("the wait ended without a result")
 
 // waitForGrant waits until q is granted, the deadline passes, or ctx is done.
 //

@@ -24,7 +24,7 @@ func (m *Memory) ReadByKey(
 	if req.After != "" {
 		var err error
 		if from, err = strconv.Atoi(req.After); err != nil || from < 1 {
-			return holdfast.History{}, holdfast.Invalid("after: must be the next of an earlier answer, not %.64q", req.After)
+			return holdfast.History{}, holdfast.Invalid("after: must be the next field of an earlier response, not %.64q", req.After)
 		}
 	}
 	p, err := NewPage(holdfast.HistoryRequest{Prefix: req.Prefix, Limit: req.Limit}, visible)

@@ -90,7 +90,7 @@ func (p sortKey) String() string { return fmt.Sprintf("%x-%x-%x", p.time, p.vers
 
 func parseSortKey(text string) (p sortKey, err error) {
 	if n, err := fmt.Sscanf(text, "%x-%x-%x", &p.time, &p.version, &p.hash); n != 3 || err != nil || p.String() != text {
-		return p, holdfast.Invalid("after: must be the next of an earlier answer, not %.64q", text)
+		return p, holdfast.Invalid("after: must be the next field of an earlier response, not %.64q", text)
 	}
 	return p, nil
 }

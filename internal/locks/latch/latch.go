@@ -90,7 +90,7 @@ func (m *Manager) AnyInUse() bool { return m.count.Load() > 0 }
 
 // ErrTimeout is returned by Acquire when earlier requests do not finish in time.
 var ErrTimeout error = &holdfast.Error{
-	Code: holdfast.CodeUnavailable, Message: "an earlier request for the same lock has no answer yet", RetryAfter: time.Second,
+	Code: holdfast.CodeUnavailable, Message: "an earlier request for the same lock is still in flight", RetryAfter: time.Second,
 }
 
 // Acquire blocks until g is first in all of its queues. It returns the cause of ctx if ctx is done

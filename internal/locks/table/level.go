@@ -23,7 +23,7 @@ const (
 )
 
 // ErrNewer means that a log or snapshot has a feature level above KnownLevel.
-var ErrNewer = errors.New("a newer version of holdfast has written it: start that one")
+var ErrNewer = errors.New("it was written by a newer version of holdfast: start that version")
 
 // Level returns the feature level of the table.
 func (t *Table) Level() Level { return t.level }

@@ -28,7 +28,7 @@ const (
 func (l *Limits) ExceededMessage(name, owner string) string {
 	switch name {
 	case LimitHolds:
-		return fmt.Sprintf("%s: at most %d holds and keys waited for are allowed at once", name, l.Holds)
+		return fmt.Sprintf("%s: at most %d keys can be held or waited for at once", name, l.Holds)
 	case LimitHoldsOfUID:
 		return fmt.Sprintf("%s: %q may hold and wait for at most %d keys at once", name, owner, l.HoldsOfUID)
 	case LimitWaitersOfUID:

@@ -205,7 +205,7 @@ func ReadSnapshotForReplay(r io.Reader) (*Table, error) {
 	in := &checkedReader{from: bufio.NewReaderSize(r, 1<<16), sum: crc32.New(castagnoli)}
 	head := in.read(len(magic))
 	if last := len(magic) - 1; in.err != nil || string(head[:last]) != magic[:last] || head[last] < magic[last] {
-		return nil, in.damaged("it does not begin like one: this may be another file, or one that has to be unpacked first")
+		return nil, in.damaged("it has no snapshot header: this may be the wrong file, or it may need to be unpacked first")
 	}
 	level := Level(head[len(magic)-1] - magic[len(magic)-1])
 	if level > KnownLevel {
@@ -236,7 +236,7 @@ func ReadSnapshotForReplay(r io.Reader) (*Table, error) {
 	case io.EOF:
 		return t, nil
 	case nil:
-		return nil, in.damaged("something follows its end")
+		return nil, in.damaged("it has trailing data")
 	default:
 		return nil, err
 	}

@@ -75,7 +75,7 @@ func (p *HistoryChecker) checkCounter(holds []holdfast.PastHold) {
 			continue
 		}
 		if last != nil && h.Newest < last.Newest {
-			p.addFinding(VersionFell, h, "the highest version was %d when the hold of %q ended, and %d when that of %q ended later", last.Newest, last.UID, h.Newest, h.UID)
+			p.addFinding(VersionFell, h, "the highest version was %d when the lock of %q ended, and %d when the lock of %q ended later", last.Newest, last.UID, h.Newest, h.UID)
 		}
 		last = h
 	}
@@ -150,9 +150,9 @@ func (p *HistoryChecker) Report() Report {
 	if p.partial {
 		r.addUnchecked(Gap, 1, "other servers change the locks, too, and this one may have missed some changes")
 	}
-	r.addUnchecked(Clocks, p.clocks, "a clock was set, or those of the servers differ: %d times contradict the versions, the first one at %s", p.clocks, formatTime(p.clockAt))
-	r.addUnchecked(NoOrder, p.unordered, "it is not known what came before and what after the end of %d holds: a server of an earlier version recorded them, or missed their end", p.unordered)
-	r.addUnchecked(ApparentOverlap, p.apparentOverlaps, "by the clocks, %d of these holds lasted until after the next grant; versions would tell whether that is so", p.apparentOverlaps)
+	r.addUnchecked(Clocks, p.clocks, "a clock was changed, or the servers' clocks differ: %d timestamps contradict the versions, the first one at %s", p.clocks, formatTime(p.clockAt))
+	r.addUnchecked(NoOrder, p.unordered, "the order of events around the end of %d locks is unknown: a server of an earlier version recorded them, or missed their end", p.unordered)
+	r.addUnchecked(ApparentOverlap, p.apparentOverlaps, "according to the clocks, %d of these locks lasted beyond the next grant; only versions could confirm that", p.apparentOverlaps)
 	if p.clocks > 0 || p.queues.uncertain {
 		r.addUnchecked(Passed, p.queues.suspects(), "the order of the queues of %d keys was not checked, since it depends on clocks", p.queues.suspects())
 	}

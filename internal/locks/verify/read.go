@@ -21,7 +21,7 @@ import (
 const maxLine = 1 << 20
 
 // ErrEmpty is returned by [StreamChecker.Read] for an empty file.
-var ErrEmpty = errors.New("is empty: if curl wrote it, the server did not answer")
+var ErrEmpty = errors.New("is empty: if curl wrote it, the server did not respond")
 
 // Read checks the events in file, which is the output of GET /events or of holdfast watch --json.
 // It returns an error if the file does not start with events. Later lines that are not events are
@@ -204,10 +204,10 @@ var humanOutput = regexp.MustCompile(`^\d\d:\d\d:\d\d\.\d{3} [a-z]+ `)
 func formatError(number int, line []byte) error {
 	var response wire.Error
 	if json.Unmarshal(line, &response) == nil && response.Code != "" {
-		return fmt.Errorf("has a refusal instead of events: %s", response.Message)
+		return fmt.Errorf("contains an error response instead of events: %s", response.Message)
 	}
 	if humanOutput.Match(line) {
-		return errors.New("was printed for people; save the events with holdfast watch --json")
+		return errors.New("is in the human-readable format; save the events with holdfast watch --json")
 	}
 	const enough = 60
 	text := string(line)

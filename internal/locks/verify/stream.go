@@ -274,16 +274,16 @@ func (s *StreamChecker) Report() Report {
 	r.addUnchecked(Gap, n.gaps, "the record says in %s that events are missing", places(n.gaps))
 	if s.Filtered {
 		if n.holes > 0 && n.owners == 1 {
-			r.addUnchecked(OneOwner, 1, "all events are of %q: if only these were saved, a second owner is not seen", s.owner)
+			r.addUnchecked(OneOwner, 1, "all events belong to %q: if the others were filtered out, a second owner cannot be detected", s.owner)
 		}
 	} else {
 		r.addUnchecked(Missing, n.holes, "event IDs are missing in %s. If the events were saved with a prefix, or with a token for some keys, nothing is lost: check them with --filtered", places(n.holes))
 	}
-	r.addUnchecked(Truncated, n.cut, "the beginning of %d files is in the middle of an event, which was left out", n.cut)
+	r.addUnchecked(Truncated, n.cut, "%d files start in the middle of an event, which was skipped", n.cut)
 	r.addUnchecked(Unreadable, n.unreadable, "%d lines are not events, the first one is line %d", n.unreadable, n.firstUnreadable)
-	r.addUnchecked(Repeated, n.repeated, "%d events have an ID that is not higher than the one before, and were left out: they are there twice, not in order, or of another service", n.repeated)
+	r.addUnchecked(Repeated, n.repeated, "%d events have an ID that is not higher than the one before, and were skipped: they are duplicates, out of order, or from another service", n.repeated)
 	r.addUnchecked(Forgotten, s.keys.forgotten, "%d keys in use were forgotten, since there are too many", s.keys.forgotten)
-	r.addUnchecked(Passed, n.doubtful, "%d grants passed a request that was ahead in the queue. That is right if it waited for another hold of the same owner, or for one inside which that owner works", n.doubtful)
+	r.addUnchecked(Passed, n.doubtful, "%d grants passed a request that was ahead in the queue. That is correct if the request was waiting for another lock of the same owner, or for a lock that encloses that owner's work", n.doubtful)
 	return *r
 }
 

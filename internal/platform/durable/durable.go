@@ -74,7 +74,7 @@ func Retry(ctx context.Context, logger *slog.Logger, write func() error) error {
 			return nil
 		}
 		if !logged {
-			logger.Error("the disk refuses to write; trying again until it does not", "error", err)
+			logger.Error("cannot write to the disk; retrying until the write succeeds", "error", err)
 		}
 		if !timing.Sleep(ctx, retryInterval) {
 			return err

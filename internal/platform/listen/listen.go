@@ -40,8 +40,8 @@ type LocalhostConflictError struct {
 }
 
 func (e *LocalhostConflictError) Error() string {
-	return fmt.Sprintf("another process has %s, so clients that ask localhost could get either; "+
-		"choose another port, or listen at 127.0.0.1 in place of localhost", e.Address)
+	return fmt.Sprintf("another process listens on %s, so clients that connect to localhost could reach either one; "+
+		"choose another port, or listen on 127.0.0.1 instead of localhost", e.Address)
 }
 
 func (e *LocalhostConflictError) Unwrap() error { return e.err }
