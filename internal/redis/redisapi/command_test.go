@@ -370,7 +370,7 @@ func TestAskingOverHTTPIsNoProtocol(t *testing.T) {
 	if _, err := c.conn.Write([]byte("POST / HTTP/1.1\r\nHost: x\r\n\r\nSET job 1\r\n")); err != nil {
 		t.Fatal(err)
 	}
-	if result := c.receive(); !strings.HasPrefix(result, "-ERR this port speaks the protocol of Redis") {
+	if result := c.receive(); !strings.HasPrefix(result, "-ERR this port speaks the Redis protocol") {
 		t.Error(result)
 	}
 	if _, err := c.lines.ReadByte(); err == nil {

@@ -75,8 +75,8 @@ func decrementBy(tx *txn, args []string) (reply, error) {
 		return nil, err
 	}
 	if _, err := parseInteger(e.value); err == nil && e.noTTL {
-		return nil, redislua.Unsupportedf("'%s' was set without a time to live, and would end after %v here, with all of its permits: "+
-			"set the number of permits with a time to live, or use shared locks with a limit over HTTP", excerpt(args[0]), tx.server.options.DefaultTTL)
+		return nil, redislua.Unsupportedf("'%s' was set without a TTL, and would expire after %v here, with all of its permits: "+
+			"set the number of permits with a TTL, or use shared locks with a limit over HTTP", excerpt(args[0]), tx.server.options.DefaultTTL)
 	}
 	return tx.addToCounter(args[0], -by)
 }

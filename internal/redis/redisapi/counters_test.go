@@ -30,7 +30,7 @@ func TestCounters(t *testing.T) {
 		TTL permits               → 60
 		SET permits 2 XX KEEPTTL  → +OK
 		SETNX endless 3           → 1
-		DECRBY endless 1          → -UNSUPPORTED 'endless' was set without a time to live, and would end after 24h0m0s here…
+		DECRBY endless 1          → -UNSUPPORTED 'endless' was set without a TTL, and would expire after 24h0m0s here…
 		GET endless               → 3
 		DECR endless              → 2
 		DECRBY endless x          → -ERR value is not an integer or out of range`)

@@ -47,7 +47,7 @@ var (
 // defaultTTL returns the TTL for a key that is set without one. The first call logs a warning.
 func (a *access) defaultTTL() time.Duration {
 	a.server.warnOnce.Do(func() {
-		a.server.options.Logger.Warn("a Redis client has taken a lock without a time to live: it ends after this time",
+		a.server.options.Logger.Warn("a Redis client acquired a lock without a TTL: it expires after this time",
 			"exp", a.server.options.DefaultTTL.String())
 	})
 	return a.server.implicitTTL

@@ -53,7 +53,7 @@ func init() { // assigned here to avoid an initialization cycle
 const (
 	errNoAuth    = errorReply("NOAUTH Authentication required.")
 	errWrongPass = errorReply("WRONGPASS invalid username-password pair or user is disabled.")
-	errNoTLS     = errorReply("ERR this port needs TLS: connect with rediss:// in place of redis://")
+	errNoTLS     = errorReply("ERR this port needs TLS: connect with rediss:// instead of redis://")
 	errNoProto   = errorReply("NOPROTO unsupported protocol version")
 )
 

@@ -56,7 +56,7 @@ func redisEvents(e *holdfast.Event, implicitTTL time.Duration) []string {
 	return nil
 }
 
-const errNoSuchEvent = errorReply("UNSUPPORTED no message ever comes on this channel: locks have the events set, expire, del and expired")
+const errNoSuchEvent = errorReply("UNSUPPORTED no messages are published on this channel: locks have the events set, expire, del and expired")
 
 // followsKeys reports whether s can receive keyspace notifications. A pattern such as * receives
 // other messages too.

@@ -115,7 +115,7 @@ func (tx *txn) appendListed(locks []listedLock, namePrefix, prefix string) ([]li
 			continue
 		}
 		if len(locks) == maxListed {
-			return nil, redislua.Unsupportedf("more than %d keys begin with '%s': use a pattern with a longer beginning", maxListed, excerpt(prefix))
+			return nil, redislua.Unsupportedf("more than %d keys begin with '%s': use a pattern with a longer prefix", maxListed, excerpt(prefix))
 		}
 		locks = append(locks, listedLock{lock.Key, valueIn(&lock.Holders[0])})
 	}

@@ -334,7 +334,7 @@ func TestDelayForAWrongPasswordDelaysNoOtherClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	apitest.Eventually(t, func() string {
-		if !strings.Contains(log.String(), "wrong tokens") {
+		if !strings.Contains(log.String(), "invalid tokens") {
 			return "the server has not delayed a wrong password yet"
 		}
 		return ""

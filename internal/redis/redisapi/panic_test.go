@@ -19,7 +19,7 @@ func TestPanicFailsOnlyItsCommand(t *testing.T) {
 	var log logtest.Log
 	options := Options{Logger: slog.New(slog.NewJSONHandler(&log, nil)), Outage: func() time.Duration { panic("on purpose") }}
 	c := dial(t, serve(t, panicsOnLock{newMemory(t)}, options))
-	const failed = "-ERR an unexpected failure; the log of the server has more"
+	const failed = "-ERR internal error; see the server log for details"
 	c.expect("PING", failed) // while it is read
 	c.expect("SET job a NX PX 60000", failed)
 	c.expect("LOCK 0123456789abcdef 60000 0 job", failed)

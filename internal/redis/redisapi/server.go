@@ -210,14 +210,14 @@ func (s *Server) serveConn(conn net.Conn) {
 	})
 }
 
-const errPanicked = errorReply("ERR an unexpected failure; the log of the server has more")
+const errPanicked = errorReply("ERR internal error; see the server log for details")
 
 // recoverPanic calls f, and logs and reports any panic. Every goroutine that parses or executes
 // commands uses it, so that one client's input cannot crash the server.
 func (s *Server) recoverPanic(f func()) (panicked bool) {
 	defer func() {
 		if value := recover(); value != nil {
-			s.options.Logger.Error("a command of a Redis client panicked", "panic", value, "stack", string(debug.Stack()))
+			s.options.Logger.Error("a Redis command panicked", "panic", value, "stack", string(debug.Stack()))
 			panicked = true
 		}
 	}()

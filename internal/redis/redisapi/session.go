@@ -114,7 +114,7 @@ func (s *session) dispatch(j *job, name string, args []string) {
 	case name == "POST" || name == "HOST:":
 		// This may be a cross-protocol attack from a web page.
 		s.quit = true
-		j.reply = errorf("this port speaks the protocol of Redis, not HTTP")
+		j.reply = errorf("this port speaks the Redis protocol, not HTTP")
 	case !s.authenticated() && !h.beforeAuth:
 		j.reply = s.errNoAuth
 	case s.subscriber != nil && s.checkSubscribedMode(name) != nil:

@@ -283,7 +283,7 @@ func (e *entry) checkWritable() error {
 	case e.uid == "":
 		return errorf("the key %q is promised to a request in the queue", excerpt(e.key))
 	}
-	return errorf("the key %q is locked over HTTP, by %q: a client of Redis cannot change that", excerpt(e.key), excerpt(e.uid))
+	return errorf("the key %q is locked over HTTP, by %q: a Redis client cannot change it", excerpt(e.key), excerpt(e.uid))
 }
 
 // These errors make withRetries run the txn again.

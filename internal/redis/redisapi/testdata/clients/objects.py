@@ -183,7 +183,7 @@ def check_semaphore(a: Any, b: Any) -> None:
     try:
         a.eval(TAKE_PERMIT, 1, "endless-permits", 1)
     except redis.ResponseError as error:
-        assert "without a time to live" in str(error), error
+        assert "without a TTL" in str(error), error
     else:
         raise AssertionError("permits were granted that end after a day")
 
