@@ -59,7 +59,7 @@ func TestStartOnAFullDisk(t *testing.T) {
 	said := runWithMount(t, dir, `
 		mount -t tmpfs -o size=16k tmpfs "$1" || exit 1
 		holdfast serve -p 0 --data-dir "$1/data"`)
-	if !strings.Contains(said, "no space left on device") || !strings.Contains(said, "make room") {
+	if !strings.Contains(said, "no space left on device") || !strings.Contains(said, "free some space") {
 		t.Errorf("got %s, want the reason, and to make room", said)
 	}
 }

@@ -108,7 +108,7 @@ func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 		var grants []table.Grant
 		p.applied.result, grants = m.s.engine.ApplyAfterStepDown(&p.cmd)
 		if p.cmd.Op == table.Lock || p.cmd.Op == table.Extend || p.cmd.Op == table.Transact {
-			p.applied.err = errUnknown(nil, "this node no longer leads")
+			p.applied.err = errUnknown(nil, "this node is no longer the leader")
 		}
 		undelivered = append(undelivered, grants...)
 	}

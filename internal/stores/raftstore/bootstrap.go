@@ -44,7 +44,7 @@ func (m *membership) bootstrap(ctx context.Context) (*disk.Identity, error) {
 		return nil, disk.Damaged(m.store.options.Dir, err)
 	}
 	identity := &disk.Identity{Cluster: name, ID: m.store.options.Node.ID, Bootstrapped: true, Empty: empty}
-	m.store.options.Logger.Info("beginning a cluster, since there is none to join", "node", identity.ID, "cluster", identity.Cluster)
+	m.store.options.Logger.Info("creating a cluster, since there is none to join", "node", identity.ID, "cluster", identity.Cluster)
 	return identity, identity.Write(m.store.options.Dir)
 }
 
@@ -73,7 +73,7 @@ func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) 
 // node.
 func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 	node, dir := m.store.options.Node, m.store.options.Dir
-	m.store.options.Logger.Info("listening for an existing cluster before beginning a new one", "node", node.ID, "for", node.bootstrapWait().String())
+	m.store.options.Logger.Info("listening for an existing cluster before creating a new one", "node", node.ID, "for", node.bootstrapWait().String())
 	handshake, err := m.store.peers.AwaitHandshake(ctx, node.bootstrapWait())
 	switch {
 	case err != nil || handshake == nil:
@@ -90,7 +90,7 @@ func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 		return err
 	}
 	return fmt.Errorf("node %s of cluster %s calls this node: %s; then start this one with --join. "+
-		"If that cluster is given up, stop its nodes and delete %s", handshake.From, handshake.Cluster, emptyVoterMessage(node.ID, node.PeerAddr), dir)
+		"If that cluster is no longer needed, stop its nodes and delete %s", handshake.From, handshake.Cluster, emptyVoterMessage(node.ID, node.PeerAddr), dir)
 }
 
 // emptyVoterMessage explains why a node with a voter's ID and an empty disk is rejected. Such a
@@ -103,8 +103,8 @@ func emptyVoterMessage(id, address string) string {
 // errTwoClusters returns the error for a node that has its own state and is claimed as a member by
 // a different cluster.
 func errTwoClusters(handshake *peers.Handshake, dir string) error {
-	return fmt.Errorf("two clusters have a node %s: node %s of cluster %s calls this one, which has begun a cluster of its own in %s. "+
-		"Give up one of them: stop the nodes of that cluster; or remove this node there (holdfast cluster remove %[1]s), "+
+	return fmt.Errorf("two clusters have a node %s: node %s of cluster %s calls this one, which has created its own cluster in %s. "+
+		"Abandon one of them: stop the nodes of that cluster; or remove this node there (holdfast cluster remove %[1]s), "+
 		"and start it with --join and an empty data directory", handshake.To, handshake.From, handshake.Cluster, dir)
 }
 
@@ -128,7 +128,7 @@ func (m *membership) handleOtherCluster(handshake *peers.Handshake) {
 		claimed := *m.identity
 		claimed.ClaimedBy = handshake.Cluster
 		if err := m.writeIdentity(&claimed); err != nil {
-			m.store.options.Logger.Warn("the call of another cluster could not be noted", "error", err)
+			m.store.options.Logger.Warn("cannot record that another cluster contacted this node", "error", err)
 		}
 		m.store.fail(errTwoClusters(handshake, m.store.options.Dir))
 	})

@@ -123,5 +123,5 @@ func (s *Store) handlePeerRequest(q peers.Request) peers.Response {
 		}
 		return peers.Response{}
 	}
-	return peers.Response{Error: fmt.Sprintf("this node does not know the question %q; it may be of an older version", q.Op)}
+	return peers.Response{Error: fmt.Sprintf("this node does not support the request %q; it may be running an older version", q.Op)}
 }

@@ -35,7 +35,7 @@ func (s *Store) setDialFailure(reason, effect string) {
 		s.options.Logger.Info("new connections to other nodes succeed again")
 	case reason != "" && before == nil:
 		s.dialFailure.reason.Store(&reason)
-		s.options.Logger.Error("new connections to other nodes fail, and only those from before go on: "+effect, "reason", reason)
+		s.options.Logger.Error("new connections to other nodes fail, and only existing connections still work: "+effect, "reason", reason)
 	}
 }
 

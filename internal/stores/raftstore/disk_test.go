@@ -132,7 +132,7 @@ func (l tornLog) check(t *testing.T, what string, data []byte) {
 		t.Fatalf("without %s: %v", what, err)
 	}
 	defer s.Close()
-	if !strings.Contains(said.String(), "the log ends in a write that a crash has cut off") {
+	if !strings.Contains(said.String(), "the log ends in a write that was interrupted by a crash") {
 		t.Errorf("without %s: the log lines are %q", what, said.String())
 	}
 	for i, token := range l.tokens {
@@ -156,7 +156,7 @@ func TestWholeLogIsNotReportedAsTorn(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Close()
-	if strings.Contains(said.String(), "cut off") {
+	if strings.Contains(said.String(), "interrupted by a crash") {
 		t.Fatalf("the log lines are %q", said.String())
 	}
 }

@@ -28,7 +28,7 @@ func (s *Store) readHistory() {
 		err = s.engine.LoadHistory(file)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.options.Logger.Warn("the history of earlier locks cannot be read; it begins anew", "file", s.historyFile(), "error", err)
+		s.options.Logger.Warn("the history of earlier locks cannot be read; starting a new history", "file", s.historyFile(), "error", err)
 	}
 }
 

@@ -42,8 +42,8 @@ func (m *membership) identify(ctx context.Context, found *disk.Identity) (*disk.
 // errOwnState returns the error for a node that should join a cluster but already has single-node
 // state, such as a restored backup.
 func errOwnState(dir string) error {
-	return fmt.Errorf("the data directory %s has a state of its own; a node that joins a cluster begins with an empty one "+
-		"(to begin a cluster with this state, leave out --join, or name this node with --first-node)", dir)
+	return fmt.Errorf("the data directory %s already contains state; a node that joins a cluster must start with an empty directory "+
+		"(to create a cluster from this state, leave out --join, or name this node with --first-node)", dir)
 }
 
 // beginJoin writes an identity for the cluster that this node is about to join. If there is no
@@ -76,12 +76,12 @@ func (m *membership) checkCluster(ctx context.Context, found *disk.Identity) err
 	defer cancel()
 	other, err := m.store.options.Node.Join.Cluster(ctx)
 	if err == nil && other.Name != found.Cluster && len(m.store.disk.Members) > 1 {
-		m.store.options.Logger.Warn("the servers to join are of another cluster; going on as a member of its own",
+		m.store.options.Logger.Warn("the servers in --join belong to another cluster; this node remains a member of its own cluster",
 			"node", found.ID, "cluster", found.Cluster, "other", other.Name)
 		return nil
 	}
 	if err == nil && other.Name != found.Cluster {
-		return fmt.Errorf("the data directory %s is of a node of cluster %s, and cannot join cluster %s; a node that joins begins with an empty one", m.store.options.Dir, found.Cluster, other.Name)
+		return fmt.Errorf("the data directory %s belongs to a node of cluster %s, and cannot join cluster %s; a joining node must start with an empty directory", m.store.options.Dir, found.Cluster, other.Name)
 	}
 	return nil
 }
@@ -107,8 +107,8 @@ func (m *membership) clusterToJoin(ctx context.Context) (string, error) {
 			return "", nil
 		}
 		if !logged {
-			m.store.options.Logger.Info("waiting for a node of the cluster to join; if there is no cluster yet, the node that --first-node names "+
-				"begins it once all other servers in --join wait, too", "servers",
+			m.store.options.Logger.Info("waiting for a node of the cluster to join; if there is no cluster yet, the node named by --first-node "+
+				"creates it once all other servers in --join are waiting too", "servers",
 				strings.TrimPrefix(m.store.options.Node.Join.String(), "client of "), "error", err)
 		}
 		// Avoid a busy loop: a server that is itself waiting for a cluster rejects the call

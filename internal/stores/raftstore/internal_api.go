@@ -118,7 +118,7 @@ func (l *nodeClient) postJSON(ctx context.Context, path string, body, result any
 		return apiErr
 	}
 	if err := json.Unmarshal(text, result); err != nil {
-		return holdfast.Unknown(holdfast.Unavailable(err, "the leader has sent an answer that this node does not understand"))
+		return holdfast.Unknown(holdfast.Unavailable(err, "the leader sent a response that this node does not understand"))
 	}
 	return nil
 }

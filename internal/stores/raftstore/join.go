@@ -125,11 +125,11 @@ func (m *membership) joinCluster() bool {
 		}
 		if err != nil && err.Error() != lastError && m.store.ctx.Err() == nil {
 			lastError = err.Error()
-			m.store.options.Logger.Warn("the cluster cannot be asked yet; trying again", "error", err)
+			m.store.options.Logger.Warn("the cluster cannot be reached yet; retrying", "error", err)
 		}
 		switch {
 		case err == nil && r.Error != "" && !r.Retry:
-			m.store.fail(fmt.Errorf("the cluster does not take this node in: %s", r.Error))
+			m.store.fail(fmt.Errorf("the cluster rejected this node: %s", r.Error))
 			return false
 		case err == nil && r.Error == "":
 			q.Voter = m.enableElections() && m.store.raft.AppliedIndex()+maxLagForVote >= r.Last
@@ -191,7 +191,7 @@ func (m *membership) watchMembership() (again bool) {
 		if m.wasRemoved() {
 			m.identity.Removed = true
 			if err := m.writeIdentity(m.identity); err != nil {
-				m.store.options.Logger.Warn("the removal could not be noted", "error", err)
+				m.store.options.Logger.Warn("the removal could not be recorded", "error", err)
 			}
 			m.store.fail(errRemoved(m.identity))
 			return false

@@ -270,7 +270,7 @@ func TestObjectionsToAdmission(t *testing.T) {
 			refusal string
 		}{
 			{peers.Request{ID: "new", Peer: other.address, EmptyDisk: true}, "has the address"},
-			{peers.Request{ID: other.id, Peer: "elsewhere:7000"}, "it answers at"},
+			{peers.Request{ID: other.id, Peer: "elsewhere:7000"}, "it responds at"},
 			{peers.Request{ID: "new", Peer: "elsewhere:7000"}, "was removed"},
 			{peers.Request{ID: other.id, Peer: other.address, EmptyDisk: true}, "is empty"},
 			{peers.Request{ID: "n e w", Peer: "elsewhere:7000", EmptyDisk: true}, "cannot be the ID"},

@@ -58,7 +58,7 @@ func (s *Store) takeOver() (stop func()) {
 			// In hashicorp/raft v1.7.3, a leadership transfer from a previous term may never
 			// finish. Raft then rejects every operation.
 			if errors.Is(err, raft.ErrLeadershipTransferInProgress) && time.Since(began) > 2*s.options.Timeout {
-				s.fail(errors.New("an earlier transfer of the leadership does not end, so this node cannot lead; start it again"))
+				s.fail(errors.New("an earlier leadership transfer is stuck, so this node cannot become the leader; restart it"))
 				return
 			}
 			if !timing.Sleep(ctx, 10*time.Millisecond) {
@@ -80,7 +80,7 @@ func (s *Store) takeOver() (stop func()) {
 	})
 	return func() {
 		if s.leading.Swap(false) {
-			s.options.Logger.Info("not leading any more", "term", s.raft.CurrentTerm())
+			s.options.Logger.Info("no longer the leader", "term", s.raft.CurrentTerm())
 		}
 		cancel()
 		done.Wait()
@@ -93,7 +93,7 @@ func (s *Store) takeOver() (stop func()) {
 // the log. The tail was never committed and has been dropped, but Raft would behave as if it still
 // existed and reject all further entries. A restart clears that state.
 func (s *Store) failOnLogConflict(last, snapshot uint64) {
-	s.fail(fmt.Errorf("entries %d to %d of the log were never committed; start this node again", snapshot, last))
+	s.fail(fmt.Errorf("entries %d to %d of the log were never committed; restart this node", snapshot, last))
 }
 
 // leaderLogDelay debounces the log line about a leader change. A node with a full disk elects
@@ -142,7 +142,7 @@ func (s *Store) logLeader(self, lastLogged raft.ServerID) raft.ServerID {
 	case leader == "":
 		s.options.Logger.Warn("no leader is known", "term", s.raft.CurrentTerm())
 	default:
-		s.options.Logger.Info("another node leads", "leader", leader, "term", s.raft.CurrentTerm())
+		s.options.Logger.Info("another node is the leader", "leader", leader, "term", s.raft.CurrentTerm())
 	}
 	return leader
 }
@@ -154,7 +154,7 @@ func (s *Store) transferLeadership(ctx context.Context) error {
 	defer cancel()
 	next, ok := s.successor(ctx)
 	if !ok {
-		return errors.New("no other node answers")
+		return errors.New("no other node is responding")
 	}
 	return awaitFuture(ctx, func() raft.Future { return s.raft.LeadershipTransferToServer(next.ID, next.Address) })
 }
@@ -219,6 +219,6 @@ func (s *Store) campaignIfLeaderExited(ctx context.Context, peerID string) {
 	if hasLeader || s.raft.LastContact().After(began) || s.raft.State() != raft.Follower || !s.members.enableElections() {
 		return
 	}
-	s.options.Logger.Info("the leader has closed its connections, and is silent; standing for election", "leader", peerID)
+	s.options.Logger.Info("the leader has closed its connections and is not responding; starting an election", "leader", peerID)
 	s.transport.Campaign()
 }

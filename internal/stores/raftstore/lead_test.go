@@ -35,7 +35,7 @@ func TestConflictingLogEndsNode(t *testing.T) {
 	s.leading.Store(true)
 	s.failOnLogConflict(9, 5)
 	s.fail(errors.New("another reason")) // only the first reason is reported
-	if err := <-s.failed; err.Error() != "entries 5 to 9 of the log were never committed; start this node again" {
+	if err := <-s.failed; err.Error() != "entries 5 to 9 of the log were never committed; restart this node" {
 		t.Error(err)
 	}
 	if s.leading.Load() {

@@ -55,7 +55,7 @@ func (s *Store) raiseLevel(ctx context.Context, cmd table.Command) (engine.Resul
 		members := s.members.servers()
 		for i, r := range s.members.queryStates(ctx, members) {
 			if r == nil || r.Level < cmd.Level {
-				return engine.Result{}, holdfast.Unavailable(nil, "node %s is away, or of an earlier version", members[i].ID)
+				return engine.Result{}, holdfast.Unavailable(nil, "node %s is unreachable or runs an earlier version", members[i].ID)
 			}
 		}
 	}

@@ -54,7 +54,7 @@ func TestLevelWaitsForEveryMember(t *testing.T) {
 		away := w.nodes[(w.leader().index+1)%4]
 		away.keepDown(1)
 		away.crash(0)
-		stays(away.id + " is away")
+		stays(away.id + " is unreachable")
 		away.keepDown(-1)
 		away.start()
 		w.eventually("the level rises", func() bool { return w.raise() == nil })

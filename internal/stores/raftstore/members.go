@@ -173,9 +173,9 @@ func (m *membership) checkMajorityWithout(ctx context.Context, id string) error 
 	case majority(id):
 		return nil
 	case !majority(""):
-		return holdfast.Unavailable(nil, "too few nodes answer to remove one")
+		return holdfast.Unavailable(nil, "too few nodes are reachable to remove one")
 	}
-	return holdfast.Invalid("id: without node %q too few would be left that answer; bring back those that are away, or remove them first", id)
+	return holdfast.Invalid("id: without node %q too few reachable nodes would remain; restart the unreachable nodes, or remove them first", id)
 }
 
 func membershipError(err error) error {
@@ -193,7 +193,7 @@ func membershipError(err error) error {
 func (m *membership) admit(q peers.Request) peers.Response {
 	free := m.lock()
 	if free == nil {
-		return peers.Response{Error: "this node does not lead", Retry: true}
+		return peers.Response{Error: "this node is not the leader", Retry: true}
 	}
 	defer free()
 	if !disk.ValidNodeID(q.ID) {
@@ -242,7 +242,7 @@ func (m *membership) rejectionReason(q peers.Request, existing raft.Server, isMe
 		return emptyVoterMessage(q.ID, address)
 	}
 	if address != q.Peer && !m.isUnreachable(existing) {
-		return fmt.Sprintf("there is a node %s in the cluster already, and it answers at %s", q.ID, address)
+		return fmt.Sprintf("there is a node %s in the cluster already, and it responds at %s", q.ID, address)
 	}
 	return ""
 }
@@ -258,11 +258,11 @@ func (m *membership) isUnreachable(member raft.Server) bool {
 // give an authoritative response.
 func (m *membership) isMember(id string) peers.Response {
 	if err := (replicatedLog{m.store}).Verify(m.store.ctx); err != nil {
-		return peers.Response{Error: "this node does not lead", Retry: true}
+		return peers.Response{Error: "this node is not the leader", Retry: true}
 	}
 	free := m.lock()
 	if free == nil {
-		return peers.Response{Error: "this node does not lead", Retry: true}
+		return peers.Response{Error: "this node is not the leader", Retry: true}
 	}
 	defer free()
 	_, in := m.member(id)
@@ -292,7 +292,7 @@ func (m *membership) lock() (free func()) {
 func (m *membership) change(ask func() raft.IndexFuture) error {
 	err := awaitFuture(m.store.ctx, ask)
 	if err != nil && strings.HasPrefix(err.Error(), "unable to store logs") {
-		m.store.fail(fmt.Errorf("a change of the members could not be written; start this node again: %w", err))
+		m.store.fail(fmt.Errorf("a change of the members could not be written; restart this node: %w", err))
 	}
 	return err
 }

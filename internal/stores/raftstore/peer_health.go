@@ -78,7 +78,7 @@ func (m *membership) errNoMajority() *holdfast.Error {
 	if len(away) == 0 || voters-len(away) >= needed {
 		return errNoLeader()
 	}
-	return holdfast.Unavailable(nil, "there is no leader: %d of %d nodes are needed, and these are away: %s", needed, voters, formatNodes(away))
+	return holdfast.Unavailable(nil, "there is no leader: %d of %d nodes are needed, and these are unreachable: %s", needed, voters, formatNodes(away))
 }
 
 // watchPeerHealth logs when voters become unreachable or recover, until the store is closed.
@@ -113,7 +113,7 @@ func isQuorumAtRisk(away []UnreachableNode, voters int) bool {
 
 func (m *membership) warnQuorumAtRisk(away []UnreachableNode, voters int) {
 	commands := lists.Map(away, func(a UnreachableNode) string { return "holdfast cluster remove " + a.Node })
-	m.store.options.Logger.Warn("if one more node stops, no lock is granted: start the nodes that are away, or remove those that are gone for good",
+	m.store.options.Logger.Warn("if one more node stops, no locks can be granted: start the unreachable nodes, or remove those that are permanently lost",
 		"away", formatNodes(away), "nodes", voters, "needed", voters/2+1, "remove", strings.Join(commands, "; "))
 }
 
@@ -174,14 +174,14 @@ func (m *membership) updateReachability() {
 		switch {
 		case !v.unreachable && silent >= unreachableAfter:
 			v.unreachable, v.unreachableSince = true, v.lastResponse
-			reason := "no answer"
+			reason := "no response"
 			if v.err != nil {
 				reason = peers.Explain(v.id, v.err)
 			}
-			m.store.options.Logger.Warn("a node does not answer", "node", v.id, "since", v.unreachableSince.UTC().Format(time.RFC3339), "reason", reason)
+			m.store.options.Logger.Warn("a node is unreachable", "node", v.id, "since", v.unreachableSince.UTC().Format(time.RFC3339), "reason", reason)
 		case v.unreachable && silent < unreachableAfter:
 			v.unreachable = false
-			m.store.options.Logger.Info("the node is back", "node", v.id, "away", time.Since(v.unreachableSince).Round(time.Second).String())
+			m.store.options.Logger.Info("the node is reachable again", "node", v.id, "away", time.Since(v.unreachableSince).Round(time.Second).String())
 		}
 	}
 }

@@ -40,11 +40,11 @@ func TestLostMajorityIsNamed(t *testing.T) {
 		w.leader()
 		left := w.nodes[1]
 		w.eventually("all are ready", func() bool { return left.running().Ready(context.Background()) == nil })
-		if text := log.Take(); strings.Contains(text, "answer") {
+		if text := log.Take(); strings.Contains(text, "a node is unreachable") || strings.Contains(text, "responding") {
 			t.Errorf("while all nodes start: %s", text)
 		}
 		back := takeDown(w.nodes[0], w.nodes[2])
-		const sentence = "there is no leader: 2 of 3 nodes are needed, and these are away: n0 since 2000-01-01T00:"
+		const sentence = "there is no leader: 2 of 3 nodes are needed, and these are unreachable: n0 since 2000-01-01T00:"
 		names := func(err error) bool {
 			return holdfast.ErrorCode(err) == holdfast.CodeUnavailable && strings.Contains(err.Error(), sentence) && strings.Contains(err.Error(), ", n2 since ")
 		}
@@ -66,7 +66,7 @@ func TestLostMajorityIsNamed(t *testing.T) {
 			return err == nil && c.Problem == ""
 		})
 		for _, id := range []string{"n0", "n2"} {
-			for _, line := range []string{`level=WARN msg="a node does not answer" node=` + id, `level=INFO msg="the node is back" node=` + id} {
+			for _, line := range []string{`level=WARN msg="a node is unreachable" node=` + id, `level=INFO msg="the node is reachable again" node=` + id} {
 				if !strings.Contains(log.String(), line) {
 					t.Errorf("not logged: %s", line)
 				}
@@ -83,7 +83,7 @@ func TestLastMajorityIsLogged(t *testing.T) {
 		var log *logtest.Log
 		w := newWorld(t, 1, 5, false, logged(&log))
 		w.leader()
-		const warning = `msg="if one more node stops, no lock is granted`
+		const warning = `msg="if one more node stops, no locks can be granted`
 		first := takeDown(w.nodes[3])
 		time.Sleep(2 * quorumWarningDelay)
 		if strings.Contains(log.String(), warning) {

@@ -447,7 +447,7 @@ func entryError(err error) error {
 		return errUnknown(err, "the service is shutting down")
 	}
 	// The entry may have reached some nodes and could still be committed.
-	return errUnknown(err, "it could not be written for certain")
+	return errUnknown(err, "the write could not be confirmed")
 }
 
 // failEntry completes the proposals of b with err, unless another goroutine has claimed b.

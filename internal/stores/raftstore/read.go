@@ -114,7 +114,7 @@ type confirmer struct {
 const stateInterval = 20 * time.Millisecond
 
 // errNotConfirmed means that no quorum confirmed the term in time.
-var errNotConfirmed = errors.New("the other nodes do not answer")
+var errNotConfirmed = errors.New("the other nodes are not responding")
 
 // confirmLeadership returns nil if this node is still the leader of the term in which it started
 // serving, and no other node had been elected before the call. In a cluster it must not be called

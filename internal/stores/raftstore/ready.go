@@ -26,7 +26,7 @@ func (s *Store) Ready(ctx context.Context) error {
 	case !s.members.isVoter():
 		return holdfast.Unavailable(nil, "this node is joining the cluster, and has no vote yet")
 	case !s.caughtUp.Load():
-		return holdfast.Unavailable(nil, "this node has started, and still copies the state from the leader")
+		return holdfast.Unavailable(nil, "this node has started, and is still copying the state from the leader")
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ const backgroundReleaseTimeout = 30 * time.Second
 const maxHoldsPerRequest = 16
 
 func errMayBeHeld(cause error) error {
-	return errUnknown(cause, "there is no answer from a leader, so the lock may still be held; the release goes on for %s", backgroundReleaseTimeout)
+	return errUnknown(cause, "no leader has responded, so the lock may still be held; the release will be retried for %s", backgroundReleaseTimeout)
 }
 
 // isUnknown reports whether err leaves it unknown whether the change took effect.

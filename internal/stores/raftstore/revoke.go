@@ -155,7 +155,7 @@ func (s *Store) revokeAtNextLeader(term uint64, uid string, tokens []holdfast.To
 
 // revokeInherited handles a former leader's request to revoke an undelivered grant.
 func (s *Store) revokeInherited(q peers.Request) peers.Response {
-	again := peers.Response{Error: "this node does not lead", Retry: true}
+	again := peers.Response{Error: "this node is not the leader", Retry: true}
 	if !s.leading.Load() {
 		return again
 	}

@@ -43,7 +43,7 @@ func (s *Store) start(ctx context.Context) error {
 		}
 		s.serviceName, err = s.disk.NameService(s.options.serviceName)
 		if err != nil { // not fatal: locks work without a name
-			s.options.Logger.Warn("the service gets its name at the next start, since it could not be written", "error", err)
+			s.options.Logger.Warn("the service name could not be written; it will be assigned at the next start", "error", err)
 		}
 		return s.startSingleNode()
 	}
@@ -149,7 +149,7 @@ func (n *Node) Valid() error {
 		return fmt.Errorf("the address for the other nodes must be a host and a port, such as 10.0.0.7:7000: not %q", n.PeerAddr)
 	}
 	if ip, err := netip.ParseAddr(host); err == nil && ip.IsUnspecified() || port == "0" {
-		return fmt.Errorf("the address for the other nodes must be one at which they reach this node, which %q is for none of them; "+
+		return fmt.Errorf("the address for the other nodes must be one that they can connect to, which %q is not; "+
 			"to listen on all addresses, use --peer-listen", n.PeerAddr)
 	}
 	if _, port, err := net.SplitHostPort(cmp.Or(n.PeerListen, n.PeerAddr)); err != nil || port == "" {
@@ -261,7 +261,7 @@ func (s *Store) renameMember(config *raft.Config, transport raft.Transport, self
 	err := raft.RecoverCluster(config, stateMachine{temporary}, s.disk.Log, s.disk.Terms, s.disk.Snapshots, transport,
 		raft.Configuration{Servers: []raft.Server{self}})
 	if err != nil {
-		return fmt.Errorf("the data directory %s cannot be made that of node %s: %w", s.options.Dir, self.ID, err)
+		return fmt.Errorf("the data directory %s cannot be assigned to node %s: %w", s.options.Dir, self.ID, err)
 	}
 	return nil
 }

@@ -362,7 +362,7 @@ func (s *Store) Stop() {
 	s.stopOnce.Do(func() {
 		if s.peers != nil && s.leading.Load() && len(s.members.servers()) > 1 {
 			if err := s.transferLeadership(s.ctx); err != nil {
-				s.options.Logger.Warn("no other node has taken over before this one stops", "error", err)
+				s.options.Logger.Warn("stopping before another node has taken over leadership", "error", err)
 			}
 		}
 		s.route.close()

@@ -120,7 +120,7 @@ func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transactio
 }
 
 func errEarlierAttempt() error {
-	return errUnknown(nil, "the leader has changed, and then the locks; the transaction may have been carried out before")
+	return errUnknown(nil, "the locks changed after a leader change; the transaction may already have been applied")
 }
 
 // Transact forwards a transaction to the leader.

@@ -24,7 +24,7 @@ var rejections = []string{
 // explanations replaces the text of Redis errors that would not help an operator, by error code.
 var explanations = map[string]string{
 	"MOVED":    "it is a node of a cluster, so the URL must begin with redis+cluster://",
-	"TRYAGAIN": "the cluster moves the keys of this service to another node; wait until it has",
+	"TRYAGAIN": "the cluster is moving the keys of this service to another node; wait until it has finished",
 }
 
 // Explain returns a message for operators that describes a Redis or connection error, with a
@@ -47,7 +47,7 @@ func describe(err error) (message string, nothingDone bool) {
 	nothingDone = slices.ContainsFunc(rejections, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
 	if _, rejected := rueidis.IsRedisErr(err); rejected || nothingDone {
 		code, _, _ := strings.Cut(text, " ")
-		return "Redis refuses: " + cmp.Or(explanations[code], text), nothingDone
+		return "Redis returned an error: " + cmp.Or(explanations[code], text), nothingDone
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return fmt.Sprintf("Redis cannot be reached: %v", op), true
@@ -60,7 +60,7 @@ func describe(err error) (message string, nothingDone bool) {
 	case errors.Is(err, rueidis.ErrClosing): // the command may already have been sent
 		return "the connection to Redis was closed", false
 	case errors.Is(err, context.DeadlineExceeded):
-		return "Redis does not answer", false
+		return "Redis is not responding", false
 	}
 	return "the connection to Redis failed: " + text, false
 }

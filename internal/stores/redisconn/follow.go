@@ -28,7 +28,7 @@ func (c *Conn) FollowURL(ctx context.Context, log *slog.Logger, timeout time.Dur
 		if c.hasMoved(ctx, timeout) {
 			c.onFormerPrimary.Store(true)
 			onMoved()
-			log.Warn("the Redis URL leads to another process of Redis than before: connecting to that", "redis", c.Addresses())
+			log.Warn("the Redis URL now leads to a different Redis process: reconnecting", "redis", c.Addresses())
 		}
 	}
 }

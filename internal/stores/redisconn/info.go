@@ -74,7 +74,7 @@ func readEvictionPolicies(ctx context.Context, client rueidis.Client, log *slog.
 		}
 		warned[node] = policy
 		if strings.HasPrefix(policy, "allkeys-") {
-			log.Warn("Redis may evict holds when it is full: set maxmemory-policy to noeviction", "policy", policy, "node", node)
+			log.Warn("Redis may evict locks when it is full: set maxmemory-policy to noeviction", "policy", policy, "node", node)
 		}
 	}
 }

@@ -132,7 +132,7 @@ func addresses(hosts, form string) ([]string, error) {
 		all = append(all, address)
 	}
 	if form == "" && len(all) > 1 {
-		return nil, errors.New("the Redis URL names several hosts: say redis+sentinel:// or redis+cluster://")
+		return nil, errors.New("the Redis URL names several hosts: use redis+sentinel:// or redis+cluster://")
 	}
 	return all, nil
 }
@@ -143,13 +143,13 @@ func readPath(option *rueidis.ClientOption, text, form string) (err error) {
 	if form == "sentinel" {
 		option.Sentinel.MasterSet, path = path[0], path[1:]
 		if option.Sentinel.MasterSet == "" {
-			return errors.New("the Redis URL does not say the name under which the sentinels know the primary: redis+sentinel://host/name")
+			return errors.New("the Redis URL is missing the name that the sentinels use for the primary: redis+sentinel://host/name")
 		}
 		// Poll the sentinels, because a demoted primary does not close its connections.
 		option.Sentinel.TopologyRefreshInterval = sentinelRefresh
 	}
 	if len(path) > 1 {
-		return errors.New("the path of the Redis URL has a part too many")
+		return errors.New("the path of the Redis URL has too many segments")
 	}
 	if len(path) == 0 || path[0] == "" {
 		return nil
@@ -159,7 +159,7 @@ func readPath(option *rueidis.ClientOption, text, form string) (err error) {
 		return errors.New("the database in the Redis URL is not a number")
 	}
 	if form == "cluster" && option.SelectDB != 0 {
-		return errors.New("a Redis Cluster has no database but 0")
+		return errors.New("a Redis Cluster supports only database 0")
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func readQuery(option *rueidis.ClientOption, query url.Values, base, form string
 		case files[name] != nil && base == "rediss":
 			*files[name] = value
 		default:
-			return secure, fmt.Errorf("the Redis URL has a setting that is not known here: %s", quoteWord(name))
+			return secure, fmt.Errorf("the Redis URL has an unknown setting: %s", quoteWord(name))
 		}
 	}
 	return secure, nil

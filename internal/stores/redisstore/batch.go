@@ -165,7 +165,7 @@ func (s *Store) takeBatch(batch []*fastRequest) []*fastRequest {
 		if time.Until(r.window.deadline) > clockMargin {
 			batch = append(batch, r)
 		} else {
-			r.err = holdfast.Unavailable(context.DeadlineExceeded, "Redis does not answer")
+			r.err = holdfast.Unavailable(context.DeadlineExceeded, "Redis is not responding")
 			close(r.done)
 		}
 	}

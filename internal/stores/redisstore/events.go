@@ -89,7 +89,7 @@ func (s *Store) addWatcher(ctx context.Context) error {
 	case <-subscribed:
 		return nil
 	case <-time.After(s.options.Timeout):
-		err = holdfast.Unavailable(s.Ready(ctx), "Redis does not answer")
+		err = holdfast.Unavailable(s.Ready(ctx), "Redis is not responding")
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	case <-s.closing:

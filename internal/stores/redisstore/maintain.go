@@ -69,7 +69,7 @@ func (s *Store) setFull(full error) {
 	before := s.full.Swap(full != nil)
 	switch {
 	case full != nil && !before:
-		s.options.Log.Error("Redis is full: new holds are refused until it has room; holds can be extended and unlocked", "reason", full)
+		s.options.Log.Error("Redis is full: new locks are rejected until memory is freed; existing locks can still be extended and released", "reason", full)
 	case full == nil && before:
 		s.options.Log.Info("Redis has room again")
 	}
@@ -91,7 +91,7 @@ func (s *Store) setUnavailable(err error) {
 	s.mu.Unlock()
 	switch {
 	case err == nil && before != nil:
-		s.options.Log.Info("Redis is there", "server", s.id)
+		s.options.Log.Info("Redis is reachable", "server", s.id)
 	case err != nil && (before == nil || before.Error() != message):
 		s.options.Log.Error("Redis cannot be used; serving anyway, and not ready until it can", "reason", message)
 	}

@@ -82,7 +82,7 @@ func (s *Store) runWithin(ctx context.Context, w *window, script *script, args [
 				return message, context.Cause(ctx)
 			}
 			if next == nil {
-				return message, holdfast.Unavailable(context.DeadlineExceeded, "Redis does not answer")
+				return message, holdfast.Unavailable(context.DeadlineExceeded, "Redis is not responding")
 			}
 			w = next
 		default:
@@ -150,7 +150,7 @@ func (s *Store) failure(ctx context.Context, err error) error {
 }
 
 func unexpectedReply(reply []rueidis.RedisMessage) error {
-	return holdfast.Unavailable(nil, "Redis returned an answer that this server does not understand: %v", reply)
+	return holdfast.Unavailable(nil, "Redis returned a reply that this server does not understand: %v", reply)
 }
 
 // status returns the status word that starts most replies, or "" if there is none.

@@ -53,7 +53,7 @@ func (t *term) text(script *script) string {
 	return "if #KEYS == 0 then return 0 end -- " + t.name + "\n" + script.source
 }
 
-var errRestoring = holdfast.Unavailable(nil, "Redis has restarted or was replaced, and the servers repeat their last changes")
+var errRestoring = holdfast.Unavailable(nil, "Redis has restarted or was replaced, and the servers are replaying their last changes")
 
 // inMaintenance is a context key that marks the calls of maintain. They must not wait for the next
 // term, because maintain is what starts it.

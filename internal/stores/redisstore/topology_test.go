@@ -50,7 +50,7 @@ func wantNoGrantDuringSlotMigration(t *testing.T, nodes []*redistest.Server, url
 	for _, keys := range [][]string{{"x"}, {"y"}, {"x", "y"}} {
 		_, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "b", Keys: holdfast.Keys(keys...), Exp: time.Minute})
 		e, ok := errors.AsType[*holdfast.Error](err)
-		if !ok || e.Code != holdfast.CodeUnavailable || e.OutcomeUnknown || !strings.Contains(e.Message, "moves") {
+		if !ok || e.Code != holdfast.CodeUnavailable || e.OutcomeUnknown || !strings.Contains(e.Message, "is moving") {
 			t.Errorf("%v: got %v, want unavailable because a slot moves", keys, err)
 		}
 	}

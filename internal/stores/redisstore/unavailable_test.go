@@ -43,7 +43,7 @@ func TestStartsWithoutRedis(t *testing.T) {
 	server.Start()
 	redistest.Eventually(t, "the store is ready", func() bool { return s.Ready(t.Context()) == nil })
 	unlock(t, s, "a", lock(t, s, "a", "x", time.Minute))
-	if !strings.Contains(log.String(), "Redis is there") {
+	if !strings.Contains(log.String(), "Redis is reachable") {
 		t.Fatalf("logged %s, want that Redis is available", &log)
 	}
 }
@@ -183,16 +183,16 @@ func TestRedisRefuses(t *testing.T) {
 	t.Parallel()
 	t.Run("wrong password", func(t *testing.T) {
 		server := redistest.Start(t, "--requirepass", "secret")
-		wantMessage(t, "redis://:guess@"+server.Addr(), "Redis refuses: WRONGPASS")
+		wantMessage(t, "redis://:guess@"+server.Addr(), "Redis returned an error: WRONGPASS")
 		wantMessage(t, "redis://:guess@"+server.Addr(), "check the user name and password in the Redis URL")
 	})
 	t.Run("no password", func(t *testing.T) {
 		server := redistest.Start(t, "--requirepass", "secret")
-		wantMessage(t, server.URL(), "Redis refuses: NOAUTH")
+		wantMessage(t, server.URL(), "Redis returned an error: NOAUTH")
 		wantMessage(t, server.URL(), "put the password in the Redis URL")
 	})
 	t.Run("no such database", func(t *testing.T) {
-		wantMessage(t, redistest.Start(t).URL()+"/99", "Redis refuses: DB index is out of range; change the database number")
+		wantMessage(t, redistest.Start(t).URL()+"/99", "Redis returned an error: DB index is out of range; change the database number")
 	})
 	t.Run("read only", func(t *testing.T) {
 		primary := redistest.Start(t)
@@ -205,7 +205,7 @@ func TestRedisRefuses(t *testing.T) {
 	})
 	t.Run("no permission", func(t *testing.T) {
 		server := redistest.Start(t, "--user", "app", "on", ">pw", "~{holdfast}:*", "&{holdfast}:*", "+@read", "+@connection")
-		wantMessage(t, "redis://app:pw@"+server.Addr(), "Redis refuses: NOPERM")
+		wantMessage(t, "redis://app:pw@"+server.Addr(), "Redis returned an error: NOPERM")
 		wantMessage(t, "redis://app:pw@"+server.Addr(), "ACL permissions")
 	})
 	// Otherwise the first grant of a waiter would fail in the middle of a script.
@@ -214,7 +214,7 @@ func TestRedisRefuses(t *testing.T) {
 		s := openQuick(t, "redis://app:pw@"+server.Addr())
 		redistest.Eventually(t, "Ready says so", func() bool {
 			err := s.Ready(t.Context())
-			return err != nil && strings.Contains(err.Error(), "Redis refuses: ") && strings.Contains(err.Error(), "ACL permissions")
+			return err != nil && strings.Contains(err.Error(), "Redis returned an error: ") && strings.Contains(err.Error(), "ACL permissions")
 		})
 	})
 }

@@ -615,9 +615,9 @@ func TestClusterIsShownIfThereIsOne(t *testing.T) {
 	leaderless.want(`getComputedStyle(document.getElementById("locks")).filter`, `"grayscale(1)"`)
 	leaderless.want(`getComputedStyle(document.getElementById("cluster")).filter`, `"none"`)
 	leaderless.want(`document.querySelector(".node[data-role=away] .lag").textContent`, `""`)
-	explained := serve(t, answering(`{"cluster":"c","id":"n1","term":4,"applied":7,"problem":"2 of 3 nodes are needed, and these are away: n2 since noon",
+	explained := serve(t, answering(`{"cluster":"c","id":"n1","term":4,"applied":7,"problem":"2 of 3 nodes are needed, and these are unreachable: n2 since noon",
 		"nodes":[{"id":"n1","api":"http://a","peer":"a:1","role":"follower","lag":0}]}`)).browse(desktop).waitLive()
-	explained.wantShown("cluster", "these are away: n2 since noon · Connected to n1")
+	explained.wantShown("cluster", "these are unreachable: n2 since noon · Connected to n1")
 	if n := len(single.requests("GET /cluster")); n != 1 {
 		t.Errorf("GET /cluster of a store without a cluster: %d requests, want 1", n)
 	}

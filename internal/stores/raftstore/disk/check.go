@@ -30,7 +30,7 @@ func (d *Disk) check(options Options) error {
 		d.checked, d.newest = checked, newest.ID
 		d.Log.snapshot.Store(newest.Size)
 		if err := d.dropConflicting(newest); err != nil {
-			return fmt.Errorf("the log in %s does not fit the snapshot, and cannot be cleared: %w", options.Dir, err)
+			return fmt.Errorf("the log in %s does not match the snapshot, and cannot be cleared: %w", options.Dir, err)
 		}
 		d.Members, d.Last = newest.Configuration.Servers, newest.Index
 	}

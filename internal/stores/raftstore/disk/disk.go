@@ -108,7 +108,7 @@ func OpenStorage(options Options) (_ Storage, err error) {
 		return Storage{}, Damaged(logDir, err)
 	}
 	if log.Torn > 0 {
-		options.Logger.Warn("the log ends in a write that a crash has cut off; it was never answered, and is left out", "bytes", log.Torn)
+		options.Logger.Warn("the log ends in a write that was interrupted by a crash; it was never acknowledged and is discarded", "bytes", log.Torn)
 	}
 	// Create the directory before Raft does, because Raft would make it world-readable.
 	if err := os.MkdirAll(filepath.Join(options.Dir, "snapshots"), 0o700); err != nil {

@@ -57,7 +57,7 @@ func ReadEntry(entry []byte) (process, number uint64, commands []byte, err error
 	}
 	body := len(entry) - 4
 	if body < 9 || crc32.Checksum(entry[:body], castagnoli) != binary.LittleEndian.Uint32(entry[body:]) {
-		return 0, 0, nil, errors.New("its checksum does not fit")
+		return 0, 0, nil, errors.New("its checksum does not match")
 	}
 	number, n := binary.Uvarint(entry[9:body])
 	if n <= 0 {

@@ -27,14 +27,14 @@ func Damaged(path string, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		remedy = permissionRemedy(path)
 	case isFull(err):
-		remedy = "make room on its disk, and start again: nothing is lost"
+		remedy = "free some space on its disk and restart: no data is lost"
 	case errors.Is(err, syscall.EROFS):
 		remedy = "make its disk writable again, and check it: many systems do this to a disk that has failed. " +
 			"What is there can be saved with holdfast backup --data-dir"
 	case isSyncUnsupported(err):
 		remedy = onLocalDisk
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
-		remedy = "raise the limit on open files, and start again: nothing is lost"
+		remedy = "raise the limit on open files and restart: no data is lost"
 	}
 	return fmt.Errorf("%s cannot be used: %w; %s", path, err, remedy)
 }

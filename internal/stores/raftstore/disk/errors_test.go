@@ -12,14 +12,14 @@ import (
 // Only damage is a reason to restore a backup.
 func TestErrorNamesRemedy(t *testing.T) {
 	for err, remedy := range map[error]string{
-		errors.New("its checksum does not fit"): "restore a backup",
-		syscall.EIO:                             "restore a backup",
-		fs.ErrPermission:                        "chown -R ",
-		syscall.EACCES:                          "chown -R ",
-		syscall.ENOSPC:                          "make room",
-		errQuota:                                "make room",
-		syscall.EROFS:                           "make its disk writable",
-		syscall.EMFILE:                          "open files",
+		errors.New("its checksum does not match"): "restore a backup",
+		syscall.EIO:      "restore a backup",
+		fs.ErrPermission: "chown -R ",
+		syscall.EACCES:   "chown -R ",
+		syscall.ENOSPC:   "free some space",
+		errQuota:         "free some space",
+		syscall.EROFS:    "make its disk writable",
+		syscall.EMFILE:   "open files",
 	} {
 		got := Damaged("data", &os.PathError{Op: "open", Path: "x", Err: err}).Error()
 		if !strings.Contains(got, remedy) || remedy != "restore a backup" && strings.Contains(got, "remove this node") {

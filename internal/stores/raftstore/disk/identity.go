@@ -43,7 +43,7 @@ func ReadIdentity(dir string) (*Identity, error) {
 	}
 	var i Identity
 	if err := json.Unmarshal(b, &i); err != nil || i.Cluster == "" || !ValidNodeID(i.ID) {
-		return nil, Damaged(path, errors.Join(errors.New("it does not say whose it is"), err))
+		return nil, Damaged(path, errors.Join(errors.New("it does not identify a node and a cluster"), err))
 	}
 	return &i, nil
 }

@@ -45,7 +45,7 @@ func TestExplainNamesCause(t *testing.T) {
 		{"certificate of the other node expired", config(ours, time.Minute), config(ours, 2*time.Hour), "certificate of node n1 has expired"},
 		{"own certificate expired", config(ours, 2*time.Hour), config(ours, time.Minute), "certificate of this node has expired"},
 		{"other authority", config(theirs, 2*time.Hour), config(ours, 2*time.Hour), "does not trust"},
-		{"own authority", config(ours, 2*time.Hour), config(theirs, 2*time.Hour), "refuses the certificate of this node"},
+		{"own authority", config(ours, 2*time.Hour), config(theirs, 2*time.Hour), "rejects this node's certificate"},
 	} {
 		l, err := tls.Listen("tcp", "127.0.0.1:0", test.server)
 		if err != nil {

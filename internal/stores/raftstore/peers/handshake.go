@@ -87,7 +87,7 @@ func (p *Port) Dial(ctx context.Context, purpose string, node raft.ServerAddress
 	case !unhook():
 		err = context.Cause(ctx)
 	case err == nil && refused:
-		err = fmt.Errorf("%s refuses: %s", address, reason)
+		err = fmt.Errorf("%s rejected the connection: %s", address, reason)
 	case err == nil && line != "ok":
 		err = fmt.Errorf("%s is not the port of a node", address)
 	case err == nil:

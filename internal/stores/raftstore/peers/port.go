@@ -65,7 +65,7 @@ func (p *Port) Listen() error {
 	var err error
 	p.socket, err = p.options.Network.Listen(p.options.Listen)
 	if err != nil {
-		return fmt.Errorf("cannot listen for the other nodes: %w; --peer-listen says where, if it is not where they reach this one", err)
+		return fmt.Errorf("cannot listen for the other nodes: %w; use --peer-listen if the listen address differs from the address that they connect to", err)
 	}
 	p.closing, p.close = context.WithCancel(context.Background())
 	p.raft, p.api = newListener(p.socket.Addr(), p.closing), newListener(p.socket.Addr(), p.closing)
@@ -181,7 +181,7 @@ func rejectHTTP(conn net.Conn) {
 // cause them.
 func (p *Port) logRejection(conn net.Conn, reason string) {
 	if p.rejectionLog.Allow() {
-		p.options.Logger.Warn("refused a connection at the port for nodes", "from", conn.RemoteAddr().String(), "reason", reason)
+		p.options.Logger.Warn("rejected a connection on the peer port", "from", conn.RemoteAddr().String(), "reason", reason)
 	}
 }
 

@@ -62,7 +62,7 @@ func (t *Transport) hasSnapshot(req *raft.InstallSnapshotRequest) (bool, error) 
 	return false, errors.Join(errConflict, err)
 }
 
-var errConflict = errors.New("the end of this node's log was never committed; the node has to start again")
+var errConflict = errors.New("the end of this node's log was never committed; the node must restart")
 
 // newestApplied returns the newest snapshot that this node's state includes, or nil. A snapshot
 // from the leader is stored before Raft restores it. The restore can fail, for example for lack of

@@ -39,7 +39,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 	return t.Network.InstallSnapshot(id, addr, req, resp, data)
 }
 
-var errCommitStalled = errors.New("entries of this leader have reached no majority for too long; it lets another node lead")
+var errCommitStalled = errors.New("this leader's entries have not reached a quorum for too long; stepping down")
 
 // maySend returns an error if this node must not send messages as the leader of term.
 //
