@@ -6,7 +6,8 @@ info:
   version: "1.0.0"
   summary: A lock service over HTTP.
   description: |
-    Holdfast is a distributed lock service. This reference describes every route of its HTTP API. If you are new to the API,
+    Holdfast is a distributed lock service. This reference describes every route of its HTTP API. An "older server" is a
+    build from before version 1.0. If you are new to the API,
     start with the [HTTP tutorial](docs/http-tutorial.md), which also explains
     [what a client has to do](docs/http-tutorial.md#what-a-client-has-to-do) to use locks safely: renew them, retry and
     withdraw requests, stop working when a lock is lost, and pass on fencing tokens.
@@ -434,8 +435,8 @@ paths:
           description: |
             The maximum number of waiters to return for each key, starting at the front of the queue. Default: all.
 
-            With `uid` or `search`, up to half of the returned waiters are the first ones that match. If this leaves
-            gaps in the queue, each waiter has a `position`.
+            With `uid` or `search`, up to half of the list is reserved for matching waiters, wherever they are in the
+            queue. If this leaves gaps in the list, each waiter has a `position`.
           schema: {type: integer, minimum: 1, maximum: 1000}
         - name: limit
           in: query
@@ -624,8 +625,8 @@ paths:
           description: |
             Groups the entries by key, which is the fastest way to export the whole history.
 
-            Each page contains the complete history of some keys, so it may have more than `limit` entries. Within a
-            key, the latest lock comes first. `prefix` is the only filter that can be combined with `by`.
+            Each page contains the complete history of some keys, so it may have more than `limit` entries. Each key's
+            locks are listed newest first. `prefix` is the only filter that can be combined with `by`.
           schema: {type: string, enum: [key]}
         - $ref: "#/components/parameters/HistoryUID"
         - $ref: "#/components/parameters/HistorySearch"
@@ -767,7 +768,7 @@ paths:
                 type: object
                 required: [version]
                 properties:
-                  version: {type: string, description: "The release, as `holdfast --version` prints it; empty if unknown."}
+                  version: {type: string, description: "The release, as `holdfast --version` prints it."}
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1777,8 +1778,8 @@ components:
     PastHold:
       type: object
       description: |
-        A lock in the history. A lock that is still held has neither `until` nor `end`. Times are based on the clock at
-        the end of the lock, so setting the clock does not distort durations.
+        A lock in the history. A lock that is still held has neither `until` nor `end`. `from` is calculated backward
+        from the end of the lock, so the duration stays correct if the system clock changes.
       required: [key, uid, mode, version, waited, from]
       properties:
         key: {$ref: "#/components/schemas/Key"}

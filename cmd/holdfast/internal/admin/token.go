@@ -201,9 +201,9 @@ type tokenRevokeCommand struct {
 }
 
 func (tokenRevokeCommand) Help() string {
-	return `Within a second, a running server starts rejecting the client's requests. It closes
-the client's event streams at their next event. Locks that the client already holds
-remain until they expire, and its waiting requests stay in the queue.
+	return `Within a second, a running server starts rejecting the client's requests. It also
+ends the client's event streams and waiting requests. Locks that the client already
+holds remain until they expire.
 
 Examples:
 
