@@ -150,22 +150,22 @@ type client struct {
 
 // run locks and unlocks keys until running is done, and counts the pairs that complete between
 // begin and end. Unlocks use the longer-lived context ending, so that no key stays locked.
-func (c *client) run(running, ending context.Context, begin, end time.Time) {
+func (c *client) run(runCtx, unlockCtx context.Context, begin, end time.Time) {
 	duration := end.Sub(begin)
-	for running.Err() == nil {
+	for runCtx.Err() == nil {
 		key, started := c.key(), time.Since(begin) // twice as fast as time.Now
-		if err := c.owner.Lock(running, key); err != nil {
-			c.failed(running, err)
+		if err := c.owner.Lock(runCtx, key); err != nil {
+			c.failed(runCtx, err)
 			continue
 		}
 		locked := time.Since(begin)
 		began := locked
 		if c.hold > 0 {
-			timing.Sleep(running, c.hold)
+			timing.Sleep(runCtx, c.hold)
 			began = time.Since(begin)
 		}
-		if err := c.owner.Unlock(ending, key); err != nil {
-			c.failed(running, err)
+		if err := c.owner.Unlock(unlockCtx, key); err != nil {
+			c.failed(runCtx, err)
 			continue
 		}
 		if done := time.Since(begin); done > 0 && done <= duration {

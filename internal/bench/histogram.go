@@ -37,8 +37,8 @@ func (h *histogram) merge(other *histogram) {
 
 // quantile returns the quantile part, from 0 to 1, of the recorded durations. It returns zero if
 // there are none.
-func (h *histogram) quantile(part float64) time.Duration {
-	rank := int(math.Ceil(part * float64(h.count)))
+func (h *histogram) quantile(q float64) time.Duration {
+	rank := int(math.Ceil(q * float64(h.count)))
 	for i, n := range h.steps {
 		rank -= int(n)
 		if n > 0 && rank <= 0 {

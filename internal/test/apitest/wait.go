@@ -7,11 +7,11 @@ import (
 
 // Eventually polls wrong until it returns "". If that takes longer than Timeout, the test fails
 // with the last result of wrong as the message.
-func Eventually(t testing.TB, wrong func() string) {
+func Eventually(t testing.TB, check func() string) {
 	t.Helper()
 	what := ""
 	for end := time.Now().Add(Timeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		what = wrong()
+		what = check()
 		if what == "" {
 			return
 		}

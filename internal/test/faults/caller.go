@@ -73,7 +73,7 @@ func (c *httpCaller) Extend(ctx context.Context, req holdfast.ExtendRequest) (ho
 
 // postTo posts body to url, and decodes the response with read. If id is not empty, it is sent as
 // the withdrawal ID.
-func postTo[T any](ctx context.Context, url, id string, body []byte, read func([]byte) (T, error)) (result T, err error) {
+func postTo[T any](ctx context.Context, url, id string, body []byte, decode func([]byte) (T, error)) (result T, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(string(body)))
 	if err != nil {
 		return result, err
@@ -94,7 +94,7 @@ func postTo[T any](ctx context.Context, url, id string, body []byte, read func([
 	case response.StatusCode != http.StatusOK:
 		return result, wire.ReadError(text)
 	}
-	return read(text)
+	return decode(text)
 }
 
 // streamCaller sends requests on a stream. It abandons a request either by cancelling it on the

@@ -24,11 +24,11 @@ const clientWork = "HOLDFAST_PROOF_CLIENT"
 // work is the configuration of a client process.
 type work struct {
 	lincheck.Workload
-	Servers  []string
-	Register string
-	Ways     []accessPath // one for each impatient owner
-	Direct   []string     // server URLs that bypass the links, for owners that share a uid
-	Jobs     bool         // also run the run-once jobs
+	Servers     []string
+	Register    string
+	AccessPaths []accessPath // one for each short-timeout owner
+	Direct      []string     // server URLs that bypass the links, for owners that share a uid
+	Jobs        bool         // also run the run-once jobs
 }
 
 // now reads the monotonic clock that all processes of this machine share.
@@ -56,7 +56,7 @@ func RunClient() {
 	}
 	record := lincheck.NewRecorder(now, os.Stdout)
 	var others sync.WaitGroup
-	others.Go(func() { w.giveUp(ctx, record) })
+	others.Go(func() { w.runShortTimeoutOwners(ctx, record) })
 	for _, run := range []func(context.Context, *lincheck.Recorder) error{w.share, w.doJobs} {
 		others.Go(func() {
 			if err := run(ctx, record); err != nil {

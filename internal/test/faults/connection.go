@@ -12,7 +12,7 @@ import (
 	"holdfast"
 )
 
-// connection is the TCP connection of an impatient client. After a timeout it is closed, and the
+// connection is the TCP connection of a short-timeout client. After a timeout it is closed, and the
 // next request opens a new one.
 type connection struct {
 	address    string
@@ -59,7 +59,7 @@ func (c *connection) send(ctx context.Context, request []byte) error {
 // hangUp shuts down both directions of the connection. It returns nil if a response arrived just
 // before, because the server considers that response delivered, and why otherwise. A response that
 // arrives later triggers a reset. With Close alone, the server could not distinguish the two cases.
-func (c *connection) hangUp(why error) error {
+func (c *connection) hangUp(cause error) error {
 	raw, err := c.conn.SyscallConn()
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (c *connection) hangUp(why error) error {
 		return err
 	}
 	if _, err := c.reader.Peek(1); err != nil {
-		return why
+		return cause
 	}
 	return nil
 }

@@ -10,7 +10,8 @@ can jump.
 The clients are processes too, and are subject to the same faults. Besides the basic workload, they
 run:
 
-  - impatient owners, which time out before a failover completes (giveup.go);
+  - short-timeout owners: clients that abandon a request if the response is slow, as it is during a
+    failover (short_timeouts.go);
   - owners that make concurrent calls with one uid (sharing.go);
   - run-once jobs, which all Go client processes compete to execute (jobs.go).
 

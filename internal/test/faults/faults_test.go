@@ -17,12 +17,12 @@ import (
 )
 
 var (
-	seed  = flag.Uint64("seed", 5, "seed of all random choices; zero takes a random one")
-	long  = flag.Duration("time", 0, "for how long to inject faults, in rounds of 15s at most; zero is one short round of each deployment")
-	only  = flag.String("only", "", "the only deployment to test")
-	kind  = flag.String("kind", "", "the only kind of fault, such as \"full memory\"")
-	hasty = flag.Bool("giving-up", false, "add owners that give up, as make faults does")
-	other = flag.String("program", "", "the program to test: a file that Build has made, or a clone of the repository, for example at an earlier commit; empty is this clone")
+	seed          = flag.Uint64("seed", 5, "seed of all random choices; zero takes a random one")
+	long          = flag.Duration("time", 0, "for how long to inject faults, in rounds of 15s at most; zero is one short round of each deployment")
+	only          = flag.String("only", "", "the only deployment to test")
+	kind          = flag.String("kind", "", "the only kind of fault, such as \"full memory\"")
+	shortTimeouts = flag.Bool("giving-up", false, "add owners that give up, as make faults does")
+	other         = flag.String("program", "", "the program to test: a file that Build has made, or a clone of the repository, for example at an earlier commit; empty is this clone")
 )
 
 func TestMain(m *testing.M) {
@@ -144,8 +144,8 @@ func testRound(t *testing.T, program, name string, plan Plan) {
 		}
 		return
 	}
-	plan.GivingUp = *hasty && plan.Kind != Rollback // rollback rounds check only versions
-	plan.Sharing = plan.GivingUp || plan.Kind == LeaderPause
+	plan.ShortTimeouts = *shortTimeouts && plan.Kind != Rollback // rollback rounds check only versions
+	plan.Sharing = plan.ShortTimeouts || plan.Kind == LeaderPause
 	plan.Jobs = plan.Kind != Rollback
 	history, err := d.Round(t.Context(), plan)
 	if err != nil {

@@ -33,12 +33,12 @@ type linkState struct {
 
 // NewLink starts a link that accepts connections on the address listen and forwards them to the
 // address to. Port 0 in listen selects a free port.
-func NewLink(name, listen, to string) (*Link, error) {
-	listener, err := net.Listen("tcp", listen)
+func NewLink(name, listenAddr, targetAddr string) (*Link, error) {
+	listener, err := net.Listen("tcp", listenAddr)
 	if err != nil {
 		return nil, err
 	}
-	l := &Link{Name: name, to: to, listener: listener, changed: make(chan struct{}), conns: map[net.Conn]struct{}{}}
+	l := &Link{Name: name, to: targetAddr, listener: listener, changed: make(chan struct{}), conns: map[net.Conn]struct{}{}}
 	l.done.Go(l.accept)
 	return l, nil
 }
@@ -104,9 +104,9 @@ func (l *Link) untrack(conn net.Conn) {
 }
 
 // proxy connects near to the link's destination, and copies data in both directions.
-func (l *Link) proxy(near net.Conn) {
-	defer l.untrack(near)
-	if !l.track(near) || !l.pass(true) {
+func (l *Link) proxy(accepted net.Conn) {
+	defer l.untrack(accepted)
+	if !l.track(accepted) || !l.pass(true) {
 		return
 	}
 	l.mu.Lock()
@@ -114,7 +114,7 @@ func (l *Link) proxy(near net.Conn) {
 	l.mu.Unlock()
 	far, err := net.Dial("tcp", to)
 	if err != nil {
-		near.(*net.TCPConn).SetLinger(0) // reset, to mimic a refused connection
+		accepted.(*net.TCPConn).SetLinger(0) // reset, to mimic a refused connection
 		return
 	}
 	defer l.untrack(far)
@@ -122,8 +122,8 @@ func (l *Link) proxy(near net.Conn) {
 		return
 	}
 	var both sync.WaitGroup
-	both.Go(func() { l.pump(near.(*net.TCPConn), far.(*net.TCPConn), true) })
-	both.Go(func() { l.pump(far.(*net.TCPConn), near.(*net.TCPConn), false) })
+	both.Go(func() { l.pump(accepted.(*net.TCPConn), far.(*net.TCPConn), true) })
+	both.Go(func() { l.pump(far.(*net.TCPConn), accepted.(*net.TCPConn), false) })
 	both.Wait()
 }
 

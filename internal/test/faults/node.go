@@ -9,7 +9,7 @@ import (
 // typescriptClient is the directory of the compiled TypeScript client.
 const typescriptClient = "../../../clients/typescript/dist/commonjs"
 
-// newNodeProcess returns a client process that runs impatient owners with the TypeScript client
+// newNodeProcess returns a client process that runs short-timeout owners with the TypeScript client
 // (owners.mjs). It returns nil if Node.js is not installed or the client has not been compiled.
 func newNodeProcess(dir string, n int, w work) (*clientProcess, error) {
 	node, err := exec.LookPath("node")

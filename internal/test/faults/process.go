@@ -144,10 +144,10 @@ func (p *Process) Alive() bool {
 }
 
 // EndedBetween reports whether the process exited between the times from and to.
-func (p *Process) EndedBetween(from, to int64) bool {
+func (p *Process) EndedBetween(start, end int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.ends, func(at int64) bool { return from <= at && at <= to })
+	return slices.ContainsFunc(p.ends, func(at int64) bool { return start <= at && at <= end })
 }
 
 // SetMayExit sets whether the process may exit on its own without that being an error.

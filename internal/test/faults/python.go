@@ -15,7 +15,7 @@ const pythonClient = "../../../clients/python"
 // pythonName is the name of the client process that uses the Python client.
 const pythonName = "python"
 
-// newPythonProcess returns a client process that runs impatient owners with the Python client
+// newPythonProcess returns a client process that runs short-timeout owners with the Python client
 // (owners.py). It returns nil unless Python 3.11 or later is installed.
 func newPythonProcess(dir string, n int, w work) (*clientProcess, error) {
 	python := "/usr/bin/python3" // prefer Debian's, which has the test packages

@@ -278,7 +278,7 @@ func (r *round) excuseRelock(history []lincheck.Op, op *lincheck.Op) {
 // stopRedis makes Redis unavailable until back is called. It kills a single instance, which has all
 // writes on disk. It pauses replicated instances instead, and the caller must call back before they
 // would elect a new primary.
-func (d *Deployment) stopRedis() (back func(context.Context) error) {
+func (d *Deployment) stopRedis() (restore func(context.Context) error) {
 	if d.replicated == nil {
 		d.Processes[0].Kill()
 		return d.Processes[0].Start

@@ -109,8 +109,8 @@ func (r *replayRound) detachReplica() (int, error) {
 
 // switchTo redirects the servers to the new primary at the port next, and closes their connections
 // to the old one.
-func (r *replayRound) switchTo(next int) error {
-	if err := r.redis.follow(next); err != nil {
+func (r *replayRound) switchTo(primaryPort int) error {
+	if err := r.redis.follow(primaryPort); err != nil {
 		return err
 	}
 	_, err := redisCLI(r.primary(), "CLIENT", "KILL", "TYPE", "normal")

@@ -45,7 +45,7 @@ func newReplicated(s Site) (*replicated, error) {
 
 // addRedis adds a redis-server process with the clock offset ahead and the given arguments, and
 // returns its port.
-func (r *replicated) addRedis(name string, ahead time.Duration, args ...string) (int, error) {
+func (r *replicated) addRedis(name string, clockOffset time.Duration, args ...string) (int, error) {
 	port, err := freeport.Get()
 	if err != nil {
 		return 0, err
@@ -53,7 +53,7 @@ func (r *replicated) addRedis(name string, ahead time.Duration, args ...string) 
 	r.d.Processes = append(r.d.Processes, &Process{Name: name, Dir: r.d.Dir, NoFaults: true,
 		Command: func() *exec.Cmd {
 			c := exec.Command("redis-server", append(args, "--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", r.dir)...)
-			c.Env = append(os.Environ(), redistest.ClockEnv(r.library, ahead)...)
+			c.Env = append(os.Environ(), redistest.ClockEnv(r.library, clockOffset)...)
 			return c
 		},
 		Ready: func(context.Context) error {
@@ -396,9 +396,9 @@ func (r *replicated) awaitReplicas(ctx context.Context) error {
 }
 
 // hasReplicas returns an error if the primary at port has fewer than wanted replicas online.
-func hasReplicas(port, wanted int) error {
+func hasReplicas(port, minReplicas int) error {
 	info, err := redisCLI(port, "INFO", "replication")
-	if err == nil && strings.Count(info, "state=online") < wanted {
+	if err == nil && strings.Count(info, "state=online") < minReplicas {
 		err = fmt.Errorf("replicas are missing: %s", info)
 	}
 	return err

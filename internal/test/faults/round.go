@@ -29,7 +29,7 @@ type Plan struct {
 	Kind     string // the only fault kind to inject; empty for all applicable kinds except Rollback
 
 	Groups, Owners int  // see lincheck.Workload
-	GivingUp       bool // add impatient owners
+	ShortTimeouts  bool // add short-timeout owners
 	Sharing        bool // add owners that make concurrent calls with one uid
 	Jobs           bool // add run-once jobs
 	Logf           func(format string, args ...any)
@@ -72,10 +72,10 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error
 	defer server.Close()
 
 	for n := range d.clientLinks {
-		var ways []accessPath
+		var paths []accessPath
 		var direct []string
-		if plan.GivingUp {
-			ways = d.ways(n)
+		if plan.ShortTimeouts {
+			paths = d.accessPaths(n)
 		}
 		if plan.Sharing {
 			direct = d.Servers
@@ -84,14 +84,14 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error
 			Workload: lincheck.Workload{
 				Seed: plan.Seed, Name: plan.Name, Groups: plan.Groups, Owners: plan.Owners, Part: n, Parts: len(d.clientLinks),
 			},
-			Servers: d.URLs(n), Register: "http://" + register.Addr().String(), Ways: ways, Direct: direct, Jobs: plan.Jobs,
+			Servers: d.URLs(n), Register: "http://" + register.Addr().String(), AccessPaths: paths, Direct: direct, Jobs: plan.Jobs,
 		})
 		r.clients = append(r.clients, c)
 		if err := c.Start(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if plan.GivingUp {
+	if plan.ShortTimeouts {
 		for _, newProcess := range []func(string, int, work) (*clientProcess, error){newPythonProcess, newNodeProcess} {
 			process, err := newProcess(d.Dir, len(r.clients), r.clients[0].work)
 			if err != nil {
@@ -138,7 +138,7 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error
 	via := d.Client()
 	defer via.Close()
 	r.note(r.clients[0].work.Settle(settle, via))
-	if plan.GivingUp || plan.Sharing {
+	if plan.ShortTimeouts || plan.Sharing {
 		left, err := r.clients[0].work.Leftovers(settle, lincheck.NewRecorder(now, nil), via, history)
 		r.note(err)
 		stopWatching()

@@ -32,11 +32,11 @@ func (c *Clock) String() string {
 
 // Set records that the leader's clock was adjusted to the offset ahead at some time between from
 // and now.
-func (c *Clock) Set(from time.Time, ahead time.Duration) { c.change(from, ahead, false) }
+func (c *Clock) Set(earliest time.Time, offset time.Duration) { c.change(earliest, offset, false) }
 
 // Lead records that a new process, whose clock has the offset ahead, became the leader at some time
 // between from and now.
-func (c *Clock) Lead(from time.Time, ahead time.Duration) { c.change(from, ahead, true) }
+func (c *Clock) Lead(earliest time.Time, offset time.Duration) { c.change(earliest, offset, true) }
 
 func (c *Clock) change(from time.Time, ahead time.Duration, process bool) {
 	c.mu.Lock()
@@ -92,19 +92,19 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 const idleLeader = time.Second
 
 // count updates s for the transition from the clock state last to the state now.
-func (s *span) count(last, now *change) {
-	s.twoClocks = s.twoClocks || now.process
-	if by := now.ahead - last.ahead; !now.process || by < 0 {
+func (s *span) count(previous, current *change) {
+	s.twoClocks = s.twoClocks || current.process
+	if by := current.ahead - previous.ahead; !current.process || by < 0 {
 		s.begin += by
 	}
-	if now.process {
-		s.late += now.to.Sub(now.from) + idleLeader
+	if current.process {
+		s.late += current.to.Sub(current.from) + idleLeader
 	}
 }
 
 // during reports whether the i-th change may have been in effect at some time between from and to.
-func (c *Clock) during(i int, from, to time.Time) bool {
-	return !c.changes[i].from.After(to.Add(margin)) && (i+1 == len(c.changes) || !c.changes[i+1].to.Before(from.Add(-margin)))
+func (c *Clock) during(i int, start, end time.Time) bool {
+	return !c.changes[i].from.After(end.Add(margin)) && (i+1 == len(c.changes) || !c.changes[i+1].to.Before(start.Add(-margin)))
 }
 
 func (h *hold) compareTimes(c *Clock, from, until time.Time, twoClocks bool) string {

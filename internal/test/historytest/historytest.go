@@ -67,7 +67,7 @@ const enough = 20
 
 // Run runs concurrent clients that lock and release a few keys for the duration d. Each request
 // goes to a random one of the services that now currently returns.
-func (r *Record) Run(t testing.TB, seed uint64, d time.Duration, now func() []Service) {
+func (r *Record) Run(t testing.TB, seed uint64, d time.Duration, currentServices func() []Service) {
 	t.Helper()
 	r.mu.Lock()
 	if r.holds == nil {
@@ -86,7 +86,7 @@ func (r *Record) Run(t testing.TB, seed uint64, d time.Duration, now func() []Se
 		clients.Go(func() {
 			for began := time.Now(); time.Since(began) < d || time.Since(began) < 20*d && has() < enough; {
 				r.use(t.Context(), random, func() Service {
-					all := now()
+					all := currentServices()
 					return all[random.IntN(len(all))]
 				})
 			}

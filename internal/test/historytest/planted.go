@@ -32,15 +32,15 @@ var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.
 
 // last returns the last n holds in before, provided that applies is true and all of them have the
 // given mode. Otherwise it returns nil.
-func last(before []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) []*holdfast.PastHold {
-	if !applies || len(before) < n {
+func last(holds []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) []*holdfast.PastHold {
+	if !applies || len(holds) < n {
 		return nil
 	}
-	before = before[len(before)-n:]
-	if slices.ContainsFunc(before, func(h *holdfast.PastHold) bool { return h.Mode != mode }) {
+	holds = holds[len(holds)-n:]
+	if slices.ContainsFunc(holds, func(h *holdfast.PastHold) bool { return h.Mode != mode }) {
 		return nil
 	}
-	return before
+	return holds
 }
 
 // checkPlanted plants violations in the history, by extending holds past the grant of a conflicting

@@ -140,7 +140,7 @@ func groups(history []Op) []group {
 	}
 	unseen := map[string]bool{} // groups with unrecorded requests or without versions
 	for i := range history {
-		if op := &history[i]; op.Kind == Holding || op.Redis || op.Outcome == Withdrawn || op.isGivenUp() {
+		if op := &history[i]; op.Kind == Holding || op.Redis || op.Outcome == Withdrawn || op.locksShortTimeoutKey() {
 			unseen[of.root(namesOf(op)[0])] = true
 		}
 	}

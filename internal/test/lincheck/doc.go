@@ -24,10 +24,10 @@ The second kind consists of invariants that need no order:
   - No owner is denied a key that it holds, every reported waiter has sent a request, and no request
     overtakes an earlier waiter (queue.go).
 
-# Impatient owners
+# Short-timeout owners
 
-Some owners abandon requests instead of waiting for the response (giveup.go). Two more invariants
-cover them (ownership.go):
+Some owners use short timeouts, and abandon a request if its response is slow (short_timeouts.go).
+Two more invariants cover them (ownership.go):
 
   - An owner that was told that it holds a key keeps the key for the TTL, provided that all its
     earlier requests had completed or had already reached the server.

@@ -169,11 +169,11 @@ func (r *Recorder) Call(op Op, do func() (fill func(*Op), err error)) {
 
 // Holding records how long a client library reports tokens as held. It polls told until that
 // returns false or ctx is done.
-func (r *Recorder) Holding(ctx context.Context, client, uid string, asks []holdfast.Ask, tokens []holdfast.Token, told func() bool) {
+func (r *Recorder) Holding(ctx context.Context, client, uid string, asks []holdfast.Ask, tokens []holdfast.Token, isHeld func() bool) {
 	id := r.begin(Op{Client: client, Kind: Holding, UID: uid, Asks: asks, Held: tokens})
 	for {
 		at := r.clock() // read first, since the process may be paused after told
-		if !told() {
+		if !isHeld() {
 			return
 		}
 		r.mu.Lock()

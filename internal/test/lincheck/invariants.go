@@ -208,7 +208,7 @@ func (d *invariantChecker) versionsGrow() {
 			// includes a request whose grant was not delivered, and whose retry was rejected after
 			// another of its keys had expired.
 			if !slices.ContainsFunc(d.byOwner[ownerKey{op.UID, token.Key}], func(o *Op) bool {
-				return o.Call <= newest[n].at && (d.endsAreLost || o.mayHave(op) || o.Retried && o.Outcome == Locked || o.Outcome == Done && slices.Contains(o.Held, token))
+				return o.Call <= newest[n].at && (d.endsAreLost || o.mayHaveCreatedHold(op) || o.Retried && o.Outcome == Locked || o.Outcome == Done && slices.Contains(o.Held, token))
 			}) {
 				d.problem("%d had been granted before this request: %s", newest[n].version, op)
 			}
@@ -216,10 +216,10 @@ func (d *invariantChecker) versionsGrow() {
 	}
 }
 
-// mayHave reports whether op, a lock call with an uncertain outcome, may have created the hold that
+// mayHaveCreatedHold reports whether op, a lock call with an uncertain outcome, may have created the hold that
 // the later call found observed.
-func (op *Op) mayHave(found *Op) bool {
-	return op.Outcome == Open || op.Retried && op.Outcome != Done && (op.MayRemainQueued || op.Return >= found.Call)
+func (op *Op) mayHaveCreatedHold(laterOp *Op) bool {
+	return op.Outcome == Open || op.Retried && op.Outcome != Done && (op.MayRemainQueued || op.Return >= laterOp.Call)
 }
 
 // noOverlap checks rule 2: two conflicting holds never exist at the same time.
@@ -242,7 +242,7 @@ func (d *invariantChecker) limits() {
 		}
 		for i, ask := range op.Asks {
 			earlier := slices.ContainsFunc(d.byOwner[ownerKey{op.UID, ask.Key}], func(o *Op) bool {
-				return o != op && o.Call <= op.Return && (o.mayHave(op) || slices.Contains(o.Held, op.Held[i]))
+				return o != op && o.Call <= op.Return && (o.mayHaveCreatedHold(op) || slices.Contains(o.Held, op.Held[i]))
 			})
 			if ask.Limit == 0 || earlier {
 				continue

@@ -29,10 +29,10 @@ type JobRun struct {
 
 // Job records that client starts to execute the job key. since is the time at which it acquired the
 // key.
-func (r *Recorder) Job(client, key string, since int64) JobRun {
+func (r *Recorder) Job(client, key string, acquiredAt int64) JobRun {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	op := Op{ID: len(r.ops), Client: client, Kind: Job, Keys: []string{key}, Call: since, Outcome: Open}
+	op := Op{ID: len(r.ops), Client: client, Kind: Job, Keys: []string{key}, Call: acquiredAt, Outcome: Open}
 	r.ops = append(r.ops, op)
 	r.write(op)
 	return JobRun{r, op.ID}

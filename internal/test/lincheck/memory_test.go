@@ -29,7 +29,7 @@ func work(t *testing.T, seed uint64, long time.Duration, dial func(owner int) ho
 		for n := range 6 {
 			services = append(services, &Service{To: dial(n), Record: record, Client: fmt.Sprint("hasty.", n), Server: "the only one"})
 		}
-		w.GiveUp(ctx, services)
+		w.RunShortTimeoutOwners(ctx, services)
 	})
 	w.Run(ctx, record, &Register{}, dial)
 	givingUp.Wait()

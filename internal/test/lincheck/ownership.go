@@ -132,21 +132,21 @@ func certain(confirms, ends []*Op, versioned bool) []span {
 // settledBefore reports whether op can no longer end a hold that is granted to later. That is the
 // case if op completed first, or if its client abandoned it and sent later to the same server
 // sufficiently long afterwards.
-func (op *Op) settledBefore(later *Op) bool {
-	if op.Kind == Lock || op.Return == 0 || op.Return > later.Call {
+func (op *Op) settledBefore(laterOp *Op) bool {
+	if op.Kind == Lock || op.Return == 0 || op.Return > laterOp.Call {
 		return false
 	}
-	if op.Outcome != Done && op.Kind == Unlock && later.Kind == Extend && !later.Redis && later.Apart > 0 {
+	if op.Outcome != Done && op.Kind == Unlock && laterOp.Kind == Extend && !laterOp.Redis && laterOp.Apart > 0 {
 		return false // over HTTP, only a lock waits for the unlocks on other connections
 	}
-	return op.Outcome == Done || op.Server != "" && op.Server == later.Server && later.Call-op.Call >= later.Apart*1e6
+	return op.Outcome == Done || op.Server != "" && op.Server == laterOp.Server && laterOp.Call-op.Call >= laterOp.Apart*1e6
 }
 
 // holdsThroughout reports whether uid certainly held token for the whole duration of the call
 // during.
-func (d *invariantChecker) holdsThroughout(uid string, token holdfast.Token, during *Op) bool {
+func (d *invariantChecker) holdsThroughout(uid string, token holdfast.Token, op *Op) bool {
 	return slices.ContainsFunc(d.byHolder[ownerKey{uid, token.Key}], func(h *confirmed) bool {
-		return h.Token == token && h.From < during.Call && during.Return < h.To
+		return h.Token == token && h.From < op.Call && op.Return < h.To
 	})
 }
 
@@ -209,8 +209,8 @@ func (d *invariantChecker) askedSince(uid, key string, moment int64) bool {
 
 // leftover explains why the hold h on key should not exist, considering only the requests that
 // ended before the time before. It returns "" if the hold may exist.
-func (d *invariantChecker) leftover(h holdfast.Holder, key string, before int64) string {
-	if d.askedSince(h.UID, key, before) {
+func (d *invariantChecker) leftover(h holdfast.Holder, key string, cutoff int64) string {
+	if d.askedSince(h.UID, key, cutoff) {
 		return "" // the client may still withdraw its request
 	}
 	if slices.ContainsFunc(d.asked[ownerKey{h.UID, key}], func(op *Op) bool { return op.Outcome == Open && !op.GaveUp }) {
@@ -221,12 +221,12 @@ func (d *invariantChecker) leftover(h holdfast.Holder, key string, before int64)
 		return "a hold that no client was told of"
 	}
 	last := a.confirms[len(a.confirms)-1]
-	if last.Exp > 0 && last.Server != "" && last.Return+(last.Exp+last.ExtraMillis)*1e6 < before && !d.mayBeRenewedAfter(last, h.UID, key) {
+	if last.Exp > 0 && last.Server != "" && last.Return+(last.Exp+last.ExtraMillis)*1e6 < cutoff && !d.mayBeRenewedAfter(last, h.UID, key) {
 		return "a hold that has outlived its time to live"
 	}
 	for _, end := range a.ends {
 		switch {
-		case end.Kind != Unlock || end.Call < last.Call || end.Return >= before:
+		case end.Kind != Unlock || end.Call < last.Call || end.Return >= cutoff:
 		case end.Outcome == Done:
 			return "a hold that no client was told of since its release"
 		case end.Unanswered:
@@ -238,9 +238,9 @@ func (d *invariantChecker) leftover(h holdfast.Holder, key string, before int64)
 
 // mayBeRenewedAfter reports whether an open request may have renewed the hold of uid on key after
 // the confirmation last.
-func (d *invariantChecker) mayBeRenewedAfter(last *Op, uid, key string) bool {
+func (d *invariantChecker) mayBeRenewedAfter(confirmation *Op, uid, key string) bool {
 	return slices.ContainsFunc(d.ops, func(op Op) bool {
-		return op.UID == uid && op.Outcome == Open && op.Call+op.Apart*1e6 > last.Call &&
+		return op.UID == uid && op.Outcome == Open && op.Call+op.Apart*1e6 > confirmation.Call &&
 			(slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return ask.Key == key }) ||
 				op.Kind == Extend && slices.ContainsFunc(op.Tokens, func(token holdfast.Token) bool { return token.Key == key }))
 	})

@@ -61,10 +61,10 @@ func (d *invariantChecker) waitersHaveRequests() {
 
 // mayWait reports whether uid may have been queued for key at some point while the call during was
 // in flight.
-func (d *invariantChecker) mayWait(uid, key string, during *Op) bool {
+func (d *invariantChecker) mayWait(uid, key string, op *Op) bool {
 	return slices.ContainsFunc(d.waits[ownerKey{uid, key}], func(o *Op) bool {
-		return o.Wait > 0 && o.Call <= during.Return && (o.Outcome == Open || o.MayRemainQueued || o.Return >= during.Call ||
-			o.isGivenUp() && o.Return+int64(orphanTime) >= during.Call) // an attempt stays queued for a while if its server dies
+		return o.Wait > 0 && o.Call <= op.Return && (o.Outcome == Open || o.MayRemainQueued || o.Return >= op.Call ||
+			o.locksShortTimeoutKey() && o.Return+int64(orphanTime) >= op.Call) // an attempt stays queued for a while if its server dies
 	})
 }
 
@@ -135,34 +135,34 @@ const positionReserved = storeapi.DefaultGracePeriod
 // There are two exceptions. A request that took longer than positionReserved may have lost its
 // queue position. And a retried request may have received an undelivered grant, and queued again
 // after that hold expired; it counts only if the key was never free for long enough to allow that.
-func (d *invariantChecker) overtook(op, ahead, get *Op) bool {
-	shares := ahead.Asks[0].Mode == holdfast.Shared
+func (d *invariantChecker) overtook(op, earlierOp, getOp *Op) bool {
+	shares := earlierOp.Asks[0].Mode == holdfast.Shared
 	switch {
-	case op.Outcome != Done || ahead.GaveUp || shares && (op.Asks[0].Mode == holdfast.Shared || ahead.Retried):
+	case op.Outcome != Done || earlierOp.GaveUp || shares && (op.Asks[0].Mode == holdfast.Shared || earlierOp.Retried):
 		return false
-	case ahead.Outcome == Locked:
+	case earlierOp.Outcome == Locked:
 		// ahead stayed queued until its wait ran out. The wait may have been truncated to whole
 		// milliseconds.
-		return !ahead.Retried && op.Return < ahead.Call+(ahead.Wait-1)*1e6
-	case ahead.Held[0].Version < op.Held[0].Version || ahead.Return-ahead.Call >= int64(positionReserved):
+		return !earlierOp.Retried && op.Return < earlierOp.Call+(earlierOp.Wait-1)*1e6
+	case earlierOp.Held[0].Version < op.Held[0].Version || earlierOp.Return-earlierOp.Call >= int64(positionReserved):
 		return false
 	}
-	return !ahead.Retried || d.longestFree(ahead.Asks[0].Key, get.Call, op.Return) < ahead.Exp*1e6
+	return !earlierOp.Retried || d.longestFree(earlierOp.Asks[0].Key, getOp.Call, op.Return) < earlierOp.Exp*1e6
 }
 
 // longestFree returns the longest interval between from and to during which key is not known to be
 // held.
-func (d *invariantChecker) longestFree(key string, from, to int64) int64 {
+func (d *invariantChecker) longestFree(key string, start, end int64) int64 {
 	var longest int64
 	for _, h := range d.byKey[key] {
 		if h.To <= h.From {
 			continue
 		}
-		if h.From >= to {
+		if h.From >= end {
 			break
 		}
-		longest = max(longest, h.From-from)
-		from = max(from, h.To)
+		longest = max(longest, h.From-start)
+		start = max(start, h.To)
 	}
-	return max(longest, to-from)
+	return max(longest, end-start)
 }

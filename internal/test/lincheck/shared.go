@@ -34,7 +34,7 @@ func (w *Workload) Share(ctx context.Context, groups [][]*Service) {
 // granted uses the hold for a while, and then checks that it still exists. The hold is released
 // after all calls have finished.
 func (w *Workload) session(uid string, services []*Service, rng *rand.Rand) {
-	req := holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(w.CurrentKey(services[0].Record, rng.IntN(3))), Exp: givenUpExp}
+	req := holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(w.CurrentKey(services[0].Record, rng.IntN(3))), Exp: longExp}
 	var relying sync.WaitGroup
 	var mu sync.Mutex
 	var granted []holdfast.Token
@@ -62,7 +62,7 @@ func (w *Workload) session(uid string, services []*Service, rng *rand.Rand) {
 			time.Sleep(o.ms(0, 500))
 			check, cancel := context.WithTimeout(context.Background(), callTime)
 			defer cancel()
-			o.Extend(check, holdfast.ExtendRequest{UID: uid, Tokens: grant.Tokens, Exp: givenUpExp})
+			o.Extend(check, holdfast.ExtendRequest{UID: uid, Tokens: grant.Tokens, Exp: longExp})
 		})
 	}
 	relying.Wait()

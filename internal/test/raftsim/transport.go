@@ -143,10 +143,10 @@ func (t *Transport) Deliver(command any, data []byte) (raft.RPCResponse, bool) {
 
 // Divert routes each incoming message to the channel that which returns for it. If which returns
 // nil, the message goes to Consumer as usual.
-func (t *Transport) Divert(which func(command any) chan<- raft.RPC) {
+func (t *Transport) Divert(route func(command any) chan<- raft.RPC) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.divert = which
+	t.divert = route
 }
 
 // Receive passes rpc to Consumer without waiting for the response.

@@ -74,16 +74,16 @@ func ClockLibrary(dir string) (string, error) {
 
 // ClockEnv returns the environment variables that shift a process's wall clock by ahead, which may
 // be negative.
-func ClockEnv(library string, ahead time.Duration) []string {
-	return []string{"LD_PRELOAD=" + library, "CLOCK_AHEAD=" + strconv.FormatInt(ahead.Microseconds(), 10)}
+func ClockEnv(library string, offset time.Duration) []string {
+	return []string{"LD_PRELOAD=" + library, "CLOCK_AHEAD=" + strconv.FormatInt(offset.Microseconds(), 10)}
 }
 
 // SetClock shifts the server's wall clock by ahead. It must be called before Start.
-func (s *Server) SetClock(ahead time.Duration) {
+func (s *Server) SetClock(offset time.Duration) {
 	s.t.Helper()
 	library, err := ClockLibrary(s.dir)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.env = ClockEnv(library, ahead)
+	s.env = ClockEnv(library, offset)
 }

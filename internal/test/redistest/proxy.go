@@ -24,13 +24,13 @@ type Proxy struct {
 }
 
 // NewProxy starts a proxy that forwards to the server to. It is closed when the test ends.
-func NewProxy(t testing.TB, to *Server) *Proxy {
+func NewProxy(t testing.TB, target *Server) *Proxy {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Proxy{listener: listener, to: []*Server{to}, silenced: map[net.Conn]bool{}, stalled: map[net.Conn]chan struct{}{}}
+	p := &Proxy{listener: listener, to: []*Server{target}, silenced: map[net.Conn]bool{}, stalled: map[net.Conn]chan struct{}{}}
 	t.Cleanup(func() {
 		listener.Close()
 		p.Cut()

@@ -198,37 +198,37 @@ func (s *Server) TryAt(port string, args ...string) (string, error) {
 
 // Eventually polls is until it returns true. After a timeout, it fails the test with the
 // description what.
-func Eventually(t testing.TB, what string, is func() bool) {
+func Eventually(t testing.TB, description string, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(timeout); !is(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(timeout); !condition(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", timeout, what)
+			t.Fatalf("not within %v: %s", timeout, description)
 		}
 	}
 }
 
 // Failover promotes the replica to without losing any writes, and makes from and others its
 // replicas.
-func Failover(t testing.TB, from, to *Server, others ...*Server) {
+func Failover(t testing.TB, oldPrimary, newPrimary *Server, otherReplicas ...*Server) {
 	t.Helper()
 	Eventually(t, "the replica is linked", func() bool {
-		return strings.Contains(from.Do("INFO", "replication"), "port="+strconv.Itoa(to.Port)+",state=online")
+		return strings.Contains(oldPrimary.Do("INFO", "replication"), "port="+strconv.Itoa(newPrimary.Port)+",state=online")
 	})
-	from.Do("FAILOVER", "TO", to.Host, strconv.Itoa(to.Port))
+	oldPrimary.Do("FAILOVER", "TO", newPrimary.Host, strconv.Itoa(newPrimary.Port))
 	Eventually(t, "the replica is the primary", func() bool {
-		return strings.Contains(to.Do("INFO", "replication"), "role:master")
+		return strings.Contains(newPrimary.Do("INFO", "replication"), "role:master")
 	})
-	for _, other := range others {
-		other.Do("REPLICAOF", to.Host, strconv.Itoa(to.Port))
+	for _, other := range otherReplicas {
+		other.Do("REPLICAOF", newPrimary.Host, strconv.Itoa(newPrimary.Port))
 	}
 }
 
 // StartReplica starts a replica of the server of, and waits until it is in sync. The replica's wall
 // clock is shifted by ahead, which may be negative.
-func StartReplica(t testing.TB, of *Server, ahead time.Duration) *Server {
+func StartReplica(t testing.TB, primary *Server, offset time.Duration) *Server {
 	t.Helper()
-	s := New(t, "--replicaof", of.Host+" "+strconv.Itoa(of.Port))
-	s.SetClock(ahead)
+	s := New(t, "--replicaof", primary.Host+" "+strconv.Itoa(primary.Port))
+	s.SetClock(offset)
 	s.Start()
 	Eventually(t, "the replica is linked", func() bool {
 		return strings.Contains(s.Do("INFO", "replication"), "master_link_status:up")

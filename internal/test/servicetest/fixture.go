@@ -244,10 +244,10 @@ func (c *fixture) inMode(name string, mode holdfast.Mode, limit int) string {
 }
 
 // eventually polls is until it returns true, and fails the case after the timeout.
-func (c *fixture) eventually(what string, is func() bool) {
+func (c *fixture) eventually(what string, condition func() bool) {
 	c.t.Helper()
 	deadline := time.Now().Add(timeout)
-	for pause := 200 * time.Microsecond; !is(); pause = min(2*pause, 10*time.Millisecond) {
+	for pause := 200 * time.Microsecond; !condition(); pause = min(2*pause, 10*time.Millisecond) {
 		if time.Now().After(deadline) {
 			c.t.Fatalf("not within %v: %s", timeout, what)
 		}

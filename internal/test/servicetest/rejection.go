@@ -107,9 +107,9 @@ func (r rejection) cycle(want ...string) {
 // notBefore fails the case if a hold with the TTL exp expired early or much too late. The hold was
 // requested at the time sent, and was observed to have expired at the time seen. The grant happened
 // after sent, so the hold must have lasted until at least sent plus exp.
-func (c *fixture) notBefore(sent time.Time, exp time.Duration, seen time.Time) {
+func (c *fixture) notBefore(sentAt time.Time, exp time.Duration, expiredAt time.Time) {
 	c.t.Helper()
-	switch lived := seen.Sub(sent); {
+	switch lived := expiredAt.Sub(sentAt); {
 	case lived < exp:
 		c.t.Fatalf("a hold with an exp of %v had expired %v after its request", exp, lived)
 	case lived > exp+lateness:

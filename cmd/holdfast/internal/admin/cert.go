@@ -43,11 +43,11 @@ type certDir struct {
 }
 
 // validity returns the validity period from --days. The days argument is the default.
-func (d *certDir) validity(days int) (time.Duration, error) {
+func (d *certDir) validity(defaultDays int) (time.Duration, error) {
 	if d.Days < 0 || d.Days > 36500 {
 		return 0, exit.UsageError("--days: must be from 1 to 36500")
 	}
-	return time.Duration(cmp.Or(d.Days, days)) * 24 * time.Hour, nil
+	return time.Duration(cmp.Or(d.Days, defaultDays)) * 24 * time.Hour, nil
 }
 
 // save writes pair to new files with the base name name, and prints their paths. It never

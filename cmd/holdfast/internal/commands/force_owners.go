@@ -96,13 +96,13 @@ func confirm(ctx context.Context, in io.Reader) error {
 }
 
 // whyNotReleased explains why the force request hold released nothing.
-func whyNotReleased(ctx context.Context, locks *client.Client, hold holdfast.ForceRequest) (string, error) {
-	lock, err := locks.GetLimited(ctx, hold.Key, 1)
+func whyNotReleased(ctx context.Context, locks *client.Client, req holdfast.ForceRequest) (string, error) {
+	lock, err := locks.GetLimited(ctx, req.Key, 1)
 	if err != nil {
 		return "", err
 	}
-	if slices.ContainsFunc(lock.Holders, func(h holdfast.Holder) bool { return h.UID == hold.UID }) {
-		return fmt.Sprintf("%q has renewed it, so the owner is still alive", hold.UID), nil
+	if slices.ContainsFunc(lock.Holders, func(h holdfast.Holder) bool { return h.UID == req.UID }) {
+		return fmt.Sprintf("%q has renewed it, so the owner is still alive", req.UID), nil
 	}
 	return "the lock is no longer held", nil
 }

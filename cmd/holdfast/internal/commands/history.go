@@ -17,9 +17,9 @@ import (
 
 // History implements "holdfast history".
 type History struct {
-	At     *moment           `placeholder:"TIME" help:"Show who held or waited for a lock at TIME, such as 02:10, 02:10:30, \"2026-12-21 02:10\", or 90m for 90 minutes ago."`
-	From   *moment           `placeholder:"TIME" help:"Show only entries that lasted until TIME or later."`
-	To     *moment           `placeholder:"TIME" help:"Show only entries that started at TIME or earlier."`
+	At     *timeArg          `placeholder:"TIME" help:"Show who held or waited for a lock at TIME, such as 02:10, 02:10:30, \"2026-12-21 02:10\", or 90m for 90 minutes ago."`
+	From   *timeArg          `placeholder:"TIME" help:"Show only entries that lasted until TIME or later."`
+	To     *timeArg          `placeholder:"TIME" help:"Show only entries that started at TIME or earlier."`
 	Prefix string            `complete:"@key" placeholder:"PREFIX" help:"Show only keys that start with this prefix."`
 	UID    settings.NonEmpty `name:"uid" placeholder:"UID" help:"Show only entries of this owner."`
 	Search settings.NonEmpty `placeholder:"TEXT" help:"Show only entries whose key, owner or note contains TEXT, ignoring case."`
@@ -172,7 +172,7 @@ func waitingRows(history holdfast.History) (rows []historyRow) {
 
 // explain prints to stderr how the time flags were interpreted, and what the history may lack.
 func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History, a period) {
-	for _, m := range []*moment{c.At, c.From, c.To} {
+	for _, m := range []*timeArg{c.At, c.From, c.To} {
 		if m != nil && m.twice {
 			say("%s occurred twice because the clocks were turned back; showing the time from the first occurrence to the second", m.Format(time.TimeOnly))
 		}

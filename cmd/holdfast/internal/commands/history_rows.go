@@ -22,10 +22,10 @@ type historyRow struct {
 
 // historyRows returns a row for each entry of h, newest first. If the request at has an end time,
 // the holds come before the other entries instead, and both groups are sorted oldest first.
-func historyRows(h holdfast.History, at holdfast.HistoryRequest) []historyRow {
+func historyRows(h holdfast.History, req holdfast.HistoryRequest) []historyRow {
 	var held, others []historyRow
 	for _, p := range h.Holds {
-		if at.Until.IsZero() || !p.From.After(at.Until) {
+		if req.Until.IsZero() || !p.From.After(req.Until) {
 			held = append(held, historyRow{"held", p})
 			continue
 		}
@@ -46,7 +46,7 @@ func historyRows(h holdfast.History, at holdfast.HistoryRequest) []historyRow {
 		}
 	}
 	byTime := func(a, b historyRow) int { return cmp.Compare(a.From.UnixMilli(), b.From.UnixMilli()) }
-	if at.Until.IsZero() {
+	if req.Until.IsZero() {
 		rows := append(held, others...)
 		slices.SortStableFunc(rows, func(a, b historyRow) int { return byTime(b, a) })
 		return rows
@@ -126,7 +126,7 @@ func printHistory(rows []historyRow, sameKey bool) error {
 
 // historyTime formats at for a table cell. On a terminal, it omits the date if before is on the
 // same day.
-func historyTime(t *output.Table, at, before time.Time) string {
+func historyTime(t *output.Table, at, previous time.Time) string {
 	local := at.Local()
 	switch {
 	case at.IsZero() && t.Human:
@@ -135,7 +135,7 @@ func historyTime(t *output.Table, at, before time.Time) string {
 		return ""
 	case !t.Human:
 		return local.Format("2006-01-02T15:04:05.000Z07:00")
-	case local.Format(time.DateOnly) == before.Local().Format(time.DateOnly):
+	case local.Format(time.DateOnly) == previous.Local().Format(time.DateOnly):
 		return local.Format(time.TimeOnly)
 	}
 	return local.Format(time.DateTime)

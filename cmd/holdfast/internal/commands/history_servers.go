@@ -94,7 +94,7 @@ func readEachServer[T any](ctx context.Context, flags connect.Flags, read func(*
 
 // mergeHistories combines the histories of servers that share a Redis backend. The result has about
 // limit of the newest entries, lists each hold once, and omits holds that ended before from.
-func mergeHistories(histories []holdfast.History, from time.Time, limit int) holdfast.History {
+func mergeHistories(histories []holdfast.History, cutoff time.Time, limit int) holdfast.History {
 	// Every server reports the same waiting requests.
 	all := holdfast.History{Partial: histories[0].Partial, Now: histories[0].Now, Waiting: histories[0].Waiting, AllKeys: histories[0].AllKeys}
 	asksBefore := false
@@ -114,7 +114,7 @@ func mergeHistories(histories []holdfast.History, from time.Time, limit int) hol
 	all.Holds = deduplicateHolds(all.Holds)
 	inferMissingEnds(all.Holds)
 	all.Holds = slices.DeleteFunc(all.Holds, func(p holdfast.PastHold) bool {
-		endedBefore := p.End != "" && p.Until.Before(from)
+		endedBefore := p.End != "" && p.Until.Before(cutoff)
 		if endedBefore && asksBefore && (all.Before == nil || p.Until.After(all.Before.Until)) {
 			all.Before = &p
 		}

@@ -28,12 +28,12 @@ func (a period) ongoingSuffix() string {
 
 // verdict says who held a key during the period a. The function at formats times. The web UI
 // produces the same text, and testdata/past.json in package ui has test cases for both.
-func verdict(h holdfast.History, a period, at func(time.Time) string) string {
+func verdict(h holdfast.History, a period, formatTime func(time.Time) string) string {
 	holds := inGrantOrder(slices.DeleteFunc(slices.Clone(h.Holds), func(p holdfast.PastHold) bool { return p.From.After(a.until) }), a.from)
 	if len(holds) == 0 {
-		text := describeAbsence(h, a, at, "nobody held it")
+		text := describeAbsence(h, a, formatTime, "nobody held it")
 		if h.Before != nil && !strings.HasPrefix(text, "unknown") {
-			text += "; " + describeLastOwner(h.Before, at)
+			text += "; " + describeLastOwner(h.Before, formatTime)
 		}
 		return text
 	}
@@ -45,7 +45,7 @@ func verdict(h holdfast.History, a period, at func(time.Time) string) string {
 	if !coversPeriod(holds, a) {
 		known = coverageSuffix(h, a)
 	}
-	return describeOwners(holds, a, at) + known + more + earlierOwnersSuffix(h, holds[0], a, at) + a.ongoingSuffix()
+	return describeOwners(holds, a, formatTime) + known + more + earlierOwnersSuffix(h, holds[0], a, formatTime) + a.ongoingSuffix()
 }
 
 // inGrantOrder sorts holds by fencing token and removes overlaps that are artifacts of timing. With
@@ -53,7 +53,7 @@ func verdict(h holdfast.History, a period, at func(time.Time) string) string {
 // milliseconds late. If a conflicting hold has a token above the hold's Newest, it was granted
 // after that end, so inGrantOrder moves the end back to that grant. Any other overlap is real and
 // is kept. Holds that ended before from are omitted.
-func inGrantOrder(holds []holdfast.PastHold, from time.Time) []holdfast.PastHold {
+func inGrantOrder(holds []holdfast.PastHold, cutoff time.Time) []holdfast.PastHold {
 	slices.SortStableFunc(holds, func(a, b holdfast.PastHold) int {
 		return cmp.Or(cmp.Compare(a.Version, b.Version), a.From.Compare(b.From))
 	})
@@ -76,7 +76,7 @@ func inGrantOrder(holds []holdfast.PastHold, from time.Time) []holdfast.PastHold
 			nextExclusive = h
 		}
 	}
-	return slices.DeleteFunc(holds, func(p holdfast.PastHold) bool { return p.End != "" && p.Until.Before(from) })
+	return slices.DeleteFunc(holds, func(p holdfast.PastHold) bool { return p.End != "" && p.Until.Before(cutoff) })
 }
 
 // coversPeriod reports whether holds, which must be in grant order, hold the key exclusively for
@@ -213,8 +213,8 @@ const noMatch = "no matching locks or requests"
 
 // describeAbsence returns the message for a period without entries. It qualifies the text none
 // according to how complete the history is for that period.
-func describeAbsence(h holdfast.History, a period, at func(time.Time) string, none string) string {
-	none += permissionSuffix(h)
+func describeAbsence(h holdfast.History, a period, at func(time.Time) string, message string) string {
+	message += permissionSuffix(h)
 	switch {
 	case a.from.After(a.now):
 		return "unknown: that time is in the future"
@@ -229,13 +229,13 @@ func describeAbsence(h holdfast.History, a period, at func(time.Time) string, no
 		if a.from.Before(h.Since) {
 			known = " since " + at(h.Since)
 		}
-		return "probably " + none + known + a.ongoingSuffix()
+		return "probably " + message + known + a.ongoingSuffix()
 	case a.from.Before(h.Since):
-		return none + " since " + at(h.Since) + "; earlier history is unavailable" + a.ongoingSuffix()
+		return message + " since " + at(h.Since) + "; earlier history is unavailable" + a.ongoingSuffix()
 	case !a.until.Before(a.now):
-		return none + " so far" + a.ongoingSuffix()
+		return message + " so far" + a.ongoingSuffix()
 	case a.coverage == allServers:
-		return none + coverageSuffix(h, a)
+		return message + coverageSuffix(h, a)
 	}
-	return none + ": the history is complete for that time"
+	return message + ": the history is complete for that time"
 }

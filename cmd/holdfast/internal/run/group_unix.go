@@ -186,11 +186,11 @@ func (g *group) signalCommand(s syscall.Signal) {
 // relayStop handles a command that was stopped by the job-control signal how, as a shell would. It
 // either gives the command the terminal, or stops this process too so that the parent shell
 // notices. When this process resumes, it resumes the command if mayResume returns true.
-func (g *group) relayStop(how syscall.Signal, mayResume func() bool) {
+func (g *group) relayStop(stopSignal syscall.Signal, mayResume func() bool) {
 	if g.terminal == nil {
 		return // without a terminal, the sender is responsible for resuming it
 	}
-	switch how {
+	switch stopSignal {
 	case syscall.SIGTTIN, syscall.SIGTTOU:
 		if g.inBackground() {
 			g.freeze()

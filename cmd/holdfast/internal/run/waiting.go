@@ -71,13 +71,13 @@ func (w *waitReporter) report(ctx context.Context) (stop func(locked bool)) {
 //
 // The returned function stops the reporting. If locked is true and a blocker was printed, it also
 // prints how long the wait took. It waits at most reportAfter for a blocked stderr.
-func reportWait(ctx context.Context, after time.Duration, lookup func(context.Context) (holdfast.Blocker, string)) (stop func(locked bool)) {
+func reportWait(ctx context.Context, delay time.Duration, lookup func(context.Context) (holdfast.Blocker, string)) (stop func(locked bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended, done := make(chan bool, 1), make(chan struct{})
 	go func() {
 		defer close(done)
 		began, last, lastAt := time.Now(), holdfast.Blocker{}, time.Time{}
-		timer := time.NewTimer(after)
+		timer := time.NewTimer(delay)
 		defer timer.Stop()
 		for {
 			select {

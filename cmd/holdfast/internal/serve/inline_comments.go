@@ -65,14 +65,14 @@ func (c *Command) checkRedisPrefix(ctx context.Context, log *slog.Logger, option
 
 // hasRedisState reports whether a store with options has ever written to Redis. It retries until
 // Redis responds, and logs the message why after the first failure.
-func hasRedisState(ctx context.Context, log *slog.Logger, options redisstore.Options, why string) (bool, error) {
+func hasRedisState(ctx context.Context, log *slog.Logger, options redisstore.Options, message string) (bool, error) {
 	for logged := false; ; logged = true {
 		found, err := redisstore.Exists(ctx, options)
 		if err == nil {
 			return found, nil
 		}
 		if !logged {
-			log.Warn(why, "error", err)
+			log.Warn(message, "error", err)
 		}
 		if !timing.Sleep(ctx, redisRetryInterval) {
 			return false, context.Cause(ctx)

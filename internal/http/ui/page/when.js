@@ -1,4 +1,4 @@
-// Times as people type them and as programs print them, in the time zone of the browser. The command line reads the same: see moment.go.
+// Times as people type them and as programs print them, in the time zone of the browser. The command line reads the same: see time_arg.go.
 // testdata/times.json has cases for both.
 
 const units = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };

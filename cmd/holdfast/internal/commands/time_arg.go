@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// moment is a past time as the user entered it. It is either an exact instant or a span that starts
+// timeArg is a past time as the user entered it. It is either an exact instant or a span that starts
 // at Time: a whole second, a minute (such as 02:10) or a day.
-type moment struct {
+type timeArg struct {
 	time.Time
 	span  time.Duration // length of the span; zero for an exact instant
 	daily bool          // entered without a date
@@ -22,14 +22,14 @@ type moment struct {
 }
 
 // UnmarshalText parses text relative to this machine's clock and time zone.
-func (m *moment) UnmarshalText(text []byte) error {
-	read, err := parseMoment(string(text), time.Now())
+func (m *timeArg) UnmarshalText(text []byte) error {
+	read, err := parseTimeArg(string(text), time.Now())
 	*m = read
 	return err
 }
 
 // last returns the last millisecond of the span.
-func (m moment) last() time.Time { return m.Add(max(0, m.span-time.Millisecond)) }
+func (m timeArg) last() time.Time { return m.Add(max(0, m.span-time.Millisecond)) }
 
 type layout struct {
 	text string
@@ -61,21 +61,21 @@ func datedLayouts() (all []layout) {
 // dayOfWeek matches the weekday that some programs print before a date.
 var dayOfWeek = regexp.MustCompile(`^(Mon|Tue|Wed|Thu|Fri|Sat|Sun),? +`)
 
-// parseMoment parses text as a time of day, a date, a timestamp in one of datedLayouts, or a
+// parseTimeArg parses text as a time of day, a date, a timestamp in one of datedLayouts, or a
 // duration before now.
-func parseMoment(text string, now time.Time) (moment, error) {
+func parseTimeArg(text string, now time.Time) (timeArg, error) {
 	text = strings.Trim(text, " \t[]") // nginx encloses timestamps in brackets
 	if ago, ok := parseAgo(text); ok {
-		return moment{Time: now.Add(-ago), ago: true}, nil
+		return timeArg{Time: now.Add(-ago), ago: true}, nil
 	}
 	if exact, err := time.Parse(time.RFC3339, text); err == nil {
-		return requirePast(moment{Time: exact}, text, now)
+		return requirePast(timeArg{Time: exact}, text, now)
 	}
 	if m, ok := parseClock(text, now); ok {
 		return requirePast(m, text, now)
 	}
 	if day, err := time.ParseInLocation(time.DateOnly, text, now.Location()); err == nil {
-		return requirePast(localMoment(day, 24*time.Hour), text, now)
+		return requirePast(localTimeArg(day, 24*time.Hour), text, now)
 	}
 	dated := strings.Replace(dayOfWeek.ReplaceAllString(text, ""), " GMT", " UTC", 1)
 	for _, known := range datedLayouts() {
@@ -85,17 +85,17 @@ func parseMoment(text string, now time.Time) (moment, error) {
 		}
 		hasOffset, hasName := strings.Contains(known.text, "07"), strings.Contains(known.text, "MST")
 		if name, offset := t.Zone(); hasName && !hasOffset && offset == 0 && name != "UTC" && t.Location() != now.Location() {
-			return moment{}, fmt.Errorf("the time zone %s is not known here: write an offset, such as +01:00, in its place", name)
+			return timeArg{}, fmt.Errorf("the time zone %s is not known here: write an offset, such as +01:00, in its place", name)
 		}
-		m := moment{Time: t, span: known.span}
+		m := timeArg{Time: t, span: known.span}
 		if !strings.Contains(known.text, "2006") { // no year, as in syslog
 			m = m.lastBefore(now)
 		} else if !hasOffset && !hasName {
-			m = localMoment(t, known.span)
+			m = localTimeArg(t, known.span)
 		}
 		return requirePast(m, text, now)
 	}
-	return moment{}, fmt.Errorf("must be a time such as 02:10, \"yesterday 02:10\", \"2026-12-21 02:10\" or 90m (that long ago), not %q", text)
+	return timeArg{}, fmt.Errorf("must be a time such as 02:10, \"yesterday 02:10\", \"2026-12-21 02:10\" or 90m (that long ago), not %q", text)
 }
 
 // parseAgo parses a non-negative duration such as "90m", "1d12h" or "2h ago".
@@ -114,13 +114,13 @@ func parseAgo(text string) (time.Duration, bool) {
 
 // parseClock parses a time of day, optionally preceded by "today" or "yesterday". A bare time means
 // its most recent occurrence.
-func parseClock(text string, now time.Time) (moment, bool) {
+func parseClock(text string, now time.Time) (timeArg, bool) {
 	day, clock, named := strings.Cut(text, " ")
 	if !named {
 		day, clock = "", text
 	}
 	if named && day != "today" && day != "yesterday" {
-		return moment{}, false
+		return timeArg{}, false
 	}
 	for _, known := range clockLayouts {
 		t, err := time.ParseInLocation(known.text, clock, now.Location())
@@ -128,18 +128,18 @@ func parseClock(text string, now time.Time) (moment, bool) {
 			continue
 		}
 		year, month, date := now.Date()
-		m := moment{Time: t, span: known.span, daily: !named}
+		m := timeArg{Time: t, span: known.span, daily: !named}
 		today := m.on(year, month, date)
 		if day == "yesterday" || day == "" && today.After(now) {
 			return m.on(year, month, date-1), true
 		}
 		return today, true
 	}
-	return moment{}, false
+	return timeArg{}, false
 }
 
 // lastBefore returns the most recent occurrence of m's month, day and time that is not after now.
-func (m moment) lastBefore(now time.Time) moment {
+func (m timeArg) lastBefore(now time.Time) timeArg {
 	for year := now.In(m.Location()).Year(); ; year-- {
 		if last := m.on(year, m.Month(), m.Day()); !last.After(now) && last.Day() == m.Day() { // February 29 needs a leap year
 			return last
@@ -147,9 +147,9 @@ func (m moment) lastBefore(now time.Time) moment {
 	}
 }
 
-// localMoment returns the moment of the given span that starts at the local time t. If t occurred
+// localTimeArg returns the timeArg of the given span that starts at the local time t. If t occurred
 // twice, [time.Date] picked just one occurrence, so the result is widened to cover both.
-func localMoment(t time.Time, span time.Duration) moment {
+func localTimeArg(t time.Time, span time.Duration) timeArg {
 	first, second := t, t
 	for _, turned := range []time.Duration{30 * time.Minute, time.Hour, 2 * time.Hour} {
 		if before := t.Add(-turned); before.Format(time.DateTime) == t.Format(time.DateTime) {
@@ -162,22 +162,22 @@ func localMoment(t time.Time, span time.Duration) moment {
 	if span == 24*time.Hour { // a day may have 23 or 25 hours
 		span = t.AddDate(0, 0, 1).Sub(t)
 	}
-	return moment{Time: first, span: second.Sub(first) + span, twice: first != second}
+	return timeArg{Time: first, span: second.Sub(first) + span, twice: first != second}
 }
 
 // after resolves m as the end of a range that starts at from. If m has no date, the result is its
 // first occurrence after from. If from is a whole day or a duration, m keeps its most recent
 // occurrence where that is later: "--from 3d --to 03:00" ends at the last 03:00.
-func (m moment) after(from moment) moment {
+func (m timeArg) after(start timeArg) timeArg {
 	if !m.daily {
 		return m
 	}
-	isDay := from.span >= 23*time.Hour
-	if !from.ago && !isDay {
-		year, month, date := from.In(m.Location()).Date()
+	isDay := start.span >= 23*time.Hour
+	if !start.ago && !isDay {
+		year, month, date := start.In(m.Location()).Date()
 		m = m.on(year, month, date)
 	}
-	if m.last().Before(from.Time) {
+	if m.last().Before(start.Time) {
 		year, month, date := m.Date()
 		m = m.on(year, month, date+1)
 	}
@@ -185,16 +185,16 @@ func (m moment) after(from moment) moment {
 }
 
 // on returns the same time of day on the given date.
-func (m moment) on(year int, month time.Month, date int) moment {
+func (m timeArg) on(year int, month time.Month, date int) timeArg {
 	span := m.span % (30 * time.Minute) // remove any widening for daylight saving time
-	other := localMoment(time.Date(year, month, date, m.Hour(), m.Minute(), m.Second(), 0, m.Location()), span)
+	other := localTimeArg(time.Date(year, month, date, m.Hour(), m.Minute(), m.Second(), 0, m.Location()), span)
 	other.daily = m.daily
 	return other
 }
 
-func requirePast(m moment, text string, now time.Time) (moment, error) {
+func requirePast(m timeArg, text string, now time.Time) (timeArg, error) {
 	if m.After(now) {
-		return moment{}, fmt.Errorf("%s is in the future", text)
+		return timeArg{}, fmt.Errorf("%s is in the future", text)
 	}
 	return m, nil
 }

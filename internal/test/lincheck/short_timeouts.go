@@ -12,18 +12,18 @@ import (
 	"holdfast"
 )
 
-// This file simulates impatient owners. Their timeouts are shorter than a failover, and after a
+// This file simulates short-timeout owners. Their timeouts are shorter than a failover, and after a
 // timeout they retry, release the lock, or abandon it. Their TTL is longer than a round, so any
 // hold that they leave behind can be detected.
 
 const (
-	givenUpExp  = time.Minute
+	longExp     = time.Minute
 	keyRotation = 2 * time.Second // how often owners switch to new keys, since old ones may stay locked
 )
 
-// GiveUp runs one impatient owner on each of services until ctx is done. It returns once all calls
+// RunShortTimeoutOwners runs one short-timeout owner on each of services until ctx is done. It returns once all calls
 // have returned.
-func (w *Workload) GiveUp(ctx context.Context, services []*Service) {
+func (w *Workload) RunShortTimeoutOwners(ctx context.Context, services []*Service) {
 	var done sync.WaitGroup
 	for n, s := range services {
 		o := &owner{
@@ -34,57 +34,57 @@ func (w *Workload) GiveUp(ctx context.Context, services []*Service) {
 		}
 		done.Go(func() {
 			for pause(ctx, o.ms(0, 60)) {
-				o.impatientCycle(ctx, w)
+				o.shortTimeoutCycle(ctx, w)
 			}
 		})
 	}
 	done.Wait()
 }
 
-// prefix returns the key prefix for impatient owners.
-func (w *Workload) prefix() string { return w.Name + givenUpKeys }
+// prefix returns the key prefix for short-timeout owners.
+func (w *Workload) prefix() string { return w.Name + shortTimeoutKeys }
 
-const givenUpKeys = "-given-up/"
+const shortTimeoutKeys = "-given-up/"
 
-// isGivenUp reports whether op locks a key of the impatient owners, whose clients also send
+// locksShortTimeoutKey reports whether op locks a key of the short-timeout owners, whose clients also send
 // requests that are not recorded in the history.
-func (op *Op) isGivenUp() bool {
-	return slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return strings.Contains(ask.Key, givenUpKeys) })
+func (op *Op) locksShortTimeoutKey() bool {
+	return slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return strings.Contains(ask.Key, shortTimeoutKeys) })
 }
 
-// CurrentKey returns the n-th, modulo 3, of the keys that impatient owners currently use.
+// CurrentKey returns the n-th, modulo 3, of the keys that short-timeout owners currently use.
 func (w *Workload) CurrentKey(record *Recorder, n int) string {
 	return fmt.Sprintf("%s%d/%d", w.prefix(), record.clock()/int64(keyRotation), n%3)
 }
 
-// impatientCycle acquires a lock, holds it briefly and releases it. Any of these calls may time
+// shortTimeoutCycle acquires a lock, holds it briefly and releases it. Any of these calls may time
 // out.
-func (o *owner) impatientCycle(ctx context.Context, w *Workload) {
+func (o *owner) shortTimeoutCycle(ctx context.Context, w *Workload) {
 	if !o.oneIn(3) {
 		o.number++ // otherwise reuse the previous uid
 	}
 	first := o.rng.IntN(3)
-	lease, held := o.lockImpatiently(ctx, w.CurrentKey(o.Record, first))
+	lease, held := o.lockWithShortTimeout(ctx, w.CurrentKey(o.Record, first))
 	if !held {
 		return
 	}
 	pause(ctx, o.ms(0, 40))
 	if o.oneIn(3) {
-		o.extendImpatiently(lease)
+		o.extendWithShortTimeout(lease)
 	}
 	if o.Redis && o.oneIn(8) { // some applications shorten the TTL instead of unlocking
 		lease.Exp = o.ms(100, 1000)
-		o.extendImpatiently(lease)
+		o.extendWithShortTimeout(lease)
 		return
 	}
 	if o.oneIn(4) { // a nested lock, often in the opposite order to another owner
-		inner, held := o.lockImpatiently(ctx, w.CurrentKey(o.Record, first+1+o.rng.IntN(2)))
+		inner, held := o.lockWithShortTimeout(ctx, w.CurrentKey(o.Record, first+1+o.rng.IntN(2)))
 		if held && inner.Keys[0] != lease.Keys[0] {
 			pause(ctx, o.ms(0, 20))
-			o.unlockImpatiently(ctx, inner)
+			o.unlockWithShortTimeout(ctx, inner)
 		}
 	}
-	o.unlockImpatiently(ctx, lease)
+	o.unlockWithShortTimeout(ctx, lease)
 }
 
 // lease is a grant that an owner has received, together with its request.
@@ -93,9 +93,9 @@ type lease struct {
 	tokens []holdfast.Token
 }
 
-// impatientContext returns the context for a call with the given wait. Its random timeout is often
+// shortTimeoutContext returns the context for a call with the given wait. Its random timeout is often
 // too short for a slow response.
-func (o *owner) impatientContext(wait time.Duration) (context.Context, context.CancelFunc) {
+func (o *owner) shortTimeoutContext(wait time.Duration) (context.Context, context.CancelFunc) {
 	timeout := o.ms(50, 500)
 	switch o.rng.IntN(4) {
 	case 0:
@@ -106,14 +106,14 @@ func (o *owner) impatientContext(wait time.Duration) (context.Context, context.C
 	return context.WithTimeout(context.Background(), wait+timeout)
 }
 
-// lockImpatiently tries to lock key, with a few retries after a timeout or a rejection.
-func (o *owner) lockImpatiently(ctx context.Context, key string) (lease, bool) {
-	req := holdfast.LockRequest{UID: o.uid(), Keys: holdfast.Keys(key), Exp: givenUpExp}
+// lockWithShortTimeout tries to lock key, with a few retries after a timeout or a rejection.
+func (o *owner) lockWithShortTimeout(ctx context.Context, key string) (lease, bool) {
+	req := holdfast.LockRequest{UID: o.uid(), Keys: holdfast.Keys(key), Exp: longExp}
 	for range 1 + o.rng.IntN(6) {
 		if !o.Redis && o.oneIn(2) {
 			req.Wait = o.ms(1, 500)
 		}
-		call, cancel := o.impatientContext(req.Wait / 2)
+		call, cancel := o.shortTimeoutContext(req.Wait / 2)
 		grant, err := o.Lock(call, req)
 		cancel()
 		if err == nil {
@@ -130,29 +130,29 @@ func (o *owner) lockImpatiently(ctx context.Context, key string) (lease, bool) {
 	return lease{}, false
 }
 
-func (o *owner) extendImpatiently(l lease) {
-	call, cancel := o.impatientContext(0)
+func (o *owner) extendWithShortTimeout(l lease) {
+	call, cancel := o.shortTimeoutContext(0)
 	defer cancel()
 	o.Extend(call, holdfast.ExtendRequest{UID: l.UID, Tokens: l.tokens, Exp: l.Exp})
 }
 
 func (o *owner) releaseOnce(l lease) error {
-	call, cancel := o.impatientContext(0)
+	call, cancel := o.shortTimeoutContext(0)
 	defer cancel()
 	_, err := o.Unlock(call, holdfast.UnlockRequest{UID: l.UID, Tokens: l.tokens})
 	return err
 }
 
-// unlockImpatiently releases l. After a failed attempt, it randomly gives up, retries, or locks the
+// unlockWithShortTimeout releases l. After a failed attempt, it randomly gives up, retries, or locks the
 // key again before it retries.
-func (o *owner) unlockImpatiently(ctx context.Context, l lease) {
+func (o *owner) unlockWithShortTimeout(ctx context.Context, l lease) {
 	for o.releaseOnce(l) != nil {
 		switch o.rng.IntN(4) {
 		case 0:
 			return
 		case 1, 2:
 			pause(ctx, time.Duration(o.rng.Int64N(int64(2*o.Apart+1))))
-			call, cancel := o.impatientContext(0)
+			call, cancel := o.shortTimeoutContext(0)
 			grant, err := o.Lock(call, l.LockRequest)
 			cancel()
 			if err != nil {
@@ -164,7 +164,7 @@ func (o *owner) unlockImpatiently(ctx context.Context, l lease) {
 	}
 }
 
-// Leftovers returns Get operations that show the holds left behind by impatient owners. It must be
+// Leftovers returns Get operations that show the holds left behind by short-timeout owners. It must be
 // called after their requests have ended. If it finds a waiter or a hold that should not exist, it
 // allows the service until orphanTime after the last call to clean up.
 func (w *Workload) Leftovers(ctx context.Context, record *Recorder, service holdfast.Service, history []Op) ([]Op, error) {

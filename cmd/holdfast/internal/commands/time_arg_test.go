@@ -9,7 +9,7 @@ import (
 )
 
 // The web page is tested with the same cases. A text that is not a time has "" there.
-func TestMoment(t *testing.T) {
+func TestTimeArg(t *testing.T) {
 	file, err := os.ReadFile("../../../../internal/http/ui/testdata/times.json")
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestMoment(t *testing.T) {
 		}
 		for text, want := range test.Times {
 			got := ""
-			if m, err := parseMoment(text, test.Now.In(zone)); err == nil {
+			if m, err := parseTimeArg(text, test.Now.In(zone)); err == nil {
 				const seconds = "2006-01-02T15:04:05"
 				got = m.UTC().Format(seconds) + " to " + m.Add(max(0, m.span-time.Second)).UTC().Format(seconds)
 			}
@@ -41,22 +41,22 @@ func TestMoment(t *testing.T) {
 }
 
 // Only the command line has exact times and whole days, and refuses a time to come.
-func TestMomentOfTheCommandLine(t *testing.T) {
+func TestTimeArgCommandLineForms(t *testing.T) {
 	now := time.Date(2026, 12, 21, 9, 30, 15, 0, time.FixedZone("CET", 3600))
 	for text, long := range map[string]time.Duration{"2026-12-01": 24 * time.Hour, "2026-12-01T02:10:00Z": 0, "2026-12-01T02:10:00.123+01:00": 0, "0s": 0} {
-		if m, err := parseMoment(text, now); err != nil || m.span != long {
+		if m, err := parseTimeArg(text, now); err != nil || m.span != long {
 			t.Errorf("%s: got %v for %v, %v", text, m, m.span, err)
 		}
 	}
 	for _, text := range []string{"2027-01-01", "2026-12-21 09:31", "2026-12-21T09:31:00+01:00", "yesterday", "1x", "01/02/2026"} {
-		if m, err := parseMoment(text, now); err == nil {
+		if m, err := parseTimeArg(text, now); err == nil {
 			t.Errorf("%q is accepted as %v", text, m)
 		}
 	}
 }
 
 // In the night when the clocks are turned back, 02:30 occurs twice.
-func TestMomentThatWasThereTwice(t *testing.T) {
+func TestTimeArgThatOccurredTwice(t *testing.T) {
 	zone, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		t.Skip(err)
@@ -72,7 +72,7 @@ func TestMomentThatWasThereTwice(t *testing.T) {
 			if now.Hour() < 3 && text == "2026-10-25 03:30" {
 				continue
 			}
-			m, err := parseMoment(text, now)
+			m, err := parseTimeArg(text, now)
 			got := fmt.Sprint(m.UTC().Format(time.TimeOnly), " ", m.last().UTC().Format(time.TimeOnly), " ", m.twice)
 			if err != nil || got != want {
 				t.Errorf("%s, asked at %v: got %s, %v, want %s", text, now, got, err, want)
@@ -82,7 +82,7 @@ func TestMomentThatWasThereTwice(t *testing.T) {
 }
 
 // At 09:30, a user asks for the history from 09:20 to 09:40, or from 23:00 to 01:00.
-func TestSecondMomentFollowsTheFirst(t *testing.T) {
+func TestEndTimeFollowsStartTime(t *testing.T) {
 	now := time.Date(2026, 12, 21, 9, 30, 0, 0, time.UTC)
 	for _, test := range [][3]string{
 		{"09:20", "09:40", "2026-12-21 09:40"},
@@ -94,11 +94,11 @@ func TestSecondMomentFollowsTheFirst(t *testing.T) {
 		{"2026-12-10", "03:00", "2026-12-21 03:00"},
 		{"3d", "03:00", "2026-12-21 03:00"},
 	} {
-		from, err := parseMoment(test[0], now)
+		from, err := parseTimeArg(test[0], now)
 		if err != nil {
 			t.Fatal(err)
 		}
-		to, err := parseMoment(test[1], now)
+		to, err := parseTimeArg(test[1], now)
 		if err != nil {
 			t.Fatal(err)
 		}

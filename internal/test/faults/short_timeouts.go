@@ -14,29 +14,29 @@ import (
 	"holdfast/internal/test/lincheck"
 )
 
-// accessPath describes how an impatient owner reaches a server.
+// accessPath describes how a short-timeout owner reaches a server.
 type accessPath struct {
 	Protocol string // curl, plain, stream or redis
 	Address  string // the URL, or the Redis protocol address
 	Server   string // the server's URL, if nothing in between can delay a request
 }
 
-// ways returns an accessPath for each impatient owner of the given client process.
+// accessPaths returns an accessPath for each short-timeout owner of the given client process.
 //
 // A link or proxy can reorder requests, and can accept a response for a client that has
 // disconnected. Only the Go client copes with that, by withdrawing the requests that it abandons.
 // The other clients therefore connect directly.
-func (d *Deployment) ways(client int) []accessPath {
-	var ways []accessPath
+func (d *Deployment) accessPaths(client int) []accessPath {
+	var paths []accessPath
 	for i, url := range d.URLs(client) {
-		ways = append(ways, accessPath{Protocol: []string{"plain", "stream"}[(i+client)%2], Address: url})
+		paths = append(paths, accessPath{Protocol: []string{"plain", "stream"}[(i+client)%2], Address: url})
 	}
 	for i := range 2 {
 		n := (client + i) % len(d.Servers)
 		server := d.Servers[n]
-		ways = append(ways, accessPath{"curl", server, server}, accessPath{"stream", server, server}, accessPath{"redis", d.Redis[n], server})
+		paths = append(paths, accessPath{"curl", server, server}, accessPath{"stream", server, server}, accessPath{"redis", d.Redis[n], server})
 	}
-	return ways
+	return paths
 }
 
 // service returns a client for this path that never retries.
@@ -50,20 +50,20 @@ func (w accessPath) service(seed uint64) (holdfast.Service, error) {
 	return client.Options{Patience: -1, Plain: w.Protocol == "plain"}.New(w.Address)
 }
 
-// giveUp runs the impatient owners until ctx is done.
-func (w *work) giveUp(ctx context.Context, record *lincheck.Recorder) {
+// runShortTimeoutOwners runs the short-timeout owners until ctx is done.
+func (w *work) runShortTimeoutOwners(ctx context.Context, record *lincheck.Recorder) {
 	var services []*lincheck.Service
-	if len(w.Ways) == 0 {
+	if len(w.AccessPaths) == 0 {
 		return
 	}
-	for n, way := range w.Ways {
-		to, err := way.service(w.Seed + uint64(n))
+	for n, path := range w.AccessPaths {
+		to, err := path.service(w.Seed + uint64(n))
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 		services = append(services, &lincheck.Service{
-			To: to, Record: record, Client: w.Name + "." + way.Protocol, Server: way.Server, Apart: apart[way.Protocol], Redis: way.Protocol == "redis",
+			To: to, Record: record, Client: w.Name + "." + path.Protocol, Server: path.Server, Apart: apart[path.Protocol], Redis: path.Protocol == "redis",
 		})
 	}
 	var programs sync.WaitGroup
@@ -75,7 +75,7 @@ func (w *work) giveUp(ctx context.Context, record *lincheck.Recorder) {
 		}
 		programs.Go(func() { p.run(ctx) })
 	}
-	w.GiveUp(ctx, services)
+	w.RunShortTimeoutOwners(ctx, services)
 	programs.Wait()
 }
 
@@ -169,19 +169,19 @@ func (r *round) leaderEndedAfter(op *lincheck.Op) bool {
 
 // extraMillis returns how many milliseconds faults may have added to a timer that started at since
 // with the duration lasts. The timer restarts after each leader change and each disk outage.
-func (r *round) extraMillis(since int64, lasts time.Duration) int64 {
-	end := since + int64(lasts)
+func (r *round) extraMillis(start int64, duration time.Duration) int64 {
+	end := start + int64(duration)
 	for _, at := range r.leaderChanges {
-		if since <= at && at <= end {
-			end = at + int64(lasts)
+		if start <= at && at <= end {
+			end = at + int64(duration)
 		}
 	}
 	for _, fault := range r.withoutDisk {
-		if fault[0] <= end && since <= fault[1] {
-			end = max(end, fault[1]+int64(lasts))
+		if fault[0] <= end && start <= fault[1] {
+			end = max(end, fault[1]+int64(duration))
 		}
 	}
-	return (end - since - int64(lasts)) / 1e6
+	return (end - start - int64(duration)) / 1e6
 }
 
 // during reports whether op overlapped one of the fault periods, extended by margin on both sides.
