@@ -107,7 +107,8 @@ func (w *work) hold(ctx context.Context, locks *client.Client, key string, optio
 
 var errFailed = errors.New("the job has failed")
 
-// errLate tells the job to cancel its own call during its last step, and to succeed anyway.
+// errLate is a special result that a scenario can send to a job. It makes the job cancel the
+// context of its own call during its last step, and then succeed anyway.
 var errLate = errors.New("the job finishes late")
 
 func (w *work) once(ctx context.Context, locks *client.Client, key string, done time.Duration, options []client.Option) {

@@ -33,9 +33,10 @@ func buildVersion() string {
 // command gives to an untagged commit, such as v0.0.0-20260301020000-0123456789ab.
 var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})$`)
 
-// versionWithCommit returns the version of a binary that was built without the Makefile. It
-// consists of release and, as build metadata, whatever moduleVersion says about the commit. The go
-// command does not record the number of commits, so the commit time takes its place.
+// versionWithCommit returns the version of a binary that was built without the Makefile. The result
+// is the release number, followed by build metadata: the commit time and hash from moduleVersion,
+// and "dirty" if there were uncommitted changes. The Makefile uses the number of commits instead of
+// the time, but the go command does not record that number.
 func versionWithCommit(release, moduleVersion string) string {
 	moduleVersion, dirty := strings.CutSuffix(moduleVersion, "+dirty")
 	var metadata []string

@@ -148,12 +148,13 @@ type client struct {
 	errors       map[string]int // by code
 }
 
-// run locks and unlocks keys until running is done, and counts the pairs that complete between
-// begin and end. Unlocks use the longer-lived context ending, so that no key stays locked.
+// run locks and unlocks keys until runCtx is done, and counts the pairs that complete between the
+// times begin and end. Unlocks use unlockCtx, which outlives runCtx, so that no key stays locked.
 func (c *client) run(runCtx, unlockCtx context.Context, begin, end time.Time) {
 	duration := end.Sub(begin)
 	for runCtx.Err() == nil {
-		key, started := c.key(), time.Since(begin) // twice as fast as time.Now
+		// Times are kept as offsets from begin, because time.Since is twice as fast as time.Now.
+		key, started := c.key(), time.Since(begin)
 		if err := c.owner.Lock(runCtx, key); err != nil {
 			c.failed(runCtx, err)
 			continue

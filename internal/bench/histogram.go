@@ -35,8 +35,8 @@ func (h *histogram) merge(other *histogram) {
 	}
 }
 
-// quantile returns the quantile part, from 0 to 1, of the recorded durations. It returns zero if
-// there are none.
+// quantile returns the q-quantile of the recorded durations, where q is from 0 to 1. It returns
+// zero if no durations were recorded.
 func (h *histogram) quantile(q float64) time.Duration {
 	rank := int(math.Ceil(q * float64(h.count)))
 	for i, n := range h.steps {
@@ -55,7 +55,7 @@ func step(d time.Duration) int {
 	return shift<<stepBits + int(v>>shift)
 }
 
-// middle returns the midpoint of the bucket with the index step.
+// middle returns the midpoint of a bucket. The step argument is the bucket's index.
 func middle(step int) time.Duration {
 	shift := max(0, step>>stepBits-1)
 	return time.Duration(step-shift<<stepBits)<<shift + 1<<shift/2

@@ -30,9 +30,9 @@ type Turns struct {
 	Spread time.Duration
 }
 
-// ParseTurns parses the leading arguments WAITERS TURNS HOLD SPREAD of a handover command, with the
-// durations in milliseconds. It returns the remaining arguments, of which there must be at least
-// one.
+// ParseTurns parses the first four arguments of a handover command: WAITERS TURNS HOLD SPREAD. HOLD
+// and SPREAD are in milliseconds. At least one more argument must follow, and ParseTurns returns
+// these remaining arguments.
 func ParseTurns(args []string) (t Turns, rest []string, err error) {
 	if len(args) < 5 {
 		return t, nil, errors.New("usage: WAITERS TURNS HOLD SPREAD …")

@@ -49,8 +49,8 @@ type component struct {
 	PURL    string `json:"purl,omitempty"`
 }
 
-// writeSBOM writes to file the modules that are recorded in the build information of the binary
-// program.
+// writeSBOM writes an SBOM to file. The SBOM lists the modules that are recorded in the build
+// information of the binary at the path program.
 func writeSBOM(file, program, version string) error {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {

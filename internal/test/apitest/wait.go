@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Eventually polls wrong until it returns "". If that takes longer than Timeout, the test fails
-// with the last result of wrong as the message.
+// Eventually polls check, which returns a description of what is still wrong, or "" on success. If
+// check does not succeed within Timeout, the test fails with the last description.
 func Eventually(t testing.TB, check func() string) {
 	t.Helper()
 	what := ""

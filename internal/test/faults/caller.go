@@ -20,8 +20,8 @@ import (
 // The callers in this file explicitly withdraw or cancel the lock requests that they abandon, and
 // wait for the server to report the outcome: withdrawn, granted after all, or unknown.
 
-// withdrawalTimeout is how long a caller waits for that report. Within this time, even a paused
-// leader responds or is replaced.
+// withdrawalTimeout is how long a caller waits for the server to report the outcome of an abandoned
+// request. Within this time, even a paused leader responds or is replaced.
 const withdrawalTimeout = 10 * time.Second
 
 // errOutcomeUnknown is the result of an abandoned request whose outcome no server has reported.
@@ -71,8 +71,8 @@ func (c *httpCaller) Extend(ctx context.Context, req holdfast.ExtendRequest) (ho
 	return postTo(ctx, c.servers[0]+"/extend", "", wire.AppendExtend(nil, req), wire.ReadExtension)
 }
 
-// postTo posts body to url, and decodes the response with read. If id is not empty, it is sent as
-// the withdrawal ID.
+// postTo posts body to url, and passes the response body to decode. If id is not empty, it is sent
+// as the withdrawal ID.
 func postTo[T any](ctx context.Context, url, id string, body []byte, decode func([]byte) (T, error)) (result T, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(string(body)))
 	if err != nil {
@@ -161,9 +161,9 @@ func (c *streamCaller) close() {
 	c.socket = nil
 }
 
-// onStream sends a request and waits for its response. If ctx is done first and undo is nil, it
-// cancels the request and waits for the server's response. If undo is not nil, it closes the stream
-// instead and returns the result of undo.
+// onStream sends a request and waits for its response. If ctx is done first, onStream abandons the
+// request in one of two ways. If undo is nil, it cancels the request on the stream and waits for
+// the server's response. Otherwise it closes the stream and returns the result of undo.
 func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byte, read func([]byte) (T, error), undo func() error) (result T, err error) {
 	if err := c.connect(ctx); err != nil {
 		return result, err

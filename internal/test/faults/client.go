@@ -21,14 +21,20 @@ import (
 // value is a [work] in JSON.
 const clientWork = "HOLDFAST_PROOF_CLIENT"
 
-// work is the configuration of a client process.
+// work is the configuration of a client process. The test passes it to the process in the
+// environment variable [clientWork].
 type work struct {
 	lincheck.Workload
-	Servers     []string
-	Register    string
-	AccessPaths []accessPath // one for each short-timeout owner
-	Direct      []string     // server URLs that bypass the links, for owners that share a uid
-	Jobs        bool         // also run the run-once jobs
+	Servers  []string
+	Register string
+	// AccessPaths says how each short-timeout owner reaches a server. The process runs one such
+	// owner per element; see short_timeouts.go.
+	AccessPaths []accessPath
+	// Direct lists server URLs that bypass the faulty links. The owners that make concurrent calls
+	// with one uid use them; see sharing.go.
+	Direct []string
+	// Jobs makes the process also compete for the run-once jobs; see jobs.go.
+	Jobs bool
 }
 
 // now reads the monotonic clock that all processes of this machine share.
@@ -124,8 +130,9 @@ func (c *clientProcess) collect() []lincheck.Op {
 		all = append(all, <-c.history...)
 	}
 	for i := range all {
-		// The Go and Python clients withdraw abandoned requests in the background, which cannot
-		// complete if their process exits.
+		// The Go and Python clients withdraw abandoned requests in the background. If the process
+		// exited too soon for that, the request may have left a hold. Clearing GaveUp tells the
+		// checker to allow such a hold.
 		if op := &all[i]; op.Apart == 0 && c.EndedBetween(op.Call, op.Return+int64(withdrawTime)) {
 			op.GaveUp = false
 		}

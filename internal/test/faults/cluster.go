@@ -173,7 +173,9 @@ func pauseLeader(r *round, _ any, rng *rand.Rand) (func() error, error) {
 	pauseFor(r.ctx, time.Duration(1000+rng.IntN(3000))*time.Millisecond)
 	return func() error {
 		leader.Resume()
-		pauseFor(r.ctx, storeapi.DefaultGracePeriod) // two leader changes within the grace period could orphan a hold
+		// Wait before the next fault, because two leader changes within the grace period could
+		// leave a hold that no client knows about.
+		pauseFor(r.ctx, storeapi.DefaultGracePeriod)
 		return nil
 	}, nil
 }
@@ -191,7 +193,8 @@ func stepDown(r *round, target any, _ *rand.Rand) (func() error, error) {
 	return func() error { return nil }, nil
 }
 
-// retry calls ask until it succeeds, because the cluster may be without a leader for a while.
+// retry calls the ask function until it succeeds, because the cluster may be without a leader for a
+// while.
 func (d *Deployment) retry(ctx context.Context, ask func(context.Context, *client.Client) error) error {
 	via, err := client.Options{Patience: 5 * time.Second}.New(d.Servers...)
 	if err != nil {
@@ -203,7 +206,8 @@ func (d *Deployment) retry(ctx context.Context, ask func(context.Context, *clien
 	for {
 		err := ask(ctx, via)
 		switch {
-		case err == nil, holdfast.ErrorCode(err) == holdfast.CodeNotFound: // an earlier attempt may have succeeded
+		// CodeNotFound counts as success, because an earlier attempt may already have taken effect.
+		case err == nil, holdfast.ErrorCode(err) == holdfast.CodeNotFound:
 			return nil
 		case ctx.Err() != nil:
 			return err

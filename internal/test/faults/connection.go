@@ -56,9 +56,12 @@ func (c *connection) send(ctx context.Context, request []byte) error {
 	return c.conn.SetDeadline(time.Now().Add(startTime)) // for reading the rest of the response
 }
 
-// hangUp shuts down both directions of the connection. It returns nil if a response arrived just
-// before, because the server considers that response delivered, and why otherwise. A response that
-// arrives later triggers a reset. With Close alone, the server could not distinguish the two cases.
+// hangUp shuts down both directions of the connection, and normally returns cause. If a response
+// arrived just before the shutdown, hangUp returns nil instead, because the server considers that
+// response delivered.
+//
+// A response that arrives after the shutdown triggers a TCP reset, which tells the server that it
+// was not delivered. With Close alone, the server could not distinguish the two cases.
 func (c *connection) hangUp(cause error) error {
 	raw, err := c.conn.SyscallConn()
 	if err != nil {

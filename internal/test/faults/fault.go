@@ -25,8 +25,9 @@ type faultKind struct {
 	begin func(*round, any, *rand.Rand) (end func() error, err error)
 }
 
-// faultKinds lists all kinds of faults. Pauses and cuts are shorter than the time for which an
-// unresponsive server's queue positions stay reserved.
+// faultKinds lists all kinds of faults. Process pauses and link cuts are kept short, so that no
+// client loses its queue position: the positions of an unresponsive server's clients stay reserved
+// only for a limited time.
 var faultKinds = []faultKind{
 	{"pause", (*round).processes, 2500 * time.Millisecond, pause},
 	{"kill", (*round).killable, 1500 * time.Millisecond, kill},

@@ -93,7 +93,9 @@ func (s *scheduler) once(ctx context.Context, key string, takes time.Duration, f
 			return errJobFailed
 		}
 		context.AfterFunc(ctx, func() {
-			if context.Cause(ctx) == client.ErrUnlocked && !call.unrecorded.Load() { // Once unlocks after storing the completion
+			// Once stores the completion before it unlocks. After a normal unlock, the completion
+			// is therefore stored, unless storing it failed.
+			if context.Cause(ctx) == client.ErrUnlocked && !call.unrecorded.Load() {
 				did.Recorded()
 			}
 		})

@@ -31,8 +31,8 @@ type linkState struct {
 	flaky             float64       // probability that a chunk resets its connection
 }
 
-// NewLink starts a link that accepts connections on the address listen and forwards them to the
-// address to. Port 0 in listen selects a free port.
+// NewLink starts a link that accepts connections on listenAddr and forwards them to targetAddr.
+// Port 0 in listenAddr selects a free port.
 func NewLink(name, listenAddr, targetAddr string) (*Link, error) {
 	listener, err := net.Listen("tcp", listenAddr)
 	if err != nil {
@@ -103,7 +103,8 @@ func (l *Link) untrack(conn net.Conn) {
 	delete(l.conns, conn)
 }
 
-// proxy connects near to the link's destination, and copies data in both directions.
+// proxy dials the link's destination for the accepted connection, and copies data in both
+// directions.
 func (l *Link) proxy(accepted net.Conn) {
 	defer l.untrack(accepted)
 	if !l.track(accepted) || !l.pass(true) {

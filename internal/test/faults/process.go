@@ -143,7 +143,7 @@ func (p *Process) Alive() bool {
 	}
 }
 
-// EndedBetween reports whether the process exited between the times from and to.
+// EndedBetween reports whether the process exited between the times start and end.
 func (p *Process) EndedBetween(start, end int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -38,9 +38,10 @@ func (r *round) movableNames() []any {
 // convergeTime limits how long the servers may take to notice a change.
 const convergeTime = 20 * time.Second
 
-// moveName promotes a replica and redirects the Redis address to it, as an operator would who
-// cannot reach the old primary. The old primary keeps running and later accepts commands again, so
-// the fault checks that all servers disconnect from it.
+// moveName simulates a manual failover by DNS change: it promotes a replica and redirects the Redis
+// address to it. An operator does this when the old primary is unreachable. The old primary keeps
+// running and later accepts commands again, so the fault checks that all servers disconnect from
+// it.
 func moveName(r *round, target any, rng *rand.Rand) (func() error, error) {
 	d := target.(*Deployment)
 	t := d.replicated
@@ -232,9 +233,9 @@ func longOutage(r *round, target any, rng *rand.Rand) (func() error, error) {
 }
 
 // excuseOutage relaxes the guarantees for a call that was abandoned during a Redis outage longer
-// than redisTimeout. Redis may execute a lock request afterwards, and then only its TTL ends the
-// hold. The server also cannot dequeue the request until Redis is back, so the call is treated as
-// never having returned.
+// than redisTimeout. Redis may still execute an abandoned lock request after the outage, and the
+// resulting hold then lasts for its whole TTL. The server also cannot dequeue the request until
+// Redis is back. The call is therefore treated as never having returned.
 func (r *round) excuseOutage(op *lincheck.Op) {
 	if op.Outcome == lincheck.Open && slices.ContainsFunc(r.withoutRedis, func(fault [2]int64) bool {
 		return fault[1]-fault[0] > int64(redisTimeout) && fault[0] <= op.Return+int64(redisTimeout) && op.Call <= fault[1]
@@ -243,24 +244,29 @@ func (r *round) excuseOutage(op *lincheck.Op) {
 	}
 }
 
-// excuseLostWrites discards what op observed about other clients if it ran while Redis accepted
-// writes that a failover then lost. Servers replay only acknowledged changes, so op may have seen a
-// hold that was never acknowledged and then disappeared.
+// excuseLostWrites handles an op that ran while Redis was accepting writes that a failover then
+// lost. It discards what op observed about other clients. Servers replay only acknowledged changes,
+// so op may have seen a hold that was never acknowledged and then disappeared.
 func (r *round) excuseLostWrites(op *lincheck.Op) {
 	switch {
 	case !during(op, r.lostWritePeriods, 0):
 	case op.Outcome == lincheck.Locked || op.Outcome == lincheck.Deadlock:
-		op.Outcome, op.Wait, op.Blockers, op.Cycle = lincheck.Locked, max(1, op.Wait), nil, nil // only a wait may end without blockers
+		// Discard the blockers. The checker accepts a rejection without blockers only if the
+		// request had a wait, so give it one.
+		op.Outcome, op.Wait, op.Blockers, op.Cycle = lincheck.Locked, max(1, op.Wait), nil, nil
 	case op.Redis && op.Kind == lincheck.Extend && op.Outcome != lincheck.Done:
-		op.Server = "" // as in excuse: a shorter TTL may be lost if it was not acknowledged
+		// The failover may have lost a shortened TTL that was not acknowledged; compare
+		// round.excuse.
+		op.Server = ""
 	case op.Outcome == lincheck.Done && (op.Kind == lincheck.Get || op.Kind == lincheck.CheckKeys):
 		op.Outcome = lincheck.NoEffect
 	}
 }
 
-// excuseRelock relaxes the guarantees for a lock request that was abandoned during a Redis outage,
-// if its owner had earlier abandoned an unlock of the same key during an outage. The server retries
-// that unlock, but keeps a hold that its owner has requested again.
+// excuseRelock allows an abandoned lock request to leave a hold behind in one special case: its
+// owner had earlier abandoned an unlock of the same key, and both calls overlapped a Redis outage.
+// The server retries the unlock after the outage, but keeps the hold because the owner has
+// requested it again.
 func (r *round) excuseRelock(history []lincheck.Op, op *lincheck.Op) {
 	if op.Kind != lincheck.Lock || op.Outcome != lincheck.Open || !during(op, r.withoutRedis, redisTimeout) {
 		return
@@ -275,9 +281,9 @@ func (r *round) excuseRelock(history []lincheck.Op, op *lincheck.Op) {
 	}
 }
 
-// stopRedis makes Redis unavailable until back is called. It kills a single instance, which has all
-// writes on disk. It pauses replicated instances instead, and the caller must call back before they
-// would elect a new primary.
+// stopRedis makes Redis unavailable until restore is called. A single Redis instance is killed,
+// which is safe because it has all writes on disk. Replicated instances are paused instead, and the
+// caller must call restore before they would elect a new primary.
 func (d *Deployment) stopRedis() (restore func(context.Context) error) {
 	if d.replicated == nil {
 		d.Processes[0].Kill()

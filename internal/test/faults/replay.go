@@ -15,8 +15,8 @@ import (
 )
 
 // Replay is the kind of round that stages Redis failovers in which the replica lacks particular
-// changes, and checks that the servers restore them. No workload runs alongside it, because some
-// scenarios need an idle server and one loses old locks by design.
+// changes, and checks that the servers restore those changes. No workload runs during the round,
+// because some scenarios need an idle server, and one scenario deliberately loses old locks.
 const Replay = "replay after failover"
 
 // replayRound is a deployment with three servers over a replicated Redis, and a client of each server.
@@ -80,8 +80,8 @@ func (d *Deployment) ReplayScenarios(ctx context.Context, plan Plan) error {
 	return errors.Join(problems...)
 }
 
-// loseInFailover runs changes, and then replaces the primary with a replica that has all earlier
-// writes but none of these.
+// loseInFailover calls the changes function, and then fails over to a replica that lacks the writes
+// made during that call. The replica has all earlier writes.
 func (r *replayRound) loseInFailover(changes func() error) error {
 	next, err := r.detachReplica()
 	if err != nil {
@@ -107,8 +107,8 @@ func (r *replayRound) detachReplica() (int, error) {
 	return next, err
 }
 
-// switchTo redirects the servers to the new primary at the port next, and closes their connections
-// to the old one.
+// switchTo redirects the servers to the new primary at primaryPort, and closes their connections to
+// the old primary.
 func (r *replayRound) switchTo(primaryPort int) error {
 	if err := r.redis.follow(primaryPort); err != nil {
 		return err
@@ -173,8 +173,10 @@ const takePermit = `redis.call("zadd", KEYS[1], 1, ARGV[1])
 redis.call("pexpire", KEYS[1], 3600000)
 return redis.call("zcard", KEYS[1])`
 
-// valuesDoNotRollBack takes permits of two semaphores through two servers in opposite orders, so that
-// the order of the replays does not matter. The replica has a random number of these changes.
+// valuesDoNotRollBack checks that a replay does not overwrite a newer value with an older one. Two
+// servers take turns acquiring the permits of two semaphores, and each server makes the last change
+// to one semaphore. The test is therefore effective whichever server replays first. The replica
+// receives a random number of these changes before the failover.
 func (r *replayRound) valuesDoNotRollBack(name string) error {
 	const permits = 4
 	keys := []string{name + "/1", name + "/2"}
@@ -232,8 +234,9 @@ func (r *replayRound) shortenedTTLSurvives(key string) error {
 	return err
 }
 
-// replayIsAwaited gives the first server thousands of grants to replay over a slow link, which takes
-// longer than Redis waits for a silent server.
+// replayIsAwaited checks that no lock is granted while a server is still replaying its changes. The
+// first server has to replay thousands of grants over a slow link, which takes longer than the time
+// allowed for a server that does not respond at all.
 func (r *replayRound) replayIsAwaited(name string) error {
 	link := r.d.Links[0] // from the first server to Redis
 	defer link.Set(linkState{})
@@ -263,8 +266,9 @@ const takeTwo = `redis.call("set", KEYS[1], "first", "PX", 3600000)
 redis.call("set", KEYS[2], "first", "PX", 3600000)
 return 1`
 
-// versionIsNotReused loses a transaction while the versions are ahead of the clock, as they are
-// after a migration from a restored backup.
+// versionIsNotReused checks that the version of a transaction that a failover lost is not granted
+// again. It first moves the version counter ahead of the clock, as after a migration from a
+// restored backup.
 func (r *replayRound) versionIsNotReused(key string) error {
 	if err := r.redis.findPrimary(r.ctx); err != nil {
 		return err
@@ -321,8 +325,9 @@ func (r *replayRound) foreignScriptsAreHarmless(string) error {
 	return err
 }
 
-// releaseLock locks a key at the third server, and unlocks it at the second one. It returns the
-// scenario that later replaces Redis with an empty one: the lock must not return, but a recent one must.
+// releaseLock locks a key through the third server, and unlocks it through the second. It returns a
+// scenario to run later, which replaces Redis with an empty instance. The scenario checks that the
+// servers restore a recently granted lock, but not the released one.
 func (r *replayRound) releaseLock(released string) (func(key string) error, error) {
 	grant, err := r.lock(2, "first", released, holdfast.Exclusive)
 	if err != nil {
@@ -355,8 +360,9 @@ func (r *replayRound) releaseLock(released string) (func(key string) error, erro
 	}, nil
 }
 
-// newServerIsAwaited starts a server that the replica does not know. The server grants a lock, and
-// reaches the new primary half a second after the others.
+// newServerIsAwaited checks that the other servers wait for the replay of a server that the replica
+// has never heard of. The new server grants a lock, and then reaches the new primary half a second
+// after the others.
 func (r *replayRound) newServerIsAwaited(key string) error {
 	newcomer := r.d.servers()[2]
 	if err := newcomer.Terminate(); err != nil {
@@ -365,7 +371,8 @@ func (r *replayRound) newServerIsAwaited(key string) error {
 	if err := r.redis.findPrimary(r.ctx); err != nil {
 		return err
 	}
-	// The others must not wait for the stopped process instead. They send new heartbeats.
+	// Clear the list of live servers, so that the replica has no record of the stopped process
+	// either. The other servers add themselves again with their next heartbeats.
 	if _, err := redisCLI(r.primary(), "DEL", "{holdfast}:present"); err != nil {
 		return err
 	}

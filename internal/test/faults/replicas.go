@@ -43,8 +43,8 @@ func newReplicated(s Site) (*replicated, error) {
 	return r, err
 }
 
-// addRedis adds a redis-server process with the clock offset ahead and the given arguments, and
-// returns its port.
+// addRedis adds a redis-server process with the given wall clock offset and arguments, and returns
+// its port.
 func (r *replicated) addRedis(name string, clockOffset time.Duration, args ...string) (int, error) {
 	port, err := freeport.Get()
 	if err != nil {
@@ -131,8 +131,8 @@ func redisReplicas(s Site) (*Deployment, error) {
 	})
 }
 
-// follow makes all other Redis processes replicate from the one at the port primary, and redirects
-// the servers to it.
+// follow makes the Redis process at the given port the primary: all other Redis processes replicate
+// from it, and the servers are redirected to it.
 func (r *replicated) follow(primary int) error {
 	for _, port := range r.ports {
 		if port != primary {
@@ -395,7 +395,7 @@ func (r *replicated) awaitReplicas(ctx context.Context) error {
 	return await(ctx, func() error { return hasReplicas(r.ports[r.primary], wanted) })
 }
 
-// hasReplicas returns an error if the primary at port has fewer than wanted replicas online.
+// hasReplicas returns an error if the primary at port has fewer than minReplicas replicas online.
 func hasReplicas(port, minReplicas int) error {
 	info, err := redisCLI(port, "INFO", "replication")
 	if err == nil && strings.Count(info, "state=online") < minReplicas {

@@ -24,9 +24,12 @@ import (
 // versions depend on them.
 const Rollback = "a directory is set back"
 
-// rollBack rolls back the data directory of one node. In a cluster, one minority is down before the
-// rollback, and another minority, including the leader, is down after it. The remaining majority
-// has therefore lost all changes since the copy, including at least one grant.
+// rollBack rolls back the data directory of one node to an earlier copy.
+//
+// In a cluster, it arranges for the rollback to lose data. A minority of the nodes is down while
+// the copy is made and a lock is granted. After the rollback, those nodes restart, and all nodes
+// that still have the grant, including the leader, are down. The running majority has therefore
+// lost all changes since the copy.
 func rollBack(r *round, _ any, rng *rand.Rand) (func() error, error) {
 	nodes, err := r.d.followersFirst(r.ctx, rng)
 	if err != nil {

@@ -29,7 +29,7 @@ type Plan struct {
 	Kind     string // the only fault kind to inject; empty for all applicable kinds except Rollback
 
 	Groups, Owners int  // see lincheck.Workload
-	ShortTimeouts  bool // add short-timeout owners
+	ShortTimeouts  bool // add clients that abandon slow requests; see short_timeouts.go
 	Sharing        bool // add owners that make concurrent calls with one uid
 	Jobs           bool // add run-once jobs
 	Logf           func(format string, args ...any)

@@ -14,7 +14,8 @@ import (
 	"holdfast/internal/test/lincheck"
 )
 
-// accessPath describes how a short-timeout owner reaches a server.
+// accessPath describes how a short-timeout owner reaches a server. A short-timeout owner is a
+// simulated client that abandons a request if the response is slow.
 type accessPath struct {
 	Protocol string // curl, plain, stream or redis
 	Address  string // the URL, or the Redis protocol address
@@ -79,10 +80,12 @@ func (w *work) runShortTimeoutOwners(ctx context.Context, record *lincheck.Recor
 	programs.Wait()
 }
 
-// apart maps each protocol to the gap after which a server must apply two requests in order. The
-// server preserves the order for any gap, even across a pause, and these clients close their
-// connection before they send the next request. The values are therefore as small as possible; zero
-// is reserved for the Go client.
+// apart maps each protocol to the value of [lincheck.Op.Apart]: if a client sends two requests at
+// least this far apart, the server must apply them in order.
+//
+// The Redis and curl clients close their connection before they send the next request, and the
+// server then preserves the order for any gap, even across a pause. The values are therefore as
+// small as possible without being zero, which identifies the Go client.
 var apart = map[string]time.Duration{"redis": time.Millisecond, "curl": time.Millisecond}
 
 // settleTime is how long a server may take to finish a request after its client has disconnected,
@@ -100,7 +103,13 @@ const withdrawTime = 4 * time.Second
 const redisTimeout = 2 * time.Second
 
 // excuse relaxes the guarantees that the checker expects of op if a fault explains a weaker result,
-// for example if its server exited or lost its connection to Redis.
+// for example if its server exited or lost its connection to Redis. It does so by changing fields
+// of op:
+//
+//   - Clearing GaveUp allows an abandoned lock request to leave a hold behind.
+//   - Clearing Unanswered allows an abandoned unlock to have had no effect.
+//   - Clearing Server allows the request to have been delayed or reordered.
+//   - ExtraMillis allows a hold or a queue position to last longer.
 func (r *round) excuse(op *lincheck.Op) {
 	if op.Redis && op.Kind == lincheck.Extend && len(r.leaderChanges) > 0 && r.leaderChanges[len(r.leaderChanges)-1] >= op.Call {
 		op.Server = "" // a leader change can lose a shortened TTL if a node was down when it was set
@@ -142,11 +151,15 @@ func (r *round) excuse(op *lincheck.Op) {
 		}
 	}
 	if changes >= 2 || changes == 1 && (op.Redis || op.Apart == 0 && !hasOwnUID(op)) {
-		// After two changes, the new leader does not know that its predecessor had reserved the
-		// position. One change is enough for Redis clients, because only the leader that made a
-		// grant revokes it. The same goes for the Go client: only that leader can tell it what a
-		// request has left, and because these owners choose their own uid, another call may rely on
-		// the hold.
+		// Leader changes allow the abandoned request to leave a hold behind in three cases:
+		//
+		//  - After two changes, the new leader does not know that its predecessor had
+		//    reserved the request's queue position.
+		//  - For a Redis client, one change is enough, because only the leader that made a
+		//    grant revokes it.
+		//  - For the Go client, one change is enough too. Only the leader that made the grant
+		//    can tell the client whether the request created a hold. The client cannot simply
+		//    unlock, because these owners reuse their uid and another call may rely on the hold.
 		op.GaveUp = false
 	}
 }
@@ -155,8 +168,8 @@ func (r *round) excuse(op *lincheck.Op) {
 // have the leader revoke the grant.
 const revocationTime = 2 * time.Second
 
-// leaderEndedAfter reports whether the leader at the time when op was abandoned exited before a
-// revocation could reach it.
+// leaderEndedAfter reports whether the leader exited so soon after op was abandoned that it may not
+// have received the request to revoke the grant.
 func (r *round) leaderEndedAfter(op *lincheck.Op) bool {
 	var leader *Process
 	for i, at := range r.leaderChanges {
@@ -167,8 +180,8 @@ func (r *round) leaderEndedAfter(op *lincheck.Op) bool {
 	return leader != nil && leader.EndedBetween(op.Return, op.Return+int64(revocationTime))
 }
 
-// extraMillis returns how many milliseconds faults may have added to a timer that started at since
-// with the duration lasts. The timer restarts after each leader change and each disk outage.
+// extraMillis returns how many milliseconds faults may have added to a timer with the given start
+// time and duration. The timer restarts after each leader change and each disk outage.
 func (r *round) extraMillis(start int64, duration time.Duration) int64 {
 	end := start + int64(duration)
 	for _, at := range r.leaderChanges {

@@ -30,12 +30,12 @@ func (c *Clock) String() string {
 	return b.String()
 }
 
-// Set records that the leader's clock was adjusted to the offset ahead at some time between from
-// and now.
+// Set records that the leader's clock was adjusted, and is now ahead of the test's clock by offset.
+// The adjustment happened between the time earliest and this call.
 func (c *Clock) Set(earliest time.Time, offset time.Duration) { c.change(earliest, offset, false) }
 
-// Lead records that a new process, whose clock has the offset ahead, became the leader at some time
-// between from and now.
+// Lead records that a new process became the leader, and that its clock is ahead of the test's
+// clock by offset. The leader change happened between the time earliest and this call.
 func (c *Clock) Lead(earliest time.Time, offset time.Duration) { c.change(earliest, offset, true) }
 
 func (c *Clock) change(from time.Time, ahead time.Duration, process bool) {
@@ -44,15 +44,15 @@ func (c *Clock) change(from time.Time, ahead time.Duration, process bool) {
 	c.changes = append(c.changes, change{from, time.Now(), ahead, process})
 }
 
-// span is one possible way in which the clock affected the recorded start and end of a hold.
+// span describes one possible effect of the leader's clock on the recorded start and end of a hold.
 type span struct {
 	begin, end time.Duration // offsets of the recorded start and end
 	late       time.Duration // how much later the recorded start may additionally be
 	twoClocks  bool
 }
 
-// spans returns every possible span for a hold that started between sent and granted, and ended
-// between ending and ended.
+// spans returns every possible span for a hold. The hold started in the interval [sent, granted],
+// and ended in the interval [ending, ended].
 //
 // Normally, all timestamps of a hold are expressed in the clock that was current when it ended. The
 // exception is a new leader whose clock is ahead of its predecessor's. That difference could be
@@ -87,11 +87,11 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 	return spans
 }
 
-// idleLeader is how long a process may still appear to be the leader after its last log entry. That
-// time is missing from the duration of a hold, like the time without any leader.
+// idleLeader is how long a process may still appear to be the leader after its last log entry. The
+// recorded duration of a hold omits this time, just as it omits the time without any leader.
 const idleLeader = time.Second
 
-// count updates s for the transition from the clock state last to the state now.
+// count updates s for the transition from the previous state of the clock to the current one.
 func (s *span) count(previous, current *change) {
 	s.twoClocks = s.twoClocks || current.process
 	if by := current.ahead - previous.ahead; !current.process || by < 0 {
@@ -102,7 +102,8 @@ func (s *span) count(previous, current *change) {
 	}
 }
 
-// during reports whether the i-th change may have been in effect at some time between from and to.
+// during reports whether the i-th change may have been in effect at some time between start and
+// end.
 func (c *Clock) during(i int, start, end time.Time) bool {
 	return !c.changes[i].from.After(end.Add(margin)) && (i+1 == len(c.changes) || !c.changes[i+1].to.Before(start.Add(-margin)))
 }

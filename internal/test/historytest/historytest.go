@@ -45,8 +45,8 @@ type name struct {
 	version  uint64
 }
 
-// hold is a client's view of a hold. The hold lasted at least from granted to ending, and at most
-// from sent to ended.
+// hold is a client's view of a hold. The hold certainly existed during the interval [granted,
+// ending], and cannot have existed outside the interval [sent, ended].
 type hold struct {
 	mode                         holdfast.Mode
 	limit                        int
@@ -65,8 +65,8 @@ func clock(at time.Time) string { return at.UTC().Format("15:04:05.000") }
 // to twentyfold to reach it.
 const enough = 20
 
-// Run runs concurrent clients that lock and release a few keys for the duration d. Each request
-// goes to a random one of the services that now currently returns.
+// Run runs concurrent clients that lock and release a few keys for the duration d. For each
+// request, it calls currentServices and picks one of the results at random.
 func (r *Record) Run(t testing.TB, seed uint64, d time.Duration, currentServices func() []Service) {
 	t.Helper()
 	r.mu.Lock()
@@ -176,7 +176,9 @@ func (r *Record) Check(t testing.TB, services ...Service) {
 			case r.lost[p.UID]:
 				continue
 			case h == nil && (p.End == holdfast.EndExpired || p.End == holdfast.EndUndelivered) && r.grantedAgain(id):
-				continue // it expired before delivery, or the leader changed
+				// No client saw this hold, because it expired before delivery or the leader
+				// changed. The owner's retry received another hold.
+				continue
 			case h == nil:
 				t.Errorf("service %d has a hold that no client had: %+v", i, p)
 				continue
@@ -233,7 +235,7 @@ func (h *hold) compare(c *Clock, p *holdfast.PastHold) string {
 }
 
 // checkMoments queries the holders at sample points in time, and checks that the results agree with
-// the full history past.
+// the full history, which the caller passes as the past argument.
 func checkMoments(t testing.TB, i int, s Service, past []holdfast.PastHold) {
 	t.Helper()
 	for n := range min(len(past), 20) {

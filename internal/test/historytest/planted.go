@@ -9,9 +9,9 @@ import (
 	"holdfast/internal/locks/verify"
 )
 
-// secondOwners lists the ways in which a key can have too many owners. Each function receives the
-// earlier holds on a key, oldest first, and returns those that had to end before later could be
-// granted.
+// secondOwners lists the violations in which a key has too many owners. Each function receives one
+// hold and the earlier holds on its key, oldest first. It returns the earlier holds that had to end
+// before that hold could be granted, or nil if the violation does not apply.
 var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold{
 	"an exclusive owner and an exclusive one": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
 		return last(before, holdfast.Exclusive, 1, later.Mode == holdfast.Exclusive)
@@ -30,8 +30,8 @@ var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.
 	},
 }
 
-// last returns the last n holds in before, provided that applies is true and all of them have the
-// given mode. Otherwise it returns nil.
+// last returns the last n elements of holds. It returns nil if the applies argument is false, if
+// there are fewer than n holds, or if one of the n has a different mode.
 func last(holds []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) []*holdfast.PastHold {
 	if !applies || len(holds) < n {
 		return nil
@@ -95,7 +95,8 @@ func areOfDifferentOwners(holds []*holdfast.PastHold) bool {
 	return len(owners) == len(holds)
 }
 
-// verdictWith returns the verify report for past as if holds had lasted until version was granted.
+// verdictWith runs holdfast verify on the given history, and returns its report. For this run, it
+// pretends that the given holds lasted until version was granted.
 func verdictWith(past holdfast.History, holds []*holdfast.PastHold, version uint64) verify.Report {
 	var ends []uint64
 	for _, h := range holds {

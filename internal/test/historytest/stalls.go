@@ -32,7 +32,7 @@ func (r *Record) stalls() stalls {
 }
 
 // after returns how much the stalls may delay the expiry of a short hold that was granted at the
-// given time. A hold may expire up to [late] after its deadline, and stalls do not count toward that.
+// given time. The delay is in addition to [late], the usual allowance for a late expiry.
 func (all stalls) after(granted time.Time) time.Duration {
 	var delay time.Duration
 	for _, s := range all {

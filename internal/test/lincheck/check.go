@@ -100,8 +100,8 @@ func SaveHistory(name string, history []Op) error {
 // granted.
 const attemptsEnd Outcome = "attempts end"
 
-// group holds the calls on a set of keys that no call or owner links to any other key. Groups can
-// be checked independently.
+// group holds the calls on a set of related keys. Two keys are related if they appear in the same
+// call or are used by the same owner. Different groups can be checked independently.
 type group struct {
 	keys string
 	ops  []*Op
@@ -181,9 +181,12 @@ func groups(history []Op) []group {
 	return all
 }
 
-// mayBeUpgrade reports whether op may have been an upgrade. An upgrade by an earlier attempt can
-// outlast the final rejection, because it keeps the TTL of the shared hold that it replaced, while
-// another key of the same grant has expired.
+// mayBeUpgrade reports whether op may have been an upgrade from a shared to an exclusive hold.
+//
+// This matters for a retried request, whose earlier attempt may have been granted. An upgraded hold
+// keeps the TTL of the shared hold that it replaced, so it can outlive the other holds of the same
+// grant. The retry can then be rejected because of those other keys while the upgraded hold still
+// exists.
 func mayBeUpgrade(op *Op, shared map[ownerKey]bool) bool {
 	return op.Outcome != Done && slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool {
 		return ask.Mode == holdfast.Exclusive && shared[ownerKey{op.UID, ask.Key}]

@@ -167,12 +167,14 @@ func (r *Recorder) Call(op Op, do func() (fill func(*Op), err error)) {
 	})
 }
 
-// Holding records how long a client library reports tokens as held. It polls told until that
+// Holding records how long a client library reports tokens as held. It polls isHeld until isHeld
 // returns false or ctx is done.
 func (r *Recorder) Holding(ctx context.Context, client, uid string, asks []holdfast.Ask, tokens []holdfast.Token, isHeld func() bool) {
 	id := r.begin(Op{Client: client, Kind: Holding, UID: uid, Asks: asks, Held: tokens})
 	for {
-		at := r.clock() // read first, since the process may be paused after told
+		// Read the clock first. If the process were paused after isHeld returns, a later reading
+		// could fall after the end of the hold.
+		at := r.clock()
 		if !isHeld() {
 			return
 		}

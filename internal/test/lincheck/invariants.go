@@ -137,7 +137,8 @@ func (op *Op) full(ask holdfast.Ask) bool {
 	return ask.Limit > 0 && (sharing >= ask.Limit || len(op.Blockers) >= holdfast.MaxBlockers)
 }
 
-// isOf reports whether the lock call op blocks uid, either as its owner or as an outer owner.
+// isOf reports whether uid has to wait for the lock call op. That is the case if uid made the call,
+// or if the call is nested inside a hold of uid.
 func (op *Op) isOf(uid string) bool { return op.UID == uid || slices.Contains(op.Within, uid) }
 
 func (op *Op) asks(key string) bool {
@@ -204,9 +205,11 @@ func (d *invariantChecker) versionsGrow() {
 			if n == len(newest) || newest[n].at >= op.Call {
 				continue
 			}
-			// The version is valid only if an earlier request of this owner was granted it. That
-			// includes a request whose grant was not delivered, and whose retry was rejected after
-			// another of its keys had expired.
+			// A higher version had been returned before op started. This is valid only if op
+			// returned an existing hold, which an earlier request of the same owner created. Even a
+			// rejected request qualifies if it was retried: its first attempt may have been granted
+			// without the client knowing, and the retry rejected after another key of that grant
+			// had expired.
 			if !slices.ContainsFunc(d.byOwner[ownerKey{op.UID, token.Key}], func(o *Op) bool {
 				return o.Call <= newest[n].at && (d.endsAreLost || o.mayHaveCreatedHold(op) || o.Retried && o.Outcome == Locked || o.Outcome == Done && slices.Contains(o.Held, token))
 			}) {
@@ -216,8 +219,8 @@ func (d *invariantChecker) versionsGrow() {
 	}
 }
 
-// mayHaveCreatedHold reports whether op, a lock call with an uncertain outcome, may have created the hold that
-// the later call found observed.
+// mayHaveCreatedHold reports whether op, a lock call with an uncertain outcome, may have created
+// the hold that laterOp observed.
 func (op *Op) mayHaveCreatedHold(laterOp *Op) bool {
 	return op.Outcome == Open || op.Retried && op.Outcome != Done && (op.MayRemainQueued || op.Return >= laterOp.Call)
 }
@@ -232,8 +235,8 @@ func (d *invariantChecker) noOverlap() {
 	}
 }
 
-// limits checks the rest of rule 2: a request with a limit is granted only while fewer than that
-// many other owners share the key.
+// limits checks the holder limits of rule 2: a shared request with the limit n is granted only
+// while fewer than n other owners share the key.
 func (d *invariantChecker) limits() {
 	for i := range d.ops {
 		op := &d.ops[i]

@@ -27,8 +27,8 @@ type JobRun struct {
 	id     int
 }
 
-// Job records that client starts to execute the job key. since is the time at which it acquired the
-// key.
+// Job records that client starts to execute the job with the given key. The client acquired the key
+// at the time acquiredAt.
 func (r *Recorder) Job(client, key string, acquiredAt int64) JobRun {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -50,8 +50,8 @@ func (d JobRun) Recorded() {
 	}
 }
 
-// Await calls wait, and records how long client waited for the job key. wait reports whether the
-// job was completed.
+// Await records how long client waited for the job with the given key. The wait function does the
+// waiting, and reports whether the job was completed.
 func (r *Recorder) Await(client, key string, wait func() (done bool)) {
 	id := r.begin(Op{Client: client, Kind: Await, Keys: []string{key}})
 	done := wait()

@@ -15,7 +15,7 @@ type state struct {
 	open  []request // lock calls with an unknown outcome, in start order
 }
 
-// hold is a hold that may exist. end is the earliest time at which it can expire.
+// hold is a hold that may exist. Its end field is the earliest time at which it can expire.
 type hold struct {
 	key, uid string
 	version  uint64
@@ -142,8 +142,8 @@ func (t *step) end(key, uid string) {
 	t.holds = slices.Delete(t.holds, i, i+1)
 }
 
-// delay moves the step to the time until or later. It fails the step with the reason why if the
-// call returned before then.
+// delay moves the step forward to the given time, unless the step is already later. If the call had
+// returned by then, the step is impossible, and fails with the given reason.
 func (t *step) delay(until int64, why string) {
 	t.now = max(t.now, until)
 	if t.now > t.until {
@@ -151,9 +151,9 @@ func (t *step) delay(until int64, why string) {
 	}
 }
 
-// mayBeGranted reports whether an open request of uid can explain a hold for ask with the given
-// version. This includes a revoked upgrade, which restores the earlier shared hold with its lower
-// version.
+// mayBeGranted reports whether an open request of uid may have created a hold that matches ask and
+// has the given version. An open upgrade can also explain a shared hold with an older version,
+// because revoking the upgrade restores that shared hold.
 func (t *step) mayBeGranted(uid string, ask holdfast.Ask, version uint64) bool {
 	return slices.ContainsFunc(t.open, func(r request) bool {
 		return r.uid == uid && slices.ContainsFunc(r.asks, func(a holdfast.Ask) bool {
@@ -164,8 +164,9 @@ func (t *step) mayBeGranted(uid string, ask holdfast.Ask, version uint64) bool {
 	})
 }
 
-// endConflicts removes all holds that conflict with the ask of uid (rule 2). If isNew is true, it
-// also delays the step until fewer owners than the limit share the key.
+// endConflicts removes all holds that conflict with granting ask to uid (rule 2). If the grant
+// creates a new hold (isNew) and ask has a limit, endConflicts also delays the step until enough of
+// the other shared holds can have expired.
 func (t *step) endConflicts(uid string, ask holdfast.Ask, isNew bool) {
 	var excluded []string
 	var sharing []int64

@@ -8,11 +8,11 @@ import (
 	"holdfast"
 )
 
-// This file derives from the responses when an owner certainly holds a key, and which holds may
-// exist at all.
+// This file uses the recorded responses to work out two things: when an owner certainly holds a
+// key, and which holds may exist at all.
 
-// holdID identifies a hold. Redis clients see no versions, so for them it covers all holds of one
-// owner on one key.
+// holdID identifies a hold. Redis clients see no versions, so for a Redis client one holdID covers
+// all holds of one owner on one key.
 type holdID struct {
 	uid string
 	holdfast.Token
@@ -91,9 +91,12 @@ func (d *invariantChecker) findConfirmed() {
 
 type span struct{ from, to int64 }
 
-// certain returns the intervals during which a hold certainly existed. A confirmation counts only
-// if every earlier request that could end the hold has settled. If versioned is true, a hold that
-// existed at two moments also existed between them.
+// certain returns the intervals during which a hold certainly existed. confirms lists the calls
+// whose responses confirmed the hold, and ends lists the calls that may have ended it.
+//
+// A confirmation is ignored if an earlier request could still take effect and end the hold. If
+// versioned is true, the confirmations all name the same version, so the hold also existed between
+// them.
 func certain(confirms, ends []*Op, versioned bool) []span {
 	var spans []span
 	last := int64(0) // start of the last confirmation that counted
@@ -129,21 +132,22 @@ func certain(confirms, ends []*Op, versioned bool) []span {
 	return spans
 }
 
-// settledBefore reports whether op can no longer end a hold that is granted to later. That is the
-// case if op completed first, or if its client abandoned it and sent later to the same server
-// sufficiently long afterwards.
+// settledBefore reports whether op can no longer end a hold that laterOp is granted. That is the
+// case if op completed before laterOp started. It is also the case if the client abandoned op, and
+// sent laterOp to the same server at least laterOp.Apart milliseconds after op.
 func (op *Op) settledBefore(laterOp *Op) bool {
 	if op.Kind == Lock || op.Return == 0 || op.Return > laterOp.Call {
 		return false
 	}
 	if op.Outcome != Done && op.Kind == Unlock && laterOp.Kind == Extend && !laterOp.Redis && laterOp.Apart > 0 {
-		return false // over HTTP, only a lock waits for the unlocks on other connections
+		// Over HTTP, an extension may overtake an unlock on another connection. Only lock requests
+		// wait for such unlocks.
+		return false
 	}
 	return op.Outcome == Done || op.Server != "" && op.Server == laterOp.Server && laterOp.Call-op.Call >= laterOp.Apart*1e6
 }
 
-// holdsThroughout reports whether uid certainly held token for the whole duration of the call
-// during.
+// holdsThroughout reports whether uid certainly held token for the whole duration of op.
 func (d *invariantChecker) holdsThroughout(uid string, token holdfast.Token, op *Op) bool {
 	return slices.ContainsFunc(d.byHolder[ownerKey{uid, token.Key}], func(h *confirmed) bool {
 		return h.Token == token && h.From < op.Call && op.Return < h.To
@@ -174,8 +178,8 @@ func (d *invariantChecker) holdsAreNotLost() {
 }
 
 // orphanTime is how long a hold may outlive its abandoned request without any client knowing of it.
-// It covers the time for a server to notice that another one has died, the reservation of that
-// server's queue positions, and the client's attempts to withdraw the request.
+// It allows for three delays: a server notices that another server has died, the dead server's
+// queue positions stay reserved for a while, and the client tries to withdraw the request.
 const orphanTime = 3 * positionReserved
 
 // noOrphanedHolds checks rule 9 against the result of each Get. Every hold must have been delivered
@@ -207,8 +211,8 @@ func (d *invariantChecker) askedSince(uid, key string, moment int64) bool {
 	return slices.ContainsFunc(d.asked[ownerKey{uid, key}], func(op *Op) bool { return op.Return == 0 || op.Return+op.ExtraMillis*1e6 >= moment })
 }
 
-// leftover explains why the hold h on key should not exist, considering only the requests that
-// ended before the time before. It returns "" if the hold may exist.
+// leftover explains why the hold h on key should not exist, or returns "" if the hold may exist. It
+// considers only the requests that ended before cutoff.
 func (d *invariantChecker) leftover(h holdfast.Holder, key string, cutoff int64) string {
 	if d.askedSince(h.UID, key, cutoff) {
 		return "" // the client may still withdraw its request
@@ -237,7 +241,7 @@ func (d *invariantChecker) leftover(h holdfast.Holder, key string, cutoff int64)
 }
 
 // mayBeRenewedAfter reports whether an open request may have renewed the hold of uid on key after
-// the confirmation last.
+// the given confirmation.
 func (d *invariantChecker) mayBeRenewedAfter(confirmation *Op, uid, key string) bool {
 	return slices.ContainsFunc(d.ops, func(op Op) bool {
 		return op.UID == uid && op.Outcome == Open && op.Call+op.Apart*1e6 > confirmation.Call &&

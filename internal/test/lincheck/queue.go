@@ -59,8 +59,7 @@ func (d *invariantChecker) waitersHaveRequests() {
 	}
 }
 
-// mayWait reports whether uid may have been queued for key at some point while the call during was
-// in flight.
+// mayWait reports whether uid may have been queued for key at some point while op was in flight.
 func (d *invariantChecker) mayWait(uid, key string, op *Op) bool {
 	return slices.ContainsFunc(d.waits[ownerKey{uid, key}], func(o *Op) bool {
 		return o.Wait > 0 && o.Call <= op.Return && (o.Outcome == Open || o.MayRemainQueued || o.Return >= op.Call ||
@@ -129,19 +128,21 @@ func (d *invariantChecker) grantedInOrder() {
 // positionReserved is how long a client's queue position stays reserved after its server stops.
 const positionReserved = storeapi.DefaultGracePeriod
 
-// overtook reports whether op was granted its key before the conflicting request ahead, although
-// get showed ahead as queued first.
+// overtook reports whether op was granted its key before the conflicting request earlierOp,
+// although getOp showed that earlierOp was queued first.
 //
-// There are two exceptions. A request that took longer than positionReserved may have lost its
-// queue position. And a retried request may have received an undelivered grant, and queued again
-// after that hold expired; it counts only if the key was never free for long enough to allow that.
+// Two cases do not count as overtaking:
+//
+//   - earlierOp took longer than positionReserved, so it may have lost its queue position.
+//   - earlierOp was retried, and the key may have been free for a whole TTL. Its first attempt may
+//     then have received an undelivered grant, and the retry queued again after that hold expired.
 func (d *invariantChecker) overtook(op, earlierOp, getOp *Op) bool {
 	shares := earlierOp.Asks[0].Mode == holdfast.Shared
 	switch {
 	case op.Outcome != Done || earlierOp.GaveUp || shares && (op.Asks[0].Mode == holdfast.Shared || earlierOp.Retried):
 		return false
 	case earlierOp.Outcome == Locked:
-		// ahead stayed queued until its wait ran out. The wait may have been truncated to whole
+		// earlierOp stayed queued until its wait ran out. The wait may have been truncated to whole
 		// milliseconds.
 		return !earlierOp.Retried && op.Return < earlierOp.Call+(earlierOp.Wait-1)*1e6
 	case earlierOp.Held[0].Version < op.Held[0].Version || earlierOp.Return-earlierOp.Call >= int64(positionReserved):
@@ -150,8 +151,8 @@ func (d *invariantChecker) overtook(op, earlierOp, getOp *Op) bool {
 	return !earlierOp.Retried || d.longestFree(earlierOp.Asks[0].Key, getOp.Call, op.Return) < earlierOp.Exp*1e6
 }
 
-// longestFree returns the longest interval between from and to during which key is not known to be
-// held.
+// longestFree returns the longest interval between start and end during which key is not known to
+// be held.
 func (d *invariantChecker) longestFree(key string, start, end int64) int64 {
 	var longest int64
 	for _, h := range d.byKey[key] {

@@ -10,8 +10,8 @@ import (
 	"holdfast/client"
 )
 
-// Service wraps a lock service and records all calls to it. To must not retry, because each call in
-// the history has to correspond to exactly one request.
+// Service wraps the lock service in its To field, and records all calls to it. The wrapped service
+// must not retry, because each call in the history has to correspond to exactly one request.
 type Service struct {
 	To     holdfast.Service
 	Record *Recorder
@@ -21,8 +21,9 @@ type Service struct {
 	Apart  time.Duration // see Op.Apart
 	Redis  bool          // see Op.Redis
 
-	// ConfirmsWithdrawal indicates that To, when a lock request is abandoned, waits for the server
-	// to report its outcome. Otherwise an abandoned request must leave no hold; see Op.GaveUp.
+	// ConfirmsWithdrawal indicates that the wrapped service waits for the server to report the
+	// outcome of an abandoned lock request. If it is false, an abandoned request must leave no
+	// hold; see Op.GaveUp.
 	ConfirmsWithdrawal bool
 }
 
@@ -32,7 +33,7 @@ func (s *Service) begin(op Op) int {
 	return s.Record.begin(op)
 }
 
-// Lock calls and records To.Lock.
+// Lock calls s.To.Lock and records the call.
 func (s *Service) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	id := s.begin(Op{
 		Kind: Lock, UID: req.UID, Asks: slices.Clone(req.Keys),
@@ -52,7 +53,7 @@ type goClient interface {
 	Election(key string, options ...client.Option) *client.Election
 }
 
-// Unlock calls and records To.Unlock.
+// Unlock calls s.To.Unlock and records the call.
 func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	id := s.begin(Op{Kind: Unlock, UID: req.UID, Tokens: req.Tokens})
 	var returned []holdfast.Token
@@ -66,7 +67,9 @@ func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 			op.Outcome = Open // the client retries in the background
 		}
 		if len(*req.Returned) > 0 && op.Outcome == Done {
-			op.Outcome = Open // either this call or an earlier one released them
+			// The server reports that some tokens had already been released. Either this call or an
+			// earlier one may have released them.
+			op.Outcome = Open
 		}
 		if to, knows := s.To.(interface{ Unanswered() bool }); knows {
 			op.Unanswered = to.Unanswered()
@@ -83,7 +86,7 @@ func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 	return keys, err
 }
 
-// Extend calls and records To.Extend.
+// Extend calls s.To.Extend and records the call.
 func (s *Service) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	id := s.begin(Op{
 		Kind: Extend, UID: req.UID, Tokens: req.Tokens, All: req.Tokens == nil,
@@ -97,7 +100,7 @@ func (s *Service) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdf
 	return extension, err
 }
 
-// Check calls and records To.Check.
+// Check calls s.To.Check and records the call.
 func (s *Service) Check(ctx context.Context, keys []string) (bool, error) {
 	id := s.begin(Op{Kind: CheckKeys, Keys: keys})
 	is, err := s.To.Check(ctx, keys)
@@ -108,7 +111,7 @@ func (s *Service) Check(ctx context.Context, keys []string) (bool, error) {
 	return is, err
 }
 
-// Get calls and records To.Get.
+// Get calls s.To.Get and records the call.
 func (s *Service) Get(ctx context.Context, key string) (holdfast.Lock, error) {
 	id := s.begin(Op{Kind: Get, Keys: []string{key}})
 	state, err := s.To.Get(ctx, key)

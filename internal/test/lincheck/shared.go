@@ -15,8 +15,9 @@ import (
 // them. An abandoned call must neither release a hold that another call was granted, nor leave a
 // hold behind.
 
-// Share runs one such owner on each group of services until ctx is done. Each service in a group
-// makes one call at a time. Share returns once all calls have returned.
+// Share runs owners that make concurrent calls with one uid, until ctx is done. Each group of
+// services acts as one owner, and each service in a group makes one call at a time. Share returns
+// once all calls have returned.
 func (w *Workload) Share(ctx context.Context, groups [][]*Service) {
 	var done sync.WaitGroup
 	for n, services := range groups {
@@ -30,9 +31,9 @@ func (w *Workload) Share(ctx context.Context, groups [][]*Service) {
 	done.Wait()
 }
 
-// session requests the same key as uid through each of services concurrently. Each call that is
-// granted uses the hold for a while, and then checks that it still exists. The hold is released
-// after all calls have finished.
+// session sends concurrent lock requests with the same uid and key, one through each of services.
+// Each call that is granted uses the hold for a while, and then checks that the hold still exists.
+// The hold is released after all calls have finished.
 func (w *Workload) session(uid string, services []*Service, rng *rand.Rand) {
 	req := holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(w.CurrentKey(services[0].Record, rng.IntN(3))), Exp: longExp}
 	var relying sync.WaitGroup

@@ -12,17 +12,17 @@ import (
 	"holdfast"
 )
 
-// This file simulates short-timeout owners. Their timeouts are shorter than a failover, and after a
-// timeout they retry, release the lock, or abandon it. Their TTL is longer than a round, so any
-// hold that they leave behind can be detected.
+// This file simulates short-timeout owners: clients whose timeouts are shorter than a failover.
+// After a timeout they retry, release the lock, or abandon it. Their TTL is longer than a round, so
+// any hold that they leave behind can be detected.
 
 const (
 	longExp     = time.Minute
 	keyRotation = 2 * time.Second // how often owners switch to new keys, since old ones may stay locked
 )
 
-// RunShortTimeoutOwners runs one short-timeout owner on each of services until ctx is done. It returns once all calls
-// have returned.
+// RunShortTimeoutOwners runs one short-timeout owner on each of services until ctx is done. It
+// returns once all calls have returned.
 func (w *Workload) RunShortTimeoutOwners(ctx context.Context, services []*Service) {
 	var done sync.WaitGroup
 	for n, s := range services {
@@ -46,13 +46,14 @@ func (w *Workload) prefix() string { return w.Name + shortTimeoutKeys }
 
 const shortTimeoutKeys = "-given-up/"
 
-// locksShortTimeoutKey reports whether op locks a key of the short-timeout owners, whose clients also send
-// requests that are not recorded in the history.
+// locksShortTimeoutKey reports whether op locks a key of the short-timeout owners. The history of
+// these keys is incomplete, because the owners' clients also send requests that are not recorded.
 func (op *Op) locksShortTimeoutKey() bool {
 	return slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return strings.Contains(ask.Key, shortTimeoutKeys) })
 }
 
-// CurrentKey returns the n-th, modulo 3, of the keys that short-timeout owners currently use.
+// CurrentKey returns one of the three keys that short-timeout owners currently use. It selects the
+// key by n modulo 3.
 func (w *Workload) CurrentKey(record *Recorder, n int) string {
 	return fmt.Sprintf("%s%d/%d", w.prefix(), record.clock()/int64(keyRotation), n%3)
 }
@@ -93,8 +94,8 @@ type lease struct {
 	tokens []holdfast.Token
 }
 
-// shortTimeoutContext returns the context for a call with the given wait. Its random timeout is often
-// too short for a slow response.
+// shortTimeoutContext returns the context for a call with the given wait. Its random timeout is
+// often too short for a slow response.
 func (o *owner) shortTimeoutContext(wait time.Duration) (context.Context, context.CancelFunc) {
 	timeout := o.ms(50, 500)
 	switch o.rng.IntN(4) {
@@ -143,8 +144,8 @@ func (o *owner) releaseOnce(l lease) error {
 	return err
 }
 
-// unlockWithShortTimeout releases l. After a failed attempt, it randomly gives up, retries, or locks the
-// key again before it retries.
+// unlockWithShortTimeout releases l. After a failed attempt, it randomly gives up, retries, or
+// locks the key again before it retries.
 func (o *owner) unlockWithShortTimeout(ctx context.Context, l lease) {
 	for o.releaseOnce(l) != nil {
 		switch o.rng.IntN(4) {
@@ -164,9 +165,9 @@ func (o *owner) unlockWithShortTimeout(ctx context.Context, l lease) {
 	}
 }
 
-// Leftovers returns Get operations that show the holds left behind by short-timeout owners. It must be
-// called after their requests have ended. If it finds a waiter or a hold that should not exist, it
-// allows the service until orphanTime after the last call to clean up.
+// Leftovers returns Get operations that show the holds left behind by short-timeout owners. It must
+// be called after their requests have ended. If it finds a waiter or a hold that should not exist,
+// it gives the service time to clean up, until orphanTime has passed since the last call.
 func (w *Workload) Leftovers(ctx context.Context, record *Recorder, service holdfast.Service, history []Op) ([]Op, error) {
 	for {
 		call := record.clock()

@@ -290,7 +290,7 @@ func (o *owner) queueRepeatedly(ctx context.Context) {
 		}
 		pause(ctx, o.ms(0, 20))
 		call, cancel = bounded(ctx, callTime)
-		if req.Keys[0].Mode != holdfast.Shared { // see use
+		if req.Keys[0].Mode != holdfast.Shared { // shared holders do not write; see owner.use
 			o.write(call, o.register, req.UID, grant.Tokens)
 		}
 		if !o.oneIn(6) { // otherwise the hold expires

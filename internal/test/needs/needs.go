@@ -37,8 +37,9 @@ func Long(t testing.TB) {
 	}
 }
 
-// Program returns the path of the first of commands that is installed, and calls [Missing] if none
-// is. debian names the Debian package that has the command. Program skips the test under -short.
+// Program returns the path of the first installed command among commands. If none is installed, it
+// calls [Missing]. The debian argument names the Debian package that provides the command. Program
+// skips the test under -short.
 func Program(t testing.TB, debian string, commands ...string) string {
 	t.Helper()
 	Packages(t, debian)
@@ -70,7 +71,8 @@ func Missing(t testing.TB, message string) {
 	t.Skip(message)
 }
 
-// Cases returns how many random cases a test tries: all in make test-all, and few otherwise.
+// Cases returns how many random cases a test tries. It returns its second argument in make
+// test-all, and its first argument otherwise.
 func Cases(few, all int) int {
 	if All() {
 		return all

@@ -27,7 +27,9 @@ func RunWithout(t *testing.T, pattern string, flags ...string) {
 	}
 	args := append([]string{"test", "-race=false", "-vet=off", "-count=1", "-timeout=15m", "-run=" + pattern, "."}, flags...)
 	cmd := exec.Command("go", args...)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // shares the build cache with the binary
+	// Disable cgo as in the build of the holdfast binary, so that both builds share cached
+	// packages.
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

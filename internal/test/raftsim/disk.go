@@ -142,7 +142,8 @@ func (d *Disk) write(kind writeKind, change func(*diskState)) error {
 	time.Sleep(took)
 	cut := d.cutsPower(kind)
 	if cut != nil {
-		cut.Off() // first, so that no other node hears of a write that is then lost
+		// Close the connections first, so that no other node hears of a write that is then lost.
+		cut.Off()
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -173,8 +174,8 @@ func (d *Disk) cutsPower(kind writeKind) *PowerCut {
 	return cut
 }
 
-// Change calls change under the disk's mutex to modify its settings. It also applies change to the
-// disk that a power cut has left.
+// Change modifies the disk's settings by calling the given function under the disk's mutex. After a
+// power cut, it also applies the function to the copy of the disk that the next process will use.
 func (d *Disk) Change(change func(*Disk)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

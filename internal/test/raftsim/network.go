@@ -110,7 +110,7 @@ func (n *Network) Change(do func(link func(from, to int) *Link)) {
 }
 
 // send simulates the transmission of a raft message, by calling deliver zero, one or two times
-// after a delay. long reports whether the message carries entries or a snapshot.
+// after a delay. The long argument is true if the message carries entries or a snapshot.
 func (n *Network) send(from, to int, long bool, deliver func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -192,8 +192,8 @@ func (p *Port) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-// connect returns the two ends of a new connection, or nil if nothing listens at address. answered
-// is false if the link is cut.
+// connect returns the two ends of a new connection, or nil if nothing listens at address. The
+// answered result is false if the link is cut.
 func (p *Port) connect(address string) (ours, theirs *conn, answered bool) {
 	n := p.network
 	n.mu.Lock()

@@ -141,8 +141,8 @@ func (t *Transport) Deliver(command any, data []byte) (raft.RPCResponse, bool) {
 	}
 }
 
-// Divert routes each incoming message to the channel that which returns for it. If which returns
-// nil, the message goes to Consumer as usual.
+// Divert calls route for each incoming message, and sends the message to the channel that route
+// returns. If route returns nil, the message goes to Consumer as usual.
 func (t *Transport) Divert(route func(command any) chan<- raft.RPC) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -72,13 +72,13 @@ func ClockLibrary(dir string) (string, error) {
 	return library, nil
 }
 
-// ClockEnv returns the environment variables that shift a process's wall clock by ahead, which may
+// ClockEnv returns the environment variables that shift a process's wall clock by offset, which may
 // be negative.
 func ClockEnv(library string, offset time.Duration) []string {
 	return []string{"LD_PRELOAD=" + library, "CLOCK_AHEAD=" + strconv.FormatInt(offset.Microseconds(), 10)}
 }
 
-// SetClock shifts the server's wall clock by ahead. It must be called before Start.
+// SetClock shifts the server's wall clock by offset. It must be called before Start.
 func (s *Server) SetClock(offset time.Duration) {
 	s.t.Helper()
 	library, err := ClockLibrary(s.dir)

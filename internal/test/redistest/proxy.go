@@ -23,7 +23,8 @@ type Proxy struct {
 	writes   sync.WaitGroup             // writes that a stall has blocked
 }
 
-// NewProxy starts a proxy that forwards to the server to. It is closed when the test ends.
+// NewProxy starts a proxy that forwards connections to target. The proxy is closed when the test
+// ends.
 func NewProxy(t testing.TB, target *Server) *Proxy {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -87,9 +88,9 @@ func (p *Proxy) Silence() {
 	}
 }
 
-// Stall holds back the requests, the replies, or both on the existing connections. deliver releases
-// the held data, even if the client has closed its connection in the meantime, as TCP does after a
-// network outage.
+// Stall holds back the requests, the replies, or both on the existing connections. The returned
+// function delivers the delayed data. Like TCP after a network outage, it does so even if the
+// client has closed its connection in the meantime.
 func (p *Proxy) Stall(requests, replies bool) (deliver func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -196,8 +196,8 @@ func (s *Server) TryAt(port string, args ...string) (string, error) {
 	return reply, nil
 }
 
-// Eventually polls is until it returns true. After a timeout, it fails the test with the
-// description what.
+// Eventually polls condition until it returns true. After a timeout, it fails the test with the
+// given description.
 func Eventually(t testing.TB, description string, condition func() bool) {
 	t.Helper()
 	for end := time.Now().Add(timeout); !condition(); time.Sleep(5 * time.Millisecond) {
@@ -207,8 +207,8 @@ func Eventually(t testing.TB, description string, condition func() bool) {
 	}
 }
 
-// Failover promotes the replica to without losing any writes, and makes from and others its
-// replicas.
+// Failover promotes newPrimary, which must be a replica of oldPrimary, without losing any writes.
+// Afterwards, oldPrimary and otherReplicas replicate from newPrimary.
 func Failover(t testing.TB, oldPrimary, newPrimary *Server, otherReplicas ...*Server) {
 	t.Helper()
 	Eventually(t, "the replica is linked", func() bool {
@@ -223,8 +223,8 @@ func Failover(t testing.TB, oldPrimary, newPrimary *Server, otherReplicas ...*Se
 	}
 }
 
-// StartReplica starts a replica of the server of, and waits until it is in sync. The replica's wall
-// clock is shifted by ahead, which may be negative.
+// StartReplica starts a replica of primary, and waits until it is in sync. The replica's wall clock
+// is shifted by offset, which may be negative.
 func StartReplica(t testing.TB, primary *Server, offset time.Duration) *Server {
 	t.Helper()
 	s := New(t, "--replicaof", primary.Host+" "+strconv.Itoa(primary.Port))

@@ -70,7 +70,8 @@ func modesMixed(c *fixture) {
 	c.heldBy("y", "a")
 	c.heldBy("z", "a shared 2")
 
-	// Were the modes one for the whole request, this would hold x.
+	// Each key has its own mode: a's exclusive hold on y blocks this request, but its shared hold
+	// on x does not.
 	c.rejected("b", "x shared", "y shared").by("y a")
 	c.heldBy("x", "a shared")
 

@@ -61,7 +61,8 @@ func cycleAmongMany(c *fixture) {
 	c.lock("b", "y")
 	c.lock("d", "q")
 	a := c.waits("a", "r", "y")
-	// d blocks b too, but can proceed.
+	// The request of b is also blocked by d. But d is not waiting for anything, so it is not part
+	// of the cycle.
 	c.deadlock("b", "q", "x", "s").cycle("b x", "a y")
 	c.free("s")
 	c.queue("q")
@@ -77,7 +78,7 @@ func cycleThroughReader(c *fixture) {
 	c.lock("r2", "x shared")
 	c.lock("w", "y")
 	r2 := c.waits("r2", "y")
-	// r1 can proceed, but that does not help: r2 cannot.
+	// w needs both readers to release x. r1 can do so, but r2 is waiting for w.
 	c.deadlock("w", "x").cycle("w x", "r2 y")
 	c.unlock("w", "y")
 	r2.granted()
@@ -98,14 +99,15 @@ func cycleThroughLimit(c *fixture) {
 	c.lock("p2", "s shared 2")
 	c.lock("a", "y", "z")
 	p1 := c.waits("p1", "y")
-	a := c.waits("a", "s shared 2") // p2 can release its hold
+	a := c.waits("a", "s shared 2") // no deadlock, because p2 can release its hold
 	c.unlock("p2", "s")
 	a.granted()
 	c.unlock("a", "s")
 
 	c.lock("p2", "s shared 2")
 	p2 := c.waits("p2", "z")
-	r := c.deadlock("a", "s shared 2") // neither can
+	// Now both p1 and p2 are waiting for a, so neither can release its hold.
+	r := c.deadlock("a", "s shared 2")
 	if len(r.Cycle) != 2 || r.Cycle[0].UID != c.name("a") || r.Cycle[0].Key != c.name("s") {
 		c.t.Fatalf("the cycle is %v", r.Cycle)
 	}

@@ -65,7 +65,9 @@ func expiresAfterExtension(c *fixture) {
 	b := c.start("b", "x")
 	second := time.Now()
 	if extension := c.exp(exp).extend("a", c.token("a", "x")); len(extension.Lost) > 0 {
-		second = first // too late, on a very busy machine
+		// The hold expired before the extension, which can happen on a very busy machine. Measure
+		// from the original request.
+		second = first
 	}
 	b.granted()
 	c.notBefore(second, exp, b.returnedAt)
@@ -88,7 +90,7 @@ func expFromGrant(c *fixture) {
 	const exp = 100 * time.Millisecond
 	c.lock("a", "x")
 	b := c.exp(exp).waits("b", "x")
-	// It waits for longer than its exp.
+	// Let b wait for longer than its own TTL.
 	<-time.After(exp + exp/2)
 	b.stillWaits()
 	granted := time.Now()
@@ -106,7 +108,8 @@ func extendedStays(c *fixture) {
 		<-time.After(exp / 10)
 		next := time.Now()
 		if extension := c.exp(exp).extend("a"); len(extension.Tokens) == 0 {
-			// The extension came too late: then exp must have passed.
+			// The hold expired before this extension, which is allowed only if the whole TTL has
+			// passed.
 			c.notBefore(sent, exp, time.Now())
 			return
 		}

@@ -57,7 +57,7 @@ func extendAll(c *fixture) {
 	c.expBetween("p", "b", 0, time.Minute)
 }
 
-// extendEmpty sends an empty, non-nil list of tokens, as a client does that has nothing to renew.
+// extendEmpty sends an empty, non-nil list of tokens, like a client that has nothing to renew.
 func extendEmpty(c *fixture) {
 	c.lock("a", "x")
 	ctx, cancel := c.callContext()
@@ -114,7 +114,9 @@ func extendDefaultExp(c *fixture) {
 	second := time.Now()
 	exp := holdfast.DefaultExp
 	if extension := c.exp(0).extend("a"); len(extension.Tokens) == 0 {
-		second, exp = sent, 500*time.Millisecond // too late, on a very busy machine
+		// The hold expired before the extension, which can happen on a very busy machine. Check the
+		// original TTL instead.
+		second, exp = sent, 500*time.Millisecond
 	}
 	b.granted()
 	c.notBefore(second, exp, b.returnedAt)

@@ -52,7 +52,7 @@ func arrivalOrder(c *fixture) {
 func noBarging(c *fixture) {
 	c.lock("a", "x shared")
 	b := c.waits("b", "x")
-	// Compatible with the holder, but not with b.
+	// A shared request is compatible with the holder, but must not overtake the waiter b.
 	c.rejected("c", "x shared").by("x b waiting")
 	c.rejected("c", "x").by("x a shared", "x b waiting")
 	d := c.waits("d", "x shared")
@@ -213,10 +213,11 @@ func laterDoesNotFill(c *fixture) {
 	c.lock("z", "y")
 	c.lock("a", "x shared")
 	w := c.waits("w", "x shared 2", "y")
-	// With r beside a, w would have to wait for one of them.
+	// If r were granted, a and r would fill w's limit of 2, and w would have to wait for one of
+	// them.
 	c.rejected("r", "x shared").by("x w shared waiting")
 	v := c.waits("v", "p shared 3", "y")
-	c.lock("r", "p shared") // leaves two of three for v
+	c.lock("r", "p shared") // v's limit of 3 still leaves room for v
 	c.unlock("z", "y")
 	w.granted()
 	c.lock("r", "x shared") // a limit applies only at the time of the grant

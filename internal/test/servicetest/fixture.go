@@ -164,8 +164,9 @@ func (c *fixture) names(short ...string) []string {
 	return long
 }
 
-// grantedVersion returns the version in grant for the key with the given short name, or 0. It can
-// be lower than the versions of the other keys if the response to an earlier request was lost.
+// grantedVersion returns the version in grant for the key with the given short name, or 0. The keys
+// of one grant can have different versions: if the response to an earlier request was lost, the key
+// keeps the lower version from that request.
 func (c *fixture) grantedVersion(grant holdfast.Grant, short string) uint64 {
 	for _, token := range grant.Tokens {
 		if token.Key == c.name(short) {
@@ -243,7 +244,7 @@ func (c *fixture) inMode(name string, mode holdfast.Mode, limit int) string {
 	return text
 }
 
-// eventually polls is until it returns true, and fails the case after the timeout.
+// eventually polls condition until it returns true, and fails the case after the timeout.
 func (c *fixture) eventually(what string, condition func() bool) {
 	c.t.Helper()
 	deadline := time.Now().Add(timeout)

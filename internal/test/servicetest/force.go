@@ -86,8 +86,8 @@ func forceOneOwner(c *fixture) {
 	e.granted()
 }
 
-// forceKeepsExtended includes an extension by less than the remaining TTL, which also proves that
-// the owner is alive.
+// forceKeepsExtended also tests an extension that is shorter than the remaining TTL. Such an
+// extension does not move the deadline, but still proves that the owner is alive.
 func forceKeepsExtended(c *fixture) {
 	extend := func(exp time.Duration) func(uid, key string) {
 		return func(uid, key string) {

@@ -93,7 +93,8 @@ func againPastWaiters(c *fixture) {
 	c.unlock("a", "x", "y")
 	b.granted()
 
-	// Nor does a waiter that does not wait for a: u waits for d, and v behind u.
+	// Waiters that are blocked by other owners do not delay a's repeated request either. Here u
+	// waits for d, and v is queued behind u.
 	z := c.lock("a", "z shared")
 	c.lock("d", "p")
 	u := c.waits("u", "z shared", "p")

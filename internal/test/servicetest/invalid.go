@@ -43,11 +43,13 @@ func (c *fixture) nothingChanges(do func()) {
 	state := func() holdfast.Page {
 		page := c.list(holdfast.ListRequest{})
 		for i := range page.Locks {
-			page.Locks[i].AsOf = 0 // it advances with the locks of other cases
+			// Ignore AsOf, which advances whenever another case takes a lock.
+			page.Locks[i].AsOf = 0
 		}
 		for _, lock := range page.Locks {
 			for i := range lock.Holders {
-				// The times advance; but a change of exp to more than a minute shows.
+				// Ignore the fields that change as time passes. Keep a TTL above the fixture's
+				// default of one minute, because it shows that a request has extended the hold.
 				if lock.Holders[i].Exp <= time.Minute {
 					lock.Holders[i].Exp = 0
 				}

@@ -187,7 +187,7 @@ func listLimitedWaiters(c *fixture) {
 	}
 	c.waits("v0", "y")
 	c.waits("v1", "y")
-	for _, uid := range []string{"", "w4"} { // w4 is behind the limit
+	for _, uid := range []string{"", "w4"} { // w4 is not among the first two waiters
 		for _, lock := range c.list(holdfast.ListRequest{UID: uid, Waiters: 2}).Locks {
 			want := map[string]int{"x": 2, "y": 2}[lock.Key]
 			length := map[string]int{"x": 5}[lock.Key]
@@ -238,7 +238,7 @@ func listPages(c *fixture) {
 	for _, limit := range []int{1, 2, 5, 8, 23, 24, 25, 1000} {
 		equal(c, fmt.Sprint("pages of ", limit), c.pages(holdfast.ListRequest{Limit: limit}), keys)
 	}
-	// The last page has no next, even if it is full.
+	// The last page has no Next cursor, even if it is full.
 	for _, limit := range []int{24, 12} {
 		page := c.list(holdfast.ListRequest{Limit: limit, After: map[int]string{24: "", 12: keys[11]}[limit]})
 		if len(page.Locks) != limit || page.Next != "" {

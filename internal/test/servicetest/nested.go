@@ -81,7 +81,8 @@ func passesAfterOuterGrant(c *fixture) {
 	c.lock("d", "x")
 	outer := c.waits("a", "x")
 	v := c.waits("v", "x", "y")
-	a := c.within("a").waits("a2", "y") // v may be granted first, as far as is known
+	// a does not hold x yet, so v is not waiting for a, and a2 has to queue behind v.
+	a := c.within("a").waits("a2", "y")
 	c.unlock("d", "x")
 	outer.granted()
 	a.granted()
@@ -105,8 +106,9 @@ func passesAfterNestedRequest(c *fixture) {
 	v.granted()
 }
 
-// In the end, v waits for x, x queues behind inner and y, and y waits for outer. So inner passes
-// over both v and y.
+// passesAlongPathThroughOwnPosition builds this chain of owners: v waits for x, x is queued behind
+// inner and y, and y waits for outer. Both v and y therefore wait for outer, so the nested request
+// of inner may skip them.
 func passesAlongPathThroughOwnPosition(c *fixture) {
 	c.lock("outer", "o")
 	c.lock("x", "x")
@@ -137,7 +139,8 @@ func letsItselfIn(c *fixture) {
 
 func waitsForOuterHold(c *fixture) {
 	c.lock("a", "x")
-	// The request may come from a process that a has started in the background.
+	// Waiting for the outer hold is not a deadlock. The request may come from a background process
+	// of a, in which case a can still unlock.
 	a := c.within("a").waits("a2", "x")
 	c.unlock("a", "x")
 	a.granted()

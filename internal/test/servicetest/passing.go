@@ -29,7 +29,7 @@ func passesThroughHolder(c *fixture) {
 	c.lock("a", "x")
 	c.lock("m", "z")
 	m := c.waits("m", "x")
-	b := c.waits("b", "z", "y") // for m, which waits for a
+	b := c.waits("b", "z", "y") // b waits for m, which waits for a
 	c.lock("a", "y")
 	c.unlock("a", "x", "y")
 	m.granted()
@@ -54,7 +54,7 @@ func passesThroughMany(c *fixture) {
 	c.lock("a", "x")
 	c.lock("m", "k1")
 	m := c.waits("m", "x")
-	n := c.waits("n", "k1", "k2") // for m's hold
+	n := c.waits("n", "k1", "k2") // n waits for m's hold
 	o := c.waits("o", "k2", "k3") // behind n in the queue
 	p := c.waits("p", "k3", "y")  // behind o in the queue
 	c.lock("a", "y")
@@ -71,7 +71,7 @@ func passesThroughMany(c *fixture) {
 func otherWaitersBlock(c *fixture) {
 	c.lock("a", "x")
 	c.lock("d", "z")
-	b := c.waits("b", "z", "y") // for d, which does not wait for a
+	b := c.waits("b", "z", "y") // b waits for d, which does not wait for a
 	c.rejected("a", "y").by("y b waiting")
 	a := c.waits("a", "y")
 	c.unlock("d", "z")
@@ -90,7 +90,7 @@ func queuedBehindBlocks(c *fixture) {
 	c.rejected("a", "y").by("y b waiting")
 	c.unlock("z", "p")
 	a.granted()
-	// After the grant b waits for a hold of a.
+	// Now that a holds q, b waits for a hold of a, so a may skip b.
 	c.lock("a", "y")
 	c.unlock("a", "y", "q")
 	b.granted()

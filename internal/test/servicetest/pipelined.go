@@ -7,8 +7,9 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// CallStyles maps each way in which a store can start a call to a function that makes an in-memory
-// store behave that way. The "non-blocking" style leaves the store unchanged.
+// CallStyles lists the styles in which a store can start a call. Each value is a function that
+// wraps an in-memory store so that it uses that style. The "non-blocking" style leaves the store
+// unchanged.
 var CallStyles = map[string]func(storeapi.Store) storeapi.Store{
 	"non-blocking": func(s storeapi.Store) storeapi.Store { return s },
 	"pipelined":    func(s storeapi.Store) storeapi.Store { return Pipelined{s} },

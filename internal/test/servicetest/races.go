@@ -90,8 +90,9 @@ func (m *race) adjust(firstWon bool) {
 // unlockWhileDisconnecting unlocks the keys of uid while the client of w disconnects, and reports
 // whether w returned a grant.
 //
-// Half of the runs do both in immediate succession, before an in-process service can react to the
-// first. The other half race them, which suits a service behind a network connection.
+// In half of the runs, the unlock and the disconnect happen in immediate succession, before an
+// in-process service can react to the first. In the other half they run concurrently, which suits a
+// service behind a network connection.
 func (m *race) unlockWhileDisconnecting(w *call, uid string, keys ...string) bool {
 	w.c.t.Helper()
 	tokens := w.c.newest(uid, keys...)
@@ -322,8 +323,8 @@ func forcedAtUnlock(c *fixture) {
 		first := c.waits("b", "x")
 		second := c.waits("d", "x")
 		token := c.token(uid, "x")
-		// The first of the two releases a's hold. If that is the unlock, the force
-		// releases b's.
+		// Whichever of the unlock and the force runs first releases a's hold, and b is granted the
+		// key. If the unlock runs first, the force then releases b's hold.
 		c.concurrently(2, func(j int) error {
 			if j == i%2 {
 				_, err := c.tryUnlockTokens(uid, token)

@@ -105,8 +105,8 @@ func (r rejection) cycle(want ...string) {
 }
 
 // notBefore fails the case if a hold with the TTL exp expired early or much too late. The hold was
-// requested at the time sent, and was observed to have expired at the time seen. The grant happened
-// after sent, so the hold must have lasted until at least sent plus exp.
+// requested at sentAt, and its expiry was observed at expiredAt. The grant happened after sentAt,
+// so the hold must have lasted until at least sentAt plus exp.
 func (c *fixture) notBefore(sentAt time.Time, exp time.Duration, expiredAt time.Time) {
 	c.t.Helper()
 	switch lived := expiredAt.Sub(sentAt); {

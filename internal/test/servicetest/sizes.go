@@ -255,7 +255,7 @@ func oddUIDs(c *fixture) {
 }
 
 func namesByByte(c *fixture) {
-	// They look alike, or are equal after case folding or normalization.
+	// The names in each list look alike, or are equal after case folding or normalization.
 	for i, names := range [][]string{
 		{"é", "e\u0301", "E\u0301", "É"}, {"ﬁ", "fi"}, {"ß", "ss", "SS"}, {"i", "I", "İ", "ı"}, {"K", "\u212a", "k"},
 		{"a", "a ", " a", "a\u00a0", "a\u200b"}, {"x%2Fy", "x/y", "x%2fy"}, {"p", "p/", "p//", "p/."}, {"1", "01", "1.0", "１"},

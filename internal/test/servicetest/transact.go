@@ -29,7 +29,8 @@ func (c *fixture) take(key, note string, exp time.Duration) storeapi.Update {
 	return storeapi.Update{Token: holdfast.Token{Key: c.name(key)}, NewNote: note, Exp: exp}
 }
 
-// change returns u, completed so that it applies to the hold of uid on key with the expected note.
+// change fills in u so that it applies to the hold of uid on key, provided that the hold has the
+// given note. It returns the result.
 func (c *fixture) change(uid, key, note string, u storeapi.Update) storeapi.Update {
 	c.t.Helper()
 	u.UID, u.Token, u.Note = c.name(uid), c.newest(uid, key)[0], note

@@ -145,7 +145,8 @@ func unlockRepeated(c *fixture) {
 		equal(c, "unlocked before", got, returned)
 	}
 	c.lock("b", "p shared")
-	// A service remembers the newest tokens, and other cases unlock at the same time.
+	// A service remembers only the most recently released tokens, and the unlocks of concurrent
+	// cases can evict them. Allow a few attempts.
 	for range 5 {
 		forgotten = 0
 		c.lock("a", "x", "y", "z")

@@ -22,7 +22,8 @@ var upgrade = []testCase{
 	{"an upgrade drops the limit", upgradeDropsLimit},
 }
 
-// upgraded expects that a holds x exclusively, with a version newer than old.
+// upgraded expects that owner "a" holds key "x" exclusively, with a version higher than the given
+// one.
 func (c *fixture) upgraded(old uint64) {
 	c.t.Helper()
 	c.heldBy("x", "a")
@@ -32,7 +33,7 @@ func (c *fixture) upgraded(old uint64) {
 	}
 }
 
-// notUpgraded expects that a still holds x with the version of its shared hold.
+// notUpgraded expects that owner "a" still holds key "x" with the version of its shared hold.
 func (c *fixture) notUpgraded() {
 	c.t.Helper()
 	h := c.holder("x", "a")

@@ -52,7 +52,8 @@ func expiredWaitDequeues(c *fixture) {
 func expiredWaitLetsIn(c *fixture) {
 	c.lock("a", "x shared")
 	b := c.wait(10*shortly).start("b", "x", "y")
-	// If the wait of b is over before d is queued, d is granted all the same.
+	// The case does not check that d is queued. If b times out before d arrives, d is granted
+	// anyway.
 	d := c.start("d", "x shared")
 	e := c.start("e", "y")
 	b.timesOut()
@@ -68,7 +69,7 @@ func grantedInTime(c *fixture) {
 	c.eventually("b waits or was refused", func() bool { return b.returned() || len(c.waiters("x")) > 0 })
 	c.unlock("a", "x")
 	if _, err := b.result(); err != nil {
-		// Only on a machine so busy that the wait was over before the unlock.
+		// b's wait ran out before the unlock, which happens only on a very busy machine.
 		b.timesOut()
 		return
 	}

@@ -181,7 +181,9 @@ func watchFromCall(c *fixture) {
 	defer cancel()
 	events, err := c.home.Watch(ctx, holdfast.WatchRequest{Prefix: c.prefix})
 	c.must(err, "watch")
-	c.lock("a", "after") // before the loop over the events
+	// This event occurs after Watch has returned, but before the iteration starts. It must not be
+	// missed.
+	c.lock("a", "after")
 	for event, err := range events {
 		c.must(err, "watch")
 		if event.Key != c.name("after") {
@@ -208,7 +210,8 @@ func watchResumes(c *fixture) {
 }
 
 func watchGap(c *fixture) {
-	// A service may begin to keep events with its first watcher.
+	// Start a watcher on every service, because a service may keep no events until it has had a
+	// watcher.
 	var watchers []*watcher
 	for range c.suite.target.Services {
 		watchers = append(watchers, c.watch())

@@ -21,7 +21,8 @@ type Network struct {
 	gates map[string]chan struct{} // by the address of the client; closed when the stall ends
 }
 
-// New returns a network whose connections tracker tracks. It skips the test where that is not supported.
+// New returns a Network whose connections are tracked by tracker. It skips the test on systems
+// other than Linux, which do not support tracking.
 func New(t testing.TB, tracker *arrival.Tracker) *Network {
 	if runtime.GOOS != "linux" {
 		t.Skip("connections are tracked only on Linux")
@@ -50,8 +51,9 @@ func (n *Network) Stall(client net.Conn) (resume func()) {
 	return resume
 }
 
-// AwaitWaiter blocks until a request is waiting for earlier input. It also returns if answered is
-// closed, which means that the request completed without waiting.
+// AwaitWaiter blocks until a request is waiting for earlier input on another connection. It also
+// returns if the answered channel is closed, which means that the request completed without
+// waiting.
 func (n *Network) AwaitWaiter(answered <-chan struct{}) {
 	n.t.Helper()
 	timeout := time.After(time.Minute)
@@ -66,7 +68,8 @@ func (n *Network) AwaitWaiter(answered <-chan struct{}) {
 	}
 }
 
-// Cancelled returns how often a request has stopped waiting for input that was not handled in time.
+// Cancelled returns how many times a request stopped waiting because the earlier input was not
+// handled in time.
 func (n *Network) Cancelled() int { return n.tracker.Cancelled() }
 
 type listener struct {

@@ -42,7 +42,7 @@ type certDir struct {
 	Days int    `placeholder:"N" help:"Validity period in days, from 1 to 36500. (default: 3650 for a CA, otherwise 365)"`
 }
 
-// validity returns the validity period from --days. The days argument is the default.
+// validity returns the validity period from --days, or defaultDays if the flag is not set.
 func (d *certDir) validity(defaultDays int) (time.Duration, error) {
 	if d.Days < 0 || d.Days > 36500 {
 		return 0, exit.UsageError("--days: must be from 1 to 36500")
@@ -50,7 +50,7 @@ func (d *certDir) validity(defaultDays int) (time.Duration, error) {
 	return time.Duration(cmp.Or(d.Days, defaultDays)) * 24 * time.Hour, nil
 }
 
-// save writes pair to new files with the base name name, and prints their paths. It never
+// save writes pair to new files with the given base name, and prints their paths. It never
 // overwrites a file.
 func (d *certDir) save(name string, pair certs.Pair) error {
 	if err := os.MkdirAll(d.Dir, 0o700); err != nil {

@@ -17,8 +17,11 @@ import (
 )
 
 // explainDone prints when the job on key was last done and by whom, or that its last run failed.
-// That explains why machines skip a job whose key is free. It reports whether the job is done or
-// has failed. The key may also be the job's done mark.
+// This tells the user why machines skip a job although its key is free. It reports whether the job
+// is done or has failed.
+//
+// The key argument may be either the job's key or KEY/done, the lock that records the job's
+// completion.
 func explainDone(ctx context.Context, locks *client.Client, key string) bool {
 	job := strings.TrimSuffix(key, jobs.DoneSuffix)
 	lock, err := locks.GetLimited(ctx, job+jobs.DoneSuffix, 1)
@@ -58,8 +61,9 @@ func explainFailure(ctx context.Context, locks *client.Client, key string) bool 
 	return true
 }
 
-// describeUnusedKey explains why key has no entries in history, which must not be restricted to a
-// time range. It returns "" if there are entries, or if the caller may be unable to see them.
+// describeUnusedKey explains why key has no entries in history. The history must have been read
+// without a time range. The result is "" if there are entries, or if the caller may lack permission
+// to see them.
 func describeUnusedKey(ctx context.Context, locks *client.Client, key string, history holdfast.History, covered coverage) string {
 	if permissionSuffix(history) != "" || len(history.Holds)+len(history.Abandoned)+len(history.Deadlocks)+len(history.Waiting) > 0 {
 		return ""
@@ -75,8 +79,8 @@ func describeUnusedKey(ctx context.Context, locks *client.Client, key string, hi
 		"may not have been started, or may not have reached the server", key, through, output.Since(max(0, history.Now.Sub(history.Since))), similarKeySuffix(ctx, locks, key))
 }
 
-// suggestKeysUnder returns a message that lists the most recent keys under key and a slash, such as
-// the runs of a job. It returns "" if there are none.
+// suggestKeysUnder returns a message that lists the most recently used keys that start with key +
+// "/", such as the runs of a job. It returns "" if there are none.
 func suggestKeysUnder(ctx context.Context, locks *client.Client, key string) string {
 	const maxSuggestions = 3
 	prefix := strings.TrimSuffix(key, "/") + "/"
@@ -118,9 +122,9 @@ func lastOutcome(rows []historyRow, key string) holdfast.JobOutcome {
 	return ""
 }
 
-// similarKeySuffix returns a message suffix that names a recently used key of which key may be a
-// misspelling, or "" if there is none. It ignores keys with different digits, which usually belong
-// to another day or machine.
+// similarKeySuffix looks for a recently used key that the user may have misspelled as key. It
+// returns a message suffix that suggests the match, or "" if there is none. It ignores keys with
+// different digits, which usually belong to another day or machine.
 func similarKeySuffix(ctx context.Context, locks *client.Client, key string) string {
 	letters := regexp.MustCompile(`\D+`)
 	latest, _ := locks.History(ctx, holdfast.HistoryRequest{Limit: holdfast.MaxPage})

@@ -95,7 +95,7 @@ func confirm(ctx context.Context, in io.Reader) error {
 	}
 }
 
-// whyNotReleased explains why the force request hold released nothing.
+// whyNotReleased explains why req released nothing.
 func whyNotReleased(ctx context.Context, locks *client.Client, req holdfast.ForceRequest) (string, error) {
 	lock, err := locks.GetLimited(ctx, req.Key, 1)
 	if err != nil {

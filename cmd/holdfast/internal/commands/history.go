@@ -185,7 +185,9 @@ func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History,
 	case req.Until.After(a.now):
 		span += "to now "
 	case !req.Until.IsZero():
-		span += "to " + localTime(req.Until.Add(time.Millisecond)) + " " // 02:11:00 for the end of 02:10
+		// req.Until is the last millisecond of the range, so add one: --to 02:10 prints as
+		// 02:11:00.
+		span += "to " + localTime(req.Until.Add(time.Millisecond)) + " "
 	}
 	say("%sin local time (%s); %s", span, zoneOf(req), describeCompleteness(history, a.coverage))
 	if a.coverage == allServers {

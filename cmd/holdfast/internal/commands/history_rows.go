@@ -20,8 +20,9 @@ type historyRow struct {
 	holdfast.PastHold
 }
 
-// historyRows returns a row for each entry of h, newest first. If the request at has an end time,
-// the holds come before the other entries instead, and both groups are sorted oldest first.
+// historyRows returns a row for each entry of h, normally newest first. If req has an end time, the
+// order is different: the holds come first, then the other entries, and each group is sorted oldest
+// first.
 func historyRows(h holdfast.History, req holdfast.HistoryRequest) []historyRow {
 	var held, others []historyRow
 	for _, p := range h.Holds {
@@ -124,8 +125,8 @@ func printHistory(rows []historyRow, sameKey bool) error {
 	return err
 }
 
-// historyTime formats at for a table cell. On a terminal, it omits the date if before is on the
-// same day.
+// historyTime formats a time for a table cell. On a terminal, it omits the date if the time is on
+// the same day as previous.
 func historyTime(t *output.Table, at, previous time.Time) string {
 	local := at.Local()
 	switch {

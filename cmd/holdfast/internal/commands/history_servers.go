@@ -36,7 +36,8 @@ func readMergedHistory(
 ) (holdfast.History, coverage, error) {
 	first, err := readHistory(ctx, locks, req, limit)
 	servers := flags.Servers()
-	keepsNone := holdfast.ErrorCode(err) == holdfast.CodeNotFound // another server may keep a history
+	// CodeNotFound means that this server keeps no history, but another server may.
+	keepsNone := holdfast.ErrorCode(err) == holdfast.CodeNotFound
 	if len(servers) == 1 || err != nil && !keepsNone || err == nil && !first.Partial {
 		return first, oneServer, err
 	}
@@ -82,7 +83,9 @@ func readEachServer[T any](ctx context.Context, flags connect.Flags, read func(*
 			known = append(known, results[i])
 		case holdfast.ErrorCode(failure) != holdfast.CodeNotFound:
 			say("%s may know more, but its history cannot be read: %s", server, output.Printable(connect.Message(failure)))
-		case slices.Contains(failures, nil): // If no server keeps a history, the caller's error says so.
+		// Mention this only if another server does keep a history. If none does, the caller reports
+		// an error.
+		case slices.Contains(failures, nil):
 			say("%s keeps no history", server)
 		}
 	}
@@ -92,8 +95,9 @@ func readEachServer[T any](ctx context.Context, flags connect.Flags, read func(*
 	return known, allServers
 }
 
-// mergeHistories combines the histories of servers that share a Redis backend. The result has about
-// limit of the newest entries, lists each hold once, and omits holds that ended before from.
+// mergeHistories combines the histories of servers that share a Redis backend. The result contains
+// the newest entries, about as many as limit. It lists each hold once, and omits holds that ended
+// before cutoff.
 func mergeHistories(histories []holdfast.History, cutoff time.Time, limit int) holdfast.History {
 	// Every server reports the same waiting requests.
 	all := holdfast.History{Partial: histories[0].Partial, Now: histories[0].Now, Waiting: histories[0].Waiting, AllKeys: histories[0].AllKeys}
@@ -107,7 +111,9 @@ func mergeHistories(histories []holdfast.History, cutoff time.Time, limit int) h
 			all.AllKeys = h.AllKeys
 		}
 		all.Since, all.DeadlocksSince = timing.Later(all.Since, h.Since), timing.Later(all.DeadlocksSince, h.DeadlocksSince)
-		if h.Before != nil { // another server may have a more accurate end time
+		// Merge h.Before like any other hold, because another server may have a more accurate end
+		// time for it.
+		if h.Before != nil {
 			all.Holds, asksBefore = append(all.Holds, *h.Before), true
 		}
 	}
@@ -142,7 +148,9 @@ func mergeHistories(histories []holdfast.History, cutoff time.Time, limit int) h
 // hold knows how long its owner waited, and only the server that force-released it knows who
 // requested that.
 func deduplicateHolds(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
-	certainty := map[holdfast.End]int{holdfast.EndUnknown: -2, "": -1} // a current hold may have ended since
+	// Rank the records of a hold by their end. A known end ranks highest, at 0. A record without an
+	// end ranks lower, because the hold may have ended since that server responded.
+	certainty := map[holdfast.End]int{holdfast.EndUnknown: -2, "": -1}
 	index := map[holdfast.Released]int{}
 	for _, p := range holds {
 		id := holdfast.Released{Key: p.Key, UID: p.UID, Version: p.Version}
@@ -157,16 +165,19 @@ func deduplicateHolds(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
 			*h, p = p, *h
 		}
 		h.Waited, h.By = max(h.Waited, p.Waited), cmp.Or(h.By, p.By)
-		if p.Outcome == holdfast.JobSucceeded { // The other server may not know the done mark.
+		// One server's report of success is enough. The other server may not have seen KEY/done
+		// being locked.
+		if p.Outcome == holdfast.JobSucceeded {
 			h.Outcome = p.Outcome
 		}
 	}
 	return unique
 }
 
-// inferMissingEnds ends each hold whose end no server saw, at the grant of the next conflicting
-// hold. Otherwise the key would seem to have two owners, and a hold that ended between two servers'
-// responses would seem to be current. It reorders holds.
+// inferMissingEnds fills in the end of each hold whose end no server saw. It uses the time at which
+// the next conflicting hold was granted. Without this, the key would seem to have two owners, and a
+// hold that ended between two servers' responses would seem to be current. The function reorders
+// the slice.
 func inferMissingEnds(holds []holdfast.PastHold) {
 	slices.SortFunc(holds, func(a, b holdfast.PastHold) int {
 		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(b.Version, a.Version))
@@ -185,8 +196,9 @@ func inferMissingEnds(holds []holdfast.PastHold) {
 			h.End, h.Until = holdfast.EndUnknown, timing.Later(h.From, excluded)
 		}
 		if h.End == holdfast.EndUndelivered || h.From.Equal(h.Until) {
-			// Neither an undelivered upgrade, after which the shared hold continues, nor a hold of
-			// which only the end is known can end an earlier hold.
+			// Do not use h to end an earlier hold in two cases. If h is an undelivered upgrade, the
+			// earlier shared hold continues. If only the end of h is known, there is no grant time
+			// to use.
 			continue
 		}
 		next = h.From

@@ -26,8 +26,8 @@ func (a period) ongoingSuffix() string {
 	return "; that time is not over yet"
 }
 
-// verdict says who held a key during the period a. The function at formats times. The web UI
-// produces the same text, and testdata/past.json in package ui has test cases for both.
+// verdict returns a sentence that says who held a key during the given period. The web UI produces
+// the same text, and testdata/past.json in package ui has test cases for both.
 func verdict(h holdfast.History, a period, formatTime func(time.Time) string) string {
 	holds := inGrantOrder(slices.DeleteFunc(slices.Clone(h.Holds), func(p holdfast.PastHold) bool { return p.From.After(a.until) }), a.from)
 	if len(holds) == 0 {
@@ -48,11 +48,14 @@ func verdict(h holdfast.History, a period, formatTime func(time.Time) string) st
 	return describeOwners(holds, a, formatTime) + known + more + earlierOwnersSuffix(h, holds[0], a, formatTime) + a.ongoingSuffix()
 }
 
-// inGrantOrder sorts holds by fencing token and removes overlaps that are artifacts of timing. With
-// the Redis backend, a server records the end of a hold when it learns of it, which is a few
-// milliseconds late. If a conflicting hold has a token above the hold's Newest, it was granted
-// after that end, so inGrantOrder moves the end back to that grant. Any other overlap is real and
-// is kept. Holds that ended before from are omitted.
+// inGrantOrder sorts holds by fencing token, omits those that ended before cutoff, and removes
+// overlaps that are artifacts of timing.
+//
+// With the Redis backend, a server records the end of a hold when it learns of it, which is a few
+// milliseconds late. The hold can then seem to overlap the next conflicting hold. If that next hold
+// has a token above the first hold's Newest field, it was in fact granted after the first had
+// ended, so inGrantOrder moves the end back to the time of that grant. Any other overlap is real
+// and is kept.
 func inGrantOrder(holds []holdfast.PastHold, cutoff time.Time) []holdfast.PastHold {
 	slices.SortStableFunc(holds, func(a, b holdfast.PastHold) int {
 		return cmp.Or(cmp.Compare(a.Version, b.Version), a.From.Compare(b.From))
@@ -79,8 +82,8 @@ func inGrantOrder(holds []holdfast.PastHold, cutoff time.Time) []holdfast.PastHo
 	return slices.DeleteFunc(holds, func(p holdfast.PastHold) bool { return p.End != "" && p.Until.Before(cutoff) })
 }
 
-// coversPeriod reports whether holds, which must be in grant order, hold the key exclusively for
-// the whole period, so that it cannot have had another owner.
+// coversPeriod reports whether the key was held exclusively for the whole period by the given
+// holds, so that it cannot have had another owner. The holds must be in grant order.
 func coversPeriod(holds []holdfast.PastHold, a period) bool {
 	held := a.from // the key is known to be held until this time
 	for _, p := range holds {
@@ -211,8 +214,8 @@ func ownerSpans(holds []holdfast.PastHold) []ownerSpan {
 // noMatch is the message for a query over all keys that finds nothing.
 const noMatch = "no matching locks or requests"
 
-// describeAbsence returns the message for a period without entries. It qualifies the text none
-// according to how complete the history is for that period.
+// describeAbsence returns the text to print for a period without entries. It qualifies the given
+// message according to how complete the history is for that period.
 func describeAbsence(h holdfast.History, a period, at func(time.Time) string, message string) string {
 	message += permissionSuffix(h)
 	switch {

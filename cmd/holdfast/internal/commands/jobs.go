@@ -69,11 +69,13 @@ func (c *Jobs) Run() error {
 func (c *Jobs) read(ctx context.Context, locks *client.Client) (holdfast.Jobs, coverage, error) {
 	req := holdfast.JobsRequest{Prefix: c.Prefix, Limit: int(c.Limit)}
 	first, err := readJobs(ctx, locks, req)
-	keepsNone := holdfast.ErrorCode(err) == holdfast.CodeNotFound // another server may keep a history
+	// CodeNotFound means that this server keeps no history, but another server may.
+	keepsNone := holdfast.ErrorCode(err) == holdfast.CodeNotFound
 	if len(c.Servers()) == 1 || err != nil && !keepsNone || err == nil && !first.Partial {
 		return first, oneServer, err
 	}
-	// A job that is far down in one server's list can still change its place in the merged list.
+	// Request as many jobs as possible. A job beyond the limit in one server's list can still
+	// affect the order of the merged list.
 	req.Limit = holdfast.MaxPage
 	summaries, covered := readEachServer(ctx, c.Flags, func(locks *client.Client) (holdfast.Jobs, error) {
 		return readJobs(ctx, locks, req)
@@ -104,7 +106,9 @@ func readJobs(ctx context.Context, locks *client.Client, req holdfast.JobsReques
 	summary = jobs.Summarize(jobs.ScanOf(past.Holds), req, func(string) bool { return true }, past.Now)
 	summary.Since, summary.Partial, summary.AllKeys = past.Since, past.Partial, *past.AllKeys
 	if past.Next != "" {
-		// The pages list current holds first and then go back in time.
+		// The history was cut off, so the summary is complete only since the oldest entry that was
+		// read. That is the last entry, because the pages list current holds first and then go back
+		// in time.
 		summary.Since = past.Now
 		if n := len(past.Holds); n > 0 && past.Holds[n-1].End != "" {
 			summary.Since = past.Holds[n-1].Until

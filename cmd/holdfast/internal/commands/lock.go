@@ -65,7 +65,9 @@ func (c *Lock) Run() error {
 	}
 	own := c.UID == ""
 	if own {
-		c.UID = settings.NonEmpty(connect.NewUID()) // no PID, because the hold outlives this process
+		// Unlike in "holdfast run", the uid contains no PID, because the hold outlives this
+		// process.
+		c.UID = settings.NonEmpty(connect.NewUID())
 		fmt.Fprintln(os.Stderr, "uid", c.UID)
 	}
 	signal.Ignore(syscall.SIGPIPE) // survive a closed stdout, so that the keys can be released below
@@ -82,7 +84,9 @@ func (c *Lock) Run() error {
 		} else {
 			err = printTokens(grant.Tokens)
 		}
-		if err != nil && own { // with --uid, the owner can retry, and may have held the keys already
+		// The user cannot unlock the keys without the output, so release them. This is not done
+		// with --uid: that owner can retry, and may have held the keys before this command.
+		if err != nil && own {
 			_, left := locks.Unlock(ctx, holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens})
 			err = errors.Join(err, left)
 		}

@@ -113,8 +113,8 @@ func printLocks(locks []holdfast.Lock) error {
 	return t.Flush()
 }
 
-// appendTrailingCells appends the note, heard and due columns to cells. On a terminal the note
-// comes last. In piped output it comes first of the three, so that its column number stays stable
+// appendTrailingCells appends the last three columns of a row to cells. On a terminal their order
+// is heard, due, note. In piped output the note comes first, so that its column number stays stable
 // for scripts.
 func appendTrailingCells(t *output.Table, note, heard, due string, cells ...string) []string {
 	if t.Human {

@@ -11,8 +11,9 @@ import (
 const amongListed = " among the keys that you may list"
 
 // mayHideKeys reports whether the server may be omitting keys that the caller lacks permission to
-// list. A count request succeeds only with the admin permission or with list on every key. Because
-// admin alone allows no listing, mayHideKeys also tries to read one key.
+// list. It first sends a count request, which succeeds only if the caller has the "admin"
+// permission or may list every key. The "admin" permission alone allows no listing, so mayHideKeys
+// also tries to read one key.
 func mayHideKeys(ctx context.Context, locks *client.Client) bool {
 	_, err := locks.Count(ctx)
 	if holdfast.ErrorCode(err) != holdfast.CodeForbidden {

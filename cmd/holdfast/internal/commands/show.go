@@ -100,7 +100,8 @@ const lastEntries = 5
 func (c *Show) printLatest(ctx context.Context, locks *client.Client, isFree bool) (string, error) {
 	history, covered, err := readMergedHistory(ctx, c.Flags, locks, holdfast.HistoryRequest{Key: c.Key}, 2*lastEntries)
 	if err != nil {
-		return "", context.Cause(ctx) // nil unless interrupted, because the server may keep no history
+		// Ignore the error, because the server may keep no history. Report only an interruption.
+		return "", context.Cause(ctx)
 	}
 	rows, latest := historyRows(history, holdfast.HistoryRequest{}), ""
 	switch {

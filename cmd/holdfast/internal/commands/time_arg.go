@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// timeArg is a past time as the user entered it. It is either an exact instant or a span that starts
-// at Time: a whole second, a minute (such as 02:10) or a day.
+// timeArg is the value of a time flag such as --at: a past time as the user entered it. It is
+// either an exact instant or a span that starts at Time. A span is a whole second, a minute (such
+// as 02:10) or a day.
 type timeArg struct {
 	time.Time
 	span  time.Duration // length of the span; zero for an exact instant
@@ -147,8 +148,9 @@ func (m timeArg) lastBefore(now time.Time) timeArg {
 	}
 }
 
-// localTimeArg returns the timeArg of the given span that starts at the local time t. If t occurred
-// twice, [time.Date] picked just one occurrence, so the result is widened to cover both.
+// localTimeArg returns a timeArg that starts at the local time t and has the given span. When
+// daylight saving time ends, t may occur twice. [time.Date] picks just one occurrence, so the
+// result is widened to cover both.
 func localTimeArg(t time.Time, span time.Duration) timeArg {
 	first, second := t, t
 	for _, turned := range []time.Duration{30 * time.Minute, time.Hour, 2 * time.Hour} {
@@ -165,9 +167,12 @@ func localTimeArg(t time.Time, span time.Duration) timeArg {
 	return timeArg{Time: first, span: second.Sub(first) + span, twice: first != second}
 }
 
-// after resolves m as the end of a range that starts at from. If m has no date, the result is its
-// first occurrence after from. If from is a whole day or a duration, m keeps its most recent
-// occurrence where that is later: "--from 3d --to 03:00" ends at the last 03:00.
+// after resolves m as the end of a range that begins at start. If m has a date, it is returned
+// unchanged. Otherwise the result is normally the first occurrence of m's time of day after start.
+//
+// The exception is a start that was entered as a whole day or as a duration. Then m keeps its most
+// recent occurrence, provided that this is after start. For example, "--from 3d --to 03:00" ends at
+// the last 03:00.
 func (m timeArg) after(start timeArg) timeArg {
 	if !m.daily {
 		return m

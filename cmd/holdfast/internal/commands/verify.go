@@ -78,9 +78,11 @@ func (c *Verify) checkServer(ctx context.Context, locks *client.Client) error {
 	return c.print(past.Report(), "holds")
 }
 
-// sortByFirstEvent orders names by the ID of each file's first event, because a shell glob lists
-// events.log, the newest, before events.log.1. Sorting reads each file an extra time, so names is
-// returned unchanged unless all are regular files.
+// sortByFirstEvent orders names by the ID of each file's first event. This is necessary because a
+// shell glob lists events.log, the newest file, before events.log.1.
+//
+// Sorting reads each file an extra time, which would consume a pipe. If any name is not a regular
+// file, the order is therefore left unchanged.
 func sortByFirstEvent(names []string) []string {
 	first := map[string]uint64{}
 	for _, name := range names {

@@ -15,9 +15,9 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// Complete is the hidden command that the scripts printed by [Command] call. It prints the
-// candidates for the last word of a command line, one per line, each followed by a tab and a
-// description. If it prints nothing, the shell completes file names.
+// Complete implements the hidden command "holdfast complete", which the shell completion scripts
+// call. It prints the candidates for the last word of a command line, one per line, each followed
+// by a tab and a description. If it prints nothing, the shell completes file names.
 type Complete struct {
 	Word []string `arg:"" optional:"" passthrough:"" help:"Words of the command line, without the program name."`
 }
@@ -138,8 +138,8 @@ func (state *parseState) flagNamed(name string) *kong.Flag {
 	return nil
 }
 
-// candidates returns all candidates for the next word. Only lock keys are filtered by the prefix
-// word; the caller filters the rest.
+// candidates returns all candidates for the word that is being completed. Only lock keys are
+// limited to those that start with word; the caller filters the other candidates.
 func (state *parseState) candidates(word string, keys func([]string, string) []string) []candidate {
 	switch {
 	case state.inChildCommand:

@@ -15,7 +15,7 @@ import (
 )
 
 // ExitError converts a server error to an error that carries the matching exit status. If the keys
-// were locked, it queries locks for details about their holders.
+// were locked, it uses the client to look up details about their holders.
 func ExitError(ctx context.Context, locks *client.Client, err error) error {
 	e, ok := errors.AsType[*holdfast.Error](err)
 	if !ok {

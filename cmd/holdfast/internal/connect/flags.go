@@ -114,7 +114,9 @@ func (a *Flags) Call(work func(ctx context.Context, locks *client.Client) error)
 	go func() {
 		select {
 		case s := <-signals:
-			signal.Stop(signals) // a blocked write to stdout ignores ctx, so allow a second signal
+			// Let a second signal terminate the process. Cancelling ctx does not interrupt a
+			// blocked write to stdout.
+			signal.Stop(signals)
 			cancel(exit.Signal(s.(syscall.Signal)))
 		case <-ctx.Done():
 		}

@@ -27,8 +27,7 @@ func OuterOwners() (owners []string) {
 	return owners
 }
 
-// NewUID returns a unique uid made of the host name, parts and a random suffix, separated by
-// slashes.
+// NewUID returns a unique uid of the form HOST/PART/.../RANDOM, with one PART for each argument.
 func NewUID(parts ...string) string {
 	host, err := os.Hostname()
 	if err != nil || holdfast.ValidUID(host) != nil {

@@ -12,8 +12,8 @@ import (
 	"holdfast/internal/access/secret"
 )
 
-// Exit statuses. docs/cli.md lists the statuses of each command. Unavailable through Done follow
-// sysexits.h where possible, and the last three follow the shell's conventions.
+// Exit statuses. docs/cli.md lists the statuses of each command. The values from 69 to 77 follow
+// sysexits.h where possible, and those from 126 follow the shell's conventions.
 const (
 	Failed        = 1   // the command failed
 	Usage         = 2   // invalid flags, arguments or settings
@@ -73,12 +73,17 @@ const kongMissingValue = `expected value value but got "EOL" (<EOL>)`
 
 // OneLine returns the message of err as a single line. It redacts secrets, because the message may
 // quote any argument or variable.
+//
+// Messages with the exit status NotAcquired, Lost or Done are not redacted. They quote lock keys,
+// which can look like secrets but must stay readable.
 func OneLine(err error) string {
 	message := strings.ReplaceAll(err.Error(), kongMissingValue, "needs a value")
 	if status := Status(err); status != NotAcquired && status != Lost && status != Done {
-		message = secret.Redact(message) // the excluded errors quote lock keys, which can look like secrets
+		message = secret.Redact(message)
 	}
-	message = strings.TrimPrefix(message, context.Canceled.Error()+": ") // added by the client before the cause
-	message = strings.TrimPrefix(message, ": ")                          // left by a Signal, which has no text
+	// The client puts "context canceled: " before the cause of a cancellation. Keep only the cause.
+	message = strings.TrimPrefix(message, context.Canceled.Error()+": ")
+	// A Signal has no text, so an error that starts with one has a stray separator.
+	message = strings.TrimPrefix(message, ": ")
 	return strings.Join(strings.FieldsFunc(message, func(r rune) bool { return r == '\n' || r == '\r' }), " ")
 }

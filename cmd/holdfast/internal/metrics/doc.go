@@ -15,5 +15,5 @@
 //   - Hold durations cover all holds; on disk, they start no earlier than the current leader's
 //     term. With Redis, they cover only holds that were unlocked through this server, and are
 //     measured with its wall clock and that of Redis.
-//   - The oldest waiter is that among this server's own clients.
+//   - The oldest waiter is chosen only from the clients of this server.
 package metrics

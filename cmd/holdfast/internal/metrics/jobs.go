@@ -14,8 +14,8 @@ var (
 )
 
 // Jobs adds the metrics of job runs. Every counter is exported from the start, even at zero, so
-// that Prometheus sees the first failure as an increase. The timestamp is absent while no success
-// is known.
+// that Prometheus sees the first failure as an increase. The timestamp of the last success is
+// omitted until a success is known.
 func (s *Set) Jobs(read func(context.Context) []jobs.Stats) {
 	s.add(func(to sink) {
 		ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Since formats the time that lies ago in the past, as in "2026-03-01 02:10:00 (5m0s ago)".
+// Since formats a past time, given as a duration before now, as in "2026-03-01 02:10:00 (5m0s
+// ago)".
 func Since(ago time.Duration) string {
 	return time.Now().Add(-ago).Format(time.DateTime) + " (" + Rounded(ago) + " ago)"
 }

@@ -45,8 +45,8 @@ func newTracker() *tracker {
 	return t
 }
 
-// roots returns the children of this process that belong to the job, with their descendants: the
-// command, and adopted orphans.
+// roots returns the children of this process that belong to the job: the command and any adopted
+// orphans. Each result is linked to its descendants.
 func (t *tracker) roots() ([]*process, error) {
 	snapshot, err := listProcesses()
 	if err != nil {
@@ -54,8 +54,8 @@ func (t *tracker) roots() ([]*process, error) {
 	}
 	ownGroup := syscall.Getpgrp()
 	return slices.DeleteFunc(childrenOf(os.Getpid(), snapshot), func(p *process) bool {
-		// The job starts in a new process group, so an orphan in the group of this process
-		// descends from an inherited process.
+		// Exclude the inherited processes and their orphans. The job starts in a new process group,
+		// so an orphan that is in this process's own group must descend from an inherited process.
 		return t.inherited[p.processID] || len(t.inherited) > 0 && p.group == ownGroup
 	}), nil
 }
@@ -73,9 +73,9 @@ func (g *group) roots() []*process {
 	return roots
 }
 
-// signalJob sends s once to every process of the job. It skips the descendants of a nested
-// "holdfast run", which forwards the signal itself, because many programs abort their cleanup on a
-// second signal.
+// signalJob sends s to every process of the job. Each process must get the signal only once,
+// because many programs abort their cleanup on a second signal. signalJob therefore skips the
+// descendants of a nested "holdfast run", which forwards the signal itself.
 func (g *group) signalJob(s syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -87,7 +87,9 @@ func (g *group) signalJob(s syscall.Signal) {
 		case s == syscall.SIGTERM:
 			p.signal(syscall.SIGCONT, signaledGroup)
 			g.signaled[p.processID] = s
-		case !p.running || p.ignores(s): // not recorded, so it gets SIGTERM if the command exits
+		// The process will not act on s. Do not record it as signaled, so that it still gets
+		// SIGTERM when the command exits.
+		case !p.running || p.ignores(s):
 		case g.signaled[p.processID] != syscall.SIGTERM:
 			g.signaled[p.processID] = s
 		}
@@ -115,10 +117,12 @@ func (g *group) killJob() {
 	})
 }
 
-// terminateOrphans sends SIGTERM to the processes that outlive the command. It skips those that are
-// already shutting down because they received SIGTERM or cause, the signal that ended the command.
-// The children of such a process may be part of its cleanup, so they are signaled only once they
-// become orphans themselves.
+// terminateOrphans sends SIGTERM to the processes that outlive the command. The cause argument is
+// the signal that ended the command.
+//
+// A process that has already received SIGTERM or that signal is shutting down, and is skipped. Its
+// children may be part of its cleanup, so they are signaled only once they become orphans
+// themselves.
 func (g *group) terminateOrphans(cause syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -58,8 +58,8 @@ func (c *Command) validateDone() error {
 	return nil
 }
 
-// skipIfDone returns held if the job must run. Otherwise it unlocks the key and returns the error
-// that determines the exit status.
+// skipIfDone checks whether the job is already done. If not, it returns the hold unchanged.
+// Otherwise it unlocks the key and returns the error that determines the exit status.
 func (c *Command) skipIfDone(ctx context.Context, locks *client.Client, held *client.Held) (*client.Held, error) {
 	stop := c.reportWait(ctx, holdfast.Keys(c.doneKey()))
 	done, err := locks.Check(ctx, []string{c.doneKey()})
@@ -80,7 +80,8 @@ func (c *Command) skipIfDone(ctx context.Context, locks *client.Client, held *cl
 	return nil, c.alreadyDone(message)
 }
 
-// alreadyDone returns the exit error of a run whose work another run has done or will do.
+// alreadyDone returns the exit error for a run that is skipped because another run has done the
+// work or will do it.
 func (c *Command) alreadyDone(message string) error {
 	status := exit.Done
 	if c.ConflictExitCode != exit.NotAcquired {
@@ -127,12 +128,13 @@ func (c *Command) lockDone(ctx context.Context, locks *client.Client) error {
 		UID: c.owner, Keys: holdfast.Keys(c.doneKey()), Exp: time.Duration(c.Done), Note: c.Note,
 	})
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked {
-		return nil // another owner has set the mark, which can happen with --keep-going
+		// Another owner has already locked KEY/done, which can happen with --keep-going.
+		return nil
 	}
 	return err
 }
 
-// noteFailure records the exit status of a failed command in the note of held.
+// noteFailure records the exit status of a failed command in the hold's note.
 func (c *Command) noteFailure(locks *client.Client, held *client.Held, failure error) {
 	c.noteOutcome(locks, held, jobs.StatusNote(exit.Status(failure), c.Note))
 }
@@ -143,7 +145,7 @@ func (c *Command) noteInterruption(locks *client.Client, held *client.Held) {
 	c.noteOutcome(locks, held, jobs.ErrorNote("interrupted", c.Note))
 }
 
-// noteOutcome replaces the note of held, so that the history shows how the run ended. It is best
+// noteOutcome replaces the hold's note, so that the history shows how the run ended. It is best
 // effort: it waits for at most jobs.NoteTimeout, and reports no error.
 func (c *Command) noteOutcome(locks *client.Client, held *client.Held, note string) {
 	ctx, cancel := context.WithTimeout(context.Background(), jobs.NoteTimeout)
@@ -152,7 +154,8 @@ func (c *Command) noteOutcome(locks *client.Client, held *client.Held, note stri
 		UID: c.owner, Keys: holdfast.Keys(c.Key...), Exp: jobs.NoteTTL, Note: connect.ShortNote(note),
 	})
 	if err == nil && !slices.Equal(grant.Tokens, held.Tokens()) {
-		// The lock had been force-released, so the request has created a new hold.
+		// The original hold had been force-released, so the request created a new hold instead of
+		// updating the note. Release the new hold.
 		_, _ = locks.Unlock(ctx, holdfast.UnlockRequest{UID: c.owner, Tokens: grant.Tokens})
 	}
 }

@@ -33,7 +33,7 @@ func terminationLead(exp time.Duration) time.Duration { return exp * 7 / 30 }
 // graceAfterExpiry returns the time between SIGTERM and SIGKILL when the hold is already gone.
 func graceAfterExpiry(exp time.Duration) time.Duration { return min(exp/5, 2*time.Second) }
 
-// watchExpiry returns a channel that is closed when held is about to expire or ctx is done. It
+// watchExpiry returns a channel that is closed when the hold is about to expire or ctx is done. It
 // polls, because timers do not advance while the machine is suspended.
 func watchExpiry(ctx context.Context, held *client.Held, exp time.Duration) <-chan struct{} {
 	expiring := make(chan struct{})
@@ -47,7 +47,7 @@ func watchExpiry(ctx context.Context, held *client.Held, exp time.Duration) <-ch
 	return expiring
 }
 
-// stillHeld asks the server whether held still exists, by renewing it. It is used when the hold
+// stillHeld asks the server whether the hold still exists, by renewing it. It is used when the hold
 // could not be renewed in time but the command exited before it was signaled.
 func (c *Command) stillHeld(locks *client.Client, held *client.Held, signals <-chan os.Signal) (still bool) {
 	if !errors.Is(held.Err(), client.ErrNotExtended) {

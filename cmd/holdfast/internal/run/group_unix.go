@@ -134,13 +134,16 @@ func (g *group) reportStop(pid int, how syscall.Signal) {
 	}
 }
 
-// killGroup sends s to the command's process group, if its ID cannot have been reused. It returns
-// that ID, or noGroup if it sent nothing. roots is the result of g.roots, or nil. g.mu must be held.
+// killGroup sends s to the command's process group, and returns the group's ID. If the ID may have
+// been reused by another group, it sends nothing and returns noGroup. roots is the result of
+// g.roots, or nil. g.mu must be held.
 //
-// Unlike signals to single processes, a signal to a group also reaches a child that is being forked.
+// Unlike signals to single processes, a signal to a group also reaches a child that is being
+// forked.
 func (g *group) killGroup(s syscall.Signal, roots []*process) int {
 	if g.commandReaped && g.tracker != nil {
-		// The ID stays reserved while an unreaped child of this process is a member.
+		// The command has been reaped, so the group ID is safe to use only while another member
+		// keeps it reserved. That is certain if the member is an unreaped child of this process.
 		if !slices.ContainsFunc(roots, func(p *process) bool { return p.group == g.pid }) {
 			return noGroup
 		}
@@ -183,9 +186,9 @@ func (g *group) signalCommand(s syscall.Signal) {
 	}
 }
 
-// relayStop handles a command that was stopped by the job-control signal how, as a shell would. It
-// either gives the command the terminal, or stops this process too so that the parent shell
-// notices. When this process resumes, it resumes the command if mayResume returns true.
+// relayStop handles a command that was stopped by a job-control signal, as a shell would. It either
+// gives the command the terminal, or stops this process too so that the parent shell notices. When
+// this process resumes, it resumes the command if mayResume returns true.
 func (g *group) relayStop(stopSignal syscall.Signal, mayResume func() bool) {
 	if g.terminal == nil {
 		return // without a terminal, the sender is responsible for resuming it
@@ -219,7 +222,8 @@ func (g *group) relayStop(stopSignal syscall.Signal, mayResume func() bool) {
 // stops together with this process, and resumes with it if mayResume returns true.
 func (g *group) relayTTIN(mayResume func() bool) {
 	if g.terminal == nil {
-		g.signalGroup(syscall.SIGTTIN) // as with SIGTSTP, this process keeps renewing the lock
+		// Stop only the command, as for SIGTSTP. This process keeps running and renews the lock.
+		g.signalGroup(syscall.SIGTTIN)
 		return
 	}
 	if !g.inBackground() {
@@ -279,7 +283,7 @@ func (g *group) foreground() int {
 	return pgrp
 }
 
-// ownProcessGroup is the target of suspend that stands for all processes in this process's group.
+// ownProcessGroup can be passed to suspend to stop all processes in this process's group.
 const ownProcessGroup = 0
 
 // suspend stops target as Ctrl-Z would, and returns when this process resumes. The target is either

@@ -95,14 +95,16 @@ func ensurePrivateDir(dir string) error {
 	return nil
 }
 
-// lock locks the file with the flock operation how, and makes it inheritable by the command.
+// lock locks the file, and makes it inheritable by the command. The how argument is the operation
+// for flock(2).
 func (f *keyFile) lock(how int) (err error) {
 	f.file, err = lockPath(f.path, how, func() (*os.File, error) { return os.OpenFile(f.path, os.O_RDWR|os.O_CREATE, 0o600) })
 	return err
 }
 
-// lockPath opens path by calling open, locks it with the flock operation how, and makes it
-// inheritable by the command. If the file was deleted while lockPath was waiting, it starts over.
+// lockPath opens path by calling open, locks the file, and makes it inheritable by the command. The
+// how argument is the operation for flock(2). If the file was deleted while lockPath was waiting,
+// it starts over.
 func lockPath(path string, how int, open func() (*os.File, error)) (*os.File, error) {
 	for {
 		file, err := open()

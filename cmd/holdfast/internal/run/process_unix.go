@@ -60,7 +60,8 @@ func childrenOf(pid int, snapshot []*process) []*process {
 		case p.pid == pid:
 		case p.parent == pid:
 			children = append(children, p)
-		case parent != nil && parent.start <= p.start: // a younger "parent" has a reused PID
+		// A process that started after p cannot be its parent; it has only reused the parent's PID.
+		case parent != nil && parent.start <= p.start:
 			parent.children = append(parent.children, p)
 		}
 	}

@@ -15,17 +15,18 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// atLeastSlack is how far a hold may outlast --at-least before this process stays alive to release
-// it on time.
+// atLeastSlack is how much longer than --at-least a hold may last if it is left to expire. If it
+// would last longer than that, this process stays alive and releases it on time.
 const atLeastSlack = time.Second
 
-// release releases the keys after the command has exited, but keeps them locked for the duration
-// rest, which is what remains of --at-least. It reports whether the hold was lost while the command
-// ran.
+// release releases the keys after the command has exited, and reports whether the hold was lost
+// while the command ran. If part of --at-least remains, the keys stay locked for that remaining
+// time.
 //
-// Where possible, it renews the hold with a TTL of rest and lets it expire, so that this process
-// can exit. A renewal never shortens a TTL, so if the hold would last longer, release sleeps for
-// rest and then unlocks. A signal skips that step, and the keys expire within --exp.
+// Where possible, release sets the TTL to the remaining time and lets the hold expire, so that this
+// process can exit. A renewal never shortens a TTL, however. If the hold would last too long,
+// release sleeps for the remaining time and then unlocks. After a signal it neither sleeps nor
+// unlocks, and the keys expire within --exp.
 func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Duration) (lost bool) {
 	if remaining <= 0 {
 		c.unlock(g.held)
@@ -35,7 +36,9 @@ func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Du
 	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)
 	defer cancel()
 	if c.Bind {
-		locks.Close() // renewing without the stream unbinds the hold, so that it outlives this process
+		// Close the stream first. A renewal without the stream unbinds the hold from its
+		// connection, so that the hold outlives this process.
+		locks.Close()
 	}
 	tokens := g.held.Tokens()
 	extension, err := locks.Extend(ctx, holdfast.ExtendRequest{UID: g.held.UID(), Tokens: tokens, Exp: remaining})

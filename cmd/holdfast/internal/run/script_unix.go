@@ -48,7 +48,7 @@ func readHead(path string) []byte {
 	return head
 }
 
-// firstLineHint diagnoses the "#!" line of the script name, or returns "" if it finds no problem.
+// firstLineHint diagnoses the "#!" line of the named script, or returns "" if it finds no problem.
 // The kernel reports a bad "#!" line misleadingly, as a missing file or a wrong executable format.
 func firstLineHint(name string) string {
 	path, err := exec.LookPath(name)

@@ -51,8 +51,9 @@ func exitCode(status syscall.WaitStatus) int {
 // commandExited records the status of the command, and starts the shutdown of an interrupted job.
 func (g *supervisor) commandExited(status syscall.WaitStatus) {
 	g.status = &status
-	// A service manager may signal this process and the command together, and the command may exit
-	// first.
+	// Handle pending signals first, so that the job counts as interrupted. A service manager may
+	// signal this process and the command together, and the command's exit may be noticed before
+	// the signal.
 	for len(g.signals) > 0 {
 		g.forward((<-g.signals).(syscall.Signal))
 	}
@@ -76,8 +77,8 @@ func (g *supervisor) commandExited(status syscall.WaitStatus) {
 	}
 }
 
-// finished reports whether the lock may be released. After a normal exit of the command, that is
-// immediately, so that a job can start a daemon.
+// finished reports whether the lock may be released. If the command exited normally, the lock is
+// released without waiting for its descendants, so that a job can start a daemon.
 func (g *supervisor) finished() bool {
 	if g.status == nil {
 		return false

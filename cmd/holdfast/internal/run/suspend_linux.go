@@ -23,10 +23,13 @@ func catchTTIN() chan os.Signal {
 	return signals
 }
 
-// withDefaultTTIN calls stop while SIGTTIN has its default action, which stops this process.
-// Package os/signal cannot restore that action once the signal has been caught. SIGSTOP is no
-// substitute: a parent such as sudo or an outer holdfast run hands over the terminal only after
-// SIGTTIN, and SIGSTOP also stops a process that no shell can continue.
+// withDefaultTTIN calls stop while SIGTTIN has its default action, which stops this process. It
+// sets the action with a system call, because package os/signal cannot restore the default once the
+// signal has been caught.
+//
+// Stopping with SIGSTOP instead would not work. A parent such as sudo or an outer holdfast run
+// hands over the terminal only after SIGTTIN, and SIGSTOP stops a process even if no shell can
+// continue it.
 func withDefaultTTIN(stop func()) {
 	var defaultAction, previous sigaction
 	if err := setSigaction(syscall.SIGTTIN, &defaultAction, &previous); err != nil {

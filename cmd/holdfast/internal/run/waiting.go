@@ -17,14 +17,15 @@ import (
 )
 
 const (
-	// reportAfter is how long a request waits before its blocker is printed. outageAfter is how
-	// long it waits before an outage is printed. It exceeds the default --patience, so that a
-	// request that is about to fail does not report the outage twice.
+	// reportAfter is how long a request waits before its blocker is printed, and outageAfter is how
+	// long it waits before an outage is printed. outageAfter exceeds the default --patience, so
+	// that a request that is about to fail does not report the outage twice.
 	reportAfter = time.Second
 	outageAfter = 10 * time.Second
 
-	// The blocker is polled at an interval of the elapsed time divided by pollDivisor, but at least
-	// minPollInterval. A long wait thus prints few lines even if the holder changes often.
+	// The interval between polls for the blocker is the time waited so far divided by pollDivisor,
+	// but at least minPollInterval. A long wait thus prints few lines even if the holder changes
+	// often.
 	minPollInterval = 2 * time.Second
 	pollDivisor     = 10
 
@@ -45,7 +46,7 @@ type waitReporter struct {
 }
 
 // reportWait prints progress messages while a request for asks is waiting, unless --quiet is set.
-// See the reportWait function for the result.
+// The returned function stops the messages; see the package-level function [reportWait].
 func (c *Command) reportWait(ctx context.Context, asks []holdfast.Ask) (stop func(locked bool)) {
 	if c.Quiet {
 		return func(bool) {}
@@ -65,12 +66,12 @@ func (w *waitReporter) report(ctx context.Context) (stop func(locked bool)) {
 	return reportWait(ctx, after, w.findBlocker)
 }
 
-// reportWait calls lookup after the delay after, and then periodically. It prints the text that
+// reportWait calls lookup after the given delay, and then periodically. It prints the text that
 // lookup returns whenever the blocker changes or repeatAfter has passed. If nothing blocks the
 // request, lookup must return an empty text.
 //
-// The returned function stops the reporting. If locked is true and a blocker was printed, it also
-// prints how long the wait took. It waits at most reportAfter for a blocked stderr.
+// The returned function stops the reporting. If its argument is true and a blocker was printed, it
+// also prints how long the wait took. If stderr is blocked, it waits for at most reportAfter.
 func reportWait(ctx context.Context, delay time.Duration, lookup func(context.Context) (holdfast.Blocker, string)) (stop func(locked bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended, done := make(chan bool, 1), make(chan struct{})

@@ -104,8 +104,8 @@ func (c *Command) tls(ctx context.Context, log *slog.Logger) (*tls.Config, error
 	return source.Server(), nil
 }
 
-// reloadOnChange reloads source whenever files change, until ctx is done. The caller must create
-// files before source first reads them, so that no change is missed.
+// reloadOnChange reloads source whenever the watched files change, until ctx is done. So that no
+// change is missed, the caller must create the [reload.Files] before source first reads the files.
 func reloadOnChange(ctx context.Context, log *slog.Logger, what string, files *reload.Files, source *certs.Source) {
 	go files.Watch(ctx, func() error {
 		if err := source.Reload(); err != nil {
@@ -139,8 +139,8 @@ func (c *Command) exposed(addr net.Addr) bool {
 	return c.AuthFile == "" && !certified && !certs.IsLoopbackAddr(addr)
 }
 
-// checkExposure returns an error if addr is exposed and --insecure is not set. The error quotes
-// setting and value, which configured the address.
+// checkExposure returns an error if addr is exposed and --insecure is not set. The setting and
+// value arguments say how the address was configured, for use in the error message.
 func (c *Command) checkExposure(addr net.Addr, setting, value string) error {
 	if !c.exposed(addr) || c.Insecure {
 		return nil

@@ -63,8 +63,8 @@ func (c *Command) checkRedisPrefix(ctx context.Context, log *slog.Logger, option
 	return nil
 }
 
-// hasRedisState reports whether a store with options has ever written to Redis. It retries until
-// Redis responds, and logs the message why after the first failure.
+// hasRedisState reports whether a store with the given options has ever written to Redis. It
+// retries until Redis responds, and logs message after the first failure.
 func hasRedisState(ctx context.Context, log *slog.Logger, options redisstore.Options, message string) (bool, error) {
 	for logged := false; ; logged = true {
 		found, err := redisstore.Exists(ctx, options)

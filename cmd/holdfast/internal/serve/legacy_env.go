@@ -91,7 +91,10 @@ func (c *Command) checkLegacyLocation(ctx context.Context, log *slog.Logger) err
 	chosen, err := c.location()
 	legacy, failed := before.location()
 	if err != nil || failed != nil || legacy.kind == inMemory || legacy.equal(chosen) {
-		return nil // an invalid URL is reported later, and earlier releases rejected it too
+		// Nothing can be lost: the old store was in memory, the location is unchanged, or a URL is
+		// invalid. Earlier releases rejected an invalid URL, and this one reports it when it opens
+		// the store.
+		return nil
 	}
 	if found, err := legacy.hasState(ctx, log, chosen); !found || err != nil {
 		return err
@@ -102,9 +105,9 @@ func (c *Command) checkLegacyLocation(ctx context.Context, log *slog.Logger) err
 		names, chosen, legacy, settings.Prefix))
 }
 
-// hasState reports whether a store has ever used loc. If loc is on the same Redis server as chosen,
-// hasState blocks until Redis responds. Any other Redis server gets a single attempt, because it
-// may not exist: earlier releases defaulted to localhost.
+// hasState reports whether a store has ever used loc. If loc is on the same Redis server as the
+// chosen location, hasState blocks until Redis responds. Any other Redis server gets a single
+// attempt, because it may not exist: earlier releases defaulted to localhost.
 func (loc storeLocation) hasState(ctx context.Context, log *slog.Logger, chosen storeLocation) (bool, error) {
 	if loc.kind == onDisk {
 		empty, err := raftstore.IsEmpty(loc.dir)

@@ -87,8 +87,8 @@ func (o *logOutput) withPriority(w io.Writer, level slog.Level) io.Writer {
 const flushTime = time.Second
 
 // end logs err as the reason for exiting, after all other lines, and flushes the log. The returned
-// error has the exit status of err but no message, because printing one would block main forever
-// if stderr is not being read.
+// error has the exit status of err but no message. If it had one, main would print it, and would
+// block forever if stderr is not being read.
 func end(lines *logOutput, err error) error {
 	lines.BeginShutdown()
 	defer lines.Flush(flushTime)

@@ -55,7 +55,8 @@ func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Co
 		if err != nil {
 			return nil, nil // raftstore.Node.Valid reports the error
 		}
-		authenticates := c.AuthFile != "" || c.TLSClientCA != "" // an open peer port would bypass this
+		// If clients must authenticate, an open peer port would let them bypass that.
+		authenticates := c.AuthFile != "" || c.TLSClientCA != ""
 		switch isLoopback := certs.IsLoopbackHost(host); {
 		case isLoopback && !authenticates:
 		case isLoopback, c.PeerInsecure:
@@ -76,7 +77,7 @@ func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Co
 }
 
 // warnPeerNameMismatch logs a warning if this node's certificate is not valid for the host in
-// address. Without it, the log would show only that other nodes close their connections.
+// address. Without the warning, the log would show only that other nodes close their connections.
 func warnPeerNameMismatch(log *slog.Logger, secure *tls.Config, address string) {
 	host, _, _ := net.SplitHostPort(address) // already checked by raftstore.Node.Valid
 	leaf := secure.Certificates[0].Leaf

@@ -10,9 +10,11 @@ import (
 
 // warnRedisVariables logs a warning for each variable that other programs use for the Redis
 // password, user or database. Holdfast ignores these variables because they may be meant for
-// another program in the same environment: applying them could move the locks to another database
-// or break a working login. A variable that agrees with the Redis URL is not reported, since URLs
-// are often built from them.
+// another program in the same environment. Applying them could move the locks to another database
+// or break a working login.
+//
+// There is no warning for a variable that agrees with the Redis URL, because the URL is often built
+// from these variables.
 func (c *Command) warnRedisVariables(log *slog.Logger) {
 	if c.chosenStore() != inRedis {
 		return

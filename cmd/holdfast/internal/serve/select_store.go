@@ -25,7 +25,7 @@ func (k *storeKind) UnmarshalText(text []byte) error {
 	return readWord(k, text, "disk", "memory", "redis")
 }
 
-// readWord stores in word the element of choices that matches text, ignoring case.
+// readWord finds the element of choices that matches text, ignoring case, and stores it in *word.
 func readWord[W ~string](word *W, text []byte, choices ...string) error {
 	lower := strings.ToLower(string(text))
 	if !slices.Contains(choices, lower) {
@@ -59,7 +59,9 @@ func (c *Command) AfterApply(sources *settings.Sources) error {
 	for _, wrong := range sources.Invalid {
 		usedBy := storeKind(wrong.Flag.Tag.Get(settings.UsedByTag))
 		if usedBy == inRedis && chosen == onDisk && c.Store == "" {
-			chosen = inRedis // a valid value would have selected Redis
+			// With a valid value, this Redis setting would have selected the Redis store. Report
+			// the error instead of silently using the disk.
+			chosen = inRedis
 		}
 		hidden := c.RedisURL != "" && (wrong.Flag.Name == "redis-host" || wrong.Flag.Name == "redis-port")
 		if usedBy == chosen && !hidden {

@@ -106,12 +106,13 @@ func (c *Command) probeClient() (*http.Client, error) {
 // creates a cluster.
 const selfProbeTimeout = 2 * time.Second
 
-// checkJoin decides whether a new node joins a cluster or creates one, in the case where --join is
+// checkJoin decides whether a new node joins a cluster or creates one. It applies only if --join is
 // a single URL that may be the node's own. If the URL leads to this process, checkJoin clears
-// node.Join.
+// node.Join, so that the node creates a cluster.
 //
-// A URL with any other host is never probed. It may be a name shared by all nodes, and this node
-// may be the only one responding, which must not result in a second cluster.
+// A URL that names a different host is never probed. That name may be shared by all nodes, and this
+// node may be the only one responding at the moment. The probe would then make it create a second
+// cluster.
 func (c *Command) checkJoin(ctx context.Context, node *raftstore.Node, self *selfProbe, log *slog.Logger) error {
 	server := clientenv.Unquote(string(c.Join))
 	isOwnURL := node.Join == nil // the URL is textually this node's own

@@ -232,7 +232,7 @@ func (c *Command) options(limits api.Limits, keyring *auth.Keyring, log *slog.Lo
 	}
 }
 
-// newHandler returns the API handler for store, and the metrics that cover both.
+// newHandler returns the API handler for store, and the metrics of the handler and the store.
 func newHandler(store *store, options api.Options, expiries *certExpiries, version Version) (*api.Handler, *metrics.Set) {
 	metricSet := metrics.New(string(version), store.kind)
 	metricSet.Ready(store.ready)

@@ -58,7 +58,8 @@ func parseDuration(text string) (time.Duration, error) {
 	if strings.Trim(days, "0123456789.") != "" {
 		return 0, errDuration
 	}
-	// Repeating the number 24 times as hours leaves fractions and overflow to the standard parser.
+	// Write N days as "Nh" repeated 24 times, which time.ParseDuration adds up. It then also takes
+	// care of fractions and overflow.
 	return time.ParseDuration(sign + strings.Repeat(days+"h", 24) + rest)
 }
 

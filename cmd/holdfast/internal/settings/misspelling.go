@@ -9,8 +9,8 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Misspelling describes a variable, Name, that was found in Source and is probably a typo for
-// Setting.
+// Misspelling describes a variable whose name is probably a typo. Name is the variable's name,
+// Source says where it was found, and Setting is the name that was probably meant.
 type Misspelling struct{ Name, Source, Setting string }
 
 // otherVariables lists variables that other programs commonly use and that would otherwise be

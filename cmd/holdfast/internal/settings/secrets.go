@@ -13,9 +13,10 @@ import (
 
 var errSecret = errors.New("the value looks like a private key, an access token or a URL with a password, which is not allowed here")
 
-// checkNoSecret returns an error if value looks like a secret and flag takes an address, a node ID
-// or a directory. Such values are logged, sent to DNS servers and shown to clients. Flags that name
-// files need no check, because secret.ReadFile omits such a value from its errors.
+// checkNoSecret returns an error if value looks like a secret. It checks only flags that take an
+// address, a node ID or a directory, because their values are logged, sent to DNS servers and shown
+// to clients. Flags that name files need no check, because secret.ReadFile omits such a value from
+// its errors.
 func checkNoSecret(flag *kong.Flag, value string) error {
 	switch flag.PlaceHolder {
 	case "URL":

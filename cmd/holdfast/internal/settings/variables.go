@@ -51,8 +51,9 @@ func (s *Sources) Lookup(variable string) []Assignment {
 	return all
 }
 
-// platformVariables are often set by shells and hosting platforms. Their prefixed forms may
-// therefore override them without causing a conflict error.
+// platformVariables lists the variables that shells and hosting platforms often set. Setting a
+// variable both with and without [Prefix] to different values is normally an error. For these
+// variables, the prefixed form wins instead.
 var platformVariables = map[string]bool{"HOST": true, "PORT": true}
 
 // find returns the value of flag from the first source that sets any of names. If one source sets

@@ -17,7 +17,8 @@ import (
 const form = "application/x-www-form-urlencoded"
 
 // Check validates a request and its response against the document. It returns a description of the
-// mismatch, or "" if there is none. sent and body are the request and response bodies.
+// mismatch, or "" if there is none. The sent argument is the request body, and the body argument is
+// the response body.
 func (d *Document) Check(request *http.Request, sent []byte, response *http.Response, body []byte) string {
 	head := request.Method == http.MethodHead
 	if response.StatusCode == http.StatusNotFound || response.StatusCode == http.StatusMethodNotAllowed { // the path may not be in the document

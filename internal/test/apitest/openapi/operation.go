@@ -47,8 +47,8 @@ type part struct {
 	fields  map[string]any
 }
 
-// field returns the object in the field name of p, following any $ref. The result is empty if there
-// is no such object.
+// field returns the object that p contains under the given name, following any $ref. The result is
+// empty if there is no such object.
 func (r *reader) field(p part, name string) part {
 	fields, _ := p.fields[name].(map[string]any)
 	return r.follow(part{p.pointer + "/" + strings.NewReplacer("~", "~0", "/", "~1").Replace(name), fields})

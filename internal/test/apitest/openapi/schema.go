@@ -21,7 +21,8 @@ var keywords = map[string]func(value any) []any{
 	"properties": named,
 }
 
-// single, list and named return the subschemas in a keyword's value, for each shape of value.
+// The functions single, list and named extract the subschemas from a keyword's value. They handle a
+// single schema, an array of schemas, and a map from names to schemas, respectively.
 func single(value any) []any { return []any{value} }
 func list(value any) []any   { return value.([]any) }
 func named(value any) []any  { return slices.Collect(maps.Values(value.(map[string]any))) }

@@ -228,7 +228,9 @@ func (p *page) typeSections(schemas node) {
 				section := &page{types: p.types}
 				section.block("### %s", name)
 				section.block("%s", schema.text("description"))
-				section.fieldTable(fieldsOf(schema, ""), name == "Ask") // the only type that responses never contain
+				// Ask is the only type that never appears in a response, so only its table is
+				// formatted as a request.
+				section.fieldTable(fieldsOf(schema, ""), name == "Ask")
 				sections[name] = section.String()
 				p.problems = append(p.problems, section.problems...)
 			}

@@ -80,7 +80,8 @@ func list() []client.Lock {
 	return answer[*client.Page](locks.List(ctx, client.ListParams{Key: client.NewOptKey(key)})).Locks
 }
 
-// answer returns the response got as a T, and exits if it has another type.
+// answer asserts that a response has the type T, and returns it. It exits if the response has
+// another type.
 func answer[T any](got any, err error) T {
 	check(err)
 	expected, ok := got.(T)
