@@ -9,8 +9,8 @@ info:
     Holdfast is a distributed lock service. This reference describes every route of its HTTP API. An "older server" is a
     build from before version 1.0. If you are new to the API,
     start with the [HTTP tutorial](docs/http-tutorial.md), which also explains
-    [what a client has to do](docs/http-tutorial.md#what-a-client-has-to-do) to use locks safely: renew them, retry and
-    withdraw requests, stop working when a lock is lost, and pass on fencing tokens.
+    [what a client has to do](docs/http-tutorial.md#what-a-client-has-to-do) to use locks safely. A client must renew
+    its locks, stop working when a lock is lost, and pass on fencing tokens. It must also retry and withdraw requests.
 
     ## Conventions
 
@@ -35,15 +35,16 @@ info:
 
     If the server has an `--auth-file`, send an access token in the header `Authorization: Bearer TOKEN`, or use a client
     certificate. Each route states the [permission](docs/tls-and-authentication.md#permissions) that it requires. Listings
-    and events omit the keys that the caller may not see, and deadlock cycles show such names as `(hidden)`.
+    and events omit the keys that the caller is not allowed to see. In a deadlock cycle, `(hidden)` replaces each key
+    and uid that the caller is not allowed to see.
 
     A server without an auth file allows every request.
 
     ### Common headers
 
-    - `X-Request-Id` in a request sets an ID of 1 to 128 visible ASCII characters. The server logs the ID and returns it in
-      the same response header. A W3C `traceparent` header can be used instead, in which case its trace ID becomes the
-      request's ID. Malformed values are ignored.
+    - `X-Request-Id` in a request sets an ID of 1 to 128 visible ASCII characters. The server logs the ID and returns it
+      in the `X-Request-Id` response header. You can send a W3C `traceparent` header instead, and the server then uses
+      the trace ID as the request's ID. Malformed values are ignored.
     - `Holdfast-Service` is the name of the service, and is included in every response once the server has started. Servers
       with different names do not share locks, so a client must fail over only to servers that report the same name.
     - `Retry-After` accompanies status 429 and 503, and gives the number of seconds to wait before retrying.
@@ -72,11 +73,13 @@ info:
     | 503 | `unavailable` | The service cannot handle the request right now. If `outcome` is `unknown`, the request may have taken effect. |
     | 505 | `invalid` | The HTTP version is not supported. |
 
-    After a 503 or a missing response, it is safe to retry any lock operation except a forced release without `max_version`.
+    After a 503 or a missing response, it is safe to retry a lock operation. The one exception is a forced release, which
+    is safe to retry only if it sets `max_version`.
 
-    Any route can fail with 405, 417, 429, 431, 501 or 505, because the server checks for these before it runs the route. In
-    two cases there is no JSON body. A TLS connection that exceeds the connection limit is closed without a response. Over
-    HTTP/2, oversized headers result in a line of HTML or a closed connection.
+    Any route can fail with 405, 417, 429, 431, 501 or 505, because the server checks for these before it runs the
+    route. Two of these failures have no JSON body. First, if a TLS connection exceeds the connection limit, the server
+    closes it without a response. Second, if an HTTP/2 request has oversized headers, the server responds with a line of
+    HTML or closes the connection.
 servers:
   - url: /
 security:
@@ -107,8 +110,8 @@ paths:
       operationId: lock
       summary: Acquire a lock on one or more keys
       description: |
-        Locks all of the given keys or none of them. If another owner holds a key, the request fails immediately with
-        409, unless `wait` is set. Requires the `lock` permission.
+        Locks all of the given keys or none of them. By default, the request fails immediately with 409 if another owner
+        holds a key. To wait for the keys instead, set `wait`. Requires the `lock` permission.
 
         The request is safe to retry. If the uid already holds the keys, the server renews the locks and returns the
         same fencing token. To cancel a waiting request, close the connection or
@@ -162,8 +165,8 @@ paths:
         Releases the locks that the lock tokens identify. A lock is released only if its uid, key and fencing token all
         match. Requires the `lock` permission.
 
-        A token whose lock has already ended or belongs to another uid is omitted from `unlocked`. This is not an error,
-        so the request is safe to retry.
+        If a lock has already ended or belongs to another uid, the response omits its key from the `unlocked` list. This
+        is not an error, so the request is safe to retry.
       requestBody:
         required: true
         content:
@@ -251,17 +254,19 @@ paths:
       operationId: withdraw
       summary: Cancel a lock request
       description: |
-        Cancels the uid's lock request that carried the given ID in its `Holdfast-Request` header or, on a WebSocket, in
-        its `request` field. Use it behind a proxy, which may not tell the server that a client has disconnected. You
-        can send it to any server of the service. Requires the `lock` permission on the keys of the request.
+        Cancels a lock request, identified by its uid and its request ID. The ID is the value that the lock request sent
+        in the `Holdfast-Request` header or, on a WebSocket, in the `request` field. Use this route behind a proxy,
+        because a proxy might not tell the server that a client has disconnected. You can send the withdrawal to any
+        server of the service. Requires the `lock` permission on the keys of the request.
 
         The effect depends on the state of the lock request:
 
         - If it is waiting, it leaves the queue.
-        - If it was granted within the last minute, the locks that it newly acquired are released, unless the owner has
-          locked or renewed them since. An upgraded lock becomes shared again. A very busy server remembers grants for
-          less than a minute.
-        - If it arrives within the next minute, it fails with status 499.
+        - If it was granted within the last minute, the grant is undone. Newly acquired locks are released, and a lock
+          that was upgraded to exclusive becomes shared again. If the owner has locked or renewed a key since the grant,
+          that lock is kept. A very busy server remembers grants for less than a minute.
+        - If it has not reached the server yet, the server remembers the withdrawal for a minute. A lock request with
+          this ID that arrives during that minute fails with status 499.
 
         Older servers respond with 404.
       requestBody:
@@ -389,12 +394,13 @@ paths:
       summary: List locks with their holders and waiters
       description: |
         Returns the keys that have holders or waiters, one page at a time. Requires the `list` permission, and omits the
-        keys that the caller may not list.
+        keys that the caller is not allowed to list.
 
-        The server skips keys that are outside `prefix` or hidden from the caller, so their number does not slow the
-        request down. With `search`, or a `sort` other than `key`, it reads all of the remaining keys, and it runs only
-        one search at a time. On the Redis backend, `waited=true` may read every key under the prefix when more than
-        1,000 requests are waiting.
+        The cost of a request depends on its query parameters, which are described below. Keys that are outside `prefix`
+        or hidden from the caller cost nothing, because the server skips them. If you set `search`, or sort by anything
+        but `key`, the server reads every key that it has not skipped. The server runs only one search at a time. On the
+        Redis backend, asking only for keys that have waiters (`waited=true`) can also be slow. If more than 1,000
+        requests are waiting, the server might read every key under the prefix.
       parameters:
         - name: key
           in: query
@@ -419,16 +425,17 @@ paths:
         - name: search
           in: query
           description: |
-            Returns only locks whose key, or the uid or note of a holder or waiter, contains this text. Case is ignored.
+            Returns only locks that contain this text, ignoring case. The server searches the key, and the uid and note
+            of each holder and waiter.
           schema: {type: string, maxLength: 1024}
         - name: sort
           in: query
           description: |
             The sort order. Only `key` supports pagination. Default: `key`.
 
-            `held` puts the longest-held locks first, `exp` the locks that expire soonest, and `queue` the locks with
-            the longest queues. `problems` puts locks with waiters first, followed by locks whose renewal is at least a
-            second overdue. Older servers reject `problems`.
+            `held` puts the longest-held locks first. `exp` starts with the locks that expire soonest, and `queue`
+            starts with the longest queues. `problems` puts locks with waiters first, followed by locks whose renewal is
+            at least a second overdue. Older servers reject `problems`.
           schema: {type: string, enum: [key, held, exp, queue, problems]}
         - name: waiters
           in: query
@@ -599,18 +606,19 @@ paths:
       operationId: history
       summary: Get the lock history
       description: |
-        Returns past and current locks, requests that left a queue without being granted, and deadlocks. Requires the
-        `list` permission. The response includes only keys that the caller may list, and a deadlock only if the caller
-        may list every key in its cycle. Older servers respond with 404.
+        Returns three kinds of entries: locks (past and current), deadlocks, and requests that left a queue without
+        being granted. Requires the `list` permission. The response includes only keys that the caller may list. It
+        includes a deadlock only if the caller may list every key in the cycle. Older servers respond with 404.
 
-        Each server keeps as much history as `--max-history` allows, and drops entries of the most frequently locked
-        keys first. What the history covers depends on the store:
+        Each server keeps as much history as `--max-history` allows. When the history is full, the server first drops
+        entries of the keys that are locked most often. What the history covers depends on the store:
 
         - With the disk store, it survives restarts, crashes and leader changes, but it is not included in backups. Each
           node has its own history, which starts over if the node has to copy the entire state from the leader.
         - With the memory store, it is lost when the server stops.
-        - With the Redis backend, each server records the locks that were acquired through it and all locks that
-          expired, until it stops. The response has `"partial":true`, because other servers may know more.
+        - With the Redis backend, each server records the locks that clients acquired through that server, as well as
+          all locks that expired. A server loses its history when it stops. The response has `"partial":true`, because
+          other servers may know more.
       parameters:
         - name: key
           in: query
@@ -696,10 +704,10 @@ paths:
       operationId: jobs
       summary: List jobs with their last outcome
       description: |
-        A job is work that is guarded by `holdfast run --done` or by `once` in a client library. The server derives its
-        runs from the history and the current locks, so a job disappears when the history has dropped its runs. Requires
-        the `list` permission, and covers only the keys that the caller may list. Older servers, and servers that keep
-        no history, respond with 404.
+        A job is work that is guarded by `holdfast run --done` or by `once` in a client library. The server finds a
+        job's runs in the lock history and among the current locks. Once the history has dropped all of a job's runs,
+        the job is no longer listed. Requires the `list` permission, and covers only the keys that the caller may list.
+        Older servers, and servers that keep no history, respond with 404.
       parameters:
         - name: prefix
           in: query
@@ -731,9 +739,9 @@ paths:
       operationId: count
       summary: Count locks and waiting requests
       description: |
-        Returns the counts as the responding server sees them, so they may be slightly out of date. On the Redis
-        backend, an expired lock is counted until it is removed, which takes up to about a second. Requires the `admin`
-        permission, or `list` on all keys.
+        Returns the number of locks and the number of waiting requests. The counts reflect the responding server's view,
+        so they may be slightly out of date. On the Redis backend, an expired lock is counted until it is removed, which
+        takes up to about a second. Requires the `admin` permission, or `list` on all keys.
       x-example: |
         $ curl localhost:3000/count
         {"holds":2,"waiters":0}
@@ -824,9 +832,9 @@ paths:
       operationId: events
       summary: Stream lock events
       description: |
-        Streams changes to locks as server-sent events. Each event has a JSON object in its `data` field, its type in
-        the `event` field, and an increasing number in the `id` field. Requires the `watch` permission, and omits the
-        keys that the caller may not watch.
+        Streams changes to locks as server-sent events. Each event has three fields: `id` is an increasing number,
+        `event` is the event type, and `data` is a JSON object. Requires the `watch` permission, and omits the keys that
+        the caller is not allowed to watch.
 
         To resume after a disconnect, send the last `id` in the `Last-Event-ID` header. The server sends the events that
         you missed, or a `gap` event if it no longer has them.
@@ -879,18 +887,18 @@ paths:
 
         - A message contains one request or an array of up to 4,096 requests, and has the same size limit as an HTTP
           body.
-        - A request is the HTTP request body plus `op`, the operation, and `id`, a positive integer.
+        - A request is the HTTP request body plus two fields: `op` names the operation, and `id` is a positive integer.
         - A response is the HTTP response body plus `id` and `status`. Responses arrive in any order, singly or in
           arrays. The `retry_after` field, in seconds, replaces the `Retry-After` header.
-        - A response has the `id` 0 if the request's `id` was unreadable or already in use.
+        - If a request's `id` is unreadable or already in use, the response has `"id":0`.
         - `{"id":1,"op":"cancel"}` cancels request 1. That request still gets exactly one response: its result if it
           finished first, or else `cancelled` with status 499.
-        - `"bind":true` in a `lock` or `extend` request binds the locks to the connection. They are released `grace`
-          milliseconds (a response field) after the connection closes, unless they are locked or renewed in the
-          meantime.
+        - `"bind":true` in a `lock` or `extend` request binds the locks to the connection. When the connection closes, a
+          grace period starts, and the server releases the locks at its end. Locking or renewing the keys during the
+          grace period prevents the release. The response's `grace` field gives the period in milliseconds.
         - A `lock` request may have a `request` field with an ID for `POST /withdraw`, and any request may have a W3C
-          `traceparent` field. Send these only if the `Holdfast-Fields` header lists them, because older servers reject
-          them.
+          `traceparent` field. Older servers reject both fields, so send a field only if the `Holdfast-Fields` response
+          header lists it.
       parameters:
         - name: Holdfast-Keep-Place
           in: header
@@ -1040,8 +1048,8 @@ paths:
       security: []
       summary: Check that the server can serve requests (readiness)
       description: |
-        Responds with 200 if the server can serve lock requests, and with 503 otherwise. A cluster node is not ready
-        until it is a voter and has caught up with the state that existed when it started.
+        Responds with 200 if the server can serve lock requests, and with 503 otherwise. A cluster node becomes ready
+        once it is a voting member and has applied all changes that the cluster made before the node started.
 
         No access token is required. The 503 response explains why the server is not ready, but if access control is
         enabled, only callers with a valid access token see the reason.
@@ -1196,10 +1204,10 @@ components:
       name: as_of
       in: query
       description: |
-        Keeps locks that were renewed after you listed them. Pass the `as_of` value from `GET /locks`.
+        The `as_of` value from a `GET /locks` response. Locks that were renewed after that response are not released.
 
-        If the server has restarted or the leader has changed since then, the request fails with 400. List the lock
-        again to get a new value.
+        If the server has restarted or the leader has changed since you listed the lock, the request fails with 400.
+        List the lock again to get a new value.
       schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}
     HistoryUID:
       name: uid
@@ -1254,8 +1262,8 @@ components:
         A uid is 1 to 256 bytes of UTF-8 without control characters. All clients that use the same uid count as one
         owner.
 
-        Use a new uid for each lock. Reusing a uid after an unlock with an unknown outcome is unsafe: the network may
-        deliver that unlock after the next lock request, and it then releases the new lock.
+        Use a new uid for each lock. An unlock request that got no response might still be in transit. If you lock the
+        key again with the same uid, the delayed unlock can arrive afterwards and release the new lock.
       minLength: 1
       maxLength: 256
       pattern: '^[^\x00-\x1f\x7f-\x9f]*$'
@@ -1278,11 +1286,13 @@ components:
       description: |
         The fencing token of the lock.
 
-        Fencing tokens come from one increasing counter for the whole service, so no two grants have the same one.
+        Fencing tokens come from one increasing counter for the whole service, so no two grants have the same token.
 
-        They have 16 digits, and some JSON libraries round numbers of that size. Requests may therefore send a fencing
-        token as a string of digits. A number that appears to be rounded, such as `1.7979136968323e+15`, is rejected
-        with `invalid` unless it matches a lock. Responses always contain numbers.
+        Fencing tokens have 16 digits, and some JSON libraries round numbers of that size. Requests may therefore send a
+        fencing token as a string of digits. Responses always contain numbers. If a request contains a number that looks
+        rounded, such as `1.7979136968323e+15`, the server compares it with the fencing token of the owner's lock. If
+        the two are equal, the request proceeds. A retried unlock also proceeds if the number equals the token that it
+        already released. Any other request with such a number fails with `invalid`.
       format: int64
       minimum: 0
       maximum: 9007199254740991
@@ -1329,7 +1339,8 @@ components:
           description: |
             The key to lock, or an array of up to 256 distinct keys.
 
-            A repeated key counts once, and must have the same mode and limit each time.
+            If the array lists a key more than once, the key counts once. All of its entries must have the same mode and
+            limit.
           oneOf:
             - {$ref: "#/components/schemas/Key"}
             - type: array
@@ -1346,8 +1357,8 @@ components:
           anyOf: [{$ref: "#/components/schemas/Exp"}, {type: "null"}]
         mode:
           description: |
-            The lock mode for keys that do not set their own. Shared locks exclude only exclusive locks. Default:
-            `exclusive`.
+            The lock mode for keys that do not set their own. Several owners can hold `shared` locks on a key at once.
+            Default: `exclusive`.
           anyOf: [{$ref: "#/components/schemas/Mode"}, {type: "null"}]
         limit:
           description: |
@@ -1370,10 +1381,11 @@ components:
         within:
           type: [array, "null"]
           description: |
-            The uids of up to 16 enclosing locks that the caller holds. Used to detect deadlocks between nested locks.
+            If the caller already holds other locks, their uids (up to 16). The server uses them to detect deadlocks
+            between nested locks.
 
-            While the request waits, deadlock detection treats the locks of these uids as the caller's own. Uids that
-            the access token may not use are ignored.
+            While the request waits, deadlock detection treats the locks of these uids as the caller's own. The server
+            ignores any uid that the access token is not allowed to use.
           items: {$ref: "#/components/schemas/UID"}
       additionalProperties: false
       examples:
@@ -1549,8 +1561,9 @@ components:
           description: |
             The lock tokens in the request that the same uid had already released.
 
-            This happens if a proxy or an HTTP library sends the request twice. It tells you that these locks were
-            released and did not expire. Servers remember roughly the last 10,000 released tokens.
+            A proxy or an HTTP library might send your request twice. The second response then lists the locks here, so
+            you know that they were released and did not expire. Servers remember roughly the last 10,000 released
+            tokens.
           items: {$ref: "#/components/schemas/Token"}
     Checked:
       type: object
@@ -1569,8 +1582,9 @@ components:
             `true` if the request was found and no longer holds or waits for anything. `false` if the servers cannot
             tell.
 
-            The result is `false` if the servers do not know the request, its outcome is unknown, or the leader has
-            changed since the grant. Even after `true`, another request from the same uid may still hold the key.
+            The result is `false` in three cases: the servers have no record of the request, the request's outcome is
+            unknown, or the leader has changed since the grant. Even if the result is `true`, another request from the
+            same uid may still hold the key.
     Extension:
       type: object
       required: [tokens, lost, exp]
@@ -1588,14 +1602,18 @@ components:
           $ref: "#/components/schemas/Left"
         restricted:
           description: |
-            Present if the request has no `tokens` and the caller lacks the `lock` permission on some keys.
+            Present if the request omits `tokens` to renew all locks, but the caller has the `lock` permission on only
+            some keys.
 
-            Only locks on permitted keys were renewed. The field is present whether or not the uid holds other locks.
+            Only locks on permitted keys were renewed. The field is present even if the uid holds no locks on other
+            keys.
           type: boolean
           const: true
         skipped:
           type: array
-          description: The locks that were not renewed because of `restricted`. Includes only keys that the caller may list.
+          description: |
+            The locks that were not renewed because the caller lacks the `lock` permission on their keys. Includes only
+            keys that the caller may list.
           items: {$ref: "#/components/schemas/Token"}
     Page:
       type: object
@@ -1668,7 +1686,7 @@ components:
           format: int64
           description: |
             Milliseconds since the grant, according to the servers' clocks. Present only if the leader has changed or
-            restarted since then; otherwise `held` is exact.
+            restarted since the grant, which resets `held`.
           minimum: 0
         heard:
           type: integer
@@ -1685,8 +1703,8 @@ components:
           description: |
             Milliseconds until the next renewal is expected. Negative if the renewal is overdue.
 
-            It assumes that the owner renews after a third of the TTL, as the client libraries and `holdfast run` do. An
-            overdue owner has crashed, is unreachable, or does not renew its locks.
+            The server assumes that the owner renews after a third of the TTL, as the client libraries and
+            `holdfast run` do. An overdue owner has crashed, is unreachable, or does not renew its locks.
         note: {$ref: "#/components/schemas/Note"}
     Waiter:
       type: object
@@ -1713,7 +1731,9 @@ components:
           minimum: 0
         position:
           type: integer
-          description: The position in the queue. Present only if the list skips some waiters.
+          description: |
+            The position in the queue. Present only if the `waiters` list has gaps, which can happen when you filter by
+            `uid` or `search`.
           minimum: 1
         note: {$ref: "#/components/schemas/Note"}
     Time:
@@ -1721,14 +1741,15 @@ components:
       description: A time according to the server's clock, in UTC with millisecond precision.
       format: date-time
     Partial:
-      description: Present if other servers also change the locks, so that this server has not seen everything.
+      description: |
+        Present if the result might be incomplete, because other servers also change the locks, as on the Redis backend.
       type: boolean
       enum: [true]
     History:
       type: object
       description: |
-        Each list is sorted newest first. Entries are paginated by the time at which the lock was granted, or at which
-        the request left the queue or was rejected.
+        Each list is sorted newest first. Pages are divided by time. A lock is placed by the time of its grant, and a
+        request by the time when it left the queue or was rejected.
       required: [since, holds, abandoned, deadlocks]
       properties:
         since:
@@ -1762,15 +1783,15 @@ components:
         waiting:
           type: array
           description: |
-            Requests that were waiting at the requested time and still are. Only the first page has this list, with up
-            to `limit` entries.
+            Requests that are waiting now and were also waiting during the requested period. Only the first page has
+            this list, with up to `limit` entries.
           items: {$ref: "#/components/schemas/StillWaiting"}
         before:
           description: |
             The last lock that ended before `from`, if one is known.
 
-            It appears only on the first page, and only if the request has a key and `from`, but neither `uid` nor
-            `search`.
+            The field appears only on the first page. The request must specify a key and `from`, and must not use `uid`
+            or `search`.
           $ref: "#/components/schemas/PastHold"
         next:
           description: The value to pass as `after` to get the next page. Absent on the last page.
@@ -1812,8 +1833,8 @@ components:
             - `forced`: It was force-released.
             - `undelivered`: The client disconnected before it received the response, so the grant was revoked.
             - `upgraded`: The owner upgraded it from shared to exclusive. The exclusive lock is a separate entry.
-            - `unknown`: The server did not see it end, for example because Redis lost it. It ended no later than
-              `until`.
+            - `unknown`: The server did not see the lock end, for example because Redis lost its data. The lock ended no
+              later than `until`.
           examples: [unlocked, expired, forced, undelivered, upgraded, unknown]
         reason:
           type: string
@@ -1829,15 +1850,16 @@ components:
           minimum: 1
         newest:
           description: |
-            The service's highest fencing token when the lock ended, or now if it is still held. Every later grant has a
-            higher one. Absent if unknown.
+            The highest fencing token issued by the time the lock ended (for a current lock, so far). All later grants
+            have higher tokens. Absent if unknown.
           $ref: "#/components/schemas/Version"
         two_clocks:
           description: |
             Present if `from` and `until` come from different clocks, so that the duration between them may be inexact.
 
-            This happens if the server restarted, the leader changed, or the Redis clock was set after the request was
-            queued. A lock that was carried over from an older server version may have started before `from`.
+            The clocks differ if one of these events occurred after the request was queued: a server restart, a leader
+            change, or an adjustment of the Redis clock. A lock that was carried over from an older server version may
+            have started before `from`.
           type: boolean
           const: true
         outcome:
@@ -1864,7 +1886,7 @@ components:
           minimum: 0
         failing:
           type: integer
-          description: How many of the `total` jobs have the last outcome `failed` or `lost`.
+          description: The number of jobs whose last outcome is `failed` or `lost`, including those beyond `limit`.
           minimum: 0
         jobs:
           type: array
@@ -1878,10 +1900,13 @@ components:
       required: [name, last]
       properties:
         name:
-          description: The key of the job's runs up to the last slash, or the whole key if it has no slash.
+          description: |
+            The job's name, which is the part of a run's key before the last slash. A key without a slash is used whole.
           $ref: "#/components/schemas/Key"
         last:
-          description: The run that most recently started or succeeded. It is a skipped run only if no other run is known.
+          description: |
+            The run that most recently started or succeeded. Skipped runs appear here only if the job has no other known
+            runs.
           $ref: "#/components/schemas/JobRun"
         last_success:
           description: The latest run that succeeded, if one is known.
@@ -1900,15 +1925,19 @@ components:
         uid: {$ref: "#/components/schemas/UID"}
         machine:
           type: string
-          description: The host in a generated uid; otherwise the uid itself.
+          description: |
+            The host name, taken from the uid. If the uid was not generated automatically, this is the whole uid.
         version:
-          description: The fencing token of the run's lock, or of `KEY/done` if `from` is absent.
+          description: |
+            The fencing token of the run's lock. If the server knows only the run's `KEY/done` lock, this is the fencing
+            token of `KEY/done`.
           $ref: "#/components/schemas/Version"
         note:
           description: The user's note, without the recorded outcome.
           $ref: "#/components/schemas/Note"
         from:
-          description: When the run acquired its lock. Absent for a success of which only the `KEY/done` mark is known.
+          description: |
+            When the run acquired its lock. Absent if the server knows of the run only through its `KEY/done` lock.
           $ref: "#/components/schemas/Time"
         until:
           description: When the run succeeded or its lock ended. Absent until then.
@@ -1916,7 +1945,9 @@ components:
         duration:
           type: integer
           format: int64
-          description: The time from `from` to `until`, or to `now` if `until` is absent, in ms. Absent if `from` is.
+          description: |
+            The milliseconds between `from` and `until`. For a run in progress, the milliseconds so far. Absent if the
+            start time is unknown.
           minimum: 0
     JobOutcome:
       type: string
@@ -1926,7 +1957,7 @@ components:
         Later versions may add values.
 
         - `running`: The run holds its lock.
-        - `succeeded`: The run locked `KEY/done`.
+        - `succeeded`: The run recorded its success by locking `KEY/done`, where `KEY` is the run's key.
         - `failed`: The work failed.
         - `skipped`: The job was already done.
         - `lost`: The lock expired or was force-released before the run reported a result.
@@ -1935,8 +1966,8 @@ components:
     JobFailure:
       type: string
       description: |
-        The command's exit status or the type of the error, but never its message. Present only if the outcome is
-        `failed`.
+        The command's exit status, or the type of the error. The error message is never included. Present only if the
+        outcome is `failed`.
       examples: [status 3, ValueError]
     PastWait:
       type: object
@@ -2107,8 +2138,8 @@ components:
         problem:
           type: string
           description: |
-            Explains why there is no leader. If quorum is lost, it says which nodes are unreachable, since when, and how
-            many are needed.
+            Explains why there is no leader. If quorum is lost, it says which nodes are unreachable and since when, and
+            how many nodes a quorum needs.
     Node:
       type: object
       description: A node of a cluster.
@@ -2198,20 +2229,20 @@ components:
         outcome:
           type: string
           description: |
-            Present with `unavailable` if the request may have taken effect. Retrying is safe, except for a forced
-            release without `max_version`.
+            Present in an `unavailable` error if the request may have taken effect. Retrying is safe, except for a
+            forced release without `max_version`.
           const: unknown
         busy:
           type: boolean
           description: |
-            Present with `limit` if this server has too many connections, streams or requests. Try another server, or
-            retry after `Retry-After`.
+            Present in a `limit` error if this server has too many connections, streams or requests. Try another server,
+            or retry after `Retry-After`.
 
-            If it is absent, a service-wide limit on locks or waiters was reached.
+            A `limit` error without `busy` means that a service-wide limit on locks or waiters was reached.
           const: true
         no_cluster:
           type: boolean
-          description: Present with `unavailable` if this server is still waiting to join a cluster.
+          description: Present in an `unavailable` error if this server is still waiting to join a cluster.
           const: true
   headers:
     Retry-After:

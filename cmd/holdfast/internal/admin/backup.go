@@ -33,7 +33,8 @@ serving requests during the backup. The exit status is 1 if the backup is incomp
 Use "holdfast restore" to create a data directory from the backup.
 
 If a cluster has permanently lost its quorum, stop a surviving node and back it up
-with --data-dir. If its disk is full or read-only, the data is first copied to $TMPDIR.
+with --data-dir. If the node's disk is full or read-only, the data is first copied to
+$TMPDIR.
 
 Examples:
 

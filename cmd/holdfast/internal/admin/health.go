@@ -37,16 +37,17 @@ type Health struct {
 }
 
 func (Health) Help() string {
-	return `Prints "ready" and exits with status 0 if the server can serve requests. Otherwise,
-or if the server does not respond within 2 seconds, prints the reason and exits with
-status 1. It is meant for health checks in containers that have no shell or curl.
+	return `Prints "ready" and exits with status 0 if the server can serve requests. If the
+server is not ready or does not respond within 2 seconds, prints the reason and exits
+with status 1. The command is meant for health checks in containers that have no
+shell or curl.
 
-The host and port come from the same variables as for "holdfast serve", so in a
-server's environment this command checks that server.
+The command reads the host and port from the same environment variables as
+"holdfast serve". If you run it in a server's environment, it checks that server.
 
-The local server's certificate is not verified. With --server, it is verified against
-HOLDFAST_CA or the system's trusted CAs. No client certificate is sent, so use --live
-for a server that requires one.
+The local server's certificate is not verified. With --server, the certificate is
+verified against HOLDFAST_CA or the system's trusted CAs. No client certificate is
+sent, so use --live for a server that requires one.
 
 Examples:
 

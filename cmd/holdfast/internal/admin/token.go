@@ -124,7 +124,7 @@ func (g *grant) UnmarshalText(text []byte) error {
 
 type tokenNewCommand struct {
 	authFile
-	Grant       []grant           `sep:"none" placeholder:"PREFIX=VERB,…" help:"Grant permissions on keys that start with PREFIX: lock, check, list, watch or force. The empty prefix matches all keys and also accepts admin and metrics. Repeatable. Only the longest matching prefix applies to a key, so a prefix with no permissions denies access."`
+	Grant       []grant           `sep:"none" placeholder:"PREFIX=VERB,…" help:"Grant permissions on keys that start with PREFIX: \"lock\", \"check\", \"list\", \"watch\" or \"force\". An empty PREFIX matches all keys. The \"admin\" and \"metrics\" permissions require an empty PREFIX. Repeatable. Only the longest matching prefix applies to a key, so a prefix with no permissions denies access."`
 	UID         settings.NonEmpty `name:"uid" placeholder:"PREFIX" help:"Allow the client to use only uids that start with PREFIX. (default: any uid)"`
 	Certificate settings.NonEmpty `placeholder:"NAME" help:"Identify the client by a certificate with this common name instead of by an access token."`
 	Name        string            `arg:"" help:"Name of the entry, used in logs and by \"holdfast token revoke\"."`

@@ -33,8 +33,8 @@ type clusterShowCommand struct{ connect.JSONFlags }
 
 func (clusterShowCommand) Help() string {
 	return `Prints one line per node, ordered by ID: its ID, role, replication lag in log entries,
-peer address and client URL. The role is leader, follower, joining, or away for an
-unreachable node.
+peer address and client URL. The role is "leader", "follower", "joining" or "away". A
+node that is "away" is unreachable.
 
 The output is the view of the server that responds, so it is available even without a
 leader. In that case, stderr reports which nodes are unreachable and since when.

@@ -36,16 +36,17 @@ func (c *Force) Validate() error {
 
 func (Force) Help() string {
 	return `Releases every lock on the key and prints the former owners. The next waiter then gets
-the key. A former owner may still be using the resource; only a resource that checks
-fencing tokens will reject it. If the key is not locked, a message on stderr says so and
-the exit status is still 0. If the access token has the list permission on the key, locks
-that are granted after this command starts are kept.
+the key. A former owner might still be using the resource, and is stopped only if the
+resource checks fencing tokens. If the key is not locked, a message on stderr says so and
+the exit status is still 0. Another owner might acquire the key while this command runs.
+If your access token has the "list" permission on the key, the command leaves that new
+lock alone.
 
 With --uid-prefix, releases all locks of a dead process. The locks are first listed on
-stderr, and on a terminal you are asked to confirm. Locks that are renewed in the
-meantime are kept, as are other owners' shared locks on the same keys. End the prefix
-with a slash, because web-1/4 also matches web-1/47/. A uid starts with the host name and
-the process ID, unless the program chose its own.
+stderr, and on a terminal you are asked to confirm. A lock that is renewed after it was
+listed is not released. Other owners keep their shared locks on the same keys. End the
+prefix with a slash, because web-1/4 also matches web-1/47/. Automatically generated uids
+start with the host name and the process ID.
 
 Examples:
 

@@ -31,15 +31,17 @@ type History struct {
 
 func (History) Help() string {
 	return `Prints one line per lock: its owner, when it was held, and how it ended. Requests
-that waited and rejected deadlocks are listed too. The newest entry comes first,
-unless --at or --to is given. Times are local, and a time without a date means
-its most recent occurrence.
+that waited are listed too, as are requests that were rejected to prevent a
+deadlock. Entries are normally listed newest first, but oldest first with --at or
+--to. Times are local, and a time without a date means its most recent
+occurrence.
 
 If stdout is not a terminal, columns are separated by tabs, and times are in
-RFC 3339 format. The columns are then: key, state (held, skipped, waited, waits
-or deadlock), uid, fencing token, start time, end time, time in the queue, how
-the entry ended, who force-released the lock, the reason for that, note, TTL if
-the lock expired, and "inexact" if the times come from different clocks.
+RFC 3339 format. The columns are then: key, state ("held", "skipped", "waited",
+"waits" or "deadlock"), uid, fencing token, start time, end time, time in the
+queue, how the entry ended, who force-released the lock, reason for the forced
+release, note, and TTL (only if the lock expired). A final column contains
+"inexact" if the times come from different clocks.
 
 Examples:
 

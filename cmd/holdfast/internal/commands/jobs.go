@@ -26,12 +26,13 @@ type Jobs struct {
 
 func (Jobs) Help() string {
 	return `Prints one line per job, with failed jobs first. A job is work that runs under
-"holdfast run --done" or under "once" in a client library. Its name is its key
-up to the last slash, so report/2026-03-01 is a run of the job "report".
+"holdfast run --done" or under "once" in a client library. The job's name is the
+part of the key before the last slash, so report/2026-03-01 is a run of the job
+"report".
 
-The outcome is running, succeeded, failed, skipped (already done), lost (the
-lock expired or was force-released before the run reported a result), or
-unknown.
+The outcome is "running", "succeeded", "failed", "skipped", "lost" or "unknown".
+A run is skipped if the job was already done. A run is lost if its lock expired
+or was force-released before the run reported a result.
 
 If stdout is not a terminal, tabs separate these columns: job, outcome,
 exit status or error type, machine, start of the last run, its duration in

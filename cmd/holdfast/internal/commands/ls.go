@@ -21,7 +21,7 @@ type List struct {
 	UID    settings.NonEmpty `name:"uid" placeholder:"UID" help:"Show only keys that this uid holds or is waiting for."`
 	Waited bool              `help:"Show only keys that have waiters."`
 	Search settings.NonEmpty `placeholder:"TEXT" help:"Show only keys whose name, owner or note contains TEXT, ignoring case."`
-	Sort   holdfast.Sort     `default:"key" enum:"key,held,exp,queue" placeholder:"ORDER" help:"Sort order: key (alphabetical), held (longest held first), exp (soonest to expire first) or queue (longest queue first). (default ${default})"`
+	Sort   holdfast.Sort     `default:"key" enum:"key,held,exp,queue" placeholder:"ORDER" help:"Sort order: \"key\" (alphabetical), \"held\" (longest held first), \"exp\" (soonest to expire first) or \"queue\" (longest queue first). (default ${default})"`
 	Prefix string            `arg:"" optional:"" complete:"@key" help:"Show only keys that start with this prefix."`
 
 	connect.JSONFlags
@@ -38,16 +38,16 @@ Examples:
 
 // tableHelp describes the output of printLocks.
 const tableHelp = `Prints one line per holder and per waiting request. RENEWED is the time since the owner
-last acquired or renewed the lock. DUE is the time until its next renewal, assuming that
-it renews automatically, as "holdfast run" and the client libraries do. An owner that is
-late has probably crashed or is disconnected. The state "done" marks a completed job;
-see "holdfast run --done".
+last acquired or renewed the lock. DUE is the time until the next renewal is expected.
+It assumes that the owner renews automatically, as "holdfast run" and the client
+libraries do. If a renewal is late, the owner has probably crashed or is disconnected.
+The state "done" marks a completed job; see "holdfast run --done".
 
 If stdout is not a terminal, there is no heading, columns are separated by tabs, and
-durations are in milliseconds. The columns are then: key, state (held or waits), uid,
-fencing token (0 for a waiter), mode, limit (0 for none), remaining TTL, time since the
-grant or request, note, time since the last renewal, and time until the next renewal
-(negative if late, 0 if unknown).`
+durations are in milliseconds. The columns are then: key, state ("held" or "waits"),
+uid, fencing token (0 for a waiter), mode, limit (0 for none), remaining TTL, time
+since the grant or request, note, time since the last renewal, and time until the next
+renewal (negative if late, 0 if unknown).`
 
 // Run lists the keys. It sorts them locally, because the server paginates only results that are
 // ordered by key.

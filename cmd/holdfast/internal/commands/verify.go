@@ -33,9 +33,10 @@ func (Verify) Help() string {
 and that no waiting request was overtaken. Each violation is printed with its time, and
 the exit status is 78 if there is one.
 
-The output also lists what could not be checked. Where events are missing, only
-violations that the gap cannot explain are reported. The exit status is 79 if most of
-the events could not be checked.
+The output also lists what could not be checked. Missing events can make correct
+behavior look like a violation. A violation is therefore reported only if the missing
+events cannot explain it. The exit status is 79 if most of the events could not be
+checked.
 
 Examples:
 

@@ -27,13 +27,13 @@ type Watch struct {
 
 func (Watch) Help() string {
 	return `Prints one line per event: the server's timestamp, the event type, the lock token (or
-the key, for a waiting request), the uid, and details. The types are granted, extended,
-released, expired, forced, waiting and cancelled. With --json, each line is the data of
-one event from GET /events, together with its ID.
+the key, for a waiting request), the uid, and details. The types are "granted",
+"extended", "released", "expired", "forced", "waiting" and "cancelled". With --json, each
+line is the data of one event from GET /events, together with its ID.
 
 After a lost connection, the stream resumes where it stopped, on the next server if
-necessary. A "gap" line marks missed events. The command runs until it is interrupted, or
-exits with status 69 if no server is available for the duration of --patience.
+necessary. A "gap" line marks missed events. The command runs until it is interrupted. If
+no server is available for the duration of --patience, it exits with status 69.
 
 Examples:
 

@@ -22,9 +22,11 @@ func (Command) Help() string {
 	return `The script completes commands, flags and flag values. It also completes lock keys
 if a server responds within half a second.
 
-The Holdfast packages install these scripts. Otherwise, to enable completion
-permanently, add the matching example to ~/.bashrc, or to ~/.zshrc after
-compinit. For fish, save the script as ~/.config/fish/completions/holdfast.fish.
+The Holdfast packages install these scripts. If you did not install a package,
+you can enable completion yourself. For bash, add the first example below to
+~/.bashrc. For zsh, add the second example to ~/.zshrc, after the call to
+"compinit". For fish, save the script as
+~/.config/fish/completions/holdfast.fish.
 
 Examples:
 

@@ -22,16 +22,16 @@ type Command struct {
 	Exp    time.Duration  `default:"10s" placeholder:"DURATION" help:"TTL of the lock, from 1s to 24h: how long the keys stay locked if this process dies. The lock is renewed automatically, and the command is terminated if no renewal succeeds for two thirds of the TTL. (default ${default})"`
 	connect.LockFlags
 	Slots            settings.HolderLimit `placeholder:"N" help:"Acquire one of N numbered slots of the key, such as GPUs or ports. The command gets its slot number, from 0 to N-1, in HOLDFAST_SLOT. N is at most 1000000."`
-	Path             []string             `sep:"none" placeholder:"PATH" help:"Lock a file or directory in the tree that --key names. A lock on a directory covers everything in it. Repeatable."`
+	Path             []string             `sep:"none" placeholder:"PATH" help:"Lock one file or directory in a directory tree. --key gives the name of the tree. A lock on a directory covers everything in it. Repeatable."`
 	Bind             bool                 `help:"Bind the lock to the connection, so that it is released soon after this process dies, regardless of --exp."`
-	Local            bool                 `help:"Use a file lock instead of a server. It excludes only other --local runs by the same user with the same /tmp. Can be combined only with -k, -n, -w, -q, -E, --shared, --note and --kill-after."`
+	Local            bool                 `help:"Use a file lock instead of a server. The lock blocks only other --local runs that have the same user and the same /tmp directory. Can be combined only with -k, -n, -w, -q, -E, --shared, --note and --kill-after."`
 	Quiet            bool                 `short:"q" help:"Do not print messages about waiting, the current holder or a skipped run. The exit status is unchanged."`
-	ConflictExitCode settings.ExitCode    `short:"E" default:"75" placeholder:"CODE" help:"Exit status, from 0 to 255, if the lock is not acquired. Any value other than 75 also replaces status 77 for a skipped run. (default ${default})"`
+	ConflictExitCode settings.ExitCode    `short:"E" default:"75" placeholder:"CODE" help:"Exit status to use if the lock is not acquired, from 0 to 255. If you change it, skipped runs also exit with this status instead of 77. (default ${default})"`
 	Command          []string             `arg:"" passthrough:"partial" help:"Command to run, with its arguments. Put -- before it."`
 
-	Done      settings.TTL  `group:"job" placeholder:"DURATION" help:"Skip the job if it has already succeeded within this period, from 1ms to 24h. After a success, KEY/done stays locked for this long, and later runs with --done exit with status 77. Changes the default --exp to 5m and the default --patience to 10m."`
-	Collapse  bool          `group:"job" help:"Coalesce concurrent runs: one runs, one waits, and all others exit with status 77. The waiting run starts its command afterwards, and so covers their work."`
-	AtLeast   time.Duration `group:"job" placeholder:"DURATION" help:"Keep the keys locked for at least this long after acquiring them, even if the command exits earlier, up to 24h."`
+	Done      settings.TTL  `group:"job" placeholder:"DURATION" help:"Skip the job if it has already succeeded within this period, from 1ms to 24h. After a success, KEY/done stays locked for this long, and later runs with --done exit with status 77. With this flag, --exp defaults to 5m and --patience defaults to 10m."`
+	Collapse  bool          `group:"job" help:"Coalesce concurrent runs: one runs, one waits, and all others exit with status 77. The waiting run starts later, so it does the work of the skipped runs."`
+	AtLeast   time.Duration `group:"job" placeholder:"DURATION" help:"Minimum time to hold the lock, up to 24h. If the command exits earlier, the keys stay locked for the rest of this time."`
 	KeepGoing bool          `group:"job" help:"Start or continue the command without the lock while no server is reachable. Another owner may hold the lock during that time."`
 	KillAfter time.Duration `group:"job" placeholder:"DURATION" help:"How long the command and its descendants may keep running after SIGTERM before they get SIGKILL. (default: no limit)"`
 
@@ -45,15 +45,17 @@ type Command struct {
 func (Command) Help() string {
 	return `Waits for the lock, runs the command while renewing the lock, and then releases it.
 
-The exit status is the command's own, or 128 plus the number of the signal that killed
-it. Otherwise it is 69 if no server is available, 75 if the lock was not acquired, 76
-if the lock was lost, and 77 if the run was skipped because of --done or --collapse.
-If the lock is lost, holdfast terminates the command and its descendants.
+The exit status is normally the command's own. If a signal killed the command, the
+status is 128 plus the signal number. Four statuses come from holdfast itself: 69 if no
+server is available, 75 if the lock was not acquired, 76 if the lock was lost, and 77
+if the run was skipped because of --done or --collapse. If the lock is lost, holdfast
+terminates the command and its descendants.
 
-If the command is signaled, or exits with status 124 (timeout) or above 128, holdfast
-also signals its descendants and keeps the lock until they have exited. After any other
-exit they keep running, so the command can start a daemon. On systems other than Linux,
-this covers only the command's process group.
+A command counts as interrupted if it is signaled, exits with status 124 (timeout), or
+exits with a status above 128. In that case, holdfast also signals the command's
+descendants and keeps the lock until they have exited. After any other exit, the
+descendants keep running, so the command can start a daemon. On systems other than
+Linux, holdfast tracks only the descendants in the command's process group.
 
 The command receives these environment variables:
 
@@ -80,14 +82,14 @@ type Fence struct {
 }
 
 func (Fence) Help() string {
-	return `Protects a file with fencing tokens. An owner whose lock has expired unnoticed may try
-to write after another owner has taken over. This command prevents that: if a higher
-fencing token has already been used with the file, it exits with status 76 and does not
-run the command. Otherwise the exit status is the command's own.
+	return `Protects a file with fencing tokens. An owner that has not noticed that its lock expired
+might try to write after another owner has taken over. This command prevents that: if a
+higher fencing token has already been used with the file, it exits with status 76 and
+does not run the command. Otherwise the exit status is the command's own.
 
 Commands for the same file run one at a time, and no server is contacted. For a
-read-modify-write cycle, run the read through "holdfast fence" too. The command replaces
-the holdfast process.
+read-modify-write cycle, run the read through "holdfast fence" too. The command that you
+pass replaces the holdfast process, as with exec in a shell.
 
 FILE.version stores the highest fencing token, and FILE.lock makes commands wait for each
 other. Do not delete these files, or a stale owner could be accepted again.

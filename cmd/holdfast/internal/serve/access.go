@@ -20,7 +20,7 @@ type accessSettings struct {
 	TLSCert       settings.NonEmpty `group:"access" name:"tls-cert" placeholder:"FILE" variable:"TLS_CERT" help:"Server certificate (PEM), followed by any intermediate certificates. If set, the server accepts only TLS connections. Reloaded when the file changes."`
 	TLSKey        settings.NonEmpty `group:"access" name:"tls-key" placeholder:"FILE" variable:"TLS_KEY" help:"Private key (PEM) for --tls-cert."`
 	TLSClientCA   settings.NonEmpty `group:"access" name:"tls-client-ca" placeholder:"FILE" variable:"TLS_CLIENT_CA" help:"CA certificates (PEM) for verifying client certificates (mutual TLS). Requires --tls-cert."`
-	TLSClientAuth clientAuth        `group:"access" name:"tls-client-auth" default:"required" placeholder:"WORD" complete:"required,optional" variable:"TLS_CLIENT_AUTH" help:"With --tls-client-ca, whether clients must present a certificate: required or optional. If it is optional, --auth-file decides what clients without one may do. (default ${default})"`
+	TLSClientAuth clientAuth        `group:"access" name:"tls-client-auth" default:"required" placeholder:"WORD" complete:"required,optional" variable:"TLS_CLIENT_AUTH" help:"With --tls-client-ca, whether clients must present a certificate: \"required\" or \"optional\". With \"optional\", --auth-file decides what clients without a certificate may do. (default ${default})"`
 
 	AuthFile settings.NonEmpty `group:"access" placeholder:"FILE" variable:"AUTH_FILE" help:"File that lists access tokens and their permissions; edit it with \"holdfast token\". Reloaded when it changes. Without it, every client has full access."`
 	Insecure bool              `group:"access" variable:"INSECURE" help:"Allow connections from other machines without authentication."`

@@ -26,8 +26,8 @@ type nodeSettings struct {
 	NodeID          settings.NonEmpty `group:"cluster" placeholder:"ID" variable:"NODE_ID" help:"Unique, permanent ID of this node: 1 to 64 letters, digits, dots, underscores or hyphens. It is stored in the data directory. Required in a cluster."`
 	PeerAddr        settings.NonEmpty `group:"cluster" placeholder:"HOST:PORT" variable:"PEER_ADDR" help:"Address that other nodes use to connect to this node. Required in a cluster."`
 	PeerListen      settings.NonEmpty `group:"cluster" placeholder:"HOST:PORT" variable:"PEER_LISTEN" help:"Address to listen on for connections from other nodes. (default: --peer-addr)"`
-	Join            settings.NonEmpty `group:"cluster" placeholder:"URL" variable:"JOIN" help:"Comma-separated client URLs of the cluster to join. If it names no other server, a node with a new data directory creates a cluster, unless an existing cluster contacts it first. Ignored once the node is a member."`
-	FirstNode       settings.NonEmpty `group:"cluster" placeholder:"ID" variable:"FIRST_NODE" help:"ID of the node that bootstraps a new cluster. That node creates the cluster once all other servers in --join report that they are not in one. All nodes can use the same value."`
+	Join            settings.NonEmpty `group:"cluster" placeholder:"URL" variable:"JOIN" help:"Comma-separated client URLs of the cluster to join. If the list names no other server, a node with a new data directory creates a new cluster. It does not create one if an existing cluster contacts the node first. The list is ignored once the node is a member."`
+	FirstNode       settings.NonEmpty `group:"cluster" placeholder:"ID" variable:"FIRST_NODE" help:"ID of the node that bootstraps a new cluster. That node creates the cluster once all other servers in --join report that they belong to no cluster. All nodes can use the same value."`
 	Advertise       settings.NonEmpty `group:"cluster" placeholder:"URL" variable:"ADVERTISE" help:"Client URL of this node, as shown by \"holdfast cluster\". (default: derived from --host and --port)"`
 	ElectionTimeout time.Duration     `group:"cluster" usedby:"disk" default:"500ms" placeholder:"DURATION" variable:"ELECTION_TIMEOUT" help:"How long a follower waits to hear from the leader before it starts an election, from 50ms to 1m. (default ${default})"`
 }
@@ -39,7 +39,7 @@ type peerSettings struct {
 	PeerKey      settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"PEER_KEY" help:"Private key (PEM) for --peer-cert."`
 	PeerCA       settings.NonEmpty `group:"cluster" name:"peer-ca" placeholder:"FILE" variable:"PEER_CA" help:"CA certificates (PEM) for verifying other nodes. Anyone with a peer certificate from these CAs can participate in the cluster."`
 	PeerInsecure bool              `group:"cluster" variable:"PEER_INSECURE" help:"Allow traffic between nodes on different machines without TLS. Anyone who can reach the peer port then has full control of the cluster."`
-	JoinToken    settings.NonEmpty `group:"cluster" placeholder:"TOKEN" variable:"JOIN_TOKEN" help:"Access token for the servers in --join. It needs the admin permission, or list on all keys. Prefer the environment variable to the flag."`
+	JoinToken    settings.NonEmpty `group:"cluster" placeholder:"TOKEN" variable:"JOIN_TOKEN" help:"Access token for the servers in --join. It needs the \"admin\" permission, or the \"list\" permission on all keys. Prefer the environment variable to the flag."`
 	JoinCA       settings.NonEmpty `group:"cluster" name:"join-ca" placeholder:"FILE" variable:"JOIN_CA" help:"CA certificates (PEM) for verifying the servers in --join. (default: the system's trusted CAs)"`
 	JoinCert     settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"JOIN_CERT" help:"Client certificate (PEM) to present to the servers in --join."`
 	JoinKey      settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"JOIN_KEY" help:"Private key (PEM) for --join-cert."`
