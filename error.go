@@ -31,8 +31,8 @@ type Error struct {
 	Code    Code
 	Message string
 
-	Blockers []Blocker // with CodeLocked: at most MaxBlockers
-	Cycle    []Link    // with CodeDeadlock
+	Blockers []Blocker // with CodeLocked: the holds and waiters in the way, at most MaxBlockers
+	Cycle    []Link    // with CodeDeadlock: the owners that would wait for each other
 
 	RetryAfter     time.Duration // with CodeUnavailable and CodeLimit: the suggested delay before a retry
 	Busy           bool          // with CodeLimit: the limit is temporary or local to this server, so a retry may succeed
@@ -97,7 +97,8 @@ func Locked(blockers []Blocker) *Error {
 	return e
 }
 
-// Deadlock returns a [CodeDeadlock] error for a request that would complete cycle.
+// Deadlock returns the [CodeDeadlock] error for a request that cannot be queued, because the owners
+// in cycle would then wait for each other forever.
 func Deadlock(cycle []Link) *Error {
 	message := "waiting would never end"
 	for i, link := range cycle {
@@ -122,9 +123,9 @@ func Unavailable(cause error, format string, args ...any) *Error {
 	}
 }
 
-// Unknown returns a copy of the [*Error] in err's chain with OutcomeUnknown set,
-// for a request that may still take effect, such as a queued request. If
-// there is no such error, it returns err.
+// Unknown marks err as the error of a request that may still take effect, such as a request that is
+// still queued. It returns a copy of the [*Error] in err's chain, with OutcomeUnknown set. If the
+// chain has no *Error, it returns err unchanged.
 func Unknown(err error) error {
 	rejection, ok := errors.AsType[*Error](err)
 	if !ok {

@@ -3,8 +3,9 @@ package holdfast
 import "time"
 
 // History is a server's record of past locks, or one page of that record. Each list is sorted
-// newest first. Entries are assigned to pages by the time at which the hold was granted, or at
-// which the request left the queue or was rejected. Next is empty on the last page.
+// newest first. An entry's time determines its page: the time of the grant for a hold, the time of
+// leaving the queue for an abandoned wait, and the time of the rejection for a deadlock. Next is
+// empty on the last page.
 type History struct {
 	// Since is the time after which the history of the requested keys is
 	// complete. Holds and requests that ended earlier may be missing.
@@ -17,8 +18,8 @@ type History struct {
 	// Now is the time of the response, by the server's clock.
 	Now time.Time
 
-	// Partial reports that the history may be incomplete even after Since, because other servers
-	// also change the locks.
+	// Partial reports that entries may be missing even after Since, because other servers that
+	// share the same Redis backend may also have changed the locks.
 	Partial bool
 
 	// AllKeys reports whether the caller has permission to list every key that the request selects.
@@ -68,12 +69,13 @@ type PastHold struct {
 	// read from the same clock. This happens if the leader changed or restarted, or if the Redis
 	// server's clock was set. Any difference between the clocks then distorts the durations.
 	//
-	// If the hold was restored from data that a server at version 3fbb833 or earlier wrote, it may
-	// also have started earlier than the From field says.
+	// If the hold was restored from data written by an old server (commit 3fbb833 or earlier), its
+	// real start may also be earlier than From.
 	TwoClocks bool
 
-	// Outcome is set if the hold is a run of a job, and Failure if that run failed; see [JobRun].
-	// Both are empty in a history that is ordered by key.
+	// Outcome and Failure are set only if the hold is the lock of a job's run. Outcome says how the
+	// run ended, and Failure says why it failed, if it did; see [JobRun]. Both are always empty if
+	// the request set HistoryRequest.ByKey.
 	Outcome JobOutcome
 	Failure string
 }
@@ -88,7 +90,7 @@ const (
 	EndForced      End = "forced"      // an operator released it
 	EndUndelivered End = "undelivered" // it was revoked because its client disconnected before the response
 	EndUpgraded    End = "upgraded"    // its owner replaced the shared hold with an exclusive one
-	EndUnknown     End = "unknown"     // the server did not see it end; it ended no later than Until
+	EndUnknown     End = "unknown"     // the server did not see how it ended; PastHold.Until is the latest possible end
 )
 
 // PastWait is a request that left a key's queue without a grant, because its wait timed out or its
@@ -120,7 +122,7 @@ type HistoryRequest struct {
 	From   time.Time // zero means the beginning
 	Until  time.Time // zero means now
 	Limit  int       // total entries per page, at most MaxPage; zero means DefaultPage
-	After  string    // Next of the previous page
+	After  string    // to get the next page, pass the previous page's Next field
 
 	// ByKey orders the history by key, which is the fastest way to read all of it. Each page
 	// contains the complete history of some keys, newest first, so it may have more entries than
@@ -132,16 +134,18 @@ type HistoryRequest struct {
 // with the longest time first.
 type Contention struct {
 	Since    time.Time // earlier waits are not counted
-	Partial  bool      // as in History
+	Partial  bool      // waits may be missing even after Since; see History.Partial
 	Prefixes []PrefixWaits
 }
 
 // PrefixWaits summarizes the waits for all keys that share a prefix. The prefix extends to the
 // key's first slash or colon. A key that has neither is counted on its own.
 type PrefixWaits struct {
-	Prefix  string
-	Waits   int           // the number of requests that have waited or are still waiting
-	Waited  time.Duration // the total time waited; a wait that spans a failover or restart counts only from then
+	Prefix string
+	Waits  int // the number of requests that have waited or are still waiting
+	// Waited is the total time that the requests have waited. If a wait spans a failover or a
+	// restart, only the part after that event is counted.
+	Waited  time.Duration
 	Longest time.Duration
 }
 

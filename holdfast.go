@@ -109,9 +109,10 @@ type Hold struct {
 	Note    string
 }
 
-// Covers reports whether the hold is at least as strong as mode. If so, a request for mode by the
-// same owner only renews the hold (rule 4). Limits are ignored, because they apply only at the time
-// of the grant.
+// Covers reports whether the hold is at least as strong as mode: an exclusive hold covers both
+// modes, and a shared hold covers only Shared. If the owner requests a mode that its hold covers,
+// the request only renews the hold (rule 4 in internal/README.md). Covers ignores Limit, which is
+// checked only at the time of the grant.
 func (h *Hold) Covers(mode Mode) bool { return h.Mode == Exclusive || mode == Shared }
 
 // LockRequest requests all of Keys atomically. Durations are rounded up to whole milliseconds.
@@ -177,16 +178,17 @@ type ListRequest struct {
 	UID    string // only keys that this uid holds or waits for
 	Waited bool   // only keys that have a queue
 	Limit  int    // locks in the page, at most MaxPage; zero means DefaultPage
-	After  string // only keys after this one: Next of the previous page
+	After  string // only keys after this one; pass the previous page's Next field
 
 	// Waiters limits the number of waiters returned for each lock, to at most
 	// MaxPage; zero means all. A Service that does not support it returns all.
 	Waiters int
 
-	// Search selects the locks whose key, or the uid or note of a holder or waiter, contains this
-	// text, ignoring case. Sort sets the order of the locks; only the order by key supports paging.
-	// The server evaluates both fields itself and does not pass them to its store, so the client is
-	// the only Service that supports them.
+	// Search selects the locks that contain this text, ignoring case, in their key or in the uid or
+	// note of a holder or waiter. Sort sets the order of the locks; only SortKey supports paging.
+	//
+	// Search and Sort work only through package client. The HTTP server applies them itself, and
+	// the stores do not implement them.
 	Search string
 	Sort   Sort
 }
@@ -195,9 +197,9 @@ type ListRequest struct {
 type Sort string
 
 const (
-	SortKey   Sort = "key"   // bytewise; the default
-	SortHeld  Sort = "held"  // the longest hold first
-	SortExp   Sort = "exp"   // the shortest remaining time first, keys without holders last
+	SortKey   Sort = "key"   // by key, comparing bytes; the default
+	SortHeld  Sort = "held"  // the key that has been held longest comes first
+	SortExp   Sort = "exp"   // the key that expires soonest comes first; keys without holders last
 	SortQueue Sort = "queue" // the longest queue first
 
 	// SortProblems puts locks with waiters first, then locks whose owner is overdue with a renewal.
@@ -289,7 +291,8 @@ func (l *Lock) severity() (severity int) {
 		return cmp.Or(severity, -1)
 	}
 	for i := range l.Holders {
-		// A renewal counts as overdue only after a second, because it may still be in flight.
+		// Count a renewal as overdue only when it is a second late, because until then it may still
+		// be in flight.
 		if l.Holders[i].Due <= -time.Second {
 			return severity + 1
 		}
@@ -304,17 +307,23 @@ type Holder struct {
 	Mode    Mode
 	Limit   int
 	Exp     time.Duration // the remaining TTL
-	Held    time.Duration // the time since the grant, or since this leader took over
-	Note    string
+	// Held is the time since the grant or since the current cluster leader took over, whichever is
+	// shorter. Use SinceGrant for the total time.
+	Held time.Duration
+	Note string
 
-	// Age is the time since the grant, measured across the clocks of different servers. It is set
-	// only if it exceeds the Held field, which happens when the leader has changed or restarted
-	// since the grant.
+	// Age is the total time since the grant, including the time before the current leader took
+	// over. It is less exact than Held, because it may compare the clocks of different servers. It
+	// is set only if it exceeds Held, which happens when the leader has changed or restarted since
+	// the grant.
 	Age time.Duration
 
-	// Heard is the time since the owner last locked or renewed the hold, or since this leader took
-	// over. Due is the time until the next renewal is expected, assuming that the owner renews
-	// three times per TTL as the client libraries do. Due is negative if the renewal is overdue.
+	// Heard is the time since the owner last locked or renewed the hold, or since the current
+	// cluster leader took over, whichever is shorter.
+	//
+	// Due is the time until the next renewal is expected, assuming that the owner renews three
+	// times per TTL as the client libraries do. Due is negative if the renewal is overdue.
+	//
 	// Both fields are zero if the server does not know these times.
 	Heard, Due time.Duration
 }
@@ -324,17 +333,21 @@ func (h *Holder) SinceGrant() time.Duration { return max(h.Held, h.Age) }
 
 // Waiter describes one request in the queue of a [Lock].
 type Waiter struct {
-	UID    string
-	Mode   Mode
-	Limit  int
-	Waited time.Duration // the time since it was queued or this leader took over; zero if unknown
+	UID   string
+	Mode  Mode
+	Limit int
+	// Waited is the time since the request was queued or since the current cluster leader took
+	// over, whichever is shorter. It is zero if the time is unknown.
+	Waited time.Duration
 	Note   string
 
-	// Age is the time in the queue, measured across the clocks of different servers. Like
-	// Holder.Age, it is set only after the leader has changed or restarted.
+	// Age is the total time in the queue, including the time before the current leader took over.
+	// It is less exact than Waited, because it may compare the clocks of different servers. It is
+	// set only if the leader has changed or restarted since the request was queued.
 	Age time.Duration
 
-	// Position is the 1-based queue position. It is set only if the list omits other waiters.
+	// Position is the waiter's position in the queue, starting at 1. It is set only if Lock.Waiters
+	// skips some waiters, because the index in that list then does not give the position.
 	Position int
 }
 

@@ -12,7 +12,7 @@ const (
 	JobSucceeded JobOutcome = "succeeded" // the run recorded its success by locking KEY/done
 	JobFailed    JobOutcome = "failed"    // the work returned an error or a nonzero exit status
 	JobSkipped   JobOutcome = "skipped"   // the job was already done, so the work was not started
-	JobLost      JobOutcome = "lost"      // the lock expired or was force-released before a result
+	JobLost      JobOutcome = "lost"      // the run's lock expired or was force-released before it reported a result
 	JobUnknown   JobOutcome = "unknown"   // the lock has ended, but no result was recorded
 )
 
@@ -55,11 +55,12 @@ type Jobs struct {
 
 // Job summarizes the runs of one job.
 type Job struct {
-	// Name is the key of the job's runs up to the last slash, or the whole key if it has no slash.
+	// Name identifies the job. It is the part of a run's key before the last slash, such as
+	// "report" for "report/2026-12-22". If the key has no slash, Name is the whole key.
 	Name string
 
-	// Last is the run that most recently started or succeeded. It is a skipped run only if no other
-	// run is known.
+	// Last is the run that most recently started or succeeded. Runs with the outcome JobSkipped are
+	// considered only if no other run is known.
 	Last JobRun
 
 	// LastSuccess is the latest run that succeeded, and LastFailure the latest that failed or was
@@ -73,8 +74,10 @@ type JobRun struct {
 	Outcome JobOutcome
 	Failure string // for JobFailed: an exit status such as "status 3", or the type of the error
 	UID     string
-	Machine string // the host in a generated UID; otherwise the UID itself
-	Version uint64 // the fencing token of the run's lock, or of KEY/done if From is zero
+	Machine string // the host name in UID if the client generated UID; otherwise all of UID
+	// Version is the fencing token of the run's lock. If the run is known only from the KEY/done
+	// lock that records its success, Version is the fencing token of that lock instead.
+	Version uint64
 	Note    string // the user's note, without the recorded outcome
 
 	// From is when the run acquired its lock. If the server knows of a successful run only through

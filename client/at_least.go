@@ -64,9 +64,9 @@ func (h *Held) retain(ctx context.Context, tokens []holdfast.Token) error {
 
 func (h *Held) extendForRetention(ctx context.Context, tokens []holdfast.Token) (holdfast.Extension, error) {
 	req := holdfast.ExtendRequest{UID: h.uid, Tokens: tokens, Exp: max(time.Millisecond, h.retention())}
-	// The call has no Op, so it is sent as an HTTP request instead of over the stream. A renewal
-	// over HTTP detaches the hold from the connection (see Bind). Otherwise the server would
-	// release a bound hold when the process exits.
+	// Send the renewal as an HTTP request instead of over the stream, by leaving Op unset. A
+	// renewal over HTTP detaches the hold from the stream's connection (see Bind). A hold that
+	// stayed bound would be released when the process exits, before its AtLeast period is over.
 	return callAndDecode(ctx, h.client, &rpc.Call{
 		Method: http.MethodPost, Path: "extend", ResponseField: "tokens", Final: true,
 		Body: func(dst []byte) []byte { return wire.AppendExtend(dst, req) },
@@ -98,11 +98,11 @@ func (c *Client) scheduleUnlock(retained *retainedHold) {
 	})
 }
 
-// unlockRetained unlocks uid's retained holds whose AtLeast period is over. It skips a hold if a
-// request in flight may be granted one of the hold's keys.
+// unlockRetained unlocks uid's retained holds (see retainedHold) whose AtLeast period is over. It
+// skips a hold if a lock request in flight may be granted one of the hold's keys.
 //
-// The caller must hold owners.mu. This ensures that the unlock is listed in c.unanswered before
-// another lock request can start, so that request completes the unlock first.
+// The caller must hold owners.mu, so that no lock request can start before the unlock is listed in
+// c.unanswered. A later lock request then finds the unlock there, and completes it before locking.
 func (c *Client) unlockRetained(uid string) {
 	owner := c.owners.byUID[uid]
 	if owner == nil {

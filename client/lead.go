@@ -85,7 +85,7 @@ func (e *Election) warnIfBrief(work func(context.Context, holdfast.Token) error)
 // lead runs work and then resigns. If the leadership has already ended, an error from work is
 // expected and is discarded.
 func (e *Election) lead(ctx context.Context, held *Held, work func(context.Context, holdfast.Token) error) error {
-	defer held.Unlock(ctx) // if this fails, the next campaign retries it, or the hold expires
+	defer held.Unlock(ctx) // if this fails, the next campaign retries the unlock, or the hold expires
 	err := work(held.Context(), held.Token(e.key))
 	if held.Context().Err() != nil {
 		return nil

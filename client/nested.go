@@ -25,7 +25,7 @@ func outerHold(ctx context.Context) *Held {
 // free only when that hold ends, which also cancels ctx.
 func (c *Client) checkNested(ctx context.Context, req *holdfast.LockRequest) error {
 	if req.Wait == 0 {
-		return nil // the server rejects it immediately and names the blocker
+		return nil // a request that does not wait cannot deadlock; the server reports any conflict
 	}
 	for held := range c.outerHolds(ctx) {
 		for _, ask := range req.Keys {
@@ -118,7 +118,7 @@ func endsWith(ctx context.Context, ancestor *heldContext) bool {
 	return false
 }
 
-// excludes reports whether ask conflicts with any of the keys that a hold has locked, heldKeys.
+// excludes reports whether ask conflicts with heldKeys, the keys of an existing hold.
 func excludes(heldKeys []holdfast.Ask, ask holdfast.Ask) bool {
 	return slices.ContainsFunc(heldKeys, func(h holdfast.Ask) bool {
 		return h.Key == ask.Key && (h.Mode != holdfast.Shared || ask.Mode != holdfast.Shared || ask.Limit == 1)

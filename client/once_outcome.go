@@ -13,10 +13,10 @@ import (
 	"holdfast/internal/platform/monotonic"
 )
 
-// runJob calls work, and records in the note of held if it returns an error or panics. note is the
-// user's note.
+// runJob calls work. If work returns an error or panics, runJob records the failure in the note of
+// the job's lock, held. The note argument is the user's own note, which is kept in the new one.
 func (c *Client) runJob(ctx context.Context, held *Held, note string, work func() error) error {
-	failure := "panic" // unless work returns
+	failure := "panic" // overwritten below unless work panics
 	defer func() {
 		if failure != "" {
 			c.recordOutcome(ctx, held, jobs.ErrorNote(failure, note))
@@ -53,7 +53,8 @@ func (c *Client) recordOutcome(ctx context.Context, held *Held, note string) {
 	if held.Err() != nil {
 		return // The lock is lost, or the servers are unreachable.
 	}
-	// After the caller's deadline, the request has so little time that a timeout proves no outage.
+	// If the deadline of ctx has already passed, the request below gets very little time. A timeout
+	// then does not mean that the servers are down, and must not be recorded as an outage.
 	pastDeadline := ctx.Err() == context.DeadlineExceeded
 	ctx, cancel := c.unlockContext(ctx, jobs.NoteTimeout)
 	defer cancel()
@@ -64,9 +65,10 @@ func (c *Client) recordOutcome(ctx context.Context, held *Held, note string) {
 	})
 	switch {
 	case !rpc.Responded(ctx, err) && !pastDeadline:
-		c.recordOutage(sent) // The time spent here counts against the timeout of the unlock.
+		c.recordOutage(sent) // subtracts the time spent here from the next unlock's timeout
 	case err == nil && !slices.Equal(grant.Tokens, tokens):
-		// The lock had been force-released, so the request has created a new hold.
+		// The job's lock had been force-released, so the request created a new hold instead of
+		// updating the note. Release that hold.
 		_, _, _ = c.unlock(ctx, holdfast.UnlockRequest{UID: held.UID(), Tokens: grant.Tokens}, true)
 	}
 }

@@ -11,7 +11,8 @@ import (
 
 // owners tracks lock requests and holds by uid. It is needed when the program chooses the uid:
 // several holds can then have the same owner, and the first Unlock releases a key for all of them.
-// Holds with a generated uid are tracked only while they are a retainedHold.
+// A hold whose uid the client generated is tracked only while [AtLeast] delays its release; see
+// retainedHold.
 type owners struct {
 	retainedCount atomic.Int64 // number of retained holds; lets Lock skip mu when there are none
 
@@ -31,7 +32,7 @@ type owner struct {
 type pendingLock struct {
 	keys     []holdfast.Ask
 	unlocks  int              // value of owner.unlocks when the request started
-	unlocked []holdfast.Token // tokens for these keys that were passed to an unlock since then
+	unlocked []holdfast.Token // tokens of these keys that the owner began to unlock during the request
 }
 
 // of returns the owner for uid, creating it if necessary. The caller must hold mu.
@@ -54,8 +55,9 @@ func (o *owners) beginLock(uid string, keys []holdfast.Ask) *pendingLock {
 	return request
 }
 
-// endLock unregisters a lock request, and unlocks any retained holds that were waiting for it to
-// finish.
+// endLock unregisters a lock request that has finished. The request may have been delaying the
+// unlock of holds whose [AtLeast] period is over (see unlockRetained), so endLock unlocks those
+// now.
 func (c *Client) endLock(uid string, request *pendingLock) {
 	c.owners.mu.Lock()
 	defer c.owners.mu.Unlock()
@@ -95,9 +97,9 @@ func (o *owners) add(h *Held, request *pendingLock) (mayHaveEnded bool) {
 	return owner.unlocks != request.unlocks
 }
 
-// takeRetained removes the given tokens from the owner's retained holds, because a new request was
-// granted the same tokens. It returns the longest remaining AtLeast period of the affected holds.
-// The caller must hold owners.mu.
+// takeRetained cancels the delayed unlock (see retainedHold) of tokens, because a new request was
+// granted the same tokens and is now responsible for them. It returns the longest [AtLeast] period
+// that remains on any of the affected holds. The caller must hold owners.mu.
 func (o *owner) takeRetained(tokens []holdfast.Token) (retention time.Duration) {
 	for _, retained := range o.retained {
 		others := slices.DeleteFunc(slices.Clone(retained.tokens), func(t holdfast.Token) bool { return slices.Contains(tokens, t) })
@@ -108,8 +110,9 @@ func (o *owner) takeRetained(tokens []holdfast.Token) (retention time.Duration) 
 	return retention
 }
 
-// granted records that Client.Lock returned tokens to the program. If a retained hold has any of
-// those tokens, the client no longer unlocks them at the end of the AtLeast period.
+// granted records that Client.Lock returned tokens to the program, which is now responsible for
+// unlocking them. If a delayed unlock (see retainedHold) is scheduled for any of those tokens,
+// granted cancels it.
 func (o *owners) granted(uid string, tokens []holdfast.Token) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -143,8 +146,8 @@ func (o *owners) removeIfUnused(uid string) {
 }
 
 // unlocking records that uid is about to unlock tokens, and returns the holds that the unlock ends.
-// These are the holds that have one of the keys at the same version, or at an older version from
-// before an upgrade.
+// The unlock ends a hold if one of tokens has the same key and the same or a newer version. The
+// version is newer if the owner has since upgraded a shared lock to an exclusive one.
 func (o *owners) unlocking(uid string, tokens []holdfast.Token) (holds []*Held) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -104,8 +104,9 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 	if usual {
 		keys, _, err = c.unlock(ctx, req, true)
 	}
-	// Use a context that outlives ctx if ctx is done or the servers are known to be down. It is not
-	// created for every call, because it adds a fifth to the cost of an unlock.
+	// If ctx is done or the servers are known to be down, send the unlock with a detached context,
+	// which outlives ctx for a limited time. The usual case above avoids creating that context,
+	// because it makes an unlock about 20% more expensive.
 	if !usual || ctx.Err() != nil && !rpc.Responded(ctx, err) {
 		detachedCtx, cancel := c.unlockContext(ctx, limit)
 		defer cancel()
@@ -158,8 +159,8 @@ func callAndDecode[A any](ctx context.Context, c *Client, call *rpc.Call, read f
 // unlock sends an unlock request, trying only until ctx is done. The firstAttempt result reports
 // that the request succeeded without a retry.
 //
-// If no server responds, unlock queues a background retry. A caller that will itself retry with a
-// new context once ctx is done sets callerRetries, and no background retry is queued in that case.
+// If no server responds, unlock queues a background retry. The exception is when ctx is done and
+// callerRetries is true, which means that the caller will retry with a new context.
 func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, callerRetries bool) (_ []string, firstAttempt bool, err error) {
 	req, err = req.Normal()
 	if err != nil {
@@ -269,8 +270,8 @@ func (c *Client) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfa
 		}
 	}
 	header := http.Header{}
-	// A node uses this header when it forwards the request to the leader. Servers ignore it from
-	// other clients.
+	// A cluster node that forwards the request to the leader names the original caller in the
+	// Holdfast-By header. Servers ignore that header if any other client sends it.
 	if req.By != "" {
 		header.Set("Holdfast-By", url.QueryEscape(req.By))
 	}

@@ -77,7 +77,8 @@ func (u *unansweredUnlocks) of(uid string, match func(holdfast.Token) bool) (fou
 	return found
 }
 
-// finishUnlocks completes the unlocks by uid in which at least one token satisfies match. It waits
+// finishUnlocks completes uid's outstanding unlocks, so that none of them can release a later
+// grant. It considers only the unlocks that contain a token for which match returns true. It waits
 // for those in flight, and retries those that got no response. It fails if no server is available
 // within timeout, which is interpreted like rpc.Call.Timeout.
 func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Duration, match func(holdfast.Token) bool) error {
@@ -92,7 +93,9 @@ func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Dur
 		if !rpc.Responded(ctx, err) {
 			if rejection, rejected := errors.AsType[*holdfast.Error](err); rejected {
 				before := *rejection
-				before.OutcomeUnknown = false // the caller's own request was never sent
+				// The caller will report this error for its own lock request or renewal. That call
+				// has not been sent yet, so it cannot have taken effect.
+				before.OutcomeUnknown = false
 				err = &before
 			}
 			return err
@@ -102,8 +105,9 @@ func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Dur
 	return nil
 }
 
-// outage records a period during which unlocks and final renewals got no response. It is meaningful
-// only while caller.InOutage is set.
+// outage records a period during which the servers did not respond to the calls that end a hold,
+// such as unlocks. unlockTime uses it to shorten later unlocks. It is meaningful only while
+// caller.InOutage is set.
 type outage struct {
 	mu    sync.Mutex
 	began time.Time // when the first failed call started

@@ -73,7 +73,8 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (detach
 	if ctx.Err() != nil {
 		return detachedCtx, cancel
 	}
-	// Copy cancel for the closures below, because the return statement overwrites that variable.
+	// The closures below need their own copy of cancel. It is a named result, so the return
+	// statement overwrites it.
 	end := cancel
 	stop := context.AfterFunc(ctx, func() {
 		if ctx.Err() == context.Canceled {
@@ -98,10 +99,10 @@ func withContextCause(ctx context.Context, err error) error {
 	return err
 }
 
-// unlockTime returns how long an unlock may block: limit, minus the time that the current outage
-// has already lasted. A program that shuts down during an outage unlocks its holds one after
-// another, and should wait out the limit once in total instead of once per hold. The result is
-// always positive, so that each unlock is still sent.
+// unlockTime returns how long an unlock may block. This is limit minus the time for which the
+// servers have already been unreachable. A program that shuts down during an outage unlocks its
+// holds one after another, and the subtraction makes it wait for limit once in total instead of
+// once per hold. The result is always positive, so that each unlock is still sent.
 func (c *Client) unlockTime(limit time.Duration) time.Duration {
 	first, last := c.outageAges()
 	if last < deadlineGrace && first > 0 {
@@ -131,8 +132,9 @@ func (h *Held) unlock(ctx, detachedCtx context.Context) error {
 	return err
 }
 
-// sendUnlock releases the keys that no enclosing hold needs, or retains them if the AtLeast period
-// is not over. Its sent result is false if an earlier call already succeeded.
+// sendUnlock releases the hold's keys on the server, except those that an enclosing hold of the
+// same owner still needs. If the hold's [AtLeast] period is not over, it schedules the release for
+// the end of that period instead. The sent result is false if an earlier call already succeeded.
 func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 	h.unlocking.Lock()
 	defer h.unlocking.Unlock()
@@ -193,9 +195,10 @@ func (h *Held) ownTokens() []holdfast.Token {
 	return tokens
 }
 
-// checkReleased detects a forced release after an unlock found some of the hold's keys no longer
-// held. The heldKeys argument lists the keys that were still held. If the other keys cannot have
-// expired yet, they were released by force, and the hold's error becomes ErrEnded.
+// checkReleased decides whether the hold was released by force. It is called when a server reports
+// during Unlock that some of the hold's keys were no longer held; heldKeys lists the keys that
+// still were. If it is too early for the missing keys to have expired, they must have been released
+// by force, and checkReleased sets the hold's error to ErrEnded.
 func (h *Held) checkReleased(heldKeys []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

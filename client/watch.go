@@ -74,7 +74,7 @@ func (c *Client) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq
 // watch reads a stream of server-sent events.
 type watch struct {
 	client *Client
-	req    holdfast.WatchRequest // After is the ID of the last event read
+	req    holdfast.WatchRequest // req.After is updated to the ID of the last event read
 
 	response *http.Response
 	lines    *bufio.Reader

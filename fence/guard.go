@@ -50,8 +50,9 @@ func (g *Guard) Do(ctx context.Context, tokens []holdfast.Token, fn func() error
 	if err := g.check(tokens, false); err != nil {
 		return err // a stale token fails without waiting for the keys
 	}
-	// Acquire the keys one at a time instead of queuing for all at once. A call that waits for one
-	// key then does not block other calls that need only its later keys.
+	// Acquire the keys one at a time, in sorted order, instead of queuing for all at once. While
+	// this call waits for one key, other calls can then still use the keys that it has not reached
+	// yet.
 	for _, token := range tokens {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

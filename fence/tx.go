@@ -42,9 +42,9 @@ const updateVersion = `INSERT INTO holdfast_fence (key, version) VALUES ($1, $2)
 ON CONFLICT (key) DO UPDATE SET version = excluded.version
 WHERE holdfast_fence.version <= excluded.version`
 
-// limitIdle makes PostgreSQL abort the transaction after 10 s without a statement, which is the
-// client's default TTL. Otherwise an owner that is paused after its check would keep the row locked
-// and block the next owner. An existing timeout is left unchanged.
+// limitIdle makes PostgreSQL abort the transaction if it runs no statement for 10 s, the default
+// TTL of a client's lock. Without this timeout, an owner that is paused after CheckTx would keep
+// the key's row locked and block the next owner. An existing timeout is left unchanged.
 const limitIdle = `SELECT set_config('idle_in_transaction_session_timeout', '10s', true)
 WHERE current_setting('idle_in_transaction_session_timeout') = '0'`
 
@@ -124,7 +124,7 @@ func commit(ctx context.Context, tx *sql.Tx, isPostgres bool) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, sql.ErrTxDone), // fn committed or rolled back itself
+	case errors.Is(err, sql.ErrTxDone), // the function passed to DoTx ended the transaction itself
 		isPostgres && !isCommitRejected(err):
 		return fmt.Errorf("fence: %w: %w", ErrInDoubt, err)
 	default:
@@ -148,8 +148,8 @@ func isCommitRejected(err error) bool {
 }
 
 // isDisconnectState reports whether state is a SQLSTATE that PostgreSQL sends when it closes a
-// connection. The transaction may already have been committed, and only have been waiting for a
-// synchronous replica.
+// connection. Such an error does not prove that a commit failed: the server may have committed the
+// transaction locally, and been waiting for a synchronous replica to confirm it.
 func isDisconnectState(state string) bool {
 	return slices.ContainsFunc([]string{"08", "40003", "57P", "58", "XX"}, func(class string) bool { return strings.HasPrefix(state, class) })
 }

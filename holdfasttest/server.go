@@ -60,8 +60,9 @@ func Start(t testing.TB) *Server {
 	return s
 }
 
-// logHolders logs the keys that are still locked at the end of the test. In a synctest bubble, a
-// missing Unlock causes a panic whose message does not name the key.
+// logHolders logs the keys that are still locked at the end of the test, to help find a missing
+// Unlock. In a synctest bubble, that mistake causes a panic, but the panic's message does not name
+// the key.
 func (s *Server) logHolders() {
 	page, _ := s.List(context.Background(), holdfast.ListRequest{})
 	for _, lock := range page.Locks {

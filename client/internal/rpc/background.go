@@ -17,9 +17,9 @@ const closedLimit = time.Minute
 // tasks.
 type backgroundRunner interface{ RunInBackground(tasks func()) }
 
-// Forwards reports whether a server uses this Caller to forward its own clients' requests to
-// another server. The transport is then a wire.ForwardingTransport. Such a Caller does not clean up
-// after abandoned calls.
+// Forwards reports whether this Caller belongs to a server that uses it to forward client requests
+// to another server. It is true if the transport is a wire.ForwardingTransport. Such a Caller does
+// not clean up after abandoned calls.
 func (c *Caller) Forwards() bool { return c.forwards }
 
 // CleanUp runs a task that cleans up after an abandoned call. The task returns false if it must be

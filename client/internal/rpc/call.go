@@ -37,7 +37,7 @@ type Call struct {
 	ContentType string
 
 	// RequestID identifies a lock request so that it can be withdrawn; see [Caller.NewRequestID].
-	// Calls for the same grant may share an ID.
+	// Calls that repeat the same lock request may share an ID.
 	RequestID string
 
 	Timeout time.Duration // overrides Options.Timeout if not zero
@@ -62,7 +62,8 @@ type Outcome struct {
 	// are not bound to a connection.
 	Grace time.Duration
 
-	// MaybeBound reports that an attempt that got no response may have bound the holds.
+	// MaybeBound reports that an attempt with Call.Bind set got no response, so the server may have
+	// bound the holds to that attempt's connection.
 	MaybeBound bool
 
 	// LastError is the error of the most recent failed attempt. It is nil if no attempt failed, or
@@ -107,8 +108,8 @@ type failure struct {
 	*holdfast.Error
 	retry        bool // another attempt may succeed
 	permanent    bool // a retry can succeed only after a configuration change; see diagnose
-	accessDenied bool // this server rejects the client's token or scheme, but another may not
-	allServers   bool // servers.choose found no available server
+	accessDenied bool // this server rejects the access token or the URL scheme, but another may not
+	allServers   bool // the failure applies to all servers: servers.choose found none available
 }
 
 func (f *failure) copy() *failure {

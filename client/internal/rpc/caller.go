@@ -57,7 +57,7 @@ type Caller struct {
 	requestSeq    atomic.Uint64 // sequence number of the latest request ID
 
 	mu     sync.Mutex
-	broken chan struct{} // the channel that Broken returns; created on demand, and reset to nil by each break
+	broken chan struct{} // returned by Broken, which creates it; closed and set to nil when a stream breaks
 
 	tasks  Queue // see Background
 	closed atomic.Bool
@@ -71,7 +71,7 @@ func New(servers []*url.URL, options Options) *Caller {
 		header:        http.Header{"User-Agent": {"holdfast-go"}},
 		transport:     options.Transport,
 		invalid:       checkToken(options.Token),
-		requestPrefix: rand.Text()[:14] + "-", // a request ID needs at least 16 characters
+		requestPrefix: rand.Text()[:14] + "-", // a sequence number completes the required 16 characters
 	}
 	if c.transport == nil {
 		own := newTransport()

@@ -25,8 +25,8 @@ type endpoint struct {
 
 	pathKnown atomic.Bool // checkPath has confirmed that the URL's path is correct
 
-	// proxyTimeout is the time in nanoseconds after which a proxy last cut off a waiting request,
-	// or zero if that never happened.
+	// proxyTimeout is how long, in nanoseconds, a lock request had been waiting when a proxy last
+	// timed one out. It is zero if that has never happened.
 	proxyTimeout atomic.Int64
 
 	pinging  chan struct{} // semaphore that guards the next two fields
@@ -147,7 +147,7 @@ func (e *endpoint) canServe(ctx context.Context) *failure {
 		return failed
 	}
 	if failed = failureFromResponse(e.url, &Call{Path: "ping"}, response, body); !failed.retry {
-		return nil // the real call will report the problem
+		return nil // failing over would not help, so let the call that follows report the error
 	}
 	failed.OutcomeUnknown = false // the call was not sent
 	return failed

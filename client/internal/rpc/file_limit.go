@@ -23,7 +23,8 @@ const (
 	// evictionDelay is the time that a transport gets to close the connection of an evicted waiter.
 	evictionDelay = 20 * time.Millisecond
 
-	// evictionPause is how long new waiters are kept from taking the freed descriptor.
+	// evictionPause is how long new waiting requests are canceled after an eviction, so that they
+	// do not take the file descriptor that it freed.
 	evictionPause = time.Second
 )
 
@@ -37,7 +38,8 @@ func (f *failure) atFileLimit() bool {
 	return f != nil && f.Cause != nil && strings.Contains(f.Cause.Error(), "too many open files")
 }
 
-// httpWaiters lists the waiters of all Callers, because they share the file limit.
+// httpWaiters lists the waiting HTTP requests of all Callers in the process. It is global because
+// the limit on open files applies to the whole process.
 var httpWaiters waiterList
 
 // waiterList tracks the lock calls that wait as HTTP requests.

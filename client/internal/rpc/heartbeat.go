@@ -13,14 +13,16 @@ const (
 	// nothing, for example because it has stalled, the calls fail over after 6 to 8 s.
 	watchEvery = 2 * time.Second
 
-	// maxQuiet is how many consecutive checks may find that nothing was received. The server is
-	// pinged after each of them.
+	// maxQuiet is how many consecutive heartbeat checks may find that the server has sent nothing.
+	// Each of these checks pings the server. If the next check also finds nothing, it closes the
+	// stream.
 	maxQuiet = 2
 
-	// A healthy connection receives something at least once in aliveBeats heartbeat intervals,
-	// because the first interval without data triggers a ping. A longer gap means that this process
-	// or its machine was paused, and a router may have silently dropped the connection. The next
-	// call then pings the server first, and waits up to pongTime for the pong.
+	// aliveBeats and pongTime detect a connection that died while this process or its machine was
+	// paused. A running client pings the server after one heartbeat interval without data, so a gap
+	// of more than aliveBeats intervals indicates a pause. A router may have silently dropped the
+	// connection in that time. The next call therefore pings the server first, and waits up to
+	// pongTime for the pong.
 	aliveBeats = 3
 	pongTime   = 500 * time.Millisecond
 
@@ -37,7 +39,7 @@ type heartbeat struct {
 	lastID   uint64        // value of stream.lastID at the last check
 	checked  clock.Instant // the time of the last check
 	alive    clock.Instant // a message arrived at or after this time
-	used     clock.Instant // the last check that found the stream in use
+	used     clock.Instant // the time of the last check that found the stream in use
 }
 
 // probeAfterStall pings the server if this process appears to have been paused, and closes the
@@ -45,8 +47,8 @@ type heartbeat struct {
 func (s *stream) probeAfterStall() {
 	now := time.Now().UnixNano() // the wall clock keeps running while the machine is suspended
 	if last := s.lastCall.Swap(now); last <= now && now-last < int64(s.interval) {
-		// The previous call was recent, so there was no long pause. Skip the check below, which
-		// costs as much as the rest of the call.
+		// The previous call was recent, so the process cannot have been paused for long. Skip the
+		// full check below, which would double the cost of a call.
 		return
 	}
 	s.mu.Lock()
@@ -95,8 +97,9 @@ func (s *stream) beat() {
 	}
 	h := &s.heartbeat
 	if received := s.received.Load(); received != h.received {
-		// A message has arrived since the previous check. Record the time of that check instead of
-		// the current time, because the process may have been paused after the message arrived.
+		// A message has arrived since the previous check. Set h.alive to the time of that check,
+		// the earliest time at which the message can have arrived. The current time could be much
+		// too late if the process was paused after the message arrived.
 		h.quiet, h.received, h.alive = 0, received, h.checked
 	} else {
 		h.quiet++

@@ -17,8 +17,8 @@ import (
 // next address only if it could not connect.
 type host struct {
 	byName    *endpoint                      // connects to the URL as given
-	connect   func(address string) *endpoint // creates the endpoint for an address; nil if the host is not resolved
-	addresses []*endpoint                    // one per address if there are several; otherwise empty
+	connect   func(address string) *endpoint // creates the endpoint for an IP address; nil if DNS lookups are skipped for this host
+	addresses []*endpoint                    // one per IP address if the name resolves to several; otherwise empty
 }
 
 func (h *host) endpoints() []*endpoint {

@@ -75,7 +75,7 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 				return body, failed, false
 			}
 			if err == errTooLarge {
-				return nil, nil, true // the server rejects the HTTP request with a proper error
+				return nil, nil, true // fall back to HTTP, where the server can report that the call is too large
 			}
 			if err == errFull {
 				return l.overflowStream().attempt(ctx, call)
@@ -185,7 +185,7 @@ func (l *lazyStream) dial(ctx context.Context, o *dialAttempt) {
 		return
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
-		o.err = err // an HTTP request would not reach the server either
+		o.err = err // fail the call; falling back to HTTP would not reach the server either
 		return
 	}
 	if _, busy := errors.AsType[*holdfast.Error](err); busy {
@@ -194,9 +194,10 @@ func (l *lazyStream) dial(ctx context.Context, o *dialAttempt) {
 	}
 	l.refusedAt, l.retryIn = clock.Now(), min(max(minStreamRetry, 2*l.retryIn), maxStreamRetry)
 	if l.silent.Load() {
-		// The upgrade timed out. A proxy may hang on upgrades, but it is more likely that the
-		// server is unresponsive. Falling back to HTTP could then block a lock request for its
-		// entire wait, so fail this attempt instead. The next call to this server uses HTTP.
+		// The WebSocket upgrade timed out. The cause may be a proxy that hangs on upgrades, but is
+		// more likely an unresponsive server. A lock request that fell back to HTTP on such a
+		// server would block for its entire wait, so fail this attempt instead. In case the proxy
+		// was the cause, the next call to this server does use HTTP.
 		o.err = errSilent
 	}
 }

@@ -9,13 +9,14 @@ import (
 	"holdfast/internal/wire"
 )
 
-// nodePath is the path under which a server emulates the legacy Node service. A lock request sent
-// there would be executed, but this client would not understand the response.
+// nodePath is the URL path under which a server emulates the API of the legacy Node.js lock
+// service. A lock request sent there would be executed, but this client would not understand the
+// response.
 const nodePath = "/api/"
 
-// checkPath detects a server URL that wrongly points to nodePath. If the URL ends in /api, it pings
-// the server before the first call. The legacy Node API has no ping route, so the ping fails there.
-// The ping succeeds if a proxy serves the regular API under /api, which is allowed.
+// checkPath returns a failure if the server's URL wrongly points to the legacy Node.js API at
+// nodePath. A URL that ends in /api is not always wrong, because a proxy may serve the regular API
+// under that path. checkPath tells the two apart with a ping, which only the regular API supports.
 func (e *endpoint) checkPath(ctx context.Context) *failure {
 	if e.pathKnown.Load() || !strings.HasSuffix(e.url.Path, nodePath) {
 		return nil

@@ -20,9 +20,9 @@ type outbox struct {
 	open     []byte   // the message being filled: an array without its closing bracket
 	count    int      // number of requests in open
 
-	// Buffers for reuse.
+	// The remaining fields keep buffers so that later messages can reuse them.
 	taken   [][]byte
-	writing []byte // the former o.open, from the call of take until release
+	writing []byte // the buffer that take removed from o.open; in use until release is called
 	spare   []byte
 }
 

@@ -12,9 +12,9 @@ import (
 )
 
 // diagnose checks whether cause points to a misconfigured client or server. If so, it returns a
-// description with a suggested fix; otherwise it returns "". transient reports that the problem may
-// go away by itself. An expired certificate is transient, because certificates are renewed and a
-// machine's clock is set after it boots.
+// description with a suggested fix; otherwise it returns "". The transient result reports that the
+// problem may go away by itself. An expired certificate is such a problem: it may be renewed soon,
+// or it may only appear expired because a machine has just booted and its clock is not set yet.
 func diagnose(cause error) (text string, transient bool) {
 	text = cause.Error()
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](cause); ok && invalid.Reason == x509.Expired {

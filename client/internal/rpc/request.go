@@ -47,8 +47,9 @@ func (c *Caller) send(ctx context.Context, e *endpoint, call *Call) ([]byte, *fa
 			return body, failed
 		}
 	}
-	// Ping the server before sending it a lock request if it may be unresponsive, or may belong to
-	// another lock service. Another service would grant the lock, and nobody would release it.
+	// Ping the server before sending it a lock request in two cases: if it may be unresponsive, and
+	// if it is not yet known to belong to the same lock service as the earlier servers. A different
+	// service would grant the lock, but the client would discard that response and never unlock it.
 	if call.isLock() && (e.stream.silent.Load() || c.service.isNew(e.url.Host)) {
 		if _, _, failed := e.ping(ctx); failed != nil {
 			return nil, failed
@@ -82,8 +83,9 @@ func (c *Caller) exchange(ctx context.Context, e *endpoint, call *Call, body []b
 	if err != nil {
 		err = timeoutOr(ctx, err)
 		if call.isRenewal() && errors.Is(err, context.DeadlineExceeded) || context.Cause(ctx) == errHalfTime {
-			// The connection may have died silently, and so may the idle ones. Close them, because
-			// later attempts have no time to wait for another timeout.
+			// The timeout suggests that the connection has died silently, and the idle connections
+			// may have too. Close them, so that the retry of this urgent call does not time out on
+			// another dead connection.
 			c.CloseIdleConnections()
 		}
 		return nil, noResponse(e.url, err)

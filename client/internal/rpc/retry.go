@@ -25,12 +25,13 @@ const (
 	minBackoff = 25 * time.Millisecond
 	MaxBackoff = 2 * time.Second
 
-	// minHalved is the time that an unlock must have left for attemptContext to reserve half of it
-	// for a retry.
+	// minHalved is the threshold for splitting an unlock's remaining time. attemptContext reserves
+	// half of that time for a retry only if more than minHalved is left.
 	minHalved = time.Second
 
-	// maxSilence exceeds the longest time that a non-waiting attempt can spend on an unresponsive
-	// server: one timeout for opening the stream and one for the call.
+	// maxSilence is an upper bound on how long an attempt can take if it does not wait in a queue.
+	// On an unresponsive server, such an attempt uses up responseTimeout twice: once to open the
+	// stream and once for the call.
 	maxSilence = 3 * responseTimeout
 )
 
@@ -70,8 +71,9 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 		}
 		call.LastError = failed.Error
 		if call.Lock.Wait > 0 && failed.retry && c.hitProxyTimeout(ctx, server, failed, time.Since(began), r.timeout) {
-			// A proxy cut off the waiting request, but the server is healthy. Start counting
-			// failures again. The server may have granted the request in the meantime.
+			// A proxy timed out the waiting request, but the server is healthy, so reset the
+			// failure count and retry. The outcome is unknown, because the server may have granted
+			// the request in the meantime.
 			r.failures, r.outcomeUnknown = 0, true
 			continue
 		}
@@ -103,8 +105,8 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 // try makes one attempt on the current server.
 func (c *Caller) try(ctx context.Context, call *Call, timeout time.Duration) (server *endpoint, body []byte, failed *failure) {
 	server, failed = c.servers.choose(ctx)
-	// No server is available. If the reason is that one is busy, a renewal or an unlock is sent
-	// anyway, because a busy server still accepts those.
+	// If choose found no available server, the attempt fails. The exception is a renewal or an
+	// unlock when a server is merely busy, because a busy server still accepts those calls.
 	if failed != nil && !(failed.Busy && (call.isRenewal() || call.isUnlock())) {
 		failed.allServers = true
 		return server, nil, failed
@@ -120,8 +122,8 @@ func (c *Caller) try(ctx context.Context, call *Call, timeout time.Duration) (se
 		if c.InOutage.Load() {
 			c.InOutage.Store(false)
 		}
-	// The server did not respond before the deadline. For a lock request, which may simply have
-	// been waiting in the queue, that is no sign of failure.
+	// The server did not respond before the deadline, so use another server for the next call. Lock
+	// requests are exempt, because they may simply have been waiting in the queue.
 	case ctx.Err() == context.DeadlineExceeded && !call.isLock():
 		c.servers.markFailed(server)
 	}
@@ -144,8 +146,8 @@ func ContextError(ctx context.Context) error {
 // retries is the retry state of one call.
 type retries struct {
 	timeout         time.Duration
-	urgent          bool      // a hold is at stake, so ignore a busy server's Retry-After
-	began           time.Time // time of the first failure since a server last served the call
+	urgent          bool      // the call is a renewal, which cannot wait for a busy server's Retry-After
+	began           time.Time // when the current series of failures started; timeout counts from here
 	failures        int
 	backoff         time.Duration // the most recent backoff
 	retryAfter      time.Duration // the shortest Retry-After in this round; zero if there was none
@@ -175,8 +177,9 @@ func attemptContext(ctx context.Context, call *Call, timeout time.Duration) (con
 
 // add records a failed attempt. The began argument is when the attempt started.
 func (r *retries) add(failed *failure, began time.Time) {
-	// The retry timeout starts with the first failure. It starts again after a very long attempt:
-	// the server must have kept that request waiting in a queue, so the outage is new.
+	// The retry timeout counts from the first failure. Restart it if this attempt took very long:
+	// the request must have been waiting in the queue of a working server, so this failure is the
+	// start of a new outage.
 	if r.failures == 0 || time.Since(began) > max(r.timeout, maxSilence) {
 		r.began, r.backoff = monotonic.Now(), 0
 	}
@@ -241,9 +244,10 @@ func (f *failure) unreachable() bool {
 	return ok && op.Op == "dial" && !op.Timeout() && !f.atFileLimit()
 }
 
-// stillBusy returns a busy server's rejection from this round, or nil if there is none. A rejection
-// from an earlier round still counts if the servers have been silent since, because a server with
-// too many connections cannot respond on all of them.
+// stillBusy returns the "busy" rejection that a server sent in this round of attempts, or nil if
+// there is none. If the servers were silent in this round, it returns the one from an earlier
+// round, if any. The server is probably still busy then, because a server with too many connections
+// cannot respond on all of them.
 func (r *retries) stillBusy() *failure {
 	switch {
 	case r.mostInformative.Busy:
@@ -277,9 +281,9 @@ func NextBackoff(backoff time.Duration) time.Duration {
 	return min(max(minBackoff, 2*backoff), MaxBackoff)
 }
 
-// finalError returns the call's error, given its last failure. A server returns the codes below
-// without consulting the lock table, so they do not show whether an earlier attempt took effect.
-// For these codes, OutcomeUnknown is set if the outcome of any attempt is unknown.
+// finalError returns the call's error, given its last failure. For the error codes listed below, it
+// sets OutcomeUnknown if any attempt had an unknown outcome. A server returns these codes without
+// looking at the locks, so they do not show whether an earlier attempt took effect.
 func (r *retries) finalError(last *failure) error {
 	switch last.Code {
 	case holdfast.CodeUnavailable, holdfast.CodeLimit, holdfast.CodeUnauthenticated, holdfast.CodeForbidden:

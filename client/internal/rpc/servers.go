@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// headStart is how long a server has to respond to a ping before the next one is pinged as
-	// well. It keeps an unreachable server from costing much time, without every client pinging all
-	// servers at once.
+	// headStart is how long a server has to respond to a ping before the next server is pinged as
+	// well. It is short, so that an unreachable server causes little delay. It is not zero, so that
+	// clients do not all ping every server at once.
 	headStart = 100 * time.Millisecond
 
 	lookUpTimeout = 2 * time.Second
@@ -27,7 +27,7 @@ const (
 // a ping is selected.
 type servers struct {
 	current atomic.Pointer[endpoint] // the server to use; nil if one must be selected
-	count   atomic.Int32             // len(all)
+	count   atomic.Int32             // the length of all, readable without holding mu
 	lookUp  func(ctx context.Context, name string) (addresses []string, err error)
 
 	mu         sync.Mutex
@@ -43,7 +43,7 @@ type servers struct {
 type search struct {
 	done   chan struct{}
 	found  *endpoint
-	failed *failure // set if no server is available; the found field is then the server that failed
+	failed *failure // set if no server is available; found is then the server that caused this failure
 }
 
 // rebuild recomputes s.all from the hosts, and drains the streams of endpoints that were removed.
@@ -78,7 +78,7 @@ func (s *servers) closeStreams() {
 		e.stream.close()
 	}
 	if e := s.current.Load(); e != nil {
-		e.stream.close() // it may no longer be in s.all
+		e.stream.close() // a DNS change may have removed the current server from s.all
 	}
 }
 
@@ -133,9 +133,13 @@ func (s *servers) choose(ctx context.Context) (*endpoint, *failure) {
 	}
 }
 
-// find selects the next server and stores it in result. If servers are selected by ping (see next),
-// it pings the known addresses, and resolves the names again only if all of them fail. Otherwise it
-// takes the next server in order, and resolves the names at the start of each round.
+// find selects the next server to use and stores it in result.
+//
+// If a host name has several addresses, find pings all known servers and selects the first to
+// respond. It repeats the DNS lookups only if no server is available.
+//
+// Otherwise find takes the next server in order. It repeats the DNS lookups each time that the
+// order wraps around to the first server.
 func (s *servers) find(result *search) {
 	for more := true; more; {
 		s.mu.Lock()

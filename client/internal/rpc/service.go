@@ -22,16 +22,18 @@ type service struct {
 	addresses []string // the addresses at which id has been seen
 }
 
-// isNew reports whether a service is pinned but has not yet been seen at address.
+// isNew reports whether the server at address has yet to prove that it belongs to the lock service
+// that the Caller uses. It returns false until some server has sent a service ID.
 func (s *service) isNew(address string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.id != "" && !slices.Contains(s.addresses, address)
 }
 
-// check returns a failure if header, from the server at address, identifies a different service. If
-// the pinned service was previously seen at the same address, it has been replaced, and check pins
-// the new one instead.
+// check verifies that the server at address belongs to the lock service that the Caller uses, and
+// returns a failure if its response header names a different service. The exception is an address
+// at which the expected service was seen earlier. That service must have been replaced, so check
+// accepts the new one from now on.
 func (s *service) check(address string, header http.Header) *failure {
 	id := header.Get(headerService)
 	if id == "" {

@@ -26,21 +26,22 @@ type stream struct {
 	conn              *upgradedConn // the connection underlying socket
 	interval          time.Duration // ping the server after this long without data
 	closeIdle         bool          // close the stream after one interval without calls
-	supportsRequestID bool          // the server accepts request IDs; a stream between nodes does not
+	supportsRequestID bool          // the server accepts Call.RequestID; false on a stream between cluster nodes
 	goroutines        sync.WaitGroup
 
 	received atomic.Uint64 // number of messages and pongs received
 	lastCall atomic.Int64  // when probeAfterStall was last called, in Unix nanoseconds
 
-	// missedCall records the last renewal or unlock that timed out, for use by suspect. It is
-	// s.received at the time the call was sent, plus one, so that zero can mean "none".
+	// missedCall lets suspect tell whether anything has been received since the last renewal or
+	// unlock that timed out. It stores the value that s.received had when that call was sent, plus
+	// one. Zero means that no such call has timed out.
 	missedCall atomic.Uint64
 
 	calls sync.Pool // completed *pendingCall values, for reuse
 
 	mu         sync.Mutex
 	pending    map[uint64]*pendingCall // calls awaiting a response, by ID
-	unclaimed  int                     // outstanding responses that no caller is waiting for
+	unclaimed  int                     // number of abandoned calls whose responses have not arrived yet
 	expiry     *time.Timer             // runs expireCalls; nil until the first call
 	nextExpiry time.Time               // when expiry fires next; zero if it is not scheduled
 	lastID     uint64                  // ID of the newest call

@@ -35,9 +35,10 @@ func (s *stream) readInline() {
 	}
 }
 
-// parkReader is called by the current reader after each message. If no call is pending, it gives up
-// the reader role and returns true. The next call can then read its response inline, until readIdle
-// starts a background reader. The caller must hold mu.
+// parkReader decides whether the goroutine that reads the stream should stop, and returns true if
+// so. That goroutine calls it after each message, and stops when no call is pending or the stream
+// is closed. The next call can then read its own response (see readInline). If no call does so
+// soon, readIdle starts a background reader. The caller must hold mu.
 func (s *stream) parkReader() bool {
 	s.reading = s.err == nil && len(s.pending) > 0
 	if !s.reading && s.idle == nil {
@@ -90,8 +91,9 @@ func (s *stream) read() {
 // deliver passes the responses in one message to their callers. If it returns an error, the stream
 // must be closed.
 func (s *stream) deliver(responses []wire.Response) error {
-	// Count the message before waking any caller. Otherwise it could appear to have arrived after
-	// that caller's next call was sent.
+	// Increment s.received before waking any caller. Otherwise a woken caller could send its next
+	// call first, and this message would wrongly count as a sign that the connection was alive
+	// after that call was sent; see suspect.
 	s.received.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,7 +173,9 @@ func (s *stream) abandon(call *pendingCall, cause error) ([]byte, *failure) {
 		s.unclaimed++
 	}
 	finished := s.finished()
-	mayArrive := call.id <= s.writtenID || s.err == nil // an open stream will still write its outbox
+	// The request may reach the server if it has been written, or if the stream is still open and
+	// will therefore write it.
+	mayArrive := call.id <= s.writtenID || s.err == nil
 	cause = cmp.Or(cause, s.err)
 	s.mu.Unlock()
 	if finished {

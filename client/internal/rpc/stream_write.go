@@ -10,10 +10,10 @@ import (
 	"holdfast/internal/wire"
 )
 
-// The writer stops collecting a batch at batchCalls calls, or at 1/batchShare of the calls in
-// flight if that is more. The server can then work on one batch while the next is collected, and
-// batches grow with the load. Without this limit, throughput is a third lower with 64 or more
-// goroutines.
+// batchCalls and batchShare limit how many calls the writer collects before it sends a message. The
+// limit is batchCalls or 1/batchShare of the calls in flight, whichever is larger, so batches grow
+// with the load. It lets the server work on one batch while the client collects the next. Without
+// it, throughput is a third lower with 64 or more goroutines.
 const (
 	batchCalls = 8
 	batchShare = 8
@@ -137,7 +137,7 @@ func (s *stream) awaitBatch() {
 func (s *stream) flush() {
 	s.writing = s.err == nil
 	if !s.writing {
-		return // the callers have already been told that nothing was sent
+		return // the stream is closed, and closing it has already failed the queued calls
 	}
 	messages := s.outbox.take()
 	s.writtenID = s.lastID

@@ -14,7 +14,8 @@ const (
 	// other proxies time out a request after 60 s, and nginx then marks the server as failed.
 	maxResendInterval = 30 * time.Second
 
-	// minResendInterval is the shortest interval used behind a proxy with a shorter timeout.
+	// minResendInterval is the lower limit of the resend interval. The client shortens the interval
+	// when it finds that a proxy times out waiting requests early.
 	minResendInterval = 5 * time.Second
 
 	// minProxyTimeout is the shortest wait limit that a proxy or a server is assumed to have. A
@@ -34,9 +35,10 @@ func (e *endpoint) resendInterval() time.Duration {
 	return maxResendInterval
 }
 
-// hitProxyTimeout reports whether a proxy cut off a failed attempt, which lasted for the duration
-// waited. It assumes so if the attempt got no response from the server although the server still
-// responds to a ping. It then records the duration, so that later requests are resent sooner.
+// hitProxyTimeout reports whether an attempt failed because a proxy timed it out. The waited
+// argument is how long the attempt lasted. hitProxyTimeout blames a proxy if the attempt got no
+// response from the server, but the server still responds to a ping. It then records waited as the
+// proxy's timeout, so that later requests are resent sooner.
 func (c *Caller) hitProxyTimeout(ctx context.Context, e *endpoint, failed *failure, waited, timeout time.Duration) bool {
 	rejected := failed.Cause == nil // the server itself responded, for example after losing its leader
 	silent := errors.Is(failed.Cause, context.DeadlineExceeded) || errors.Is(failed.Cause, errSilent)
@@ -101,8 +103,10 @@ func (w *waitingCall) dropOlder() {
 	w.open = w.open[newest:]
 }
 
-// sendAgain resends r if the server rejected it with CodeLocked before the call's wait ran out. A
-// server with --max-wait does that, and briefly reserves the queue position for the next request.
+// sendAgain sends a new request if the server rejected r with CodeLocked although the call still
+// has time left to wait, and reports whether it did. Such an early rejection comes from a server
+// that limits waits with --max-wait. That server briefly reserves the queue position for the new
+// request.
 func (w *waitingCall) sendAgain(ctx context.Context, r *waitingRequest) bool {
 	return r.failed.Code == holdfast.CodeLocked && time.Since(r.began) >= minProxyTimeout && ctx.Err() == nil && w.send(ctx, minProxyTimeout)
 }
@@ -113,7 +117,9 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 	defer close(w.returned)
 	all, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	if !c.forwards { // a forwarding server limits its connections itself
+	// Allow this request to be evicted if the process runs out of file descriptors. A server that
+	// forwards requests does not need that, because it limits its connections itself.
+	if !c.forwards {
 		remove := httpWaiters.add(end)
 		defer remove()
 	}

@@ -52,13 +52,18 @@ func Responded(ctx context.Context, err error) bool {
 	return rejected && ctx.Err() == nil && rejection.Code != holdfast.CodeUnavailable && rejection.Code != holdfast.CodeLimit
 }
 
-// A lock call whose context is done takes up to two more steps before it returns. It first waits
-// for the server to report the request's outcome, and if there is no response, it withdraws the
-// request by its ID. Each step may take one of these grace periods.
+// These grace periods limit how long a lock call may block after its context is done. The call
+// takes up to two more steps, and each may last one grace period. It first waits for the server to
+// report the request's outcome. If there is no response, it then withdraws the request by its ID.
 const (
+	// deadlineGrace applies after the context's deadline has passed.
 	deadlineGrace = 50 * time.Millisecond
-	cancelGrace   = time.Second     // longer, because the process may be about to exit
-	serverGrace   = 2 * time.Second // longer still, because a forwarding server does not withdraw the request later
+	// cancelGrace applies after a cancellation. It is longer, because the process may be about to
+	// exit and could not withdraw the request later.
+	cancelGrace = time.Second
+	// serverGrace applies to a server that forwards its clients' requests. It is longest, because
+	// such a server never withdraws a request in the background.
+	serverGrace = 2 * time.Second
 )
 
 // grace returns how long each cleanup step may take after ctx is done.
