@@ -24,7 +24,9 @@ func buildVersion() string {
 		module = info.Main
 	}
 	if module.Replace != nil {
-		module = *module.Replace // the replacement records the commit; see docs/install.md
+		// The binary was built through a replace directive, as docs/install.md describes. Only the
+		// replacement module's version identifies the commit.
+		module = *module.Replace
 	}
 	return versionWithCommit(holdfast.ReleaseVersion(), module.Version)
 }

@@ -12,13 +12,16 @@ const (
 	// it.
 	attemptsWindow = time.Minute
 
-	// freeAttempts is the number of failed attempts per address and window that are not delayed.
+	// freeAttempts is how many times an address may fail to authenticate within attemptsWindow
+	// before its error responses are delayed.
 	freeAttempts = 10
 
-	// attemptDelay is how long the response to each further failed attempt is delayed.
+	// attemptDelay is how long an error response is delayed once the address has used up its
+	// freeAttempts.
 	attemptDelay = time.Second
 
-	// maxAddresses limits the number of counters. Further addresses share a single one.
+	// maxAddresses is the maximum number of addresses whose failed attempts are counted separately.
+	// All further addresses share one counter.
 	maxAddresses = 4096
 )
 

@@ -48,7 +48,8 @@ func (h Hash) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, h[:])
 
 func (h *Hash) UnmarshalText(text []byte) error {
 	hash, err := hex.DecodeString(strings.TrimSpace(string(text)))
-	if err != nil || len(hash) != sha256.Size && len(hash) > 0 { // an entry with a certificate may leave it empty
+	// An empty hash is valid, because an entry that names a certificate has no access token.
+	if err != nil || len(hash) != sha256.Size && len(hash) > 0 {
 		return fmt.Errorf("must be %d hexadecimal digits", 2*sha256.Size)
 	}
 	copy(h[:], hash)

@@ -54,8 +54,9 @@ func mayLock(ctx context.Context, req holdfast.LockRequest) (*entry, error) {
 	return e, nil
 }
 
-// wrapLockCall wraps the remaining steps of a lock call. It redacts their errors, and cancels the
-// wait if the caller loses permission for the request.
+// wrapLockCall adds authorization to a lock call that the store has started; lock and err are the
+// store's results. The returned call hides from its errors the keys and owners that the caller may
+// not see. It also stops waiting if the caller loses permission for req.
 func (e *entry) wrapLockCall(
 	ctx context.Context, req holdfast.LockRequest, lock storeapi.Call[holdfast.Grant], err error,
 ) (storeapi.Call[holdfast.Grant], error) {
@@ -139,9 +140,11 @@ func (g *guard) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfas
 	return g.store.Extend(ctx, req)
 }
 
-// extendAllowed extends the holds of req.UID on keys that the caller may lock. It reports other
-// holds as skipped if the caller may list their keys. It always sets Restricted in the response.
-// Setting it only when needed would reveal whether hidden holds exist.
+// extendAllowed extends those holds of req.UID whose keys the caller may lock. The response lists
+// the owner's other holds in Skipped, but only if the caller may list their keys.
+//
+// The response always has Restricted set. If it were set only when a hold was left out, it would
+// reveal that the owner holds keys that the caller may not see.
 func (g *guard) extendAllowed(ctx context.Context, e *entry, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	if len(e.grants.allowedRoots(Lock, "")) == 0 {
 		return holdfast.Extension{}, e.errNoKeysAllowed(Lock, "")
@@ -176,13 +179,14 @@ func (g *guard) extendAllowed(ctx context.Context, e *entry, req holdfast.Extend
 		case err != nil && first:
 			return holdfast.Extension{}, err
 		case err != nil:
-			return holdfast.Extension{}, holdfast.Unknown(err) // earlier batches have taken effect
+			// Earlier batches of holds have already been extended, so mark the outcome as unknown.
+			return holdfast.Extension{}, holdfast.Unknown(err)
 		}
 		if len(some.Tokens) > 0 && (len(all.Tokens) == 0 || some.Exp < all.Exp) {
 			all.Exp = some.Exp
 		}
-		// Ignore some.Lost: the caller did not name these holds, so one that has just ended is not
-		// reported.
+		// The response omits some.Lost, the holds that have ended since they were listed above. The
+		// request did not name specific holds, so the caller does not expect them to exist.
 		all.Tokens = append(all.Tokens, some.Tokens...)
 	}
 	return all, nil

@@ -110,8 +110,9 @@ func (c *Caller) entry() (*entry, error) {
 // for the audit log after the entry is removed.
 func (c *Caller) Name() string { return c.name }
 
-// AuthorizeService returns a CodeForbidden error unless the caller has at least one of the given
-// verbs for the whole service. For List, that means permission on every key.
+// AuthorizeService authorizes an operation that concerns the whole service instead of specific
+// keys. It returns a CodeForbidden error unless the caller has at least one of the given verbs.
+// List counts only if the caller may list every key.
 func (c *Caller) AuthorizeService(verbs Verbs) error {
 	e, err := c.entry()
 	if err != nil {

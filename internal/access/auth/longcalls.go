@@ -13,13 +13,14 @@ import (
 // when the caller loses permission for the call.
 type longCall struct {
 	context.Context
-	allowed func() error // rechecks permission; also explains why a call failed
+	allowed func() error // returns an error if the caller no longer has permission for the call
 	end     context.CancelCauseFunc
 }
 
 func (l *longCall) check() {
 	if l.allowed() != nil {
-		// This cause keeps the queue position, so that the client can retry with a new token.
+		// Canceling with ErrMayReconnect makes the store keep the request's queue position, so that
+		// the client can retry with a new access token.
 		l.end(storeapi.ErrMayReconnect)
 	}
 }
@@ -30,9 +31,10 @@ type longCalls struct {
 	open map[*longCall]struct{}
 }
 
-// begin registers a call and returns its context. The context is canceled when ctx is done, or when
-// the permission check fails after a keyring change. The allowed function performs that check. The
-// caller must call release.
+// begin registers a long-running call and returns its context. The allowed function checks the
+// caller's permission, and is called again after every change to the keyring. The context is
+// canceled when allowed returns an error or ctx is done. The release function must be called when
+// the call ends.
 func (all *longCalls) begin(ctx context.Context, allowed func() error) (_ *longCall, release func()) {
 	l := &longCall{allowed: allowed}
 	l.Context, l.end = context.WithCancelCause(ctx)

@@ -72,9 +72,10 @@ type Source struct {
 	protos []string
 	peers  bool
 
-	// current is the server configuration, which nodes also use for dialing. Connections share it
-	// until the next Reload replaces it. TLS sessions can therefore be resumed, but not across a
-	// change of the trusted CAs.
+	// current is the most recently loaded configuration. It is used to accept connections and, on a
+	// cluster node, to dial other nodes. All connections share it, which lets them resume TLS
+	// sessions. Reload replaces it, so that no session is resumed after the trusted CAs have
+	// changed.
 	current atomic.Pointer[tls.Config]
 }
 

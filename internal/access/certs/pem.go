@@ -19,7 +19,7 @@ type block struct {
 	kind      string // the label in its markers, such as CERTIFICATE
 	der       []byte
 	line      int  // line number of the BEGIN marker
-	encrypted bool // a header marks it as encrypted, as in PKCS#1 keys, so der is unusable
+	encrypted bool // true if a PEM header marks the block as encrypted; der is then unusable
 }
 
 const (
@@ -41,7 +41,7 @@ func readBlocks(content []byte) ([]block, error) {
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(decoded))
 
 	var blocks []block
-	var outside strings.Builder // the file with each block reduced to its newlines
+	var outside strings.Builder // the text outside the blocks, with their newlines kept for line numbers
 	line := 1                   // line number of the start of text
 	for {
 		before, kind, rest, found := cutMarker(text, "BEGIN")
@@ -50,7 +50,7 @@ func readBlocks(content []byte) ([]block, error) {
 		}
 		body, endKind, rest, found := cutMarker(rest, "END")
 		if !found {
-			// The BEGIN marker stays in the remaining text, where checkOutside reports it.
+			// This BEGIN marker has no END marker. It stays in text, so checkOutside reports it.
 			break
 		}
 		beginLine := line + countNewlines(before)

@@ -14,7 +14,7 @@ import (
 const (
 	Server     = "HOLDFAST_SERVER" // comma-separated URLs
 	Token      = "HOLDFAST_TOKEN"
-	CA         = "HOLDFAST_CA" // this and the next two name PEM files
+	CA         = "HOLDFAST_CA" // CA, ClientCert and ClientKey each name a PEM file
 	ClientCert = "HOLDFAST_CLIENT_CERT"
 	ClientKey  = "HOLDFAST_CLIENT_KEY"
 )

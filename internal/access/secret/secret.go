@@ -74,8 +74,9 @@ func HasPassword(value string) bool {
 // isToken distinguishes a random token from a long lowercase name that starts with "hf_".
 func isToken(match string) bool { return match != strings.ToLower(match) }
 
-// isEncoded distinguishes base64 from a long path or a hexadecimal hash, which use the same
-// characters. About 40% of base64 is uppercase, and about 40% is lowercase.
+// isEncoded reports whether match looks like base64 data, as opposed to a long path or a
+// hexadecimal hash. All three use the same characters, but only base64 has many letters of both
+// cases: about 40% uppercase and 40% lowercase.
 func isEncoded(match string) bool {
 	upper, lower := 0, 0
 	for _, c := range match {

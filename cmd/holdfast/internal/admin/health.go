@@ -89,8 +89,9 @@ func (c *Health) Run() error {
 		}
 		err = checkHealthResponse(response, wantStatus)
 	} else if certRequested.Load() && ctx.Err() == nil {
-		// The server requested a client certificate. Report that as the cause, because the
-		// connection may be reset before its TLS alert arrives.
+		// The server requested a client certificate, and this command has none. Report that instead
+		// of err, which may be a mere "connection reset" if the server's TLS alert did not arrive
+		// in time.
 		err = fmt.Errorf("%s: certificate required, but holdfast health sends none; use --live instead", at)
 		if c.Live {
 			err = nil // the server got as far as the handshake, so it is alive

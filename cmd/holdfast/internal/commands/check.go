@@ -37,7 +37,9 @@ func (c *Check) Run() error {
 		}
 		switch {
 		case c.JSON:
-			_ = output.PrintJSON(wire.AppendChecked(nil, locked)) // the exit status also carries the result
+			// A failed write is ignored, because the exit status also tells whether a key is
+			// locked.
+			_ = output.PrintJSON(wire.AppendChecked(nil, locked))
 		case locked:
 			fmt.Println("locked")
 		default:

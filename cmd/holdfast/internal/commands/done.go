@@ -112,7 +112,8 @@ func suggestKeysUnder(ctx context.Context, locks *client.Client, key string) str
 		key, prefix, strings.Join(described, ", "), prefix, prefix)
 }
 
-// lastOutcome returns the outcome of the first run on key in rows that was not skipped, or "".
+// lastOutcome returns the outcome of the first row that describes a run of the job on key, ignoring
+// skipped runs. It returns "" if there is no such row.
 func lastOutcome(rows []historyRow, key string) holdfast.JobOutcome {
 	for _, row := range rows {
 		if row.Key == key && row.Outcome != "" && row.Outcome != holdfast.JobSkipped {

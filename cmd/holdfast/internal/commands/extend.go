@@ -52,7 +52,9 @@ func (c *Extend) Run() error {
 		switch {
 		case len(extension.Lost) > 0:
 			return notHeld(c.UID, settings.Token(extension.Lost[0]))
-		case len(extension.Tokens) == 0: // a request without lock tokens never reports lost holds
+		// Without lock tokens in the request, the server leaves Lost empty, so an empty result is
+		// the only sign that the locks are gone.
+		case len(extension.Tokens) == 0:
 			return exit.With(exit.Lost, fmt.Sprintf("%q holds no locks; they may have expired", c.UID))
 		}
 		return nil

@@ -100,13 +100,16 @@ func (c *History) Run() error {
 			defer explainDone(ctx, locks, c.Key)
 		}
 		rows := historyRows(history, req)
-		if req.Until.IsZero() { // newest first
+		// Without an end time the rows are sorted newest first, so the waiting requests go on top.
+		if req.Until.IsZero() {
 			rows = append(waiting, rows...)
 		} else {
 			rows = append(rows, waiting...)
 		}
 		switch {
-		case !a.until.IsZero() && c.Key != "" && req.UID == "" && req.Search == "": // a filter would hide other owners
+		// Say who held the key only if no uid or search filter is set, because a filter could hide
+		// some of its owners.
+		case !a.until.IsZero() && c.Key != "" && req.UID == "" && req.Search == "":
 			say("%s", output.Printable(verdict(history, a, localTime)))
 		case !a.until.IsZero() && len(rows) == 0:
 			say("%s", describeAbsence(history, a, localTime, noMatch))
@@ -119,7 +122,9 @@ func (c *History) Run() error {
 		if c.Key == "" || req.UID != "" || req.Search != "" {
 			return nil
 		}
-		if !a.until.IsZero() { // the key may have entries outside the time range
+		// Nothing was found in the time range. Query again without the range, to find out whether
+		// the key has been used at all.
+		if !a.until.IsZero() {
 			history, covered, err = readMergedHistory(ctx, c.Flags, locks, holdfast.HistoryRequest{Key: c.Key}, 1)
 		}
 		if never := describeUnusedKey(ctx, locks, c.Key, history, covered); err == nil && never != "" {
@@ -200,7 +205,8 @@ func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History,
 	}
 }
 
-// describeCompleteness says since when the history is complete, and with which exceptions.
+// describeCompleteness returns a message that says how far back history is complete, and what it
+// may still lack.
 func describeCompleteness(history holdfast.History, covered coverage) string {
 	text := "complete since " + localTime(history.Since)
 	if history.DeadlocksSince.After(history.Since) {

@@ -82,7 +82,8 @@ func printHistory(rows []historyRow, sameKey bool) error {
 		if r.Waited > 0 {
 			waited = format.Duration(r.Waited)
 		}
-		if r.End == holdfast.EndExpired && r.Exp > 0 { // the TTL matters only for an expiry
+		// The TTL is shown only for holds that expired.
+		if r.End == holdfast.EndExpired && r.Exp > 0 {
 			exp = format.Duration(r.Exp)
 		}
 		from := historyTime(format, r.From, time.Time{})
@@ -94,7 +95,9 @@ func printHistory(rows []historyRow, sameKey bool) error {
 		if human && r.state == "held" && stats.RecordsJob(r.Key) {
 			r.state = "done"
 		}
-		if r.Outcome == holdfast.JobSkipped { // "held" would suggest that the job ran again.
+		// A skipped run held the key only to find its job already done. The state "held" would
+		// suggest that the job ran again.
+		if r.Outcome == holdfast.JobSkipped {
 			r.state = "skipped"
 		}
 		cells := []string{r.Key, r.state, r.UID, version, from, historyTime(format, r.Until, r.From), waited, string(r.End)}

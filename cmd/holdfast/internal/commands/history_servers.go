@@ -83,8 +83,8 @@ func readEachServer[T any](ctx context.Context, flags connect.Flags, read func(*
 			known = append(known, results[i])
 		case holdfast.ErrorCode(failure) != holdfast.CodeNotFound:
 			say("%s may know more, but its history cannot be read: %s", server, output.Printable(connect.Message(failure)))
-		// Mention this only if another server does keep a history. If none does, the caller reports
-		// an error.
+		// Report a server without a history only if another server has one. If no server has one,
+		// the caller reports an error instead.
 		case slices.Contains(failures, nil):
 			say("%s keeps no history", server)
 		}
@@ -107,12 +107,14 @@ func mergeHistories(histories []holdfast.History, cutoff time.Time, limit int) h
 		all.Abandoned = append(all.Abandoned, h.Abandoned...)
 		all.Deadlocks = append(all.Deadlocks, h.Deadlocks...)
 		all.Next = cmp.Or(all.Next, h.Next)
-		if permissionSuffix(h) != "" { // permissions may differ between servers
+		// The caller's permissions may differ between servers. If any server hides keys, mark the
+		// merged history as incomplete too.
+		if permissionSuffix(h) != "" {
 			all.AllKeys = h.AllKeys
 		}
 		all.Since, all.DeadlocksSince = timing.Later(all.Since, h.Since), timing.Later(all.DeadlocksSince, h.DeadlocksSince)
-		// Merge h.Before like any other hold, because another server may have a more accurate end
-		// time for it.
+		// h.Before is the last hold that ended before the requested time range. Merge it like any
+		// other hold, because another server may have a more accurate end time for it.
 		if h.Before != nil {
 			all.Holds, asksBefore = append(all.Holds, *h.Before), true
 		}
@@ -148,8 +150,9 @@ func mergeHistories(histories []holdfast.History, cutoff time.Time, limit int) h
 // hold knows how long its owner waited, and only the server that force-released it knows who
 // requested that.
 func deduplicateHolds(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
-	// Rank the records of a hold by their end. A known end ranks highest, at 0. A record without an
-	// end ranks lower, because the hold may have ended since that server responded.
+	// When records of the same hold disagree about its end, the record with the highest certainty
+	// wins. A known end (0) beats a hold reported as still active (-1), which may have ended since
+	// that server responded. An unknown end (-2) ranks lowest.
 	certainty := map[holdfast.End]int{holdfast.EndUnknown: -2, "": -1}
 	index := map[holdfast.Released]int{}
 	for _, p := range holds {
@@ -165,8 +168,8 @@ func deduplicateHolds(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
 			*h, p = p, *h
 		}
 		h.Waited, h.By = max(h.Waited, p.Waited), cmp.Or(h.By, p.By)
-		// One server's report of success is enough. The other server may not have seen KEY/done
-		// being locked.
+		// The job succeeded if any server says so. A server recognizes success by the lock on
+		// KEY/done, and the other servers may not have seen that lock.
 		if p.Outcome == holdfast.JobSucceeded {
 			h.Outcome = p.Outcome
 		}
@@ -196,9 +199,9 @@ func inferMissingEnds(holds []holdfast.PastHold) {
 			h.End, h.Until = holdfast.EndUnknown, timing.Later(h.From, excluded)
 		}
 		if h.End == holdfast.EndUndelivered || h.From.Equal(h.Until) {
-			// Do not use h to end an earlier hold in two cases. If h is an undelivered upgrade, the
-			// earlier shared hold continues. If only the end of h is known, there is no grant time
-			// to use.
+			// Do not treat h as the grant that ended the previous hold. If h was revoked because
+			// its response was never delivered, it may have been an upgrade of a shared hold, which
+			// then continues. If From equals Until, only the end of h is known, not its grant time.
 			continue
 		}
 		next = h.From

@@ -51,11 +51,11 @@ func verdict(h holdfast.History, a period, formatTime func(time.Time) string) st
 // inGrantOrder sorts holds by fencing token, omits those that ended before cutoff, and removes
 // overlaps that are artifacts of timing.
 //
-// With the Redis backend, a server records the end of a hold when it learns of it, which is a few
-// milliseconds late. The hold can then seem to overlap the next conflicting hold. If that next hold
-// has a token above the first hold's Newest field, it was in fact granted after the first had
-// ended, so inGrantOrder moves the end back to the time of that grant. Any other overlap is real
-// and is kept.
+// With the Redis backend, a server records the end of a hold a few milliseconds late, so the hold
+// can seem to overlap the next conflicting hold. The hold's Newest field, the highest fencing token
+// issued by the time it ended, tells whether it did. If the next hold has a higher fencing token
+// than Newest, it was granted afterward, and inGrantOrder moves the recorded end back to the time
+// of that grant. Any other overlap is real and is kept.
 func inGrantOrder(holds []holdfast.PastHold, cutoff time.Time) []holdfast.PastHold {
 	slices.SortStableFunc(holds, func(a, b holdfast.PastHold) int {
 		return cmp.Or(cmp.Compare(a.Version, b.Version), a.From.Compare(b.From))
@@ -72,7 +72,9 @@ func inGrantOrder(holds []holdfast.PastHold, cutoff time.Time) []holdfast.PastHo
 			h.Until = excluded.From
 		}
 		if h.End == holdfast.EndUndelivered {
-			continue // the shared hold continues after an undelivered upgrade
+			// The client never received this grant, so it was revoked. It does not end the previous
+			// hold: if it was an upgrade, the owner's shared hold continues.
+			continue
 		}
 		next = h
 		if h.Mode == holdfast.Exclusive {
@@ -122,7 +124,8 @@ func earlierOwnersSuffix(h holdfast.History, first holdfast.PastHold, a period, 
 	return "; other owners before " + at(h.Since) + " are unknown"
 }
 
-// describeLastOwner says who held the key in the ended hold p, and how that hold ended.
+// describeLastOwner returns a message that says who owned the past hold p, and when and how the
+// hold ended. The at function formats a time.
 func describeLastOwner(p *holdfast.PastHold, at func(time.Time) string) string {
 	how := map[holdfast.End]string{
 		holdfast.EndExpired: ", when it expired", holdfast.EndForced: ", when it was released by force", holdfast.EndUnknown: " at the latest",
@@ -145,8 +148,8 @@ var forever = time.Unix(1<<40, 0)
 // describeOwners lists the owners of holds, which must be in grant order, and says when during the
 // period each one held the key.
 func describeOwners(holds []holdfast.PastHold, a period, at func(time.Time) string) string {
-	var groups [][]ownerSpan // each group has owners whose spans overlap
-	var latest time.Time     // the end of the previous owners' holds
+	var groups [][]ownerSpan // owners who held the key at overlapping times form one group
+	var latest time.Time     // the latest time at which an owner seen so far held the key
 	for _, s := range ownerSpans(holds) {
 		if !latest.After(s.from) {
 			groups = append(groups, nil)
@@ -174,8 +177,8 @@ func describeOwners(holds []holdfast.PastHold, a period, at func(time.Time) stri
 	return strings.Join(parts, ", then ")
 }
 
-// text returns the owner's uid, followed by the start and end of its span if they are within the
-// period.
+// text describes s for a message, as in "UID from TIME until TIME". It omits a time that is outside
+// the queried period a.
 func (s ownerSpan) text(a period, at func(time.Time) string) string {
 	text := s.uid
 	if s.from.After(a.from) {
@@ -214,8 +217,9 @@ func ownerSpans(holds []holdfast.PastHold) []ownerSpan {
 // noMatch is the message for a query over all keys that finds nothing.
 const noMatch = "no matching locks or requests"
 
-// describeAbsence returns the text to print for a period without entries. It qualifies the given
-// message according to how complete the history is for that period.
+// describeAbsence returns the text to print when the history has no entries in the queried period.
+// The text is message, such as "nobody held it", with a remark on how complete the history is. If
+// the history cannot answer the query, the text starts with "unknown" instead.
 func describeAbsence(h holdfast.History, a period, at func(time.Time) string, message string) string {
 	message += permissionSuffix(h)
 	switch {

@@ -16,7 +16,7 @@ import (
 	"holdfast/internal/wire"
 )
 
-// Jobs is the jobs command, which lists each job with the outcome of its last run.
+// Jobs implements "holdfast jobs", which lists each job with the outcome of its last run.
 type Jobs struct {
 	Limit  settings.Count `default:"100" placeholder:"N" help:"Show at most N jobs, up to 1000. (default ${default})"`
 	Prefix string         `arg:"" optional:"" complete:"@key" help:"Show only runs whose key starts with this prefix."`
@@ -75,8 +75,8 @@ func (c *Jobs) read(ctx context.Context, locks *client.Client) (holdfast.Jobs, c
 	if len(c.Servers()) == 1 || err != nil && !keepsNone || err == nil && !first.Partial {
 		return first, oneServer, err
 	}
-	// Request as many jobs as possible. A job beyond the limit in one server's list can still
-	// affect the order of the merged list.
+	// Ask each server for as many jobs as possible, not just --limit. A job that is far down in one
+	// server's list may belong near the top of the merged list.
 	req.Limit = holdfast.MaxPage
 	summaries, covered := readEachServer(ctx, c.Flags, func(locks *client.Client) (holdfast.Jobs, error) {
 		return readJobs(ctx, locks, req)
@@ -107,9 +107,9 @@ func readJobs(ctx context.Context, locks *client.Client, req holdfast.JobsReques
 	summary = jobs.Summarize(jobs.ScanOf(past.Holds), req, func(string) bool { return true }, past.Now)
 	summary.Since, summary.Partial, summary.AllKeys = past.Since, past.Partial, *past.AllKeys
 	if past.Next != "" {
-		// The history was cut off, so the summary is complete only since the oldest entry that was
-		// read. That is the last entry, because the pages list current holds first and then go back
-		// in time.
+		// Only part of the history was read, so the summary is complete only back to the oldest
+		// entry read. The history lists active holds first and then goes back in time, so the
+		// oldest entry is the last element of past.Holds.
 		summary.Since = past.Now
 		if n := len(past.Holds); n > 0 && past.Holds[n-1].End != "" {
 			summary.Since = past.Holds[n-1].Until
@@ -153,7 +153,7 @@ func outcomeText(outcome holdfast.JobOutcome, failure string) string {
 	return fmt.Sprintf("%s (%s)", outcome, failure)
 }
 
-// explain prints to stderr what the list lacks or may lack.
+// explain prints to stderr which jobs and runs may be missing from summary, and why.
 func (c *Jobs) explain(summary holdfast.Jobs, covered coverage) {
 	switch {
 	case summary.Total == 0 && c.Prefix != "":

@@ -84,8 +84,9 @@ func (c *Lock) Run() error {
 		} else {
 			err = printTokens(grant.Tokens)
 		}
-		// The user cannot unlock the keys without the output, so release them. This is not done
-		// with --uid: that owner can retry, and may have held the keys before this command.
+		// If the lock tokens could not be printed, the user cannot unlock the keys, so release them
+		// here. Keep them if the user gave --uid: that owner can retry to get the tokens, and may
+		// have held the keys before this command.
 		if err != nil && own {
 			_, left := locks.Unlock(ctx, holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens})
 			err = errors.Join(err, left)

@@ -113,9 +113,9 @@ func printLocks(locks []holdfast.Lock) error {
 	return t.Flush()
 }
 
-// appendTrailingCells appends the last three columns of a row to cells. On a terminal their order
-// is heard, due, note. In piped output the note comes first, so that its column number stays stable
-// for scripts.
+// appendTrailingCells appends the last three columns of a row to cells: the time since the last
+// renewal (heard), the time until the next one (due), and the note. In piped output the note comes
+// first instead, so that its column number stays stable for scripts.
 func appendTrailingCells(t *output.Table, note, heard, due string, cells ...string) []string {
 	if t.Human {
 		return append(cells, heard, due, note)

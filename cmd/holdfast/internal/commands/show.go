@@ -61,8 +61,9 @@ func (c *Show) Run() error {
 	})
 }
 
-// explainLock prints whether the key's job is done, and when the holders last renewed their locks.
-// It reports whether it has printed the result of the job's last run.
+// explainLock prints remarks about lock to stderr: whether the job that uses the key is done, and
+// when the holders last renewed their locks. It returns true if it has printed the result of the
+// job's last run.
 func explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock) bool {
 	explained := explainDone(ctx, locks, lock.Key)
 	if stats.RecordsJob(lock.Key) {
@@ -100,7 +101,8 @@ const lastEntries = 5
 func (c *Show) printLatest(ctx context.Context, locks *client.Client, isFree bool) (string, error) {
 	history, covered, err := readMergedHistory(ctx, c.Flags, locks, holdfast.HistoryRequest{Key: c.Key}, 2*lastEntries)
 	if err != nil {
-		// Ignore the error, because the server may keep no history. Report only an interruption.
+		// The history is optional, and the server may keep none. Return an error only if ctx was
+		// canceled.
 		return "", context.Cause(ctx)
 	}
 	rows, latest := historyRows(history, holdfast.HistoryRequest{}), ""

@@ -165,7 +165,7 @@ func (s *status) text() string {
 	}
 	if o := s.Oldest; o != nil {
 		oldest = fmt.Sprintf("%s, waiting for %s", output.Printable(o.UID), output.Printable(o.Key))
-		if o.Waited > 0 { // zero means unknown
+		if o.Waited > 0 { // Waited is zero if the server does not know the waiting time
 			oldest += " since " + output.Since(time.Duration(o.Waited)*time.Millisecond)
 		}
 	}

@@ -142,7 +142,8 @@ func parseClock(text string, now time.Time) (timeArg, bool) {
 // lastBefore returns the most recent occurrence of m's month, day and time that is not after now.
 func (m timeArg) lastBefore(now time.Time) timeArg {
 	for year := now.In(m.Location()).Year(); ; year-- {
-		if last := m.on(year, m.Month(), m.Day()); !last.After(now) && last.Day() == m.Day() { // February 29 needs a leap year
+		// The comparison of the days skips years in which February 29 does not exist.
+		if last := m.on(year, m.Month(), m.Day()); !last.After(now) && last.Day() == m.Day() {
 			return last
 		}
 	}
@@ -167,12 +168,13 @@ func localTimeArg(t time.Time, span time.Duration) timeArg {
 	return timeArg{Time: first, span: second.Sub(first) + span, twice: first != second}
 }
 
-// after resolves m as the end of a range that begins at start. If m has a date, it is returned
-// unchanged. Otherwise the result is normally the first occurrence of m's time of day after start.
+// after chooses the date for m, the end of a range that begins at start, if the user entered m
+// without a date. Otherwise it returns m unchanged.
 //
-// The exception is a start that was entered as a whole day or as a duration. Then m keeps its most
-// recent occurrence, provided that this is after start. For example, "--from 3d --to 03:00" ends at
-// the last 03:00.
+// Normally the range ends at the first occurrence of m's time of day after start. If start was
+// entered as a whole day or as a duration, the range ends at the most recent occurrence instead,
+// provided that it is after start. For example, "--from 3d --to 03:00" ends at the most recent
+// 03:00.
 func (m timeArg) after(start timeArg) timeArg {
 	if !m.daily {
 		return m
@@ -191,7 +193,9 @@ func (m timeArg) after(start timeArg) timeArg {
 
 // on returns the same time of day on the given date.
 func (m timeArg) on(year int, month time.Month, date int) timeArg {
-	span := m.span % (30 * time.Minute) // remove any widening for daylight saving time
+	// If m occurs twice because daylight saving time ends, its span was extended by a multiple of
+	// 30 minutes. Undo that, because it does not apply to the new date.
+	span := m.span % (30 * time.Minute)
 	other := localTimeArg(time.Date(year, month, date, m.Hour(), m.Minute(), m.Second(), 0, m.Location()), span)
 	other.daily = m.daily
 	return other

@@ -54,7 +54,9 @@ func (c *Verify) Run() error {
 	stream := verify.StreamChecker{Filtered: c.Filtered, Prefix: c.Prefix}
 	files := sortByFirstEvent(c.File)
 	for i, name := range files {
-		mayBeEmpty := i < len(files)-1 // a freshly rotated log is empty, and sortByFirstEvent puts it first
+		// Every file but the last may be empty. A log is empty right after rotation, and
+		// sortByFirstEvent sorts empty files first.
+		mayBeEmpty := i < len(files)-1
 		if err := readEvents(&stream, name, mayBeEmpty); err != nil {
 			return err
 		}

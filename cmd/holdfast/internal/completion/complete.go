@@ -66,7 +66,8 @@ func complete(root *kong.Node, words []string, keys func(servers []string, prefi
 	}
 	word, before := words[last], ""
 	if word == "=" && state.flag != nil {
-		word = "" // bash splits --flag=value into three words
+		// Bash splits --flag=value into three words, so "=" means that the value is still empty.
+		word = ""
 	}
 	if name, value, ok := strings.Cut(word, "="); ok && state.flag == nil && !state.noFlags && strings.HasPrefix(name, "--") {
 		state.read(name)

@@ -53,7 +53,8 @@ func describeBlockers(ctx context.Context, locks *client.Client, e *holdfast.Err
 	if len(e.Blockers) == 0 {
 		return e.Message
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // the grant times are optional
+	// The lookups below only add grant times to the message, so give up on them quickly.
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	var parts []string
 	for i, blocker := range e.Blockers {

@@ -78,7 +78,9 @@ func (a *Flags) ClientWith(options client.Options) (*client.Client, error) {
 		return nil, err
 	}
 	options.Token, options.TLS = a.token(), secure
-	options.Patience = cmp.Or(a.Patience, -1) // --patience 0 tries each server once
+	// --patience 0 means "try each server once", which Options.Patience expresses as a negative
+	// value.
+	options.Patience = cmp.Or(a.Patience, -1)
 	locks, err := options.New(a.Servers()...)
 	if err != nil {
 		return nil, exit.UsageError(err.Error())

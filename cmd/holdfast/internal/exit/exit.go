@@ -68,7 +68,8 @@ func Status(err error) int {
 	return Failed
 }
 
-// kongMissingValue is kong's message for a final flag that lacks its value.
+// kongMissingValue is the kong parser's message for a command line that ends with a flag whose
+// value is missing.
 const kongMissingValue = `expected value value but got "EOL" (<EOL>)`
 
 // OneLine returns the message of err as a single line. It redacts secrets, because the message may
@@ -83,7 +84,8 @@ func OneLine(err error) string {
 	}
 	// The client puts "context canceled: " before the cause of a cancellation. Keep only the cause.
 	message = strings.TrimPrefix(message, context.Canceled.Error()+": ")
-	// A Signal has no text, so an error that starts with one has a stray separator.
+	// An error of type Signal has an empty message, so an error of the form "SIGNAL: details"
+	// starts with a stray ": ".
 	message = strings.TrimPrefix(message, ": ")
 	return strings.Join(strings.FieldsFunc(message, func(r rune) bool { return r == '\n' || r == '\r' }), " ")
 }

@@ -13,10 +13,10 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// With --collapse, one run executes, one waits, and all others exit. The run that is waiting for
-// KEY holds KEY/next and releases it just before its command starts. A run that finds KEY/next
-// locked can therefore exit: the waiting run's command has not started yet and will cover the work
-// of both.
+// With --collapse, overlapping runs for the same key are merged: one executes its command, one
+// waits, and all others exit. The waiting run announces itself by locking KEY/next, and releases
+// that key just before its command starts. A run that finds KEY/next locked can safely exit,
+// because the waiting run's command has yet to start and will do the same work.
 
 func (c *Command) nextKey() string { return c.Key[0] + "/next" }
 
@@ -59,8 +59,9 @@ func (c *Command) acquireCollapsed(ctx context.Context, locks *client.Client) (*
 	return held, nil
 }
 
-// releaseNext releases KEY/next, retrying until a server confirms it. The command must not start
-// before then, or a later run could find KEY/next locked and exit with nobody left to do its work.
+// releaseNext releases KEY/next, the key that tells other runs that this run's command has yet to
+// start. It retries until a server confirms the release. If the command started earlier, a new run
+// could still find KEY/next locked and exit, and nobody would do that run's work.
 func releaseNext(ctx context.Context, next, held *client.Held) error {
 	for {
 		err := unlockWithin(ctx, next)

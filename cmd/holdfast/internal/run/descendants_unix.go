@@ -23,8 +23,8 @@ type tracker struct {
 	inherited map[processID]bool
 }
 
-// newTracker must be called before the command starts. It returns nil if this system cannot track
-// descendants.
+// newTracker returns a tracker for the processes that the command will start, or nil if this system
+// cannot track descendants. It must be called before the command starts.
 func newTracker() *tracker {
 	if err := becomeSubreaper(); err != nil {
 		return nil
@@ -54,8 +54,9 @@ func (t *tracker) roots() ([]*process, error) {
 	}
 	ownGroup := syscall.Getpgrp()
 	return slices.DeleteFunc(childrenOf(os.Getpid(), snapshot), func(p *process) bool {
-		// Exclude the inherited processes and their orphans. The job starts in a new process group,
-		// so an orphan that is in this process's own group must descend from an inherited process.
+		// Exclude the processes that existed before the command started (t.inherited), and any
+		// orphans that they have left. Such an orphan is recognized by being in this process's own
+		// process group, since the job runs in a different group.
 		return t.inherited[p.processID] || len(t.inherited) > 0 && p.group == ownGroup
 	}), nil
 }
@@ -87,8 +88,8 @@ func (g *group) signalJob(s syscall.Signal) {
 		case s == syscall.SIGTERM:
 			p.signal(syscall.SIGCONT, signaledGroup)
 			g.signaled[p.processID] = s
-		// The process will not act on s. Do not record it as signaled, so that it still gets
-		// SIGTERM when the command exits.
+		// A process that is stopped or ignores s will not act on it. Do not record it as signaled,
+		// so that it still gets SIGTERM when the command exits.
 		case !p.running || p.ignores(s):
 		case g.signaled[p.processID] != syscall.SIGTERM:
 			g.signaled[p.processID] = s
@@ -120,9 +121,9 @@ func (g *group) killJob() {
 // terminateOrphans sends SIGTERM to the processes that outlive the command. The cause argument is
 // the signal that ended the command.
 //
-// A process that has already received SIGTERM or that signal is shutting down, and is skipped. Its
-// children may be part of its cleanup, so they are signaled only once they become orphans
-// themselves.
+// It skips any process that has already received SIGTERM or cause, because that process is already
+// shutting down. It also skips the children of such a process, which may be doing its cleanup. They
+// are signaled by a later call if they outlive their parent.
 func (g *group) terminateOrphans(cause syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -164,8 +165,8 @@ func (g *group) jobExited() bool {
 	case len(g.tracker.inherited) == 0:
 		return false
 	}
-	// No child is reaped while g.mu is held. A process that forks and exits during the search is
-	// therefore still found, as a zombie.
+	// Scan for remaining processes of the job. The scan cannot miss a process that forks and exits
+	// meanwhile: no child is reaped while g.mu is held, so it remains visible as a zombie.
 	roots, err := g.tracker.roots()
 	return err == nil && len(roots) == 0
 }

@@ -19,9 +19,10 @@ import (
 	"holdfast/internal/locks/jobs"
 )
 
-// With --done, a job runs only once. After the command succeeds, KEY/done is locked before KEY is
-// unlocked. Every later owner of KEY therefore finds KEY/done locked, even one that was waiting for
-// KEY while the job ran.
+// With --done, a job runs only once. Its completion is recorded as a lock on a second key,
+// KEY/done, which a successful run takes before it unlocks KEY. Every later run checks KEY/done
+// after locking KEY, and so sees that the job is done, even if it was already waiting while the job
+// ran.
 
 // With --done, --exp and --patience default to these values, which outlast a restart of the server
 // or a reboot of its machine.
@@ -30,7 +31,8 @@ const (
 	jobPatience = 10 * time.Minute
 )
 
-// setJobDefaults applies jobExp and jobPatience if --done is set and their flags are not.
+// setJobDefaults changes the defaults of --exp and --patience to jobExp and jobPatience if --done
+// is set.
 func (c *Command) setJobDefaults(parsed *kong.Context) {
 	given := func(name string) bool {
 		return slices.ContainsFunc(parsed.Path, func(part *kong.Path) bool { return part.Flag != nil && part.Flag.Name == name })
@@ -96,7 +98,8 @@ func (c *Command) alreadyDone(message string) error {
 // describeDone returns a message suffix that says who did the job and when, or "" if that is
 // unknown.
 func (c *Command) describeDone(ctx context.Context, locks *client.Client) string {
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // not worth a longer wait
+	// The lookup only adds detail to a message, so give up on it quickly.
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	lock, err := locks.GetLimited(ctx, c.doneKey(), 1)
 	if err != nil || len(lock.Holders) == 0 {
@@ -128,7 +131,8 @@ func (c *Command) lockDone(ctx context.Context, locks *client.Client) error {
 		UID: c.owner, Keys: holdfast.Keys(c.doneKey()), Exp: time.Duration(c.Done), Note: c.Note,
 	})
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked {
-		// Another owner has already locked KEY/done, which can happen with --keep-going.
+		// Another owner has already marked the job as done. This can happen with --keep-going,
+		// which lets two runs overlap during an outage.
 		return nil
 	}
 	return err

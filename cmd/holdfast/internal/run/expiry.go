@@ -26,8 +26,8 @@ import (
 //	1      the hold may have expired on the server
 const pollsPerTTL = 30
 
-// terminationLead returns how long before local expiry the command gets SIGTERM: the span from 2/3
-// to 9/10 of exp.
+// terminationLead returns how long the command has between SIGTERM and SIGKILL if a hold with the
+// TTL exp cannot be renewed. SIGTERM is sent after 2/3 of the TTL, and SIGKILL after 9/10.
 func terminationLead(exp time.Duration) time.Duration { return exp * 7 / 30 }
 
 // graceAfterExpiry returns the time between SIGTERM and SIGKILL when the hold is already gone.
@@ -47,8 +47,9 @@ func watchExpiry(ctx context.Context, held *client.Held, exp time.Duration) <-ch
 	return expiring
 }
 
-// stillHeld asks the server whether the hold still exists, by renewing it. It is used when the hold
-// could not be renewed in time but the command exited before it was signaled.
+// stillHeld reports whether the hold still exists on the server, by trying to renew it. It is for a
+// command that exits on its own while renewals are failing: if the hold has survived, the command
+// was protected for its whole run.
 func (c *Command) stillHeld(locks *client.Client, held *client.Held, signals <-chan os.Signal) (still bool) {
 	if !errors.Is(held.Err(), client.ErrNotExtended) {
 		return false

@@ -74,7 +74,8 @@ func startGroup(path string, args, env []string) (*group, error) {
 	if err != nil {
 		return nil, err
 	}
-	// SIGTTOU must not stop this process while the job runs, or when it takes the terminal back.
+	// A background process gets SIGTTOU when it changes the terminal's foreground group, and may
+	// get it when it writes to the terminal. Ignore the signal, which would stop this process.
 	signal.Ignore(syscall.SIGTTOU)
 	g.pid = command.Process.Pid
 	g.terminal, _ = os.OpenFile("/dev/tty", os.O_RDWR, 0)
@@ -114,11 +115,12 @@ func (g *group) reap() (hasChildren bool) {
 	}
 }
 
-// reportStop forwards a stop of the command to relayStop. Once the command has exited, it forwards
-// the stops of orphans in the command's process group instead. g.mu must be held.
+// reportStop is called when the child pid has been stopped by the signal how. If the child is the
+// command, it sends the signal to g.stopped, so that relayStop handles it. Once the command has
+// exited, it does so for any child in the command's process group instead. g.mu must be held.
 func (g *group) reportStop(pid int, how syscall.Signal) {
 	if how == syscall.SIGSTOP {
-		return // whoever sent SIGSTOP is responsible for resuming it
+		return // whoever sent SIGSTOP is responsible for resuming the child
 	}
 	if g.commandReaped {
 		pgid, err := syscall.Getpgid(pid)
@@ -142,8 +144,9 @@ func (g *group) reportStop(pid int, how syscall.Signal) {
 // forked.
 func (g *group) killGroup(s syscall.Signal, roots []*process) int {
 	if g.commandReaped && g.tracker != nil {
-		// The command has been reaped, so the group ID is safe to use only while another member
-		// keeps it reserved. That is certain if the member is an unreaped child of this process.
+		// The command has been reaped, so the kernel may reuse its process group ID once the group
+		// is empty. Signal the group only if it contains a child of this process: an unreaped child
+		// keeps the ID reserved.
 		if !slices.ContainsFunc(roots, func(p *process) bool { return p.group == g.pid }) {
 			return noGroup
 		}
@@ -191,7 +194,8 @@ func (g *group) signalCommand(s syscall.Signal) {
 // this process resumes, it resumes the command if mayResume returns true.
 func (g *group) relayStop(stopSignal syscall.Signal, mayResume func() bool) {
 	if g.terminal == nil {
-		return // without a terminal, the sender is responsible for resuming it
+		// There is no job control without a terminal. Whoever stopped the command must resume it.
+		return
 	}
 	switch stopSignal {
 	case syscall.SIGTTIN, syscall.SIGTTOU:
@@ -212,7 +216,8 @@ func (g *group) relayStop(stopSignal syscall.Signal, mayResume func() bool) {
 	default:
 		return
 	}
-	if mayResume() { // otherwise the command is about to be terminated
+	// If mayResume returns false, the lock is lost and the command is about to be terminated.
+	if mayResume() {
 		g.resume()
 	}
 }
@@ -222,12 +227,15 @@ func (g *group) relayStop(stopSignal syscall.Signal, mayResume func() bool) {
 // stops together with this process, and resumes with it if mayResume returns true.
 func (g *group) relayTTIN(mayResume func() bool) {
 	if g.terminal == nil {
-		// Stop only the command, as for SIGTSTP. This process keeps running and renews the lock.
+		// Without a terminal, pass the signal on to the command's process group, as is done for
+		// SIGTSTP. This process keeps running and renews the lock.
 		g.signalGroup(syscall.SIGTTIN)
 		return
 	}
 	if !g.inBackground() {
-		return // the reader has received the terminal in the meantime
+		// The shell has since moved this process group to the foreground, so its members may read
+		// from the terminal, and nothing needs to stop.
+		return
 	}
 	g.freeze()
 	if g.inBackground() { // check again, because freezing takes time
@@ -238,8 +246,8 @@ func (g *group) relayTTIN(mayResume func() bool) {
 	}
 }
 
-// suspend calls the suspend function and then discards any SIGTTIN that arrived before this process
-// resumed.
+// suspend stops target and returns when this process resumes; see the package-level function
+// suspend. It discards any SIGTTIN received meanwhile, which would stop this process again.
 func (g *group) suspend(target int) {
 	suspend(target)
 	select {

@@ -34,8 +34,9 @@ type acquireResult struct {
 func isOutage(err error) bool { return holdfast.ErrorCode(err) == holdfast.CodeUnavailable }
 
 // acquireOrKeepGoing is like acquire, but implements --keep-going. If no server responds to the
-// first request, it sets c.outage and returns a nil hold. An outage that starts while it is waiting
-// in the queue is an error, because the current holder may still be running.
+// first request, it sets c.outage and returns a nil hold, so that the command runs without the
+// lock. If the servers become unavailable only later, while the request is waiting for another
+// owner, it returns an error, because that owner may still be running.
 func (c *Command) acquireOrKeepGoing(ctx context.Context, locks *client.Client) (*client.Held, error) {
 	held, err := c.lock(ctx, locks, client.Wait(0))
 	switch {

@@ -25,9 +25,9 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// lockDirPrefix, followed by the user ID, is the directory for lock files. It deliberately ignores
-// TMPDIR, XDG_RUNTIME_DIR and HOME, which often differ between a terminal, cron and an editor's
-// shell.
+// lockDirPrefix, followed by the user ID, is the directory for lock files. All of a user's
+// processes must agree on the directory, so it does not depend on TMPDIR, XDG_RUNTIME_DIR or HOME,
+// which often differ between a terminal, cron and an editor's shell.
 const lockDirPrefix = "/tmp/holdfast-"
 
 // envOuterFiles is the environment variable that lists the lock files held by enclosing runs.

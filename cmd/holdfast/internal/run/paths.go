@@ -26,6 +26,6 @@ func (c *Command) note() string {
 	if len(c.Path) == 0 {
 		return c.Note
 	}
-	tree, _ := c.tree() // validate has already checked this
+	tree, _ := c.tree() // Command.validate has already reported any error
 	return connect.ShortNote(tree.Note(c.Note))
 }

@@ -22,8 +22,8 @@ func mayHavePrivateTmp() bool {
 	machine, _ := tmpMount("1")
 	processes, _ := os.Readlink("/proc/self/ns/pid")
 	return own != "" && (machine != "" && own != machine ||
-		strings.Contains(own, "/systemd-private-") || // a systemd unit may hide PID 1
-		whole && processes != hostPIDNamespace || // in a sandbox, PID 1 does not show the host's /tmp
+		strings.Contains(own, "/systemd-private-") || // systemd's PrivateTmp, even if PID 1 is hidden
+		whole && processes != hostPIDNamespace || // a sandbox with its own /tmp and its own PID 1
 		!isSharedTmp("/tmp"))
 }
 
@@ -39,8 +39,9 @@ func isSharedTmp(dir string) bool {
 	return info.Mode()&mode == mode && ok && (os.Getuid() == 0 || int(owner.Uid) != os.Getuid())
 }
 
-// tmpMount returns the device and path that back /tmp for the given entry of /proc, or "" if they
-// are unknown. The whole result reports whether an entire file system is mounted at /tmp.
+// tmpMount identifies the directory that a process sees as /tmp. The process argument is a PID or
+// "self". The source result is the device number followed by the path on that device, or "" if they
+// are unknown. The result named whole is true if the root of a file system is mounted at /tmp.
 func tmpMount(process string) (source string, whole bool) {
 	text, _ := os.ReadFile("/proc/" + process + "/mountinfo")
 	found := ""

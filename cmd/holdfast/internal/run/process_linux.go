@@ -42,7 +42,7 @@ func listProcesses() ([]*process, error) {
 		case err == nil:
 			snapshot = append(snapshot, p)
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ESRCH): // it has exited
-		case errors.Is(err, fs.ErrPermission): // the mount option hidepid hides it
+		case errors.Is(err, fs.ErrPermission): // /proc is mounted with hidepid, which hides the process
 		default:
 			return nil, err
 		}

@@ -15,8 +15,9 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// atLeastSlack is how much longer than --at-least a hold may last if it is left to expire. If it
-// would last longer than that, this process stays alive and releases it on time.
+// atLeastSlack is how long a hold may outlast --at-least when this process exits and leaves the
+// hold to expire. If the hold would expire later than that, this process waits and unlocks it on
+// time instead.
 const atLeastSlack = time.Second
 
 // release releases the keys after the command has exited, and reports whether the hold was lost
@@ -36,8 +37,9 @@ func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Du
 	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)
 	defer cancel()
 	if c.Bind {
-		// Close the stream first. A renewal without the stream unbinds the hold from its
-		// connection, so that the hold outlives this process.
+		// With --bind, the hold ends when its connection closes, but now it must outlive this
+		// process. Close the client's stream, so that the renewal below is sent without it, which
+		// unbinds the hold.
 		locks.Close()
 	}
 	tokens := g.held.Tokens()
@@ -46,7 +48,7 @@ func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Du
 	case err != nil:
 		fmt.Fprintf(os.Stderr, "holdfast: could not renew the lock, so it may expire before --at-least %v has passed: %s\n", c.AtLeast, connect.Message(err))
 	case len(extension.Tokens) < len(tokens):
-		c.unlock(g.held) // part of the hold is lost, so release the rest
+		c.unlock(g.held) // some of the keys are lost, so release the others
 		return true
 	case extension.Exp > remaining+atLeastSlack && !g.interrupted:
 		pause, interrupt := context.WithCancel(context.Background())

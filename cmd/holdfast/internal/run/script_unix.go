@@ -25,7 +25,8 @@ func startFile(path string, args []string, start func(path string, args []string
 	if withShell := start("/bin/sh", append([]string{"sh", path}, args[1:]...)); !errors.Is(withShell, fs.ErrNotExist) {
 		return withShell
 	}
-	return err // a container image may have no shell
+	// /bin/sh does not exist, as in some container images, so return the original error.
+	return err
 }
 
 // isScript reports whether a file that starts with head can be passed to /bin/sh: it must be text,

@@ -18,8 +18,9 @@ const (
 	// timedOut is the exit status of timeout(1) when the time limit has passed.
 	timedOut = 124
 
-	// The kernel does not report adopted orphans, so the supervisor polls for them during a
-	// shutdown. The interval is a tenth of the time elapsed, clamped to these limits.
+	// minPoll and maxPoll bound the interval at which the supervisor looks for new orphans while it
+	// shuts down a job. It must poll, because the kernel does not notify a process that adopts an
+	// orphan. Within these bounds, the interval is a tenth of the time since the shutdown began.
 	minPoll = 10 * time.Millisecond
 	maxPoll = 250 * time.Millisecond
 
@@ -28,7 +29,8 @@ const (
 	reportShutdownAfter = 2 * time.Second
 
 	// abandonAfter is how long the supervisor waits for processes that survive SIGKILL, such as
-	// another user's, once the lock is lost. Waiting longer would protect nothing.
+	// another user's processes. It applies only once the lock is lost, when there is no lock left
+	// to keep for them.
 	abandonAfter = 2 * time.Second
 )
 
@@ -61,8 +63,9 @@ func (g *supervisor) commandExited(status syscall.WaitStatus) {
 	code := exitCode(status)
 	interrupted := g.interrupted || code == timedOut || code > exit.SignalBase
 	if !g.lost && !g.mayRun() {
-		// Checking with the server can be slow, so skip it if other processes of the job are still
-		// running.
+		// Renewals have failed, but the hold may still exist on the server. Asking the server can
+		// be slow, so if processes of the job are still running, treat the hold as expired without
+		// asking.
 		stillRunning := interrupted && !g.group.jobExited()
 		if stillRunning || !g.stillHeld() {
 			g.holdExpired()

@@ -33,7 +33,8 @@ func catchTTIN() chan os.Signal {
 func withDefaultTTIN(stop func()) {
 	var defaultAction, previous sigaction
 	if err := setSigaction(syscall.SIGTTIN, &defaultAction, &previous); err != nil {
-		return // this process keeps running, and renews the lock
+		// This process cannot be stopped, which is safe: it keeps running and renewing the lock.
+		return
 	}
 	stop()
 	if err := setSigaction(syscall.SIGTTIN, &previous, nil); err != nil {

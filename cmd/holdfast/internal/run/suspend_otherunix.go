@@ -4,8 +4,9 @@ package run
 
 import "os"
 
-// On these systems SIGTTIN keeps its default action. Go cannot restore that action once the signal
-// has been caught, and suspend depends on it.
+// On Unix systems other than Linux, SIGTTIN is never caught. The suspend function relies on the
+// signal's default action to stop this process, and Go cannot restore that action once the signal
+// has been caught.
 
 func catchTTIN() chan os.Signal { return nil }
 

@@ -17,15 +17,16 @@ import (
 )
 
 const (
-	// reportAfter is how long a request waits before its blocker is printed, and outageAfter is how
-	// long it waits before an outage is printed. outageAfter exceeds the default --patience, so
-	// that a request that is about to fail does not report the outage twice.
+	// reportAfter is how long a lock request waits before a message says who holds the key.
+	// outageAfter is how long it waits before a message says that no server is available.
+	// outageAfter is longer than the default retry period (--patience), so that a request that
+	// fails because of an outage prints only its error, and not this message as well.
 	reportAfter = time.Second
 	outageAfter = 10 * time.Second
 
-	// The interval between polls for the blocker is the time waited so far divided by pollDivisor,
-	// but at least minPollInterval. A long wait thus prints few lines even if the holder changes
-	// often.
+	// minPollInterval and pollDivisor determine how often a waiting run looks up who holds the key.
+	// The interval is the time waited so far divided by pollDivisor, but at least minPollInterval.
+	// A long wait thus prints few lines even if the holder changes often.
 	minPollInterval = 2 * time.Second
 	pollDivisor     = 10
 
@@ -66,12 +67,13 @@ func (w *waitReporter) report(ctx context.Context) (stop func(locked bool)) {
 	return reportWait(ctx, after, w.findBlocker)
 }
 
-// reportWait calls lookup after the given delay, and then periodically. It prints the text that
-// lookup returns whenever the blocker changes or repeatAfter has passed. If nothing blocks the
-// request, lookup must return an empty text.
+// reportWait prints progress messages in the background while a lock request is waiting. It calls
+// lookup after delay and then periodically. The lookup function returns the owner that blocks the
+// request and a message, or an empty message if nothing blocks it. The message is printed if the
+// blocker has changed or repeatAfter has passed.
 //
-// The returned function stops the reporting. If its argument is true and a blocker was printed, it
-// also prints how long the wait took. If stderr is blocked, it waits for at most reportAfter.
+// The stop function ends the reporting. If locked is true and a message was printed, stop also
+// prints how long the wait took. If stderr is blocked, stop returns after reportAfter.
 func reportWait(ctx context.Context, delay time.Duration, lookup func(context.Context) (holdfast.Blocker, string)) (stop func(locked bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended, done := make(chan bool, 1), make(chan struct{})
@@ -106,12 +108,15 @@ func reportWait(ctx context.Context, delay time.Duration, lookup func(context.Co
 	}
 }
 
-// findBlocker returns the holder of the first key that another owner holds, and a message about it.
-// During an outage it returns a placeholder blocker.
+// findBlocker looks for the first requested key that another owner holds. It returns that owner and
+// a progress message. If no server is available, it returns a placeholder owner and a message about
+// the outage.
 func (w *waitReporter) findBlocker(ctx context.Context) (holdfast.Blocker, string) {
 	locks, err := w.client()
 	if err != nil {
-		return holdfast.Blocker{}, "" // the lock request reports the same error
+		// The connection flags are invalid. The lock request fails with the same error and reports
+		// it.
+		return holdfast.Blocker{}, ""
 	}
 	defer locks.Close()
 	for _, ask := range w.asks {

@@ -104,8 +104,9 @@ func (c *Command) tls(ctx context.Context, log *slog.Logger) (*tls.Config, error
 	return source.Server(), nil
 }
 
-// reloadOnChange reloads source whenever the watched files change, until ctx is done. So that no
-// change is missed, the caller must create the [reload.Files] before source first reads the files.
+// reloadOnChange reloads source whenever the watched files change, until ctx is done. The caller
+// must create files before source is first loaded, or a change between the two steps would be
+// missed.
 func reloadOnChange(ctx context.Context, log *slog.Logger, what string, files *reload.Files, source *certs.Source) {
 	go files.Watch(ctx, func() error {
 		if err := source.Reload(); err != nil {

@@ -40,8 +40,9 @@ func (c *Command) checkDataDir(log *slog.Logger) error {
 // redisRetryInterval is the delay between attempts to check Redis for existing state.
 const redisRetryInterval = time.Second
 
-// checkRedisPrefix is like checkDataDir, but for REDIS_PREFIX. If the value contains a comment, it
-// blocks until Redis responds.
+// checkRedisPrefix rejects a REDIS_PREFIX value that contains an inline comment. If Redis already
+// has state under that prefix, it only logs a warning. To find that out, it blocks until Redis
+// responds.
 func (c *Command) checkRedisPrefix(ctx context.Context, log *slog.Logger, options redisstore.Options) error {
 	plain, commented := dotenv.WithoutComment(options.Prefix)
 	if !commented || c.sources.Source("redis-prefix") != settings.Environment {

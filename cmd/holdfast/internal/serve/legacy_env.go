@@ -91,9 +91,9 @@ func (c *Command) checkLegacyLocation(ctx context.Context, log *slog.Logger) err
 	chosen, err := c.location()
 	legacy, failed := before.location()
 	if err != nil || failed != nil || legacy.kind == inMemory || legacy.equal(chosen) {
-		// Nothing can be lost: the old store was in memory, the location is unchanged, or a URL is
-		// invalid. Earlier releases rejected an invalid URL, and this one reports it when it opens
-		// the store.
+		// No locks can be lost if earlier releases would have used the in-memory store or the same
+		// location. An invalid Redis URL needs no check either: earlier releases did not start with
+		// one, and this release reports it when it opens the store.
 		return nil
 	}
 	if found, err := legacy.hasState(ctx, log, chosen); !found || err != nil {
@@ -105,9 +105,10 @@ func (c *Command) checkLegacyLocation(ctx context.Context, log *slog.Logger) err
 		names, chosen, legacy, settings.Prefix))
 }
 
-// hasState reports whether a store has ever used loc. If loc is on the same Redis server as the
-// chosen location, hasState blocks until Redis responds. Any other Redis server gets a single
-// attempt, because it may not exist: earlier releases defaulted to localhost.
+// hasState reports whether a store has ever written to loc. The chosen argument is the location
+// that this server is about to use. If both are on the same Redis server, hasState blocks until
+// Redis responds. Any other Redis server is tried only once, because it may be just the localhost
+// default of earlier releases, where no Redis has ever run.
 func (loc storeLocation) hasState(ctx context.Context, log *slog.Logger, chosen storeLocation) (bool, error) {
 	if loc.kind == onDisk {
 		empty, err := raftstore.IsEmpty(loc.dir)

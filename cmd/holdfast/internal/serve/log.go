@@ -67,7 +67,8 @@ func (l *logging) openLog(out *os.File) (*slog.Logger, *logOutput) {
 	return slog.New(handler), lines
 }
 
-// writer returns the writer for lines at level. A full queue drops audit lines last.
+// writer returns the writer for log lines of the given level. Audit lines get extra space in the
+// queue, so they are the last to be dropped when it fills up.
 func (o *logOutput) writer(level slog.Level) io.Writer {
 	if level == logs.LevelAudit {
 		return o.withPriority(o.Important(), level)
@@ -86,9 +87,9 @@ func (o *logOutput) withPriority(w io.Writer, level slog.Level) io.Writer {
 // flushTime limits how long an exiting server waits for its log to be read.
 const flushTime = time.Second
 
-// end logs err as the reason for exiting, after all other lines, and flushes the log. The returned
-// error has the exit status of err but no message. If it had one, main would print it, and would
-// block forever if stderr is not being read.
+// end logs err as the reason for exiting, after all other lines, and flushes the log. It returns an
+// error with the exit status of err and an empty message. The message is empty so that main prints
+// nothing, because a write to stderr blocks forever if nobody reads it.
 func end(lines *logOutput, err error) error {
 	lines.BeginShutdown()
 	defer lines.Flush(flushTime)

@@ -55,7 +55,9 @@ func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Co
 		if err != nil {
 			return nil, nil // raftstore.Node.Valid reports the error
 		}
-		// If clients must authenticate, an open peer port would let them bypass that.
+		// A peer port without TLS is normally acceptable on loopback. If the server requires
+		// clients to authenticate, it deserves a warning, because the port lets them bypass
+		// authentication.
 		authenticates := c.AuthFile != "" || c.TLSClientCA != ""
 		switch isLoopback := certs.IsLoopbackHost(host); {
 		case isLoopback && !authenticates:
@@ -86,9 +88,9 @@ func warnPeerNameMismatch(log *slog.Logger, secure *tls.Config, address string) 
 	}
 }
 
-// joinClients returns one client for all the servers in --join together, and one client for each.
-// It skips this server's own url, so that all nodes can share the same setting. Both results are
-// nil if no other server remains.
+// joinClients returns clients for the servers in --join: all fails over between the servers, and
+// each has one client per server. It skips url, which is this server's own URL, so that every node
+// can use the same --join value. Both results are nil if no other server remains.
 func (c *Command) joinClients(url string) (all *client.Client, each []*client.Client, _ error) {
 	others := c.otherServers(url)
 	if len(others) == 0 {
@@ -98,7 +100,8 @@ func (c *Command) joinClients(url string) (all *client.Client, each []*client.Cl
 	if err != nil {
 		return nil, nil, exit.UsageError("--join-cert, --join-key, --join-ca: " + err.Error())
 	}
-	// Keep the patience short, because the node retries and logs failed requests itself.
+	// The client retries for only a second (Options.Patience), because the node has its own retry
+	// loop, which logs each failure.
 	options := client.Options{Patience: time.Second, Token: clientenv.Unquote(string(c.JoinToken)), TLS: secure, NoProxy: true}
 	if all, err = options.New(others...); err != nil {
 		return nil, nil, exit.UsageError("--join (JOIN): " + err.Error())

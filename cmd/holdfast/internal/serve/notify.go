@@ -47,7 +47,7 @@ func sendNotification(state string) error {
 // timeout.
 func watchdogInterval() time.Duration {
 	micros, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
-	pid := os.Getenv("WATCHDOG_PID") // the watched process; empty means any
+	pid := os.Getenv("WATCHDOG_PID") // the PID that must send the keep-alives, or "" for any
 	if err != nil || micros <= 0 || pid != "" && pid != strconv.Itoa(os.Getpid()) {
 		return 0
 	}

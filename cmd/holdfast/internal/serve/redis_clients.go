@@ -45,7 +45,7 @@ func (s *store) replicas(ctx context.Context) int {
 	if s.cluster == nil {
 		return 0
 	}
-	cluster, _ := s.cluster.Cluster(ctx) // on error there are no nodes, so the result is 0
+	cluster, _ := s.cluster.Cluster(ctx) // after an error, cluster.Nodes is empty, so the result is 0
 	return len(slices.DeleteFunc(cluster.Nodes, func(node holdfast.Node) bool { return node.Role == holdfast.RoleJoining })) / 2
 }
 

@@ -59,8 +59,9 @@ func (c *Command) AfterApply(sources *settings.Sources) error {
 	for _, wrong := range sources.Invalid {
 		usedBy := storeKind(wrong.Flag.Tag.Get(settings.UsedByTag))
 		if usedBy == inRedis && chosen == onDisk && c.Store == "" {
-			// With a valid value, this Redis setting would have selected the Redis store. Report
-			// the error instead of silently using the disk.
+			// This Redis setting is invalid, but a valid value would have selected the Redis store.
+			// Treat Redis as selected, so that the error is reported instead of the disk store
+			// being used silently.
 			chosen = inRedis
 		}
 		hidden := c.RedisURL != "" && (wrong.Flag.Name == "redis-host" || wrong.Flag.Name == "redis-port")

@@ -28,13 +28,14 @@ type selfProbe struct {
 	id          string // X-Request-Id of the probe requests
 	arrived     atomic.Bool
 	joining     atomic.Bool // true while the node is waiting to join a cluster
-	firstNodeID string      // random ID of this process if it is the --first-node; see bootstrapCheck
+	firstNodeID string      // random ID if --first-node names this node, or ""; see bootstrapCheck
 }
 
 func newSelfProbe(url string) *selfProbe { return &selfProbe{url: url, id: rand.Text()} }
 
-// selfProbeHandler wraps the API handler during startup. It detects probe requests from this
-// process, and adds firstNodeHeader to the responses of a first node.
+// selfProbeHandler wraps the API handler during startup. It records the arrival of a request that
+// this process has sent to itself (see selfProbe). If --first-node names this node, it also adds
+// firstNodeHeader to every response.
 type selfProbeHandler struct {
 	*api.Handler
 	self *selfProbe
@@ -57,12 +58,14 @@ func (s *selfProbe) probe(ctx context.Context, client *http.Client, server strin
 	return err == nil, s.arrived.Load()
 }
 
-// firstNodeHeader is the response header in which a starting first node sends its random ID.
+// firstNodeHeader is the response header by which a starting server announces that --first-node
+// names it, so that it intends to create the cluster. The value is a random ID of the process.
 const firstNodeHeader = "Holdfast-First-Node"
 
-// bootstrapCheck returns a function that reports whether this node may bootstrap the cluster: every
-// other server in --join must respond, and none may also claim to be the first node. Several nodes
-// make that claim if they share one settings file, and each would otherwise create its own cluster.
+// bootstrapCheck returns a function that reports whether this node may create the cluster. It may
+// do so if every other server in --join responds, and none of them also considers itself the
+// --first-node. The check catches nodes that share one settings file, and thus one node ID. Without
+// it, each of them would create its own cluster.
 func (c *Command) bootstrapCheck(self *selfProbe, log *slog.Logger) (func(context.Context) bool, error) {
 	client, err := c.probeClient()
 	if err != nil {
@@ -102,20 +105,21 @@ func (c *Command) probeClient() (*http.Client, error) {
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: secure, IdleConnTimeout: time.Minute}}, nil
 }
 
-// selfProbeTimeout is how long a node waits for another server to respond at its own URL before it
-// creates a cluster.
+// selfProbeTimeout applies to a new node whose --join is its own URL. The node probes that URL for
+// this long, in case it leads to another server. If nothing responds, the node creates a cluster.
 const selfProbeTimeout = 2 * time.Second
 
-// checkJoin decides whether a new node joins a cluster or creates one. It applies only if --join is
-// a single URL that may be the node's own. If the URL leads to this process, checkJoin clears
+// checkJoin decides whether a new node joins a cluster or creates one, if --join is a single URL on
+// the node's own host. It probes the URL. If the probe arrives at this process, checkJoin clears
 // node.Join, so that the node creates a cluster.
 //
-// A URL that names a different host is never probed. That name may be shared by all nodes, and this
-// node may be the only one responding at the moment. The probe would then make it create a second
-// cluster.
+// A URL with a different host name is never probed, because the name may belong to a load balancer
+// for all nodes. If the other nodes were down, the probe would arrive here, and this node would
+// create a second cluster.
 func (c *Command) checkJoin(ctx context.Context, node *raftstore.Node, self *selfProbe, log *slog.Logger) error {
 	server := clientenv.Unquote(string(c.Join))
-	isOwnURL := node.Join == nil // the URL is textually this node's own
+	// node.Join is nil if --join lists no URL other than this node's own.
+	isOwnURL := node.Join == nil
 	if server == "" || strings.Contains(server, ",") || !isOwnURL && !sameHost(server, node.PeerAddr) {
 		return nil
 	}

@@ -23,7 +23,7 @@ func serveWhileOpening(listener *listen.Listener, secure *tls.Config, options ap
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		_ = server.Shutdown(ctx) // clients retry interrupted requests
-		<-ended                  // the main server will report any persistent error
+		_ = server.Shutdown(ctx) // a request that is cut off is retried by its client
+		<-ended                  // ignore the error; if it persists, the main server reports it
 	}
 }

@@ -31,7 +31,7 @@ type backend interface {
 	CountPrefixes(prefixes []string) // selects the key prefixes that get their own metrics
 	JobCounter() *jobs.Counter
 	JobStats(context.Context) []jobs.Stats
-	Stop() // redirects waiters at shutdown
+	Stop() // ends waiting requests at shutdown, so that their clients can retry elsewhere
 	Close() error
 }
 
@@ -41,16 +41,16 @@ type store struct {
 	kind string // "memory", "raft" or "redis"
 	name string // description for the log
 
-	serviceName func() string // see api.Options
+	serviceName func() string // returns the name that all servers of this service report
 
 	locks    func(context.Context) (stats.Locks, error) // returns the lock counters
 	ready    func(context.Context) error                // returns nil if the store is ready
-	canServe func(context.Context) error                // returns nil if requests succeed, which may precede readiness
+	canServe func(context.Context) error                // returns nil if the store can serve requests, even if not yet ready
 	backup   func(context.Context, io.Writer) error     // writes a snapshot; nil if unsupported
 	failed   <-chan error                               // receives a fatal error; nil if the store cannot fail
 
 	cluster     api.Cluster // nil unless the store is a cluster node
-	nonBlocking bool        // true if only queued lock requests can block
+	nonBlocking bool        // true if no call blocks, except for a lock request that waits for a key
 }
 
 // openStore opens the selected store. It never falls back to a different one.
@@ -59,7 +59,7 @@ func (c *Command) openStore(ctx context.Context, log *slog.Logger, self *selfPro
 	if node := c.clusterSetting(); node != "" && chosen != onDisk {
 		return nil, exit.UsageError(node + ": a cluster node requires the disk store, but --store, -N or a Redis setting selects another; use --store disk")
 	}
-	c.warnRedisVariables(log) // warn before anything can block on Redis
+	c.warnRedisVariables(log) // warn first, because the next steps may block until Redis responds
 	if err := c.checkLegacyLocation(ctx, log); err != nil {
 		return nil, err
 	}
@@ -82,7 +82,8 @@ func openMemory(limits *limitSettings, log *slog.Logger) (*store, error) {
 	service.SetLimits(limits.storeLimits())
 	locks := func(context.Context) (stats.Locks, error) { return service.Stats(), nil }
 	always := func(context.Context) error { return nil }
-	name := rand.Text()[:16] // new on every start, since no state survives a restart
+	// No state survives a restart, so each start is a new service and gets a new name.
+	name := rand.Text()[:16]
 	return &store{backend: service, kind: "memory", name: "memory", serviceName: func() string { return name }, locks: locks, ready: always, canServe: always, nonBlocking: true}, nil
 }
 

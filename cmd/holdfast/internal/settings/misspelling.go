@@ -25,7 +25,9 @@ var serviceLinkVariable = regexp.MustCompile(`_SERVICE_HOST$|_SERVICE_PORT(_.+)?
 // one or two letters, or that lack a required [Prefix]. The environment argument has the format of
 // [os.Environ].
 func (s *Sources) Misspellings(line *kong.Context, environment []string) []Misspelling {
-	var known, settings []string // known includes prefixed names; settings has only bare names
+	// known lists the name of every setting with and without Prefix. settings lists each only
+	// without it.
+	var known, settings []string
 	for _, flag := range line.Flags() {
 		if variable := flag.Tag.Get(VariableTag); variable != "" {
 			known = append(known, variableNames(variable)...)
@@ -67,9 +69,10 @@ func (s *Sources) Misspellings(line *kong.Context, environment []string) []Missp
 	return found
 }
 
-// isNearMiss reports whether name is probably a typo for setting. Unrelated variables often
-// resemble short settings, so without [Prefix] a short name matches only if two adjacent letters
-// are swapped.
+// isNearMiss reports whether the variable name is probably a typo for setting. The prefixed
+// argument says whether the variable starts with [Prefix]. If it does not and setting is short,
+// only a swap of two adjacent letters counts, because unrelated variables often resemble a short
+// name.
 func isNearMiss(name, setting string, prefixed bool) bool {
 	switch {
 	case len(setting) < 7 && !prefixed:

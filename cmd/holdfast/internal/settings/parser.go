@@ -33,7 +33,9 @@ func NewParser(cli any, settings *Sources, options ...kong.Option) (*kong.Kong, 
 // Explain also prints the list of commands to stderr.
 func Explain(err error) error {
 	if dotenv, ok := errors.AsType[*dotenvError](err); ok {
-		return dotenv // omit the name of whichever flag happened to be resolved first
+		// Return the error without kong's prefix, which names whichever flag was resolved first.
+		// That flag has nothing to do with the unreadable .env file.
+		return dotenv
 	}
 	parse, ok := errors.AsType[*kong.ParseError](err)
 	if !ok || parse.Context == nil {

@@ -50,7 +50,7 @@ type Sources struct {
 	resolved  map[string]resolvedValue // keyed by flag name
 	legacy    map[string]string        // keyed by flag name; see LegacyValue
 	Invalid   []InvalidValue
-	WrongCase []string // names in .env that are spelled like flags; see matchesLoosely
+	WrongCase []string // names in .env that match a setting except for case or hyphens
 }
 
 // InvalidValue records an invalid value for a flag tagged with [UsedByTag]. The caller must report
