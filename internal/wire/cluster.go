@@ -9,7 +9,7 @@ import (
 func AppendCluster(out []byte, c holdfast.Cluster) []byte {
 	b, err := json.Marshal(c)
 	if err != nil {
-		panic(err) // only invalid UTF-8 fails, and node settings are valid UTF-8
+		panic(err) // Marshal fails only on invalid UTF-8, which node settings never contain
 	}
 	return append(out, b...)
 }

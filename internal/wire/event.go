@@ -28,7 +28,8 @@ func AppendEventLine(dst []byte, e holdfast.Event) []byte {
 // eventTime is RFC 3339 with milliseconds.
 const eventTime = "2006-01-02T15:04:05.000Z07:00"
 
-// appendEventData appends the type and the fields without braces. A gap has no fields.
+// appendEventData appends the JSON fields of e, starting with its type, without the enclosing
+// braces. An event of type EventGap has no other fields.
 func appendEventData(dst []byte, e holdfast.Event) []byte {
 	dst = appendText(append(dst, `"type":`...), string(e.Type))
 	if e.Type == holdfast.EventGap {

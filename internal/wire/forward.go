@@ -2,9 +2,10 @@ package wire
 
 import "net/http"
 
-// ForwardingTransport is the transport of a Go client that a server uses to forward requests to
-// another server. That Go client never cleans up after a failed call, because the request's
-// original sender may have retried through another server and now hold the keys.
+// ForwardingTransport marks the HTTP transport with which a server forwards requests to another
+// server, using the Go client. With such a transport, the Go client does not withdraw or unlock
+// anything after a failed call. Doing so could release a valid lock, because the request's original
+// sender may have retried through another server and now hold the keys.
 type ForwardingTransport interface {
 	http.RoundTripper
 

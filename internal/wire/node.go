@@ -25,7 +25,8 @@ func DecodeNode(body []byte, op Op, form bool) (Request, error) {
 		return r, err
 	}
 	text := bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff")))
-	// By default, curl labels any body as a form, even JSON.
+	// A body that starts with "{" is parsed as JSON even if its Content-Type says that it is a
+	// form, because curl sends that Content-Type by default.
 	if form && !bytes.HasPrefix(text, []byte("{")) {
 		err = r.readNodeForm(string(text))
 	} else {

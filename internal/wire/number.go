@@ -31,7 +31,9 @@ func parseInteger(text string) (n uint64, ok bool) {
 	if exponent != "" {
 		var err error
 		if shift, err = strconv.Atoi(exponent); err != nil {
-			// The exponent overflows an int, and no body has enough digits to offset that.
+			// The exponent does not fit in an int. The number must then be too large or a fraction,
+			// because no request is long enough to contain the zeros that would make up for such an
+			// exponent.
 			return 0, false
 		}
 	}

@@ -60,7 +60,7 @@ func (d *reader) object(want string, member func(name []byte) error) error {
 		if err != nil {
 			return syntaxError(err)
 		}
-		d.name = append(d.name[:0], unquote(raw)...) // raw is valid until the next read
+		d.name = append(d.name[:0], unquote(raw)...) // copy the name, because the next read overwrites raw
 		if isField(d.name) && d.tokens.PeekKind() == jsontext.KindNull {
 			if _, err := d.tokens.ReadToken(); err != nil {
 				return syntaxError(err)
@@ -143,7 +143,7 @@ func (d *reader) integer(what string, low, high uint64) (uint64, error) {
 	if d.node && raw.Kind() == jsontext.KindString {
 		text = strings.TrimSpace(string(unquote(raw)))
 		if text == "" {
-			return 0, nil // treated as absent
+			return 0, nil // an empty string counts as an omitted field
 		}
 	}
 	n, ok := parseInteger(text)
@@ -196,8 +196,8 @@ func (d *reader) mismatch(want string, raw jsontext.Value) error {
 // the hints in error messages.
 var suggestedFields = map[string]string{"ttl": "exp", "timeout": "wait", "key": "keys", "owner": "uid"}
 
-// unknownField rejects the field whose name was read last. For a Node client it skips the field
-// instead.
+// unknownField handles an unknown field whose name has just been read. It normally returns an
+// error. For a request to the legacy Node.js API, it skips the field's value instead.
 func (d *reader) unknownField(name []byte) error {
 	if !d.node {
 		return unknownField(pathOf(d.tokens.StackPointer().Parent()), name)

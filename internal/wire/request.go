@@ -73,8 +73,10 @@ const modeUnset = holdfast.Mode(0xff)
 type Request struct {
 	Given Fields
 
-	UID    string
-	Keys   []holdfast.Ask // Mode may be modeUnset, and Limit may be 0
+	UID string
+	// Keys are the keys as the client sent them. Until Lock applies the defaults below, a key
+	// without its own mode has modeUnset, and a key without its own limit has 0.
+	Keys   []holdfast.Ask
 	Tokens []holdfast.Token
 	Exp    time.Duration
 	Wait   time.Duration
@@ -84,10 +86,12 @@ type Request struct {
 	Within []string
 
 	ID   uint64 // stream only: echoed in the response
-	Op   Op     // the operation; on the stream it comes from the body
+	Op   Op     // from the "op" field on the stream, and from the URL path over plain HTTP
 	Bind bool   // stream only: release the holds when the connection closes
 
-	RequestID RequestID // stream only; zero if absent
+	// RequestID lets the client withdraw the request, and is zero if absent. It is part of the body
+	// only on the stream. Over plain HTTP, the handler copies it from a header.
+	RequestID RequestID
 
 	// Rounded lists the versions that the client's JSON library may have rounded. The caller must
 	// reject the request if one of them matches no hold.
@@ -308,7 +312,7 @@ func (r *Request) Lock() (holdfast.LockRequest, error) {
 	used := r.Limit == 0 || len(r.Keys) == 0
 	for i := range r.Keys {
 		ask := &r.Keys[i]
-		// The request's limit does not apply to keys that are explicitly exclusive.
+		// r.Limit is the default limit for all keys, except those whose own mode is exclusive.
 		if ask.Mode != holdfast.Exclusive {
 			used = true
 			if ask.Limit == 0 {
@@ -322,7 +326,9 @@ func (r *Request) Lock() (holdfast.LockRequest, error) {
 	if !used {
 		return holdfast.LockRequest{}, holdfast.Invalid(`limit: requires mode "shared", but every key has mode "exclusive"`)
 	}
-	r.Limit = 0 // moved into the keys; clearing it lets Lock be called again
+	// The limit has been copied to the keys. Clear it, so that a second call of Lock returns the
+	// same result.
+	r.Limit = 0
 	return holdfast.LockRequest{UID: r.UID, Keys: r.Keys, Exp: r.Exp, Wait: r.Wait, Note: r.Note, Within: r.Within}, nil
 }
 

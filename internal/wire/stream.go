@@ -181,7 +181,7 @@ func AppendCancel(dst []byte, id uint64) []byte {
 type Head struct {
 	ID         uint64
 	Status     int
-	RetryAfter int64         // in seconds, see RetryAfter; 0 for none
+	RetryAfter int64         // seconds that the client should wait before it retries; 0 if not applicable
 	Grace      time.Duration // how long bound holds outlive the connection; 0 for none
 }
 

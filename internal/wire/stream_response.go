@@ -49,9 +49,10 @@ func readHead(raw []byte) (Head, error) {
 	return Head{ID: head.ID, Status: head.Status, RetryAfter: head.RetryAfter, Grace: head.Grace.Duration()}, err
 }
 
-// fastResponses is the fast path for responses that have only an id and a status before the body.
-// It modifies the message in place. Each Body is a slice of the message that starts at the comma
-// after the status, and that comma is overwritten with an opening brace.
+// fastResponses is the fast path of ReadResponses, for responses in which only "id" and "status"
+// precede the fields of the body. To avoid copying, it modifies message: the comma after the status
+// is overwritten with "{", so that the rest of the response becomes a JSON object that Body can
+// point to.
 func fastResponses(message []byte, responses []Response) ([]Response, bool) {
 	c := cursor{input: message}
 	several := c.accept("[")

@@ -38,16 +38,17 @@ const (
 	allDigitsNeeded = ": versions have 16 digits; send all of them, as a number or as a string"
 )
 
-// MayBeRounded reports whether text is a number in exponent notation with fewer significant digits
-// than a version.
+// MayBeRounded reports whether text looks like a version (fencing token) that has lost digits: a
+// number in exponent notation with fewer than 16 significant digits, such as 1.7979136968323e+15.
 func MayBeRounded(text string) bool {
 	mantissa, _, found := strings.Cut(strings.ToLower(text), "e")
 	digits := strings.TrimLeft(strings.Replace(mantissa, ".", "", 1), "0")
 	return found && allDigits(digits) && len(digits) < versionDigits
 }
 
-// readVersion reads the version of the next token, which is a number or a string of digits. A Node
-// client's string may use any number notation, and an empty string is treated as absent.
+// readVersion reads the value of a token's version field, which is a number or a string of digits.
+// In a request to the legacy Node.js API, the string may use any number notation, and an empty
+// string counts as an omitted field.
 func (r *Request) readVersion(d *reader) (n uint64, given bool, err error) {
 	raw, err := d.tokens.ReadValue()
 	if err != nil {

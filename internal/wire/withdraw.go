@@ -50,8 +50,8 @@ func AppendWithdrawn(dst []byte, withdrawn bool) []byte {
 	return append(strconv.AppendBool(append(dst, `{"withdrawn":`...), withdrawn), '}')
 }
 
-// Limits on the length of a request ID, in bytes. The minimum keeps other clients from guessing a
-// random ID.
+// Limits on the length of a request ID, in bytes. The minimum ensures that a randomly chosen ID is
+// too long for other clients to guess.
 const (
 	minRequestID = 16
 	maxRequestID = 64

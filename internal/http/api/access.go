@@ -15,11 +15,11 @@ import (
 type access uint8
 
 const (
-	accessUnset   access = iota // missing from the route table; all requests are rejected
+	accessUnset   access = iota // the route specifies no permission, so all requests are rejected
 	accessPublic                // no credentials; the route reveals nothing about locks
 	accessCaller                // any valid access token or client certificate
 	accessAdmin                 // the admin permission
-	accessViewer                // the admin permission, or list on all keys
+	accessViewer                // the admin permission, or the list permission on all keys
 	accessMetrics               // the metrics permission
 )
 
@@ -68,8 +68,9 @@ func (h *Handler) authenticate(x *exchange) (*auth.Caller, error) {
 			return caller, nil
 		}
 	}
-	// The response to a wrong token is delayed. Mark the request as rejected first, so that other
-	// clients' lock requests do not wait for it as a possible unlock.
+	// The response to a wrong token is deliberately delayed. Lock requests from other clients may
+	// be waiting for this request, in case it is an unlock. Call Dismiss first, so that they are
+	// not delayed too.
 	done := httpserver.Dismiss(x.request)
 	defer done()
 	h.attempts.Delay(x.request.RemoteAddr, h.options.Logger, x.request.Context().Done(), h.stopping.Done())

@@ -33,7 +33,9 @@ func (h *Handler) cluster(x *exchange) error {
 		return err
 	}
 	if optional && h.options.Cluster == nil {
-		x.writeHeader(http.StatusNoContent) // not 404, which browsers log as an error
+		// This server is not in a cluster, and the client expects that possibility. Respond with
+		// 204 instead of 404, which a browser would log as an error.
+		x.writeHeader(http.StatusNoContent)
 		return nil
 	}
 	if err := h.requireCluster(); err != nil {

@@ -20,10 +20,11 @@ import (
 // methods on public routes are exempt.
 func (h *Handler) checkOrigin(r *http.Request, required access) error {
 	if r.Header["Origin"] == nil && r.Header["Sec-Fetch-Site"] == nil {
-		// Allow a request that has neither header. It is usually not from a browser, or is a
-		// same-origin request from an old browser. It may also be a cross-origin GET, for example
-		// for an image, sent over http:// to a host other than localhost. That is harmless, because
-		// the page cannot read the response.
+		// Browsers normally send at least one of these two headers, so allow a request without
+		// them. It usually comes from another kind of client, or is a same-origin request from an
+		// old browser. Browsers also omit both headers in a cross-origin GET, for example for an
+		// image, that goes over http:// to a host other than localhost. Allowing that is harmless,
+		// because the page cannot read the response.
 		return nil
 	}
 	checked := *r
@@ -63,7 +64,7 @@ func hostname(host string) string { return (&url.URL{Host: host}).Hostname() }
 // client certificate is not sufficient, because browsers send it automatically.
 func (h *Handler) checkHost(x *exchange) error {
 	r := x.request
-	if !h.onLoopback.Load() || r.Host == "" { // browsers always send Host
+	if !h.onLoopback.Load() || r.Host == "" { // a request without Host is not from a browser
 		return nil
 	}
 	host := hostname(r.Host)

@@ -31,8 +31,9 @@ func callRoute(op wire.Op, allowed wire.Fields) func(*Handler, *exchange) error 
 // run executes a lock, unlock, extend or check request, and appends the response to x.out.
 func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 	ctx := x.request.Context()
-	// FailureCause is set only on the peer port, where other nodes forward requests. Those nodes
-	// handle withdrawals and undelivered grants, so the steps below are skipped.
+	// FailureCause is set only on the peer port, which receives requests that other nodes forward.
+	// The forwarding node handles withdrawals and undelivered grants, so here the request only has
+	// to be executed.
 	if h.options.FailureCause != nil {
 		ctx, release := httpserver.WithFailureCause(ctx, h.options.FailureCause)
 		defer release()
@@ -42,8 +43,9 @@ func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 		return h.call(ctx, x, body)
 	}
 	if body.Wait > 0 && httpserver.ClientHalfClosed(ctx) {
-		// The client has closed its side of the connection, so do not queue the request. Still
-		// execute it, because the client may be reading the response.
+		// The client has closed its sending side and may be gone, so do not let the request wait in
+		// the queue. Still try to grant it immediately, because the client may be reading the
+		// response.
 		body.Wait = 0
 	}
 	if ids := x.request.Header[headerRequest]; len(ids) > 0 && ids[0] != "" {
@@ -64,9 +66,10 @@ func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 func (h *Handler) call(ctx context.Context, x *exchange, body *wire.Request) error {
 	open := ctx
 	if x.request.ProtoMajor == 1 && h.options.FailureCause == nil {
-		// The client may have only half-closed the connection and still be reading, so a disconnect
-		// cancels only a wait in the queue. If the client is no longer reading, revokeIfUndelivered
-		// revokes the grant.
+		// An HTTP/1 client that appears to have disconnected may have closed only its sending side,
+		// and still be reading. So start the call with a context that a disconnect does not cancel.
+		// Only the wait in the queue, below, uses ctx. If the client really is gone,
+		// revokeIfUndelivered revokes any grant later.
 		open = detachedContext{h.serving, ctx}
 	}
 	out, pending, err := h.calls.Do(open, body, x.out)
@@ -173,8 +176,8 @@ func (h *Handler) operator(x *exchange) string {
 	return ""
 }
 
-// headerBy carries the name of the original caller in a forwarded request. It is honored only on
-// the peer port.
+// headerBy carries the name of the original caller when one node forwards a request to another. It
+// is ignored in requests that come directly from clients.
 const headerBy = "Holdfast-By"
 
 // force handles DELETE /locks/{key}.

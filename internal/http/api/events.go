@@ -40,7 +40,7 @@ func (h *Handler) events(x *exchange) error {
 	pending := make(chan holdfast.Event, maxPendingEvents)
 	var done sync.WaitGroup
 	defer done.Wait()
-	defer release() // stops the goroutine before done.Wait
+	defer release() // runs before done.Wait, and cancels ctx so that the goroutine below exits
 	done.Go(func() {
 		defer close(pending)
 		for e, err := range watched {

@@ -83,13 +83,14 @@ func (x *exchange) writeHeader(status int) {
 	x.writer.WriteHeader(status)
 }
 
-// setWriteTimeout limits how long the next write may take over HTTP/2; zero removes the limit. The
-// connection's write deadline is not sufficient there, because a client can keep reading the
-// connection while it stalls one response through flow control.
+// setWriteTimeout limits how long the next write of an HTTP/2 response may take; zero removes the
+// limit. It does nothing for HTTP/1, where the connection's write deadline has that effect. Over
+// HTTP/2, a client can keep reading the connection while it uses flow control to stall one
+// response, so the connection's deadline would never expire.
 //
-// Until the first call, the server's WriteTimeout applies, measured from the start of the request.
-// The caller must remove the limit after flushing, or net/http would enforce it even though the
-// write is complete.
+// Before the first call of setWriteTimeout, the limit is http.Server.WriteTimeout, measured from
+// the start of the request. The caller must remove the limit after flushing. Otherwise net/http
+// would abort the response when the time is up, even though the write has completed.
 func (x *exchange) setWriteTimeout(maxTime time.Duration) {
 	if x.request.ProtoMajor < 2 {
 		return
@@ -115,7 +116,7 @@ func (x *exchange) startStreaming(contentType []string) {
 
 var (
 	noStore    = []string{"no-store"}
-	unbuffered = []string{"no"} // otherwise nginx buffers 4 KiB of events
+	unbuffered = []string{"no"} // for X-Accel-Buffering; without it, nginx holds back up to 4 KiB of events
 	bearer     = []string{`Bearer realm="holdfast"`}
 )
 

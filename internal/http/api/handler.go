@@ -114,9 +114,10 @@ type Options struct {
 	// entries themselves.
 	Forwarded bool
 
-	// RevokeLater revokes a grant whose response could not be sent to the forwarding node, after
-	// giving the client time to retry. It is nil if requests come directly from clients, whose
-	// undelivered grants are revoked immediately.
+	// RevokeLater is set only if this Handler serves requests that other nodes forward. It is
+	// called when a grant could not be sent to the forwarding node, and revokes the grant after
+	// giving the client time to retry. If RevokeLater is nil, undelivered grants are revoked
+	// immediately.
 	RevokeLater func(uid string, tokens []holdfast.Token)
 
 	// Internal maps paths to the handlers of node-to-node requests, which are not part of the
@@ -227,8 +228,9 @@ func (h *Handler) startingError() error {
 	return errStarting
 }
 
-// Stop fails all waiting requests, including later ones that would have to wait, and closes each
-// stream after its last response. Other requests are still served. Stop is idempotent.
+// Stop begins the shutdown. Lock requests that are waiting in a queue fail, and so do new ones that
+// would have to wait. Each stream closes after its last response. Other requests are still served.
+// Stop is idempotent.
 func (h *Handler) Stop() { h.stop(errStopping) }
 
 // Begin records the server's listen address and its TLS configuration, which is nil without TLS.

@@ -60,7 +60,7 @@ type Stats struct {
 
 	EventStreams int // open /events responses
 	Streams      int // open /stream connections
-	InFlight     int // calls in flight; 0 unless they are limited
+	InFlight     int // calls in flight; counted only if MaxInFlight is set, and 0 otherwise
 	BoundHolds   int // holds bound to a /stream connection
 }
 

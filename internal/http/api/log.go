@@ -55,8 +55,9 @@ func (h *Handler) audit(x *exchange, action string, attrs ...slog.Attr) {
 	}
 }
 
-// callerAttr returns the log attributes that identify the caller. There is no uid among them,
-// because audited requests are not made on behalf of an owner.
+// callerAttr returns the audit log attributes that identify the caller: its address, the request ID
+// and its authenticated name, if any. They do not include a lock owner (uid), because audited
+// requests are administrative actions that no owner makes.
 func callerAttr(x *exchange) slog.Attr {
 	known := []slog.Attr{
 		slog.String("remote", x.request.RemoteAddr),

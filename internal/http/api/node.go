@@ -26,7 +26,8 @@ func nodeRoute(op wire.Op) func(*Handler, *exchange) error {
 			return err
 		}
 		if op == wire.OpUnlock && len(body.Tokens) == 0 {
-			// These clients send an unlock without tokens after a rejected lock request.
+			// Clients of the legacy Node.js API send an unlock even if their lock request was
+			// rejected. That unlock has no tokens, so report success without doing anything.
 			x.out = wire.AppendUnlocked(x.out, nil, nil)
 			return nil
 		}

@@ -56,17 +56,19 @@ func (h *Handler) searchLocks(ctx context.Context, req holdfast.ListRequest) (ho
 	return found, nil
 }
 
-// listPage executes a list request that needs no search. The store may truncate long queues. If the
-// request filters by owner, that can cut off the owner's own waiting request, so listPage then
-// reads the full queue in order to include it.
+// listPage executes a list request that needs no text search or special sort order.
+//
+// The store may return only the front of a long queue of waiters. If req filters by owner and that
+// owner's waiter is missing from such a queue, listPage reads the full queue so that the page can
+// include the waiter.
 func (h *Handler) listPage(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
 	page, err := h.service.List(ctx, req)
 	if err != nil || req.UID == "" {
 		return page, err
 	}
 	isOwner := func(w holdfast.Waiter) bool { return w.UID == req.UID }
-	// Only an exclusive holder is certain not to be in the queue. An owner with a shared hold may
-	// be waiting for an upgrade.
+	// If the owner holds the key exclusively, it cannot also be in the queue, so there is no need
+	// to read the full queue. With a shared hold, it may be waiting for an upgrade to exclusive.
 	isExclusiveOwner := func(h holdfast.Holder) bool { return h.UID == req.UID && h.Mode == holdfast.Exclusive }
 	for i, lock := range page.Locks {
 		truncated := lock.QueueLength > 0
@@ -142,9 +144,10 @@ func (s *search) containsText(text string) bool {
 	return strings.Contains(strings.ToLower(text), s.text)
 }
 
-// truncateWaiters reduces lock.Waiters to limit entries; zero means no limit. Up to half of the
-// entries, rounded up, are reserved for the first waiters that match. The rest come from the front
-// of the queue. If the result skips any waiters, each entry has its Position set.
+// truncateWaiters shortens lock.Waiters to limit entries; zero means no limit. It first keeps the
+// earliest waiters for which matches returns true, up to half of the limit (rounded up), and then
+// fills the remaining entries from the front of the queue. If that leaves gaps between the kept
+// waiters, it sets the Position field of each to its place in the full queue.
 func truncateWaiters(lock *holdfast.Lock, limit int, matches func(holdfast.Waiter) bool) {
 	if limit == 0 || len(lock.Waiters) <= limit {
 		return
@@ -158,7 +161,7 @@ func truncateWaiters(lock *holdfast.Lock, limit int, matches func(holdfast.Waite
 	kept := make([]holdfast.Waiter, 0, limit)
 	for i := 0; len(kept) < limit; i++ {
 		if len(matching) > 0 && len(kept)+len(matching) == limit {
-			i = matching[0] // the remaining entries are reserved for matches
+			i = matching[0] // only matching waiters still fit, so skip to the next one
 		}
 		if len(matching) > 0 && i == matching[0] {
 			matching = matching[1:]

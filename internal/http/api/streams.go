@@ -36,8 +36,9 @@ func (h *Handler) openStream(x *exchange) error {
 		}
 	}
 	s, err := h.streams.Upgrade(x.writer, x.request, header, x.id)
-	// Unless the handshake was rejected, the connection has been hijacked. Set the status so that
-	// ServeHTTP writes no response.
+	// Upgrade has taken over (hijacked) the connection, unless it failed with a HandshakeError. No
+	// HTTP response may be written after that. Setting x.status tells ServeHTTP that one has
+	// already been sent.
 	if _, refused := errors.AsType[websocket.HandshakeError](err); !refused {
 		x.status = http.StatusSwitchingProtocols
 	}

@@ -18,16 +18,17 @@ type detachedContext struct {
 
 func (l detachedContext) Value(key any) any {
 	if value := l.Context.Value(key); value != nil {
-		// Ask the server context first. Package context uses Value to find the parent that cancels
-		// a context, and it must not find the request context.
+		// Values of the embedded server context take precedence. The context package calls Value to
+		// find the parent whose cancellation a derived context must follow. That parent must be the
+		// server context, or a disconnect would cancel the derived context.
 		return value
 	}
 	return l.request.Value(key)
 }
 
 // revokeIfUndelivered arranges for the grant in x to be revoked if the response does not reach the
-// client (rule 9). If the client is already known to be disconnected, it revokes the grant and
-// aborts the request.
+// client (rule 9 in internal/README.md). If the client is already known to be disconnected, it
+// revokes the grant and aborts the request.
 func (h *Handler) revokeIfUndelivered(x *exchange, body *wire.Request) {
 	grant := delivery.Grant{UID: body.UID, Request: body.RequestID, Tokens: x.granted}
 	if !httpserver.RevokeIfUndelivered(x.request.Context(), h.revokeUndelivered, grant) {

@@ -21,8 +21,9 @@ func (h *Handler) callWithID(connCtx context.Context, x *exchange, body *wire.Re
 	defer cancel(nil)
 	var grace time.Duration
 	if body.Wait > 0 && stream.WantsKeepPlace(x.request.Header) {
-		// Keep the request queued for a while after a disconnect. If it is granted during that
-		// time, revokeIfUndelivered revokes the grant.
+		// The client has asked to keep its queue position if it disconnects, so cancel the request
+		// only after a grace period. If the request is granted while the client is disconnected,
+		// revokeIfUndelivered revokes the grant.
 		grace = h.options.GracePeriod
 	}
 	defer context.AfterFunc(connCtx, func() {

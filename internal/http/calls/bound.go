@@ -45,8 +45,8 @@ type boundHolds struct {
 
 // Connection represents a stream to which holds can be bound. The zero value is ready for use.
 type Connection struct {
-	// holds maps each bound hold to the earliest time at which it can expire. holds and pruneAt are
-	// guarded by boundHolds.mu.
+	// holds maps each hold that is bound to this connection to the earliest time at which the hold
+	// can expire. This field and pruneAt are guarded by boundHolds.mu.
 	holds   map[ownedToken]time.Time
 	pruneAt int // expired holds are pruned when len(holds) exceeds this value
 
@@ -73,9 +73,9 @@ func newBoundHolds(options Options, unlocks *unlockLog) *boundHolds {
 	return b
 }
 
-// renewed updates the bindings after a call has granted or renewed holds, which now last for at
-// least ttl. conn is the stream that carried the call, or nil for a plain HTTP request. The bind
-// argument reports whether the request asked to bind the holds.
+// renewed updates which stream each hold is bound to, after a call has granted or renewed the holds
+// that tokens name. The holds now last for at least ttl. conn is the stream that carried the call,
+// or nil for a plain HTTP request. bind is true if the request asked to bind the holds to conn.
 func (b *boundHolds) renewed(conn *Connection, bind bool, uid string, tokens []holdfast.Token, ttl time.Duration) {
 	if !bind && b.count.Load() == 0 {
 		return
@@ -104,15 +104,17 @@ func (b *boundHolds) renewed(conn *Connection, bind bool, uid string, tokens []h
 	}
 }
 
-// prune removes expired holds from c. It runs each time the number of holds has doubled.
+// prune removes expired holds from c, so that c.holds does not grow forever. It runs each time the
+// number of holds in c has doubled.
 //
-// It queries the store only for holds whose recorded deadline has passed. Such a hold may still
-// exist, because it had a later deadline before it was bound or was renewed through another server.
+// Only a hold whose deadline in c.holds has passed can have expired, and prune asks the store
+// whether it really has. The true deadline may be later, for example if the owner has renewed the
+// hold through another server.
 func (b *boundHolds) prune(c *Connection) {
 	for key, holds := range byKey(b.overdue(c)) {
 		left, err := b.remainingTTLs(key)
 		if err != nil {
-			break // the next prune tries again
+			break // the remaining holds are checked when prune next runs
 		}
 		b.updateDeadlines(c, holds, left)
 	}
@@ -135,9 +137,9 @@ func (b *boundHolds) overdue(c *Connection) []ownedToken {
 	return holds
 }
 
-// updateDeadlines sets the deadlines of the given holds from their remaining TTLs. A hold that is
-// missing from ttls no longer exists, and is unbound. Holds that are no longer bound to c are
-// ignored.
+// updateDeadlines recomputes the deadlines that c records for the given holds. ttls contains the
+// remaining TTLs that the store has reported. A hold that is missing from ttls no longer exists, so
+// it is removed from c. Holds that are no longer bound to c are skipped.
 func (b *boundHolds) updateDeadlines(c *Connection, holds []ownedToken, ttls map[ownedToken]time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -206,10 +208,14 @@ func (b *boundHolds) release(c *Connection) {
 	}
 }
 
-// releaseUnextended makes one pass over the holds of the closed connection c. It compares each
-// hold's current deadline with the one that the previous pass stored in the deadlines map. If the
-// deadline has not moved, it releases the hold. If the hold was renewed or no longer exists, it
-// only unbinds the hold. In all other cases it stores the deadline for the next pass.
+// releaseUnextended releases those holds of the closed connection c that their owner has stopped
+// renewing. It detects renewals by comparing expiry times, so it must be called repeatedly with the
+// same deadlines map, in which each call saves the expiry times for the next call.
+//
+//   - A hold whose expiry time has not changed since the previous call is released.
+//   - A hold that was renewed, or no longer exists, is removed from c without being released.
+//   - A hold is left for the next call if it has no saved expiry time yet, or if the store
+//     responded too slowly to tell whether that time has changed.
 func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]time.Time) error {
 	var done []ownedToken
 	unextended := map[string][]holdfast.Token{}
@@ -218,12 +224,15 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 		sent := time.Now()
 		ttls, err := b.remainingTTLs(key)
 		if err != nil {
-			return err // release nothing: the owner may have renewed the holds
+			// Without the current TTLs we cannot rule out a renewal, so release no holds.
+			return err
 		}
 		received := time.Now()
 		for _, hold := range holds {
 			left, held := ttls[hold]
-			deadline := received.Add(left) // overestimates the deadline by at most the query's duration
+			// The store measured the TTL at some point between sent and received, so the true
+			// deadline may be earlier than this estimate by up to that interval.
+			deadline := received.Add(left)
 			before, seen := deadlines[hold]
 			before = before.Add(renewalThreshold)
 			switch {
@@ -231,7 +240,9 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 				unextended[hold.uid] = append(unextended[hold.uid], hold.token)
 			case !held, seen && sent.Add(left).After(before):
 				done = append(done, hold)
-			default: // first observation, or the query was too slow to be conclusive
+			// Either no earlier pass has seen this hold, or the store responded too slowly to tell
+			// whether the hold was renewed. Check it again in the next pass.
+			default:
 				deadlines[hold] = deadline
 			}
 		}
@@ -251,9 +262,13 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 }
 
 // unlockStillBound unlocks those tokens that are still bound to the closed connection c, and
-// returns them. It records the unlock in the unlockLog before checking the bindings. If the owner
-// locks a key again concurrently (see relock.go), that request therefore either unbinds the hold in
-// time or finds this unlock in the log.
+// returns them.
+//
+// The owner may be locking one of the keys again at the same time, and must not be told that it
+// holds a lock that is then released here. unlockStillBound therefore adds the unlock to the
+// unlockLog before it checks which tokens are bound. If the concurrent lock request is granted
+// before that check, it removes the hold from c, so the hold is not unlocked. Otherwise the request
+// finds the unlock in the log and is executed again; see relock.go.
 func (b *boundHolds) unlockStillBound(c *Connection, uid string, tokens []holdfast.Token) ([]holdfast.Token, error) {
 	b.unlocks.begin(nil, uid, tokens)
 	defer b.unlocks.end(uid, tokens)
@@ -276,8 +291,9 @@ func (b *boundHolds) unbind(c *Connection, holds []ownedToken) {
 	}
 }
 
-// stillBound filters tokens in place, keeping those that are still bound to c. The client may have
-// reconnected and rebound some of them while their deadlines were being compared.
+// stillBound filters tokens in place, keeping those that are still bound to the closed connection
+// c. While the caller was collecting the tokens, the client may have reconnected and bound some of
+// them to its new connection.
 func (b *boundHolds) stillBound(c *Connection, uid string, tokens []holdfast.Token) []holdfast.Token {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -304,7 +320,8 @@ func byKey(holds []ownedToken) map[string][]ownedToken {
 
 // remainingTTLs returns the time until each current hold on key expires.
 func (b *boundHolds) remainingTTLs(key string) (map[ownedToken]time.Duration, error) {
-	// Only the holders are needed. Ask for one waiter, because a limit of 0 would return them all.
+	// Only the holders are needed, so fetch as few waiters as possible. That is one waiter, because
+	// a limit of 0 means no limit.
 	state, err := b.service.GetLimited(b.ctx, key, 1)
 	if err != nil {
 		return nil, err

@@ -35,10 +35,10 @@ type Options struct {
 	Limits     Limits
 	Logger     *slog.Logger
 
-	// Arrivals returns the tracked connection that carried the request with the context ctx, or nil
-	// if that connection is not tracked. Tracking records the order in which requests arrive, so
-	// only lock requests on tracked connections can wait for earlier unlocks; see relock.go. If
-	// Arrivals is nil, no connection is tracked.
+	// Arrivals lets a lock request wait for the unlocks that reached the server before it; see
+	// relock.go. Given a request's context, it returns the arrival tracker's state for the
+	// request's connection. If Arrivals is nil or returns nil, the request does not wait for
+	// unlocks.
 	Arrivals func(ctx context.Context) *arrival.Conn
 
 	// Revoke revokes a grant that will not be sent to the client. It is required only if Arrivals
@@ -119,7 +119,7 @@ type Pending struct {
 	Granted []holdfast.Token
 }
 
-// Step is the type of [Pending].Finish.
+// Step is a function that runs the next part of an unfinished call; see [Pending].Finish.
 type Step = func(ctx context.Context, out []byte) ([]byte, Pending, error)
 
 // Begin executes the non-blocking part of a call that arrived on the stream conn, so that the
@@ -145,14 +145,17 @@ func (r *Runner) Begin(ctx context.Context, conn *Connection, body *wire.Request
 	return out, pending, nil
 }
 
-// startsWithoutBlocking reports whether Runner.start returns without blocking for this request,
-// whatever the store. That is the case if it leaves all blocking work to a Pending.
+// startsWithoutBlocking reports whether Runner.start never blocks for this request, even if the
+// store does I/O. For such a request, start leaves all blocking work to the Pending that it
+// returns.
 func startsWithoutBlocking(body *wire.Request) bool {
 	return body.Op == wire.OpLock || body.Op == wire.OpUnlock && len(body.Rounded) == 0
 }
 
-// sequenced wraps step, and all later steps of the same call, so that the store applies the call in
-// arrival order. The withSequence and end functions are the results of [storeapi.Store.Sequence].
+// sequenced makes the store apply a call in arrival order, relative to other calls on the same
+// holds. It returns a wrapper that runs step, and each later step of the call, with a context from
+// withSequence, and that calls end after the last step. Both functions come from
+// [storeapi.Store.Sequence].
 func sequenced(step Step, withSequence func(context.Context) context.Context, end func()) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer func() {
@@ -177,8 +180,9 @@ func (r *Runner) Do(ctx context.Context, body *wire.Request, out []byte) ([]byte
 	return out, pending, err
 }
 
-// start admits a call and executes it. A lock or unlock that cannot complete immediately returns a
-// Pending; extend and check always run to completion.
+// start begins to execute a call, or rejects it if too many calls are in flight. For a lock or
+// unlock that cannot complete immediately, start returns a Pending. Extend and check calls are
+// always complete when start returns.
 func (r *Runner) start(ctx context.Context, conn *Connection, body *wire.Request, out []byte) (_ []byte, pending Pending, err error) {
 	if !r.load.tryAcquire(body.Op, body.Wait) {
 		return out, pending, wire.OverLimit("requests: too many are in flight; try again")
@@ -197,7 +201,8 @@ func (r *Runner) start(ctx context.Context, conn *Connection, body *wire.Request
 	return out, pending, err
 }
 
-// releaseUnlessPending frees the call's in-flight slot if the call is complete.
+// releaseUnlessPending stops counting a call toward Limits.MaxInFlight, unless pending shows that
+// the call has more steps to run.
 func (r *Runner) releaseUnlessPending(pending *Pending) {
 	if pending.Finish == nil {
 		r.load.release()
@@ -231,8 +236,9 @@ func (r *Runner) lockRequest(body *wire.Request) (holdfast.LockRequest, error) {
 	return req, nil
 }
 
-// lockStarted handles the result of one step of a lock request. It appends the grant to out, or
-// returns a Pending for the next step.
+// lockStarted handles the store's latest result for a lock request. If the request has been granted
+// and nothing remains to be done, lockStarted appends the response to out. If the request is
+// unfinished, it returns a Pending for the next step.
 func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lock storeapi.Call[holdfast.Grant], err error) ([]byte, Pending, error) {
 	switch {
 	case err != nil:
@@ -257,7 +263,8 @@ func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lo
 	return wire.AppendGrant(out, grant), Pending{Granted: grant.Tokens}, nil
 }
 
-// lockStep returns a Step that calls the next function and passes its result to lockStarted.
+// lockStep returns a Step that continues a lock request. The Step calls next to get the store's
+// result, and has lockStarted turn that result into a response or another Pending.
 func (r *Runner) lockStep(call lockCall, next func(context.Context) (storeapi.Call[holdfast.Grant], error)) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer r.releaseUnlessPending(&pending)
@@ -266,8 +273,8 @@ func (r *Runner) lockStep(call lockCall, next func(context.Context) (storeapi.Ca
 	}
 }
 
-// wait blocks until the queued request req is granted or fails. It gives up when the server stops,
-// and after Limits.Wait unless the request arrived on a stream.
+// wait blocks until the queued lock request req is granted or fails. It returns early with an error
+// if the server stops. For a plain HTTP request (conn is nil), it also gives up after Limits.Wait.
 func (r *Runner) wait(
 	ctx context.Context, conn *Connection, req holdfast.LockRequest, wait func(context.Context) (holdfast.Grant, error),
 ) (holdfast.Grant, error) {
@@ -283,7 +290,8 @@ func (r *Runner) wait(
 	limited, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	defer time.AfterFunc(limit, func() {
-		end(storeapi.ErrMayReconnect) // this cause makes the store reserve the queue position
+		// With this cause, the store keeps the request's queue position for the client's retry.
+		end(storeapi.ErrMayReconnect)
 	}).Stop()
 	grant, err := wait(limited)
 	if errors.Is(err, storeapi.ErrMayReconnect) && context.Cause(ctx) != storeapi.ErrMayReconnect {
@@ -299,7 +307,8 @@ func (r *Runner) conflicts(ctx context.Context, req holdfast.LockRequest) []hold
 	for _, ask := range req.Keys {
 		lock, err := r.Trusted.Get(ctx, ask.Key)
 		if err != nil {
-			break // the blockers are informational; the response is still "locked"
+			// The list only adds detail to the "locked" error, so an incomplete list is acceptable.
+			break
 		}
 		shares := func(mode holdfast.Mode) bool {
 			return ask.Mode == holdfast.Shared && ask.Limit == 0 && mode == holdfast.Shared

@@ -26,8 +26,10 @@ var outcomes = []string{
 
 // Values of the operation label in metrics, in addition to the operationIds in openapi.yaml.
 const (
-	operationWait = "lock_wait" // a lock request with a wait, whose latency depends on other owners
-	OperationNone = "none"      // a request that was rejected before it matched a route
+	// operationWait labels lock requests that may wait in the queue. They are counted separately,
+	// because their latency depends on how long other owners hold the keys.
+	operationWait = "lock_wait"
+	OperationNone = "none" // a request that was rejected before it matched a route
 )
 
 // Operation returns the operation label of a call in metrics.

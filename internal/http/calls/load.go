@@ -35,7 +35,9 @@ func (l *loadShedder) tryAcquire(op wire.Op, wait time.Duration) bool {
 	for {
 		now := l.inFlight.Load()
 		if now >= room {
-			return false // a rejected call never occupies a slot, even briefly
+			// The count is checked before it is incremented, so that a call that will be rejected
+			// cannot raise it even briefly.
+			return false
 		}
 		if l.inFlight.CompareAndSwap(now, now+1) {
 			return true

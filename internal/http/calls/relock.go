@@ -16,10 +16,10 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// A relock is a lock request for a key that its owner already holds. It returns the existing
-// version (rule 4). Suppose that an owner sends an unlock, receives no response, and locks the key
-// again over another connection. If the relock overtakes the unlock inside the server, the unlock
-// then releases the hold that the relock has just confirmed.
+// A relock is a lock request for a key that its owner already holds. It returns the hold's existing
+// version (rule 4 in internal/README.md). Suppose that an owner sends an unlock, receives no
+// response, and locks the key again over another connection. If the relock overtakes the unlock
+// inside the server, the owner is told that it holds the key, and the unlock then releases it.
 //
 // To prevent this, the server withholds the response to a relock until it has applied every unlock
 // that arrived earlier. If such an unlock may have released one of the relocked holds, the server
@@ -36,8 +36,8 @@ type lockCall struct {
 	bind bool
 
 	waitEnd  time.Time // when Wait runs out; zero if the request does not wait
-	returned uint64    // no client knew a higher version when the call started
-	unlocks  uint64    // the unlockLog's logical clock when the call started
+	returned uint64    // highest version that any client could have known when the call started
+	unlocks  uint64    // value of unlockLog.clock when the call started
 }
 
 // returnedVersions maintains an upper bound on the versions that clients may have received from
@@ -45,8 +45,10 @@ type lockCall struct {
 type returnedVersions struct {
 	started time.Time
 	newest  atomic.Uint64
-	// current is set once the server has seen a grant made after it started. Only then is the
-	// newest field an upper bound for the versions from before the restart too.
+	// current reports whether newest can be trusted as the upper bound. After a restart, newest
+	// starts at zero, although clients still know versions from before the restart. current becomes
+	// true once the server has seen a hold granted since it started, because that hold's version is
+	// higher than all of those.
 	current atomic.Bool
 }
 
@@ -57,7 +59,8 @@ func (v *returnedVersions) highest() uint64 {
 	return v.newest.Load()
 }
 
-// add raises the bound to cover tokens. It must be called before they are sent to a client.
+// add records that clients may know the versions in tokens. It must be called before the tokens are
+// sent to a client.
 func (v *returnedVersions) add(tokens []holdfast.Token) {
 	for _, token := range tokens {
 		newest := v.newest.Load()
@@ -77,12 +80,12 @@ type unlockLog struct {
 type unlockSlot struct {
 	mu       sync.Mutex
 	inFlight int
-	ended    uint64 // clock value when an unlock last finished
+	ended    uint64 // value of unlockLog.clock when an unlock in this slot last finished
 
 	// These fields describe the most recently started unlock.
 	began  uint64
 	name   latch.Name
-	stream uint64 // ID of its Connection, or zero if it had none
+	stream uint64 // ID of the Connection that carried the unlock, or zero if there was none
 }
 
 func (l *unlockLog) now() uint64 { return l.clock.Load() }
@@ -114,9 +117,13 @@ func (l *unlockLog) end(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// overlaps reports whether an unlock of one of call's holds may have taken effect since call
-// started, and whether such an unlock may still be in flight. It ignores an unlock that the client
-// sent after call on the same stream, because the client intended that order.
+// overlaps checks whether a concurrent unlock may have released the holds of the lock request call.
+// The first result is true if an unlock by the same owner, of one of the same keys, may have taken
+// effect since the lock request started. The second is true if such an unlock may still be in
+// flight.
+//
+// An unlock that the client sent after the lock request on the same stream is ignored, because the
+// client intended that order.
 func (l *unlockLog) overlaps(call *lockCall) (overlaps, inFlight bool) {
 	for _, ask := range call.Keys {
 		name := latch.NameOf(call.UID, ask.Key)
@@ -132,15 +139,18 @@ func (l *unlockLog) overlaps(call *lockCall) (overlaps, inFlight bool) {
 	return overlaps, inFlight
 }
 
-// mayBeRelock reports whether a client may have known one of the tokens before call started.
+// mayBeRelock reports whether the granted tokens may include a hold that the owner already had, as
+// opposed to only new holds. That is possible if one of the versions is so low that a client could
+// have known it before the call started.
 func (call *lockCall) mayBeRelock(tokens []holdfast.Token) bool {
 	return slices.ContainsFunc(tokens, func(token holdfast.Token) bool { return token.Version <= call.returned })
 }
 
-// confirmStep returns the final Step of a lock request whose grant may be a relock.
+// confirmStep returns the final Step of a lock request that may have been granted a hold that its
+// owner already had. The Step checks that no earlier unlock has released that hold; see confirm.
 func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, arrivals *arrival.Conn) Step {
-	// Clear the bound so that mayBeRelock returns false. Otherwise the grant that confirm returns
-	// would be confirmed again.
+	// The confirmed grant passes through lockStarted again. Setting call.returned to 0 makes
+	// mayBeRelock return false there, so that the grant is not confirmed a second time.
 	call.returned = 0
 	return r.lockStep(call, func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
 		confirmed, err := r.confirm(ctx, &call, grant, arrivals)
@@ -148,19 +158,24 @@ func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, arrivals *arri
 	})
 }
 
-// confirm waits until the unlocks that arrived before call have been handled. It returns grant if
-// none of them can have released its holds and the wait used little of their TTL. Otherwise it
-// applies the lock request again, after those unlocks, and returns the new result.
+// confirm makes sure that grant, the result of the lock request call, is still valid after all
+// unlocks that reached the server earlier. It waits until those unlocks have been handled, and then
+// normally returns grant unchanged.
+//
+// If one of the unlocks may have released the granted holds, or if waiting took more than a tenth
+// of their TTL, confirm executes the lock request again and returns the new result.
 func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Grant, arrivals *arrival.Conn) (holdfast.Grant, error) {
 	granted := monotonic.Now()
-	// Give up this call's place in the store's order. Otherwise the store would make the unlocks
-	// wait for this call while this call waits for them.
+	// The store runs calls on the same hold one at a time, using a latch. Release this call's latch
+	// before waiting for the unlocks. Otherwise they would wait for the latch while this call waits
+	// for them.
 	latch.FromContext(ctx).Release()
 	r.learnVersions(ctx, grant.Tokens[0])
 	arrivals.WaitAll()
 	overlaps, inFlight := r.unlocks.overlaps(call)
-	// Clients keep a tenth of the TTL as a safety margin. If the wait took longer, the grant's TTL
-	// is too inaccurate to send.
+	// The TTL in the grant has been running during the wait above. Clients allow for an error of
+	// only a tenth of the TTL, so after a longer wait the request must be executed again to get a
+	// fresh TTL.
 	stale := time.Since(granted) > grant.Exp/10
 	if !overlaps && !stale {
 		return grant, nil
@@ -171,32 +186,37 @@ func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Gra
 		_, inFlight = r.unlocks.overlaps(call)
 	}
 	req := call.LockRequest
-	// Try without waiting first. The owner may still hold some keys from the first grant, and a
-	// request must not wait while it holds only some of its keys.
+	// Repeat the lock request, at first without letting it queue. The owner may still hold some of
+	// the keys from the original grant, and a request must not wait in the queue while it holds
+	// only some of its keys.
 	req.Wait = 0
 	again, err := r.service.Lock(ctx, req)
-	// Revoke the first grant. This does not release the holds that the second grant also contains.
+	// Revoke the original grant, which the client will never see. If the repeated request above was
+	// granted the same holds, they are not released.
 	r.Revoke(call.UID, grant.Tokens)
 	req.Wait = time.Until(call.waitEnd).Truncate(time.Millisecond)
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked && req.Wait > 0 {
 		again, err = r.wait(ctx, call.conn, req, func(ctx context.Context) (holdfast.Grant, error) { return r.service.Lock(ctx, req) })
 	}
 	if holdfast.ErrorCode(err) == holdfast.CodeUnavailable {
-		err = holdfast.Unknown(err) // the first grant took effect, and its revocation may have failed too
+		// We cannot promise that the request had no effect: its original grant succeeded, and with
+		// the store unavailable, revoking that grant may have failed too.
+		err = holdfast.Unknown(err)
 	}
 	return again, err
 }
 
-// learnVersions sets r.versions.current if the hold named by token was granted after this server
-// started. Until the server has seen such a hold, it must treat every grant as a possible relock of
-// a hold from before the restart.
+// learnVersions checks whether the hold named by token was granted after this server started, and
+// if so sets r.versions.current. Until that flag is set, the server does not know which versions
+// clients received before its restart. It must then assume that any grant may repeat a hold that
+// the owner already had.
 func (r *Runner) learnVersions(ctx context.Context, token holdfast.Token) {
 	if r.versions.current.Load() {
 		return
 	}
 	state, err := r.Trusted.GetLimited(ctx, token.Key, 1)
 	if err != nil {
-		return // the next grant tries again
+		return // the check is repeated for the next grant
 	}
 	uptime := time.Since(r.versions.started)
 	if slices.ContainsFunc(state.Holders, func(h holdfast.Holder) bool { return h.Version == token.Version && h.SinceGrant() < uptime }) {

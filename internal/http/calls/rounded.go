@@ -10,12 +10,14 @@ import (
 )
 
 // checkRounded rejects a request, before it has any effect, if the client appears to have rounded
-// one of its versions, for example by treating it as a floating-point number.
+// the version in one of its tokens, for example by treating it as a floating-point number.
 //
-// A version that looks rounded may be genuine, since one in a hundred ends in 00. If the owner
-// holds the key, the version must match that hold. A match with an earlier hold would be a
-// coincidence, because the client must mean the current one. If the owner does not hold the key,
-// the version is accepted if the isPastHold function returns true for it.
+// A version that looks rounded may be genuine, since one version in a hundred ends in 00.
+// checkRounded therefore accepts it in two cases:
+//
+//   - The owner holds the key, and the version is that of the current hold. The client must mean
+//     that hold, so a match with one of the owner's earlier holds would be a coincidence.
+//   - The owner does not hold the key, and isPastHold returns true for the token.
 func (r *Runner) checkRounded(
 	ctx context.Context, body *wire.Request, isPastHold func(ctx context.Context, uid string, token holdfast.Token) (bool, error),
 ) error {
@@ -41,17 +43,17 @@ func (r *Runner) checkRounded(
 	return nil
 }
 
-// wasUnlocked reports whether uid has already unlocked token. It calls r.service instead of
-// r.Trusted, and so also checks the caller's permissions.
+// wasUnlocked reports whether uid has already unlocked token. It asks r.service, which enforces
+// access control, so it returns an error if the caller may not unlock the key.
 func (r *Runner) wasUnlocked(ctx context.Context, uid string, token holdfast.Token) (bool, error) {
 	var returned []holdfast.Token
 	_, err := r.service.Unlock(ctx, holdfast.UnlockRequest{UID: uid, Tokens: []holdfast.Token{token}, Returned: &returned})
 	return len(returned) > 0, err
 }
 
-// authorizeExtend is checkRounded's isPastHold function for extend requests. It always returns
-// false, because a past hold cannot be extended. It calls r.service only to check the caller's
-// permissions.
+// authorizeExtend returns an error if the caller lacks permission to extend token. Extend requests
+// pass it to checkRounded as the isPastHold argument. Its boolean result is always false, because a
+// hold that has ended cannot be extended.
 func (r *Runner) authorizeExtend(ctx context.Context, uid string, token holdfast.Token) (bool, error) {
 	_, err := r.service.Extend(ctx, holdfast.ExtendRequest{UID: uid, Tokens: []holdfast.Token{token}, Exp: time.Millisecond})
 	return false, err

@@ -19,7 +19,7 @@ import (
 
 // NewTracker returns a tracker for the listeners of a Server.
 func NewTracker() *arrival.Tracker {
-	// The span, in bytes, is larger than any valid unlock request.
+	// Span is in bytes, and must be at least the size of the largest valid unlock request.
 	return arrival.NewTracker(arrival.Options{Span: 1 << 20})
 }
 
@@ -30,8 +30,10 @@ func Arrivals(ctx context.Context) *arrival.Conn {
 	return arrival.Of(c)
 }
 
-// pinUnlock must be called at the start of handling every request. If r is an unlock, it returns a
-// pin that the caller must release once the request has been handled. Otherwise it returns nil.
+// pinUnlock makes lock requests that arrived after r wait for r, if r is an unlock. They wait until
+// the caller releases the returned pin, which it must do once r has been handled. For any other
+// request, pinUnlock returns nil. It must nevertheless be called at the start of every request,
+// because it also counts the HTTP/2 handlers that have started.
 func pinUnlock(r *http.Request) *arrival.Pin {
 	c, ok := r.Context().Value(connKey{}).(*conn)
 	if !ok || c.arrivals == nil {
@@ -50,17 +52,22 @@ func pinUnlock(r *http.Request) *arrival.Pin {
 // pinKey is the context key for the pin that pinUnlock returned.
 type pinKey struct{}
 
-// Dismiss declares that r will be rejected. Lock requests then no longer wait for r as a possible
-// earlier unlock. The handler must call the returned function before it returns.
+// Dismiss stops r from delaying other requests. A lock request may wait for all requests that
+// arrived before it, in case one of them is an unlock. A handler that has decided to reject r, but
+// will not respond immediately, calls Dismiss to end that wait. It must call the returned function
+// before it returns.
 func Dismiss(r *http.Request) (done func()) {
 	pin, _ := r.Context().Value(pinKey{}).(*arrival.Pin)
 	pin.Release()
-	// Do not suspend an HTTP/2 connection: it is still being read, and may carry other requests.
+	// The code below makes other requests ignore all input on this connection. That would be wrong
+	// for HTTP/2, where the connection may carry other requests, including unlocks, at the same
+	// time.
 	if r.ProtoMajor == 2 {
 		return func() {}
 	}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
-		// If backgroundRead buffered this request, it pinned the request too.
+		// If this request was read early by backgroundRead, a second pin covers it. Release that
+		// too.
 		c.unpinReadAhead()
 	}
 	arrivals := Arrivals(r.Context())
@@ -74,9 +81,10 @@ const (
 	frameHeaders    = 0x1 // type of the HEADERS frame, which opens a stream
 )
 
-// newStreams pins the input of an HTTP/2 connection from the moment net/http reads the start of a
-// request until its handler starts. net/http has no hook for that moment, so newStreams scans the
-// incoming bytes for the frames that open streams.
+// newStreams makes sure that lock requests wait for an earlier HTTP/2 request, which may be an
+// unlock, even before that request's handler has started. It holds an arrival.Pin from the moment
+// net/http reads the start of the request until the handler starts. net/http has no hook for that
+// first moment, so newStreams scans the incoming bytes for the frames that open streams.
 //
 // A request that net/http rejects itself never reaches a handler. Its pin is cancelled after a
 // timeout, [arrival.Patience].
@@ -88,7 +96,7 @@ type newStreams struct {
 
 	mu      sync.Mutex
 	pending int          // streams whose handlers have not started
-	pin     *arrival.Pin // pins the oldest pending stream
+	pin     *arrival.Pin // held while pending > 0; covers the input of the oldest such stream
 }
 
 // scan looks for new streams in input. It must see every byte after the connection preface, before
@@ -125,8 +133,9 @@ func (s *newStreams) opened(from *arrival.Conn) {
 	s.pending++
 }
 
-// started records that a handler has started. If keep is true, it returns a pin for the handler's
-// request.
+// started records that the handler of one HTTP/2 stream has started. If keep is true, it returns a
+// pin that makes later lock requests wait for this stream's request until the handler releases the
+// pin. Otherwise it returns nil.
 func (s *newStreams) started(keep bool) *arrival.Pin {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -141,8 +150,9 @@ func (s *newStreams) started(keep bool) *arrival.Pin {
 	return kept
 }
 
-// close must be called when the connection is closed. It releases the pin after a delay, because
-// handlers may still start.
+// close must be called when the connection is closed. Handlers may still start for requests that
+// have already been read, so close does not release s.pin immediately, but after the timeout
+// [arrival.Patience].
 func (s *newStreams) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,8 +19,11 @@ import (
 var builtinErrorHeader = []byte("\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n")
 
 // builtinErrorStatus returns the status code of p if p is one of net/http's built-in error
-// responses, and zero otherwise. It matches all of p instead of a prefix, because a later write of
-// a long response can start with arbitrary text from a client's note.
+// responses, and zero otherwise.
+//
+// It checks all of p, because a prefix could match by accident: a long response is sent in several
+// writes, and one of them could start in the middle of a lock's note, which is arbitrary text from
+// a client.
 func builtinErrorStatus(p []byte) int {
 	const line = "HTTP/1.1 400 "
 	if len(p) < len(line) || string(p[:7]) != "HTTP/1." {
@@ -35,8 +38,8 @@ func builtinErrorStatus(p []byte) int {
 	switch body, own := bytes.CutPrefix(rest, builtinErrorHeader); {
 	case own && (bytes.Equal(body, reason) || string(body) == "Unsupported transfer encoding"):
 		return status
-	// net/http rejects an unsupported Expect header with an empty body. No Handler uses this
-	// status.
+	// The response to an unsupported Expect header has a different form, with an empty body. It
+	// must come from net/http, because no Handler responds with status 417.
 	case string(reason) == "417 Expectation Failed" && bytes.Index(rest, endOfHeader) == len(rest)-len(endOfHeader):
 		return status
 	}

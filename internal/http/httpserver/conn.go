@@ -15,8 +15,8 @@ import (
 	"holdfast/internal/platform/hangup"
 )
 
-// WriteTimeout is how long a write may block on a client that does not read before the connection
-// is closed. The actual limit is between one and two times this value.
+// WriteTimeout limits how long a write may block because the client is not reading. The connection
+// is closed after the write has been blocked for between one and two times this value.
 const WriteTimeout = 40 * time.Second
 
 type listener struct {
@@ -53,17 +53,24 @@ type conn struct {
 	hasReadDeadline  atomic.Bool // false while net/http does its background read
 	failed           atomic.Bool // a read failed other than by EOF or a timeout
 	readAhead        []byte      // data buffered by backgroundRead for later reads
-	lastRead         []byte      // aliases net/http's buffer; see chunked.go
-	http2            atomic.Bool // the client uses HTTP/2
+	// lastRead is the data of the most recent read, in which IsUnambiguouslyChunked looks for the
+	// raw request header. It points into net/http's buffer.
+	lastRead []byte
+	http2    atomic.Bool // the client uses HTTP/2
 
 	tlsState *tls.ConnectionState // set only for HTTP/2 over TLS
 
-	arrivals     *arrival.Conn               // nil if not tracked, and for the conn below TLS
-	readAheadPin atomic.Pointer[arrival.Pin] // pins the data in readAhead
+	// arrivals lets other requests wait for this connection's input. It is nil if the listener does
+	// not track arrivals. A TLS connection has two conns (see tlsConn), and the field is nil in the
+	// one that carries the encrypted bytes.
+	arrivals     *arrival.Conn
+	readAheadPin atomic.Pointer[arrival.Pin] // makes later lock requests wait for the data in readAhead
 	streams      newStreams
 
 	tracker grantTracker
-	closing *sync.WaitGroup // counts deferred closes; nil for the conn below TLS
+	// closing counts the goroutines that Close starts to revoke undelivered grants. It is nil in
+	// the conn that carries the encrypted bytes of a TLS connection.
+	closing *sync.WaitGroup
 }
 
 // maxReadAhead is the maximum number of bytes that a connection buffers while a request is running.
@@ -71,7 +78,8 @@ const maxReadAhead = 16 << 10
 
 // Read returns the data that backgroundRead has buffered, and then reads from the inner Conn.
 func (c *conn) Read(p []byte) (int, error) {
-	// Only net/http's background read asks for a single byte without a deadline.
+	// While a handler runs, net/http reads in the background to detect a disconnect. That read is
+	// recognizable, because it is the only one that asks for a single byte without a deadline.
 	if len(p) == 1 && !c.hasReadDeadline.Load() && !c.http2.Load() {
 		return c.backgroundRead(p)
 	}
@@ -87,14 +95,16 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// http2Preface is the first thing that an HTTP/2 client sends. net/http consumes it in a read of
-// its own. HTTP/2 also occurs without TLS, for example on Cloud Run with --use-http2 and on
-// Kubernetes ports with the protocol kubernetes.io/h2c.
+// http2Preface is the first thing that an HTTP/2 client sends. net/http reads it separately from
+// the data that follows, so one comparison is enough to detect HTTP/2. Relying on the TLS handshake
+// would not be enough, because HTTP/2 is also used without TLS, for example on Cloud Run with
+// --use-http2 and on Kubernetes ports with the protocol kubernetes.io/h2c.
 const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-// recordRead sets c.lastRead, and detects HTTP/2. net/http may need several reads for one header,
-// for example for the first request on a connection. Those reads are adjacent in its buffer, and
-// recordRead joins them.
+// recordRead saves the bytes just read in c.lastRead, and sets c.http2 if they are the HTTP/2
+// preface. net/http may need several reads for one request header, for example for the first
+// request on a connection. So that c.lastRead holds the whole header, recordRead joins reads that
+// are adjacent in net/http's buffer.
 func (c *conn) recordRead(read []byte) {
 	if n := len(c.lastRead); n < cap(c.lastRead) && len(read) > 0 && &c.lastRead[:n+1][n] == &read[0] {
 		read = c.lastRead[:n+len(read)]
@@ -131,7 +141,8 @@ func (c *conn) backgroundRead(p []byte) (int, error) {
 	return c.takeReadAhead(p), nil
 }
 
-// unpinReadAhead must be called once net/http has handled the data that backgroundRead buffered.
+// unpinReadAhead stops lock requests from waiting for the data that backgroundRead buffered. It
+// must be called once net/http has handled that data.
 func (c *conn) unpinReadAhead() { c.readAheadPin.Swap(nil).Release() }
 
 // takeReadAhead moves buffered data to p, and returns the number of bytes moved.
@@ -235,10 +246,10 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// WithFailureCause returns a context that is cancelled when the request context ctx is. If the
-// connection failed, the new context's cause is failureCause. If the client closed the connection
-// cleanly, it is the cause of ctx. The caller must call the returned function to release the
-// context's resources.
+// WithFailureCause lets a handler tell a failed connection from one that the client closed cleanly.
+// It returns a context that is cancelled together with the request context ctx. If the connection
+// failed, [context.Cause] of the new context is failureCause; otherwise it is the cause of ctx. The
+// caller must call the returned function to release the context's resources.
 func WithFailureCause(ctx context.Context, failureCause error) (context.Context, func()) {
 	c, ok := ctx.Value(connKey{}).(*conn)
 	if !ok {

@@ -7,28 +7,31 @@ import (
 	"time"
 )
 
-// A server keeps up to maxOverflowConns connections open beyond its limits. It evicts one of them
-// only when a new connection needs the slot. Each step of a request protects the connection from
-// eviction for one of the times below. Idle clients therefore make room quickly for health probes,
-// while clients with high latency still have time to renew their locks.
+// A server that has reached its connection limits still accepts up to maxOverflowConns more
+// connections, for health probes, renewals and unlocks. When all of these slots are taken, it
+// evicts (closes) one such connection to make room for a new one. Each time a connection makes
+// progress, it is protected from eviction for one of the durations below. Idle connections are
+// therefore evicted quickly, while clients with high latency still have time to renew their locks.
 const (
 	maxOverflowConns = 128
 
-	// firstByteTime is the minimum time for a client to send its first bytes. They follow the TCP
-	// handshake immediately, regardless of latency.
+	// firstByteTime is how long a new connection is protected from eviction while the server waits
+	// for its first bytes. It can be short even for distant clients, because they send those bytes
+	// directly after the last packet of the TCP handshake.
 	firstByteTime = 100 * time.Millisecond
 
-	// handshakeTime is the minimum time, after the first bytes, to complete the TLS handshake or the
-	// request header.
+	// handshakeTime is how long a connection is protected from eviction after its first bytes have
+	// arrived, so that the client can complete the TLS handshake or the request header.
 	handshakeTime = time.Second
 
-	// extendOrUnlockTime is the minimum time for a request that extends or releases holds.
+	// extendOrUnlockTime is how long a connection is protected from eviction once it has sent a
+	// request that extends or releases holds.
 	extendOrUnlockTime = 5 * time.Second
 )
 
 // overflowSet is the set of open connections that exceed the limits.
 type overflowSet struct {
-	changed chan struct{} // wakes add after a removal or a change of protectedUntil
+	changed chan struct{} // wakes makeRoom when a connection is removed or its protectedUntil changes
 
 	mu   sync.Mutex
 	open []*overflowConn
@@ -48,8 +51,8 @@ type overflowConn struct {
 	protectedUntil time.Time // the connection is not evicted before this time; guarded by set.mu
 }
 
-// add registers c. If all slots are taken, it blocks until a connection has been closed or can be
-// evicted. Only one goroutine may call it at a time.
+// add adds c to the set. If the set is full, add blocks until another connection has been closed or
+// can be evicted. Only one goroutine may call it at a time.
 func (r *overflowSet) add(c net.Conn, exceeded string) *overflowConn {
 	r.makeRoom()
 	added := &overflowConn{set: r, exceeded: exceeded, protectedUntil: time.Now().Add(firstByteTime)}
@@ -78,8 +81,8 @@ func (r *overflowSet) makeRoom() {
 	}
 }
 
-// nextVictim returns the connection whose protection ends first, and the time until then. It
-// returns nil if a slot is free.
+// nextVictim returns the connection that can be evicted soonest, and how long it is still protected
+// from eviction. It returns nil if the set is not full, so that no eviction is needed.
 func (r *overflowSet) nextVictim() (*overflowConn, time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -122,9 +125,9 @@ func (c *overflowConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// handshakeDone protects c for one more round trip, because a TLS 1.2 client sends its request only
-// after the handshake is complete. The duration of the handshake serves as the estimate of a round
-// trip.
+// handshakeDone is called when the TLS handshake of c is complete. It protects c from eviction for
+// one more network round trip, which a TLS 1.2 client needs before its request can arrive. The
+// round-trip time is estimated from the duration of the handshake.
 func (c *overflowConn) handshakeDone() {
 	c.protect(min(time.Since(c.firstRead), handshakeTime) + firstByteTime)
 }

@@ -39,7 +39,7 @@ type Limits struct {
 	Connections           int // open connections in total
 	ConnectionsPerAddress int // open connections per client address; see auth.ClientNetwork
 
-	HeaderBytes    int           // size of a request header; default 64 KiB, always above 4 KiB
+	HeaderBytes    int           // size of a request header; default 64 KiB; must exceed 4 KiB
 	HeaderTimeout  time.Duration // time to send the header or finish the TLS handshake; default 10 s
 	RequestTimeout time.Duration // time to send the whole request; default 10 s
 }
@@ -85,17 +85,18 @@ func New(handler Handler, limits Limits, maxStreams int, logger *slog.Logger) *S
 		http: &http.Server{
 			ReadHeaderTimeout: limits.HeaderTimeout,
 			ReadTimeout:       limits.RequestTimeout,
-			WriteTimeout:      limits.RequestTimeout + WriteTimeout, // HTTP/2 only; see conn.SetWriteDeadline
+			WriteTimeout:      limits.RequestTimeout + WriteTimeout, // affects only HTTP/2; see conn.SetWriteDeadline
 			IdleTimeout:       idleTimeout,
 			MaxHeaderBytes:    max(1, limits.HeaderBytes-headerSlack),
 			ConnContext:       withConn,
 			ErrorLog:          errorLog(logger),
 			Protocols:         new(http.Protocols),
 
-			DisableGeneralOptionsHandler: true, // its response is not JSON
+			DisableGeneralOptionsHandler: true, // net/http's own response to "OPTIONS *" is not JSON
 
-			// Each waiting lock request occupies a stream. With net/http's default of 250 streams,
-			// waiting requests could block the renewals on the same connection.
+			// Each waiting lock request occupies an HTTP/2 stream. With net/http's default of 250
+			// streams per connection, waiting requests could use them all and block the client's
+			// renewals.
 			HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 		},
 	}
@@ -149,7 +150,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	if err != nil {
 		err = errors.Join(err, s.http.Close())
 	}
-	// Do not wait beyond ctx: the process may be killed soon, and the store must be closed first.
+	// Wait for closed connections to revoke their undelivered grants, but only until ctx is done.
+	// The process may be killed soon after that, and the caller still has to close the store.
 	_ = timing.Await(ctx, &s.closing)
 	return errors.Join(err, s.handler.Finish(ctx))
 }

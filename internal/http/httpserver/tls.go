@@ -26,8 +26,8 @@ func (s *Server) ServeTLS(l net.Listener, config *tls.Config) error {
 	return s.serve(newTLSListener(s.limited(l), config, s))
 }
 
-// tlsListener returns connections whose TLS handshake is complete. If net/http did the handshake
-// itself, there would be no way to insert a conn between TLS and HTTP.
+// tlsListener returns connections whose TLS handshake is complete. The handshake is not left to
+// net/http, because this package could then not wrap the decrypted connection in its own conn type.
 type tlsListener struct {
 	net.Listener
 	config *tls.Config
@@ -140,9 +140,9 @@ func (s *tlsListener) Close() error {
 	return err
 }
 
-// tlsConn is an HTTP/1 connection over TLS. There is a conn on each side of the TLS layer: the
-// embedded one sees net/http's built-in error responses before encryption, and the one below TLS
-// sets the write deadlines.
+// tlsConn is an HTTP/1 connection over TLS. It uses the conn wrapper twice. The embedded conn sees
+// the plaintext, so it can replace net/http's built-in error responses. A second conn, between TLS
+// and the socket, sets the write deadlines.
 type tlsConn struct {
 	conn
 	secured *tls.Conn

@@ -11,14 +11,17 @@ import (
 	"holdfast/internal/platform/hangup"
 )
 
-// RevokeIfUndelivered arranges for grant to be passed to the revoke function if the response does
-// not reach the client. ctx is the request's context. RevokeIfUndelivered must be called before the
-// response is written.
+// RevokeIfUndelivered makes sure that a grant is revoked if its response does not reach the client.
+// It returns true if the caller should go on to write the response. It returns false if the client
+// has already disconnected, in which case the caller must revoke the grant itself. ctx is the
+// request's context.
 //
-// Over HTTP/2, delivery is not tracked and the revoke function is never called. Instead,
-// RevokeIfUndelivered returns false if the client has already disconnected, and the caller must
-// revoke the grant. HTTP/2 clients never half-close, so a client that has closed its side is no
-// longer reading.
+// Over HTTP/1, the result is always true. The connection tracks the delivery of the response, and
+// calls revoke(grant) later if the response was lost.
+//
+// Over HTTP/2, delivery is not tracked and revoke is never called. The result is false if the
+// request was cancelled or the client has closed its side of the connection. Unlike an HTTP/1
+// client, an HTTP/2 client never keeps reading after that.
 func RevokeIfUndelivered(ctx context.Context, revoke func(delivery.Grant), grant delivery.Grant) bool {
 	c, tracker := trackerOf(ctx)
 	if tracker != nil {
@@ -66,9 +69,11 @@ func (u *grantTracker) add(c net.Conn, revoke func(delivery.Grant), grant delive
 	u.unsent.Store(true)
 }
 
-// beginWrite must be called before each write while u.unsent is set, and endWrite after it.
-// beginWrite returns false if the connection has been closed. The write must then be skipped,
-// because the grant may already have been revoked.
+// beginWrite reports whether a response that contains a grant may be written. It returns false if
+// the connection has been closed, because the grant may then already have been revoked.
+//
+// While u.unsent is true, the connection must call beginWrite before each write, and endWrite after
+// each write that beginWrite allowed.
 func (u *grantTracker) beginWrite() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -87,15 +92,17 @@ func (u *grantTracker) endWrite(c net.Conn, err error) {
 	}
 }
 
-// Close closes the connection. If the client disconnected first and may have missed a grant, a
-// background goroutine determines what was delivered, revokes the other grants, and then closes the
-// socket.
+// Close closes the connection. If the client may have missed a response with a grant, Close leaves
+// the socket open and starts a goroutine. That goroutine determines which grants reached the
+// client, revokes those that did not, and then closes the socket.
 //
-// During shutdown, net/http closes idle connections, and the goroutine that serves each one closes
-// it again, possibly concurrently. Neither call returns until any background work has been added to
-// c.closing.
+// Close may be called twice, even concurrently: during shutdown, net/http closes each idle
+// connection, and so does the goroutine that serves it. By the time either call returns, the
+// background goroutine has been added to c.closing, so that Shutdown waits for it.
 func (c *conn) Close() error {
-	c.arrivals.Suspend() // the socket may stay open for a while, but no further request is read
+	// No further request will be read, but the socket may stay open for a while. Keep its unread
+	// input from delaying lock requests on other connections.
+	c.arrivals.Suspend()
 	c.unpinReadAhead()
 	c.streams.close()
 	u := &c.tracker
@@ -104,11 +111,13 @@ func (c *conn) Close() error {
 	again := u.closed
 	u.closed = true
 	switch {
-	case u.writing: // the writing goroutine will call Close again
+	// A grant is being written, so its fate is not known yet. The goroutine that is writing it
+	// calls Close again afterwards, and that call revokes the grant if necessary.
+	case u.writing:
 	case again:
-		// A grant that was added after the first Close belongs to a request that arrived while
-		// net/http was closing the connection. Revoke it synchronously, because Shutdown may
-		// already have stopped waiting for c.closing.
+		// Close was called before. There can still be a new grant, if a request arrived just as
+		// net/http was closing the connection. Revoke that grant here instead of in the background,
+		// because Shutdown may already have finished waiting for background work (c.closing).
 		for _, grant := range u.grants.Undelivered(hangup.Sent(c)) {
 			u.revoke(grant)
 		}

@@ -6,7 +6,9 @@ import "time"
 // size.
 type rateLimiter struct {
 	perSecond int
-	used      time.Time // earlier requests have consumed the tokens up to this time
+	// used represents the tokens in the bucket as a time. Each request advances it by 1/perSecond
+	// seconds, and the bucket is empty when it reaches the current time.
+	used time.Time
 }
 
 // allow reports whether a request is allowed at the time now, and consumes a token if so.

@@ -32,7 +32,7 @@ func (a *responseBatch) next() {
 	a.count++
 }
 
-// undo reverts the last call of next.
+// undo removes the empty response that the most recent call of a.next started.
 func (a *responseBatch) undo() {
 	a.text = a.text[:len(a.text)-1]
 	a.count--
@@ -95,8 +95,9 @@ func (s *Stream) send(batch *responseBatch, finishedIDs ...uint64) {
 		return
 	}
 	s.writing = true
-	// If other calls are running, wait briefly so that their responses can join this message. This
-	// applies to the reader too, because a call that it completed may have unblocked a waiting one.
+	// If other calls are running, wait briefly so that their responses can share this WebSocket
+	// message. Even a call that completed immediately may be followed by more responses: an unlock,
+	// for example, may have unblocked a waiting lock request.
 	if len(finishedIDs) > 0 || len(s.calls) > 0 {
 		s.collect()
 	}
@@ -105,9 +106,10 @@ func (s *Stream) send(batch *responseBatch, finishedIDs ...uint64) {
 	s.changed.Broadcast()
 }
 
-// collect yields to other goroutines for as long as they add responses, because one message with
-// many responses costs little more than a message with one. The caller must hold s.mu, which
-// collect releases temporarily.
+// collect gives other goroutines a chance to add their responses to s.unsent before it is written,
+// because one message with many responses costs little more than a message with one. It yields the
+// processor a few times, and stops as soon as no new response appears. The caller must hold s.mu,
+// which collect releases temporarily.
 func (s *Stream) collect() {
 	const enough = 8
 	for range enough {
@@ -131,7 +133,9 @@ func (s *Stream) write() {
 		s.mu.Unlock()
 		message := sending.message()
 		conn := s.socket.NetConn()
-		end := hangup.Sent(conn) + uint64(len(message)) // a lower bound: framing and TLS add some bytes
+		// end is the total number of bytes that the connection will have sent after this message.
+		// It is slightly too low, because WebSocket framing and TLS add some bytes.
+		end := hangup.Sent(conn) + uint64(len(message))
 		err := s.socket.WriteMessage(websocket.TextMessage, message)
 		s.mu.Lock()
 		if err != nil {
@@ -148,7 +152,8 @@ func (s *Stream) write() {
 		}
 		if err != nil {
 			s.closed = true
-			s.socket.SetReadDeadline(time.Unix(1, 0)) // stops the reader, which closes the connection
+			// Make the blocked read fail. The reading goroutine then closes the connection.
+			s.socket.SetReadDeadline(time.Unix(1, 0))
 		}
 	}
 }

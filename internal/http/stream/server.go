@@ -23,9 +23,10 @@ type Options struct {
 	// RevokeUndelivered revokes a grant whose response did not reach the client.
 	RevokeUndelivered func(delivery.Grant)
 
-	// Requests registers the lock requests that clients can withdraw. It is nil if the requests are
-	// forwarded by other nodes. In that case they cannot have withdrawal IDs, and a grant counts as
-	// delivered once its response has been written.
+	// Requests registers the lock requests that clients can withdraw. It is nil if this Server
+	// receives requests that other cluster nodes forward, instead of requests from clients. Such a
+	// Server rejects withdrawal IDs, and considers a grant delivered as soon as its response has
+	// been written.
 	Requests *withdrawal.Registry
 
 	// GracePeriod is how long a disconnected client keeps its queue positions if it sent
@@ -43,7 +44,7 @@ type Server struct {
 
 	mu      sync.Mutex
 	open    map[*Stream]struct{}
-	running sync.WaitGroup // counts the streams in open
+	running sync.WaitGroup // counts the streams in the open map
 }
 
 // New returns a Server with the given options.
@@ -80,8 +81,8 @@ func (srv *Server) Count() int {
 // Wait blocks until no stream is open. If ctx is done first, Wait closes the remaining streams and
 // returns ctx's error.
 func (srv *Server) Wait(ctx context.Context) error {
-	// Besides saving work, this check locks srv.mu. That orders the Wait below after each
-	// running.Add, as sync.WaitGroup requires.
+	// sync.WaitGroup requires that Add happens before Wait. Count locks srv.mu, which is also held
+	// during each running.Add, so this check provides that ordering as well as an early return.
 	if srv.Count() == 0 {
 		return nil
 	}

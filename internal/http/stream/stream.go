@@ -30,16 +30,19 @@ const (
 	// MaxInFlight is the maximum number of requests in flight on one connection.
 	MaxInFlight = 4096
 
-	// maxUnsent limits the bytes queued for writing. Above it, calls block before adding their
-	// responses.
+	// maxUnsent limits the bytes of responses that are queued for writing on one connection. While
+	// more are queued, goroutines that want to add a response block.
 	maxUnsent = 1 << 20
 
-	// Halfway through a message, the reader flushes its responses if they exceed minBatch bytes
-	// (about ten responses). The client can then process the first half while the server works on
-	// the second. As a result, messages grow with the load in both directions.
+	// minBatch is the size in bytes (about ten responses) that makes it worth sending responses
+	// early. When the server has started half of the requests in a message, it sends the responses
+	// collected so far if they exceed this size. The client can then process them while the server
+	// works on the other half. Smaller batches are not split, so messages in both directions can
+	// grow with the load.
 	minBatch = 1 << 10
 
-	// maxBatch is the size in bytes above which the reader always flushes its responses.
+	// maxBatch limits the bytes of responses that are collected while a message is processed. Once
+	// they exceed this size, they are sent without waiting for the rest of the message.
 	maxBatch = 32 << 10
 
 	// maxReusedBuffer is the capacity of the largest buffer that is reused for the next message.
@@ -56,8 +59,9 @@ const (
 // Headers in the response to the upgrade request.
 const (
 	headerMaxMessage = "Holdfast-Max-Message" // maximum size of a message to the server, in bytes
-	// headerFields lists, separated by commas, the optional request fields that this server
-	// accepts. Servers up to version 7561f031 reject those fields and do not send the header.
+	// headerFields names the header that tells the client which optional request fields this server
+	// accepts, as a comma-separated list. Servers built from commit 7561f031 or earlier reject
+	// those fields and do not send the header.
 	headerFields = "Holdfast-Fields"
 )
 
@@ -85,33 +89,38 @@ type Stream struct {
 	id          string // request ID of the upgrade request, if any
 	socket      *websocket.Conn
 	ctx         context.Context // for lock requests; cancelled on disconnect
-	detachedCtx context.Context // for other calls, which complete even after a disconnect
+	detachedCtx context.Context // for all calls except lock requests; not cancelled on disconnect
 	cancelCtx   context.CancelCauseFunc
 
 	received atomic.Uint64 // number of messages and pongs received
-	batch    responseBatch // the reader's responses
-	accepted *[]job        // the current message's calls that the store has accepted, or nil
+	batch    responseBatch // responses that the reading goroutine has produced but not yet sent
+	// accepted collects the calls of the current message that the store has accepted but not yet
+	// completed. It is nil if there are none.
+	accepted *[]job
 
-	jobs chan *[]job  // hands jobs to idle workers; nil stops a worker
+	jobs chan *[]job  // hands jobs to idle workers; a worker that receives nil exits
 	idle atomic.Int32 // the number of idle workers
 
-	mu      sync.Mutex
-	changed sync.Cond                          // signals room in unsent, or a finished call or write
-	calls   map[uint64]context.CancelCauseFunc // in-flight calls by ID; nil if not yet cancellable
+	mu sync.Mutex
+	// changed is broadcast when s.unsent has room again, and when a call or a write finishes.
+	changed sync.Cond
+	// calls maps the ID of each call in flight to the function that cancels the call. The function
+	// is nil for a call that has no cancellable context of its own.
+	calls   map[uint64]context.CancelCauseFunc
 	unsent  responseBatch
-	writing bool            // a goroutine is writing unsent
+	writing bool            // a goroutine is writing the responses in s.unsent
 	reading bool            // the reader is processing a message
 	closing bool            // no new calls may start
 	closed  bool            // nothing more can be written
 	ledger  delivery.Ledger // grants that the client may not have received
 
 	heartbeat    *time.Timer // runs checkAlive
-	lastReceived uint64      // value of received at the last checkAlive
+	lastReceived uint64      // value of s.received when checkAlive last ran
 	pinged       bool        // the last checkAlive sent a ping
 
 	bound calls.Connection
 
-	keepPositions bool // see keep_place.go
+	keepPositions bool // keep lock requests queued after a disconnect; see keep_place.go
 
 	// OnClose is called when the connection has closed, which may be before its calls complete. It
 	// must be idempotent.
@@ -282,8 +291,9 @@ func (s *Stream) setReading(reading bool) {
 // begin starts or rejects a request that arrived at the given time. If the store cannot complete
 // the call immediately, begin hands it to a worker.
 //
-// Only the reader starts calls, so no other call can take the ID or the last free slot after begin
-// has checked them.
+// begin checks that the request's ID is unused and that fewer than MaxInFlight calls are running.
+// Both remain true after it unlocks s.mu, because only the goroutine that reads the connection
+// starts calls.
 func (s *Stream) begin(call *wire.Call, arrived time.Time) {
 	if call.Err == nil && call.Op == wire.OpCancel {
 		s.cancel(call.ID)
@@ -296,13 +306,14 @@ func (s *Stream) begin(call *wire.Call, arrived time.Time) {
 	s.mu.Unlock()
 	switch {
 	case taken:
-		// Respond with ID 0, or the client would mistake this error for the response to the request
-		// in flight.
+		// Another request with this ID is still in flight. Send the error with ID 0, or the client
+		// would mistake it for the response to that other request.
 		s.reject(0, &call.Request, holdfast.Invalid("id: %d is already used by a request in flight", call.ID))
 	case call.Err != nil:
 		s.reject(call.ID, &call.Request, call.Err.(*holdfast.Error))
 	case ends:
-		// No response is needed: the client will see the connection close.
+		// The stream is closing, so drop the request. The client needs no response, because it will
+		// see the connection close.
 	case full:
 		s.reject(call.ID, &call.Request, wire.OverLimit("too many requests are in flight on this connection"))
 	default:
@@ -330,7 +341,9 @@ func (s *Stream) cancel(id uint64) {
 	case cancel != nil:
 		cancel(withdrawal.ErrWithdrawn)
 	case inFlight:
-		s.calls[id] = func(error) {} // marks the call as cancelled; see acceptedContext
+		// The call has no cancel function. Store one that does nothing, because acceptedContext.Err
+		// takes a non-nil entry to mean that the call was cancelled.
+		s.calls[id] = func(error) {}
 	}
 }
 
@@ -380,15 +393,16 @@ func (s *Stream) errorResponse(ctx context.Context, call *wire.Request, err erro
 	switch {
 	case ok && context.Cause(ctx) != s.server.options.DisconnectCause:
 	case ctx.Err() != nil:
-		return holdfast.Unavailable(err, "the connection has ended"), calls.OutcomeDisconnected // never delivered
+		// The client has disconnected and never sees this error.
+		return holdfast.Unavailable(err, "the connection has ended"), calls.OutcomeDisconnected
 	default:
 		e = calls.LogFailure(s.server.options.Calls.Logger, s.logID(call), "stream", call.Op.String(), err)
 	}
 	return e, string(e.Code)
 }
 
-// do runs one step of a call for respond, and appends the successful response to out. It converts a
-// panic to an error.
+// do starts a call, or continues it if previous.Finish is set. If the call succeeds, do appends its
+// response to out. A panic in the call is logged and returned as an error.
 func (s *Stream) do(ctx context.Context, call *wire.Request, previous calls.Pending, out []byte) (_ []byte, pending calls.Pending, err error) {
 	defer func() {
 		if value := recover(); value != nil {

@@ -37,7 +37,7 @@ type withdrawableCall struct {
 	stream *Stream
 	callID uint64
 	fast   withdrawal.FastRequest
-	queued *withdrawal.Request // replaces the fast field once the call has to wait
+	queued *withdrawal.Request // nil until the call has to wait; then used instead of fast
 }
 
 // errPanicked marks the outcome of a call as unknown after a panic.
@@ -59,16 +59,20 @@ func (n withdrawableCall) run(ctx context.Context, out []byte, step calls.Step) 
 	return step(ctx, out)
 }
 
-// wrapNextStep wraps pending.Finish so that the next step is also executed by the run method. If
-// that step may wait in the queue, wrapNextStep moves the request off the registry's fast path.
+// wrapNextStep returns pending with a Finish function that goes through n.run, so that the
+// withdrawal registry learns the call's final result. If the call may now wait in the queue,
+// wrapNextStep also registers a function with which a withdrawal can cancel it; see
+// [withdrawal.Registry.Promote].
 func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
 	if n.queued == nil {
-		n.fast.Keys = slices.Clone(n.fast.Keys) // the reader reuses the original slice
+		n.fast.Keys = slices.Clone(n.fast.Keys) // the original slice is reused for the next message
 	}
 	if n.queued == nil && !pending.InOrder {
 		n.stream.mu.Lock()
 		if _, inFlight := n.stream.calls[n.callID]; !inFlight {
-			n.stream.calls[n.callID] = nil // lets Stream.cancel find the call
+			// Mark the call as in flight now, so that Stream.cancel can find it if Promote or a
+			// concurrent withdrawal cancels it.
+			n.stream.calls[n.callID] = nil
 		}
 		n.stream.mu.Unlock()
 		n.queued = n.stream.server.options.Requests.Promote(&n.fast, func() { n.stream.cancel(n.callID) })

@@ -11,9 +11,10 @@ import (
 	"holdfast/internal/wire"
 )
 
-// job is a call that the reader has started and a worker must finish.
+// job is a call that could not complete immediately. The goroutine that reads the stream has
+// started it, and a worker goroutine must finish it.
 type job struct {
-	ctx     context.Context         // nil if the store has accepted the call; see acceptedContext
+	ctx     context.Context         // if nil, the worker runs the call with an acceptedContext
 	cancel  context.CancelCauseFunc // nil if the client cannot cancel the call
 	began   time.Time
 	call    wire.Request
@@ -26,10 +27,11 @@ const maxIdle = 256
 // jobListPool recycles the slices that hold the accepted calls of a message.
 var jobListPool = sync.Pool{New: func() any { return new([]job) }}
 
-// finishLater hands a pending call to a worker. Calls that the store has accepted (see
-// calls.Pending.InOrder) finish soon, so all such calls in one message share a worker. Waking a
-// goroutine for each would dominate their cost. Any other call may block for a long time, and gets
-// its own worker.
+// finishLater hands an unfinished call to a worker goroutine.
+//
+// A call that the store has already accepted (pending.InOrder is true) finishes soon. All such
+// calls in one message share a worker, because waking a goroutine for each would cost more than the
+// calls themselves. Any other call may block for a long time, and gets its own worker.
 func (s *Stream) finishLater(began time.Time, call *wire.Request, pending calls.Pending) {
 	if !pending.InOrder {
 		s.dispatchAlone(job{began: began, call: *call, pending: pending})
@@ -44,7 +46,8 @@ func (s *Stream) finishLater(began time.Time, call *wire.Request, pending calls.
 	*s.accepted = append(*s.accepted, job{began: began, call: *call, pending: pending})
 }
 
-// dispatchAccepted hands the accepted calls of the current message to a worker.
+// dispatchAccepted hands the calls that finishLater has collected in s.accepted to a single worker.
+// It is called after each message.
 func (s *Stream) dispatchAccepted() {
 	if s.accepted != nil {
 		s.dispatch(s.accepted)
@@ -81,7 +84,8 @@ func (s *Stream) dispatch(jobs *[]job) {
 func (s *Stream) endIdleWorkers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Check s.closed before each send, because the s.jobs channel may be closed once it is set.
+	// Check s.closed before each send. Once that flag is true, the s.jobs channel may have been
+	// closed, and sending on it would panic.
 	for !s.closed {
 		select {
 		case s.jobs <- nil:
@@ -110,7 +114,8 @@ func (s *Stream) finish(jobs *[]job) {
 	batch := batchPool.Get().(*responseBatch)
 	done := make([]uint64, 0, 16)
 	accepted := &acceptedContext{Context: s.ctx, stream: s}
-	// The store responds in order. Wait for the last call first, so that the others do not block.
+	// The store completes these calls in the order in which it accepted them. Wait for the last
+	// call first: after that, the results of all the others are ready without blocking.
 	for i := range slices.Backward(*jobs) {
 		j := &(*jobs)[i]
 		ctx := j.ctx
@@ -119,8 +124,8 @@ func (s *Stream) finish(jobs *[]job) {
 			ctx = accepted
 		}
 		if i > 0 && ctx.Err() != nil {
-			// The call was cancelled, and revoking its grant may block. Give it its own worker so
-			// that it does not delay the remaining calls.
+			// The call was cancelled. Finishing it may mean revoking a grant, which can block, so
+			// give it its own worker instead of delaying the remaining calls.
 			s.dispatch(&[]job{*j})
 			continue
 		}
@@ -128,7 +133,7 @@ func (s *Stream) finish(jobs *[]job) {
 		for pending.Finish != nil && j.ctx != nil {
 			pending = s.respond(ctx, j.began, &j.call, pending, batch)
 		}
-		if pending.Finish != nil { // the lock request was queued
+		if pending.Finish != nil { // the lock request has to wait, possibly for a long time
 			s.dispatchAlone(job{began: j.began, call: j.call, pending: pending})
 			continue
 		}
@@ -152,10 +157,10 @@ func (s *Stream) finish(jobs *[]job) {
 	}
 }
 
-// acceptedContext is the context of a call that the store has accepted. It is cancelled when the
-// connection closes or the client cancels the call. Cancellation by the client is visible only
-// through Err, not Done, because creating a cancellable context would cost more than the call
-// itself.
+// acceptedContext is a cheap context for a call that the store has accepted and will complete soon.
+// It is cancelled when the connection closes or the client cancels the call. If the client cancels
+// the call, Err returns an error but the Done channel stays open, because creating a channel for
+// each call would cost more than the call itself.
 type acceptedContext struct {
 	context.Context
 	stream *Stream

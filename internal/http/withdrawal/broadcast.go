@@ -55,7 +55,9 @@ func (w Withdrawal) applyTo(ctx context.Context, r *Registry) (undone, uncertain
 // same request to several servers.
 type announcement struct {
 	Withdrawal
-	Uncertain bool `json:"uncertain,omitempty"` // marks the second message; servers up to 7561f031 ignore it
+	// Uncertain is true in the message that asks whether the request may have left a hold. Servers
+	// built from commit 7561f031 or earlier ignore this field.
+	Uncertain bool `json:"uncertain,omitempty"`
 }
 
 // Withdraw executes w on all servers; see [Registry.Withdraw]. It returns true if at least one
@@ -70,7 +72,8 @@ func (e *Broadcaster) Withdraw(ctx context.Context, w Withdrawal) (withdrawn boo
 	return (undone || undoneElsewhere) && !uncertain && !uncertainElsewhere
 }
 
-// broadcast sends a to the other servers, and reports whether any of them responded with true.
+// broadcast sends the announcement to the other servers, and reports whether the receive method
+// returned true on any of them.
 func (e *Broadcaster) broadcast(ctx context.Context, a announcement) bool {
 	message, err := json.Marshal(a)
 	if err != nil {

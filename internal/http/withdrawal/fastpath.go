@@ -17,8 +17,10 @@ import (
 // in flight, and its grant is appended to an unindexed buffer, which a withdrawal has to scan.
 
 const (
-	// slots is the number of counters for the fast requests in flight. Requests whose ID hashes
-	// have the same low bits share a counter, so a withdrawal may also wait for unrelated requests.
+	// slots is the number of counters in fastPath.inFlight. A request on the fast path increments
+	// the counter that the hash of its ID selects, and a withdrawal waits for that counter to reach
+	// zero. Different IDs can share a counter, so a withdrawal may also wait for unrelated
+	// requests.
 	slots = 4096
 
 	// maxFastGrantBytes limits the total size of the buffered grants, so that they fit in the CPU
@@ -41,7 +43,7 @@ type fastPath struct {
 // chunk is a sequence of encoded grants.
 type chunk struct {
 	data     []byte
-	filledAt time.Time // when the next chunk was started
+	filledAt time.Time // when this chunk became full and the next one was started
 }
 
 var seed = maphash.MakeSeed()
@@ -90,8 +92,9 @@ func (r *Registry) EndFast(b *FastRequest, tokens []holdfast.Token, err error) e
 	if len(r.records) > 0 {
 		rec = r.records[b.ID]
 	}
-	// Most requests need no record. The exceptions are a cancelled request and one with an unknown
-	// outcome, because a later withdrawal has to report what happened to them.
+	// In the common case, the request was granted or simply rejected, and no record is created for
+	// it. A request that was cancelled or has an unknown outcome does need a record, because a
+	// later withdrawal has to report what happened to it.
 	if rec == nil && (err == nil || storeapi.HadNoEffect(err) && holdfast.ErrorCode(err) != holdfast.CodeCancelled) {
 		if err == nil {
 			r.fast.add(b.hash, tokens)
@@ -104,9 +107,9 @@ func (r *Registry) EndFast(b *FastRequest, tokens []holdfast.Token, err error) e
 	return request.End(tokens, err)
 }
 
-// Promote moves b off the fast path because it has to wait, and registers it as [Registry.Begin]
-// does. If the request has been withdrawn since BeginFast, Promote calls the withdraw function
-// immediately.
+// Promote turns b, a request from BeginFast that now has to wait in the queue, into a fully
+// registered Request, as if it had been passed to [Registry.Begin]. If the request has been
+// withdrawn since BeginFast, Promote calls the withdraw function immediately.
 func (r *Registry) Promote(b *FastRequest, withdraw func()) *Request {
 	defer r.fast.inFlight[b.hash%slots].Add(-1)
 	r.mu.Lock()
@@ -119,8 +122,8 @@ func (r *Registry) Promote(b *FastRequest, withdraw func()) *Request {
 	return r.begin(rec, b.Keys, withdraw)
 }
 
-// awaitFastRequests waits until no fast request with the given id can be in flight. It returns
-// false if ctx is done first.
+// awaitFastRequests waits until all requests with the given id that were started with BeginFast
+// have ended or been promoted. It returns false if ctx is done first.
 func (r *Registry) awaitFastRequests(ctx context.Context, id ID) bool {
 	inFlight := &r.fast.inFlight[hashOf(id)%slots]
 	for pause := time.Millisecond; inFlight.Load() > 0; pause = min(2*pause, 50*time.Millisecond) {
@@ -131,7 +134,8 @@ func (r *Registry) awaitFastRequests(ctx context.Context, id ID) bool {
 	return true
 }
 
-// claimFastGrants moves the buffered grants with rec's ID into rec. The caller must hold r.mu.
+// claimFastGrants finds the grants that EndFast has buffered for requests with rec's ID, and moves
+// them to rec.grants, where they can be revoked. The caller must hold r.mu.
 func (r *Registry) claimFastGrants(rec *record) {
 	hash := hashOf(rec.id)
 	for _, c := range r.fast.chunks {
@@ -139,7 +143,7 @@ func (r *Registry) claimFastGrants(rec *record) {
 			size := binary.LittleEndian.Uint32(text[8:])
 			if binary.LittleEndian.Uint64(text) == hash {
 				rec.grants = append(rec.grants, decodeTokens(text[grantHeader:size]))
-				binary.LittleEndian.PutUint64(text, ^hash) // so that the grant is not claimed twice
+				binary.LittleEndian.PutUint64(text, ^hash) // change the stored hash so that the grant never matches again
 			}
 			text = text[size:]
 		}
@@ -156,8 +160,9 @@ func decodeTokens(text []byte) (tokens []holdfast.Token) {
 	return tokens
 }
 
-// add buffers a grant. The grant is kept for at least the retention period, unless about
-// maxFastGrantBytes of newer grants displace it first.
+// add saves the tokens of a grant under the hash of its request ID, in case the request is
+// withdrawn later. The grant is kept for at least a minute (retention), or until about
+// maxFastGrantBytes of newer grants have been added, whichever comes first.
 func (b *fastPath) add(hash uint64, tokens []holdfast.Token) {
 	size := grantHeader
 	for i := range tokens {

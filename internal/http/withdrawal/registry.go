@@ -42,9 +42,10 @@ const (
 // ErrWithdrawn is the error for a request that was withdrawn and has left no hold.
 var ErrWithdrawn = &holdfast.Error{Code: holdfast.CodeCancelled, Message: "the request was withdrawn"}
 
-// ErrDisconnected is the cause with which to cancel a withdrawable request when its client
-// disconnects. Unlike context.Canceled, it lets the store report whether the request may have left
-// a hold; see [holdfast.Error.OutcomeUnknown].
+// ErrDisconnected is the cancellation cause for the context of a lock request whose client has
+// disconnected. With this cause, the store's error says whether the request may have left a hold
+// (see [holdfast.Error.OutcomeUnknown]), which a later withdrawal must report. A plain
+// context.Canceled would not carry that information.
 var ErrDisconnected = &holdfast.Error{Code: holdfast.CodeCancelled, Message: "the client has disconnected"}
 
 // ID identifies a request. Request IDs are scoped to their owner, so different owners may use the
@@ -75,14 +76,18 @@ type Registry struct {
 // retry before it receives a response.
 type record struct {
 	id       ID
-	inFlight []*Request         // includes revocations in progress
+	inFlight []*Request         // running requests, and running revocations of their grants
 	grants   [][]holdfast.Token // grants of completed requests that have not been revoked
 
-	undone    bool // a request was withdrawn or undelivered, and left no hold
-	uncertain bool // a request may have left a hold
+	// undone is true if a request with this ID was withdrawn or cancelled, or had its grant
+	// revoked, and is known to have left no key locked.
+	undone bool
+	// uncertain is true if a request with this ID has an unknown outcome, so that it may have left
+	// keys locked.
+	uncertain bool
 
 	withdrawn bool
-	scope     storeapi.Scope // keys that the withdrawal may affect
+	scope     storeapi.Scope // if withdrawn, the keys that the withdrawal may affect
 
 	element *list.Element // position in Registry.idle; nil while a request is in flight
 	expires time.Time
@@ -160,8 +165,8 @@ func (q *Request) End(tokens []holdfast.Token, err error) error {
 		rec.grants = append(rec.grants, tokens)
 	}
 	rec.uncertain = rec.uncertain || !granted && !storeapi.HadNoEffect(err)
-	// A request that was cancelled without effect is as good as withdrawn: it left no hold, and its
-	// client got no response.
+	// If the request was cancelled before it had any effect, a later withdrawal can report success,
+	// because no key is locked and the client was never told otherwise.
 	rec.undone = rec.undone || holdfast.ErrorCode(err) == holdfast.CodeCancelled && storeapi.HadNoEffect(err)
 	q.remove()
 	return err
@@ -186,8 +191,9 @@ func (q *Request) remove() {
 // Withdraw withdraws all requests with the given id whose keys are within scope. It covers requests
 // in flight, requests granted in the last minute, and requests that arrive in the next minute.
 //
-// The undone result is true if at least one matching request is known to have left no hold. The
-// uncertain result is true if at least one may have left a hold. Both can be true.
+// The result undone is true if at least one matching request is known to have left no key locked.
+// The result uncertain is true if at least one may have left keys locked. Both can be true, because
+// a client that retries sends several requests with the same ID.
 func (r *Registry) Withdraw(ctx context.Context, id ID, scope storeapi.Scope) (undone, uncertain bool) {
 	r.mu.Lock()
 	r.update(r.markWithdrawn(id, scope))
@@ -269,8 +275,8 @@ func (r *Registry) RevokeUndelivered(g delivery.Grant) {
 		r.mu.Unlock()
 		return
 	}
-	// The grant is missing from the record if it has already been evicted. It must still be
-	// revoked.
+	// i is negative if the registry has already forgotten the grant, because of its age or to save
+	// memory. The grant must be revoked in that case too.
 	if i >= 0 {
 		rec.grants = slices.Delete(rec.grants, i, i+1)
 	}

@@ -10,14 +10,15 @@ import "net"
 type Conn struct {
 	tracker *Tracker
 
-	// Guarded by tracker.mu.
+	// The following fields are guarded by tracker.mu.
 	source
-	lastRead uint64 // the ticket of the most recent read
-	taken    int    // bytes read under the current readTicket
+	lastRead uint64 // ticket (arrival sequence number) of the input in the most recent read
+	taken    int    // bytes read since readTicket was last cleared; see Options.Span
 	filled   bool   // the last read filled its buffer, so more input may be in the kernel
 }
 
-// Of returns the state of the tracked connection below TLS and other wrappers of c, or nil.
+// Of returns the tracker's state for the connection c, or nil if c is not tracked. It looks through
+// TLS and other wrappers to find the tracked socket.
 func Of(c net.Conn) *Conn {
 	for {
 		switch inner := c.(type) {
@@ -45,9 +46,10 @@ func (c *Conn) change(apply func()) {
 // MarkHandled declares that the input read so far no longer needs to delay other requests.
 func (c *Conn) MarkHandled() { c.change(c.markHandled) }
 
-// markHandled gives up c.readTicket. It keeps the ticket if the last read filled its buffer,
-// because the rest of the same request may still be in the kernel. After Options.Span bytes, it
-// gives up the ticket in any case.
+// markHandled clears c.readTicket, so that other requests stop waiting for the input read so far.
+// It does nothing if the last read filled its buffer, because the rest of the same request may
+// still be in the kernel. That exception ends after Options.Span bytes, so that a client cannot
+// delay others forever.
 func (c *Conn) markHandled() {
 	if !c.filled || c.taken >= c.tracker.options.Span {
 		c.readTicket, c.taken = 0, 0
@@ -61,8 +63,9 @@ func (c *Conn) Suspend() { c.change(func() { c.suspended++ }) }
 // Resume undoes one call of Suspend.
 func (c *Conn) Resume() { c.change(func() { c.suspended-- }) }
 
-// SetBusy sets whether the reader of c is waiting for the results of earlier requests. The input of
-// a busy connection delays other requests only if its client has closed the connection.
+// SetBusy records whether the server has paused reading c in order to wait for the results of c's
+// earlier requests. While c is busy, other requests do not wait for its input, unless its client
+// has closed the connection.
 func (c *Conn) SetBusy(busy bool) { c.change(func() { c.busy = busy }) }
 
 // HungUp reports whether the client had half-closed the connection when the tracker last polled it.
@@ -75,9 +78,9 @@ func (c *Conn) HungUp() bool {
 	return c.hungUp
 }
 
-// WaitAll waits until all input that has reached the tracker's sockets is handled, including the
-// input of c. Neither the goroutine that reads c nor the holder of a [Pin] may call it, because
-// they would wait for themselves.
+// WaitAll waits until the server has handled all input that has arrived so far on any tracked
+// connection, including c. It must not be called by the goroutine that reads c, or by one that
+// holds a [Pin], because that goroutine would wait for itself.
 func (c *Conn) WaitAll() {
 	if c == nil {
 		return
@@ -92,9 +95,9 @@ func (c *Conn) WaitAll() {
 	}
 }
 
-// WaitEarlier is like WaitAll, but the goroutine that reads c may call it. If c has pending input,
-// WaitEarlier waits only for input that arrived earlier, so two connections never wait for each
-// other. It requires Options.Ordered.
+// WaitEarlier is like WaitAll, but may be called by the goroutine that reads c. If c has unhandled
+// input, WaitEarlier waits only for input that arrived before c's, so two connections never wait
+// for each other. The tracker must have been created with Options.Ordered.
 //
 // If WaitEarlier has to block, it calls beforeWait first.
 func (c *Conn) WaitEarlier(beforeWait func()) {
@@ -116,14 +119,16 @@ func (c *Conn) WaitEarlier(beforeWait func()) {
 	}
 }
 
-// Pin keeps input pending while it is processed by a goroutine other than the connection's reader.
-// The methods of a nil Pin do nothing.
+// Pin marks some input as unhandled, so that later requests keep waiting for it even after its
+// connection has been read again. It is needed when one goroutine reads a request and another
+// handles it. The methods of a nil Pin do nothing.
 type Pin struct {
 	tracker *Tracker
 	entry   entry
 }
 
-// Pin pins the input of the most recent read. The caller must call Release.
+// Pin returns a Pin that makes later requests wait for the data of the most recent read from c. The
+// caller must call Release once it has handled that data.
 func (c *Conn) Pin() *Pin {
 	if c == nil {
 		return nil
@@ -139,7 +144,8 @@ func (t *Tracker) pin(ticket uint64) *Pin {
 	return p
 }
 
-// Copy returns another pin of the same input. The caller must call Release on both.
+// Copy returns a second Pin for the same input. Other requests wait for that input until both pins
+// have been released.
 func (p *Pin) Copy() *Pin {
 	if p == nil {
 		return nil

@@ -15,7 +15,9 @@ func (t *Tracker) Track(l net.Listener) (net.Listener, error) {
 	if !ok {
 		return l, nil
 	}
-	// A TCPListener cannot wait for a connection without accepting it, but a duplicate of its file can.
+	// The tracker must learn of a new connection before that connection leaves the accept queue. A
+	// net.TCPListener cannot wait for a connection without accepting it, but an os.File for the
+	// same socket can.
 	file, err := tcp.File()
 	if err != nil {
 		return nil, err
@@ -49,9 +51,9 @@ type listener struct {
 	source  source
 }
 
-// Accept returns the next connection. The listener's ticket covers everything in the accept queue,
-// so the connection's initial input gets that ticket. The listener also keeps the ticket until the
-// queue is empty.
+// Accept returns the next connection. The connection may have received input while it was in the
+// accept queue, so it inherits the listener's ticket (its place in the arrival order). The listener
+// keeps that ticket too, for the connections that are still in the queue.
 func (l *listener) Accept() (net.Conn, error) {
 	t := l.tracker
 	if err := l.raw.Read(l.hasConnection); err != nil {
@@ -61,14 +63,16 @@ func (l *listener) Accept() (net.Conn, error) {
 	t.mu.Lock()
 	ticket := l.source.readTicket
 	if err != nil {
-		// Accepting may keep failing for a long time, and requests must not wait for that.
+		// Accept may keep failing for a long time. Stop other requests from waiting for the
+		// connections that remain in the accept queue.
 		t.release(&l.source)
 	}
 	t.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	// Give up the ticket now if the queue is empty, because the next Accept may come much later.
+	// If the accept queue is now empty, hasConnection stops other requests from waiting for the
+	// listener. Do that before returning, because the next Accept may come much later.
 	defer l.hasConnection(uintptr(l.source.fd))
 	tracked, err := newSocket(t, accepted.(*net.TCPConn), ticket)
 	if err != nil {
@@ -77,8 +81,8 @@ func (l *listener) Accept() (net.Conn, error) {
 	return tracked, nil
 }
 
-// hasConnection reports whether a connection is waiting in the accept queue. The listener keeps a
-// ticket if there is one, and gives up its ticket otherwise.
+// hasConnection reports whether a connection is waiting in the accept queue. It also updates the
+// tracker, so that other requests wait for the listener only while that queue is not empty.
 func (l *listener) hasConnection(fd uintptr) bool {
 	t := l.tracker
 	t.mu.Lock()

@@ -10,7 +10,7 @@ import (
 // sockets in the order in which they became readable, and removes a socket when it is closed.
 type poller struct {
 	fd     int
-	events []unix.EpollEvent // nil while the set does not exist
+	events []unix.EpollEvent // buffer for epoll_wait; nil while no epoll descriptor is open
 }
 
 func (p *poller) add(fd int) error {
@@ -46,7 +46,7 @@ func (p *poller) poll(ready func(fd int, hungUp bool)) {
 }
 
 func (p *poller) close() {
-	_ = unix.Close(p.fd) // nothing was written that could be lost
+	_ = unix.Close(p.fd) // closing an epoll descriptor cannot lose data, so ignore the error
 	p.events = nil
 }
 

@@ -2,10 +2,11 @@ package arrival
 
 import "container/heap"
 
-// entry is an element of a queue: a source, a pin or a waiter.
+// entry is an element of one of the Tracker's queues. In Tracker.blockers it stands for a socket or
+// a Pin with unhandled input. In Tracker.waiters it stands for a waiting request.
 type entry struct {
 	ticket   uint64
-	position int // the index in its queue plus one; zero if it is in none
+	position int // 1-based index in the queue; zero if the entry is not queued
 
 	source *source // nil for pins and waiters
 
@@ -16,7 +17,8 @@ type entry struct {
 // queue is a heap of entries with the lowest ticket first.
 type queue []*entry
 
-// set adds e to the queue, or changes its ticket. A ticket of zero removes it.
+// set gives e a new ticket, which is its sort key, and adds e to the queue if necessary. If ticket
+// is zero, set removes e from the queue instead.
 func (q *queue) set(e *entry, ticket uint64) {
 	queued := e.position > 0
 	if queued && e.ticket == ticket {

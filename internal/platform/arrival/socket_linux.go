@@ -27,7 +27,8 @@ type transfer struct {
 	err     error
 }
 
-// newSocket starts tracking c. Input that is already in the socket gets the given ticket.
+// newSocket starts tracking c. Any input that c has already received is placed in the arrival order
+// at the given ticket.
 func newSocket(t *Tracker, c *net.TCPConn, ticket uint64) (*socket, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -68,8 +69,8 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 	t.mu.Lock()
 	c.markHandled()
 	if first && t.options.Ordered && c.oldest() == 0 {
-		// The first attempt usually finds no input. Peek first, to avoid the epoll call in t.hold
-		// in that case.
+		// t.hold below would make an epoll call, which is wasted if there is no input. That is
+		// usually so on the first attempt of a Read, so peek at the socket before calling it.
 		t.update(&c.source)
 		t.mu.Unlock()
 		_, _, r.err = syscall.Recvfrom(int(fd), r.buffer[:1], syscall.MSG_PEEK)
@@ -79,7 +80,8 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 		t.mu.Lock()
 	}
 	t.hold(&c.source)
-	// Assume a full buffer until the read returns, so that MarkHandled keeps the ticket.
+	// Until the read returns, pretend that it filled the buffer. A concurrent MarkHandled then does
+	// nothing, instead of marking the input that is being read as handled.
 	c.filled = true
 	ticket := c.readTicket
 	t.mu.Unlock()

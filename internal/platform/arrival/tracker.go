@@ -7,8 +7,10 @@ import (
 )
 
 const (
-	// Patience is the longest time that a request waits for earlier input. It is counted in ticks
-	// of a timer instead of elapsed time, so a stall of the whole process uses up only one tick.
+	// Patience is the longest time that a request waits for input that reached the server before
+	// it. The tracker measures this time by counting the ticks of a timer instead of reading the
+	// clock. A stall of the whole process then counts as only one tick, and does not make the wait
+	// time out.
 	Patience = patienceTicks * tickInterval
 
 	patienceTicks = 30
@@ -17,9 +19,9 @@ const (
 
 // Options configure a [Tracker].
 type Options struct {
-	// Span is the number of bytes that one ticket covers at most, so that a client that sends
-	// continuously cannot delay others forever. It must be at least the size of the largest request
-	// that others have to wait for.
+	// Span keeps a client that sends continuously from delaying other requests forever. It is the
+	// number of bytes that a connection may read while keeping its ticket (its place in the arrival
+	// order). It must be at least the size of the largest request that others have to wait for.
 	Span int
 
 	// Ordered makes the tracker issue tickets in the order in which the input arrived, as
@@ -35,8 +37,8 @@ type Tracker struct {
 	poller   poller
 	sources  map[int]*source // by file descriptor
 	last     uint64          // the newest ticket
-	blockers queue           // the tickets that delay waiters
-	waiters  queue           // ordered by the newest ticket that each one waits for
+	blockers queue           // sockets and pins with unhandled input, earliest arrival first
+	waiters  queue           // waiting requests, ordered by the newest ticket that each one waits for
 	ticks    int
 	ticking  bool
 
@@ -56,30 +58,32 @@ func (t *Tracker) Waiting() int {
 	return len(t.waiters)
 }
 
-// Cancelled returns the number of tickets that were cancelled after Patience.
+// Cancelled returns how often the tracker has stopped waiting for some input, because that input
+// was still unhandled after the timeout [Patience].
 func (t *Tracker) Cancelled() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.cancelled
 }
 
-// source is a socket that receives input: a connection or a listener. A ticket of zero means none.
+// source is a socket that receives input: a connection or a listener. Its tickets are sequence
+// numbers that record when its unhandled input arrived. A ticket is zero if there is no such input.
 type source struct {
 	fd           int
 	listen       bool
-	unreadTicket uint64 // for input that is still in the kernel
-	readTicket   uint64 // for input that has been read and is still pending
+	unreadTicket uint64 // ticket of the input that is still in the kernel
+	readTicket   uint64 // ticket of the input that has been read but not yet handled
 
-	suspended int  // see [Conn.Suspend]
-	busy      bool // see [Conn.SetBusy]
+	suspended int  // number of [Conn.Suspend] calls that Resume has not yet undone
+	busy      bool // the value last passed to [Conn.SetBusy]
 	hungUp    bool // the client has closed its sending side
 	ended     bool // the socket is closed, or has reached the end of its input
 
-	entry entry // in Tracker.blockers
+	entry entry // this source's element in the Tracker.blockers queue
 }
 
-// oldest returns the older of the two tickets of s, or zero if it has none. readTicket is never
-// newer than unreadTicket.
+// oldest returns the ticket of the oldest unhandled input of s, or zero if there is none. Input
+// that has already been read is never newer than input that is still in the kernel.
 func (s *source) oldest() uint64 {
 	if s.readTicket != 0 {
 		return s.readTicket
@@ -118,8 +122,8 @@ func (t *Tracker) remove(s *source) {
 	}
 }
 
-// poll issues tickets for the input that has reached the kernel since the last poll, in the order
-// of its arrival.
+// poll asks the kernel which sockets have received input since the last poll, and gives them
+// tickets (sequence numbers) in the order in which that input arrived.
 func (t *Tracker) poll() {
 	t.poller.poll(func(fd int, hungUp bool) {
 		s := t.sources[fd]
@@ -134,9 +138,12 @@ func (t *Tracker) poll() {
 	})
 }
 
-// hold moves the ticket of s from unreadTicket to readTicket, or issues a ticket if s has none. It
-// must be called before input is read from the kernel. Otherwise there would be a moment at which
-// neither the kernel nor the tracker knows of that input.
+// hold records that input is about to be read from s, so that other requests keep waiting for that
+// input after it has left the kernel. It moves the input's ticket from s.unreadTicket to
+// s.readTicket, or issues a new ticket if s has none.
+//
+// It must be called before the read. Otherwise there would be a moment at which neither the kernel
+// nor the tracker knows of the input.
 func (t *Tracker) hold(s *source) {
 	if t.options.Ordered && s.oldest() == 0 {
 		t.poll()
@@ -148,13 +155,15 @@ func (t *Tracker) hold(s *source) {
 	t.update(s)
 }
 
-// release gives up s.readTicket.
+// release records that the input already read from s has been handled, so that other requests stop
+// waiting for it.
 func (t *Tracker) release(s *source) {
 	s.readTicket = 0
 	t.update(s)
 }
 
-// update must be called after each change to s.
+// update recomputes whether the input of s delays other requests, and wakes the requests that no
+// longer have to wait. It must be called after each change to s.
 func (t *Tracker) update(s *source) {
 	ticket := s.oldest()
 	if s.ended || s.suspended > 0 || s.busy && !s.hungUp {
@@ -164,20 +173,21 @@ func (t *Tracker) update(s *source) {
 	t.wake()
 }
 
-// isBlocked reports whether any pending input has a ticket less than or equal to horizon.
+// isBlocked reports whether any input with a ticket (arrival sequence number) up to and including
+// horizon is still unhandled.
 func (t *Tracker) isBlocked(horizon uint64) bool {
 	return len(t.blockers) > 0 && t.blockers[0].ticket <= horizon
 }
 
-// wake ends the waits that nothing blocks any longer.
+// wake wakes each waiting request for which all earlier input has now been handled.
 func (t *Tracker) wake() {
 	for len(t.waiters) > 0 && !t.isBlocked(t.waiters[0].ticket) {
 		close(heap.Pop(&t.waiters).(*entry).done)
 	}
 }
 
-// await returns a channel that is closed when all input with a ticket up to horizon has been
-// handled. It returns nil if no such input is pending.
+// await returns a channel that is closed when all input with a ticket (arrival sequence number) up
+// to horizon has been handled. It returns nil if that is already the case.
 func (t *Tracker) await(horizon uint64) <-chan struct{} {
 	if !t.isBlocked(horizon) {
 		return nil
@@ -191,7 +201,9 @@ func (t *Tracker) await(horizon uint64) <-chan struct{} {
 	return waiter.done
 }
 
-// tick cancels the tickets that have delayed a waiter for Patience. It locks t.mu itself.
+// tick enforces the timeout [Patience]. It runs periodically while requests are waiting. If a
+// request has waited longer than the timeout, tick treats the input that it is waiting for as
+// handled. Unlike the methods above, tick locks t.mu itself.
 func (t *Tracker) tick() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -14,17 +14,18 @@ const (
 	// several are active, the CPU has better things to do than spin.
 	othersIdle = 5 * time.Millisecond
 
-	// sleepEvery makes every 64th read block instead of polling when GOMAXPROCS is 1. The Go
-	// scheduler checks other connections only while the goroutine is blocked. 64 reads take about 2
-	// ms.
+	// sleepEvery keeps a polling connection from starving the others when GOMAXPROCS is 1. The Go
+	// scheduler then checks other connections for input only while the polling goroutine is
+	// blocked, so every 64th read blocks instead of polling. That is about once every 2 ms.
 	sleepEvery = 64
 
 	// maxMisses caps pollPolicy.misses, so that at most 64 reads in a row skip polling.
 	maxMisses = 9
 )
 
-// lastActive records the connection that most recently received data. It also records when that
-// connection became the only active one, in nanoseconds since the process started.
+// lastActive identifies the connection that most recently received data, by its pollPolicy. Its
+// since field is the time from which no other connection has received any, in nanoseconds since the
+// process started.
 var lastActive struct {
 	policy atomic.Pointer[pollPolicy]
 	since  atomic.Int64
@@ -56,7 +57,7 @@ func (l pollingListener) Accept() (net.Conn, error) {
 	return newPollingConn(c, l.maxPoll), nil
 }
 
-// pollPolicy decides which reads of a connection poll.
+// pollPolicy decides, for each read on one connection, whether to busy-poll or to block.
 type pollPolicy struct {
 	maxPoll time.Duration
 
@@ -87,17 +88,20 @@ func (p *pollPolicy) begin(now time.Time) bool {
 }
 
 func (p *pollPolicy) end(began, now time.Time) {
-	if !p.mustSleep { // a forced sleep says nothing about the sender's speed
+	// A read that was forced to block (see sleepEvery) is slow regardless of how fast the client
+	// sends, so its duration is ignored.
+	if !p.mustSleep {
 		p.fast = now.Sub(began) < p.maxPoll
 	}
 	switch {
 	case p.polling && p.fast:
-		// Reduce the count only by one. A success proves little, because the data may have arrived
-		// before the poll began.
+		// The poll succeeded, but do not reset p.misses to zero. One success does not prove that
+		// polling helps, because the data may have arrived before the poll began.
 		p.misses = max(0, p.misses-1)
 	case p.polling:
 		p.misses = min(p.misses+1, maxMisses)
-		// Back off exponentially. The result is zero for the first two misses, which may be chance.
+		// The poll timed out. Skip polling for the next 2^misses / 8 reads. That rounds down to
+		// zero for the first two misses, which may be due to chance.
 		p.skip = 1 << p.misses >> 3
 	}
 	p.mustSleep, p.polling = false, false

@@ -39,8 +39,8 @@ type Value struct {
 	Err error
 }
 
-// maxExpanded limits the total size of all expanded references, in bytes. Without it, a short file
-// could double a value on every line.
+// maxExpanded limits the total bytes that references such as ${NAME} may expand to in one file.
+// Without it, a short file could exhaust memory by doubling a value on every line.
 const maxExpanded = 1 << 20
 
 // heading matches "[section]" or "text:", optionally followed by a comment.
@@ -106,8 +106,9 @@ func (p *parser) read(text string, line int) int {
 	return len(text) - len(rest)
 }
 
-// ignore records a line that is not an assignment. A line of the form "NAME:value" was probably
-// meant as an assignment, so the variable gets an error, unless it is already set.
+// ignore records a line that is not an assignment. A line of the form "NAME:value", without a
+// space, was probably meant as one. For such a line, ignore stores an error as the value of NAME,
+// unless an earlier line has set NAME.
 func (p *parser) ignore(text string, line int) {
 	if name, rest := scanName(text); name != "" && strings.HasPrefix(rest, ":") {
 		if _, set := p.file.Values[name]; !set {

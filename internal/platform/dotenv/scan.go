@@ -27,7 +27,8 @@ func scanAssignment(text string) (a assignment, rest string, ok bool) {
 			return a, rest, true
 		}
 	}
-	return scanNameAndValue(text) // "export" may be the name itself
+	// The text has no "export" keyword, or it assigns a variable that is itself named "export".
+	return scanNameAndValue(text)
 }
 
 // scanNameAndValue is scanAssignment without the optional "export".
@@ -37,7 +38,9 @@ func scanNameAndValue(text string) (a assignment, rest string, ok bool) {
 		return assignment{}, "", false
 	}
 	if afterHeading, found := strings.CutPrefix(rest, ":\n"); found {
-		return assignment{name: name}, afterHeading, true // the next line is not its value
+		// "NAME:" at the end of a line is a heading. It gives NAME an empty value, and the next
+		// line is parsed separately.
+		return assignment{name: name}, afterHeading, true
 	}
 	rest, ok = scanSeparator(rest)
 	if !ok {
@@ -70,9 +73,9 @@ func scanSeparator(text string) (rest string, ok bool) {
 // scanQuoted scans a quoted value at the start of text and returns the text after the closing
 // quote. Backslashes stay in the value.
 //
-// A quote qualifies as the closing quote only if nothing but a comment follows it on its line. The
-// scan ends at the first unescaped quote, and the last qualifying quote up to that point closes the
-// value. An escaped quote can therefore close a value such as "C:\data\".
+// A closing quote must be the last thing on its line, apart from a comment. scanQuoted considers
+// each matching quote up to and including the first one without a backslash before it, and picks
+// the last that meets this condition. A value can therefore end in a backslash, as in "C:\data\".
 func scanQuoted(text string) (value, rest string, ok bool) {
 	if text == "" || !isQuote(text[0]) {
 		return "", "", false
@@ -91,14 +94,15 @@ func scanQuoted(text string) (value, rest string, ok bool) {
 	return value, rest, ok
 }
 
-// atEndOfStatement reports whether the first line of text has only whitespace and a comment, if any.
+// atEndOfStatement reports whether the first line of text is blank or contains only a comment.
 func atEndOfStatement(text string) bool {
 	text = strings.TrimLeftFunc(text, func(r rune) bool { return r != '\n' && isSpace(r) })
 	return text == "" || text[0] == '\n' || text[0] == '#'
 }
 
-// unquotedValue extracts a value that scanQuoted did not accept. line is the rest of the line after
-// the separator. Like Node's dotenv, it still strips matching outer quotes, as in 'a' 'b'.
+// unquotedValue returns the value of an assignment that is not properly quoted. line is the rest of
+// the line after the "=" or ":". As in Node's dotenv, quotes are still removed if the value starts
+// and ends with the same one, so 'a' 'b' becomes a' 'b.
 func unquotedValue(line string) string {
 	value, _ := WithoutComment(line)
 	value = strings.TrimFunc(value, isSpace)
@@ -108,12 +112,14 @@ func unquotedValue(line string) string {
 	return value
 }
 
-// WithoutComment returns an unquoted value without its trailing comment, and reports whether it had
-// one. A comment starts at a "#" that follows whitespace, or at a leading "#" that stands alone as a
-// word. It must extend to the end of value.
+// WithoutComment removes the trailing comment from an unquoted value, and reports whether there was
+// one. A "#" starts a comment if whitespace precedes it. At the very start of the value, it does so
+// only if whitespace or nothing follows it. In a value with several lines, a comment is removed
+// only if no further line follows it.
 func WithoutComment(value string) (plain string, commented bool) {
 	if rest, found := strings.CutPrefix(value, "#"); found {
-		// rest[1:] allows the whitespace that follows the "#" to be a newline.
+		// The comment must not be followed by another line. A newline directly after the "#" does
+		// not count, so the search starts at rest[1].
 		if rest == "" || startsWithSpace(rest) && !strings.Contains(rest[1:], "\n") {
 			return "", true
 		}

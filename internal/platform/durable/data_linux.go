@@ -51,7 +51,7 @@ func control(file *os.File, sync func(fd int) error) error {
 // that fdatasync will not report again.
 func writeOut(fd int) error {
 	if !hasSyncFileRange() {
-		return nil // fdatasync does both steps
+		return nil // the caller's fdatasync writes the pages itself
 	}
 	return syncFileRange(fd, 0, 0, writeAndWait)
 }
@@ -60,6 +60,7 @@ const writeAndWait = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRI
 
 var syncFileRange = unix.SyncFileRange // replaced by tests
 
-// hasSyncFileRange reports whether sync_file_range exists and this container may call it. It probes
-// with an invalid descriptor, so that it cannot consume a writeback error.
+// hasSyncFileRange reports whether the sync_file_range system call exists and this container may
+// use it. The test call passes an invalid descriptor. On a real file it could return a writeback
+// error, which the kernel reports only once and which would then be lost.
 var hasSyncFileRange = sync.OnceValue(func() bool { return syncFileRange(-1, 0, 0, writeAndWait) == unix.EBADF })

@@ -18,7 +18,8 @@ import (
 // denied", and the file system journals directory changes instead.
 const SyncsDirs = runtime.GOOS != "windows"
 
-// SyncDir makes the entries of the directory at path durable. It does nothing unless [SyncsDirs].
+// SyncDir makes the entries of the directory at path durable. It does nothing on Windows; see
+// [SyncsDirs].
 func SyncDir(path string) error {
 	if !SyncsDirs {
 		return nil

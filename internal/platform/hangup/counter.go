@@ -15,7 +15,8 @@ type Counter struct {
 	reset atomic.Bool // the client reset the connection without closing it first
 }
 
-// Record records the result of a Write, or of a Read if written is zero.
+// Record must be called after each Read and Write on the connection, with the error that it
+// returned. written is the number of bytes that a Write sent, and must be zero for a Read.
 func (c *Counter) Record(written int, err error) {
 	if written > 0 {
 		c.sent.Add(uint64(written))

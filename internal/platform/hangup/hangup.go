@@ -30,13 +30,14 @@ func Ended(c net.Conn) bool {
 const ReceiptTime = 10 * time.Second
 
 // Received returns how many bytes have reached the client of c, which must have a [Counter]. It
-// waits until all data is acknowledged or the connection is reset. If it cannot tell, it returns
-// the result of [Sent]. It must be called after reading EOF or an error, and before the server
-// closes its side.
+// waits until the client has acknowledged all data or the connection is reset. If the number cannot
+// be determined, it returns the number of bytes written ([Sent]). It must be called after reading
+// EOF or an error, and before the server closes its side.
 //
-// A client that closes normally acknowledges everything that it received. A client that resets the
-// connection without closing it may leave received data unacknowledged. Proxies such as HAProxy do
-// that right after reading a response, so after such a reset all written data counts as received.
+// If the client resets the connection without closing it first, all written data counts as
+// received. TCP acknowledgements are unreliable in that case, because the client may have read data
+// that it had not yet acknowledged. Proxies such as HAProxy reset connections in this way right
+// after reading a response.
 func Received(c net.Conn) uint64 {
 	ctx, cancel := context.WithTimeout(context.Background(), ReceiptTime)
 	defer cancel()

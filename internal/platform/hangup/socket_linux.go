@@ -26,8 +26,9 @@ func deliveryOf(s syscall.RawConn) (delivery, bool) {
 		d.acknowledged = info.Unacked == 0 && info.Notsent_bytes == 0
 		return d, true
 	}
-	// The connection is closed, either by a reset or by an orderly shutdown. A reset empties the
-	// send queue, so Unacked is zero in both cases. Compare the byte counts instead.
+	// The connection was either reset or shut down normally. info.Unacked cannot tell us whether
+	// data was lost, because a reset empties the send queue and so also makes it zero. Compare the
+	// bytes acknowledged with the bytes sent instead.
 	d.acknowledged = info.Notsent_bytes == 0 && info.Bytes_acked >= info.Bytes_sent-info.Bytes_retrans
 	d.reset = !d.acknowledged
 	return d, true

@@ -13,7 +13,8 @@ const (
 	// maxQueued limits the size of the queue, in bytes.
 	maxQueued = 1 << 20
 
-	// reserve is the extra queue space for important lines, in bytes.
+	// reserve is the space in bytes beyond maxQueued that important lines may use; see
+	// [Queue.Important].
 	reserve = 1 << 18
 
 	// maxWrite limits the size of one write, unless a single line is longer. Pipe writes up to this
@@ -61,8 +62,10 @@ type importantWriter struct{ q *Queue }
 
 func (l importantWriter) Write(line []byte) (int, error) { return l.q.add(line, maxQueued+reserve) }
 
-// unlimited is the writer for reports of dropped lines. If a report were dropped, its count would be
-// lost. Each report follows a write that has made room, so reports cannot pile up.
+// unlimited is a writer that queues a line even if the queue is full. It is used only for the
+// message that says how many lines were dropped, because that number would be lost if the message
+// were dropped too. These messages cannot pile up, because each is queued only after other lines
+// have been written out.
 type unlimited struct{ q *Queue }
 
 func (u unlimited) Write(line []byte) (int, error) { return u.q.add(line, math.MaxInt) }

@@ -25,8 +25,9 @@ type Files struct {
 	infos []os.FileInfo // parallel to names; nil for a missing file
 }
 
-// Stat records the current state of the named files. Call it before first reading them, so that
-// [Files.Watch] notices a change in between, such as a token revoked during startup.
+// Stat records the current state of the named files, against which [Files.Watch] later detects
+// changes. Call it before first reading the files. Otherwise a change between that read and Stat,
+// such as an access token revoked during startup, would go unnoticed.
 func Stat(names ...string) *Files {
 	f := &Files{names: names, Again: make(chan os.Signal, 1)}
 	f.stat()

@@ -11,7 +11,8 @@ import (
 
 // Bucket bounds for histograms. Each bound is the inclusive upper limit of its bucket.
 var (
-	// Latencies covers operations from an in-memory write to a stalled disk.
+	// Latencies are the bucket bounds for the latency of operations. They range from the time of an
+	// in-memory write to that of a stalled disk.
 	Latencies = nanoseconds(
 		100*time.Microsecond, 250*time.Microsecond, 500*time.Microsecond,
 		time.Millisecond, 2500*time.Microsecond, 5*time.Millisecond,
@@ -19,12 +20,12 @@ var (
 		100*time.Millisecond, 250*time.Millisecond, 500*time.Millisecond,
 		time.Second, 2500*time.Millisecond, 5*time.Second, 10*time.Second)
 
-	// Durations covers hold and wait times of up to a day.
+	// Durations are the bucket bounds for how long locks are held or waited for, up to a day.
 	Durations = nanoseconds(
 		time.Millisecond, 5*time.Millisecond, 25*time.Millisecond, 100*time.Millisecond, 500*time.Millisecond,
 		time.Second, 5*time.Second, 15*time.Second, time.Minute, 5*time.Minute, 30*time.Minute, 2*time.Hour, 24*time.Hour)
 
-	// Sizes covers the number of items in a batch.
+	// Sizes are the bucket bounds for the number of items in a batch.
 	Sizes = []int64{1, 2, 4, 8, 16, 32, 64, 128, 256, 512}
 )
 

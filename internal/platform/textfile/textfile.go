@@ -12,7 +12,8 @@ import (
 // Encoding is a text encoding that [Detect] recognizes.
 type Encoding int
 
-// UTF8 is also reported for legacy code pages, which have no byte-order mark.
+// The encodings that [Detect] can return. It cannot tell legacy code pages such as Windows-1252
+// from UTF-8, because they have no byte-order mark, and returns UTF8 for them.
 const (
 	UTF8 Encoding = iota
 	UTF16LE
@@ -33,8 +34,8 @@ var marks = []struct {
 	{"\xfe\xff", UTF16BE},
 }
 
-// Detect returns the encoding of a text and the length of its byte-order mark. Without
-// a mark, a NUL byte next to the first character means UTF-16.
+// Detect returns the encoding of text and the length of its byte-order mark. Text without a mark is
+// taken to be UTF-16 if exactly one of its first two bytes is zero, and UTF-8 otherwise.
 func Detect(text []byte) (encoding Encoding, mark int) {
 	for _, m := range marks {
 		if bytes.HasPrefix(text, []byte(m.mark)) {
