@@ -6,15 +6,16 @@ import (
 	"time"
 )
 
-// Programs often store each member's expiry time as its score, and compare the scores with TIME.
-// The wall clocks of servers differ, and a member must not expire early because a different server
-// handled TIME. Each sorted set therefore has its own clock, which reads the same on all servers.
-// It starts at the wall-clock time of the server that acquires the lock, and advances with the age
-// of the lock, which the leader measures.
+// Programs often use a sorted set in which each member's score is its expiry time, and compare the
+// scores with the result of TIME. The wall clocks of servers differ, and a member must not expire
+// early because a different server handled TIME. Each sorted set therefore has its own clock, which
+// reads the same on all servers. The clock starts at the wall-clock time of the server that creates
+// the set. It advances with the age of the lock that stores the set, which the leader measures.
 //
-// The clock is stored in the value as START+AGE, where START is the time of the grant and AGE is
-// the age of the lock when the value was written, both in ms. A new leader measures the age from
-// zero again, so the clock then continues from START+AGE. It can fall behind but never runs ahead.
+// The clock is stored in the lock's value as START+AGE, where START is the time of the grant and
+// AGE is the age of the lock when the value was written, both in ms. A new leader measures the age
+// from zero again, so the clock then continues from START+AGE. It can fall behind but never runs
+// ahead.
 
 func (tx *txn) now() time.Time { return time.Now().Add(tx.clockOffset()) }
 
@@ -40,13 +41,14 @@ func (e *entry) clock() (time.Time, bool) {
 		return time.Time{}, false
 	}
 	since := e.age.Milliseconds()
-	if since < written { // a new leader has reset the age
+	if since < written { // the age has decreased, so a new leader has restarted it from zero
 		since += written
 	}
 	return time.UnixMilli(began + since), true
 }
 
-// clockOf returns the START+AGE field for a new value of the sorted set e.
+// clockOf returns the clock to store with a new value of the sorted set e, in the START+AGE format
+// described at the top of this file.
 func (tx *txn) clockOf(e *entry) string {
 	age := e.age.Milliseconds()
 	return strconv.FormatInt(tx.now().UnixMilli()-age, 10) + "+" + strconv.FormatInt(age, 10)

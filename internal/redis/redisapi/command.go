@@ -22,7 +22,8 @@ type keySpec int
 
 const (
 	// noKey means that no argument is a key. If such a command still depends on locks, as KEYS
-	// does, session.step must set anyKey for it.
+	// does, session.step must set step.anyKey for it, so that it runs after the connection's
+	// earlier commands.
 	noKey keySpec = iota
 	firstIsKey
 	allAreKeys
@@ -203,7 +204,7 @@ func readOptions(words []string, known ...string) (options, []string) {
 }
 
 func del(tx *txn, keys []string) (reply, error) {
-	// Validate first, so that DEL deletes all keys or none.
+	// Check every key before deleting any, so that DEL deletes all keys or none.
 	entries := make([]*entry, 0, 4) // usually stays on the stack
 	for _, key := range keys {
 		e, err := tx.load(key)
@@ -256,8 +257,8 @@ func persist(tx *txn, args []string) (reply, error) {
 	return boolReply(true), tx.removeTTL(e)
 }
 
-// pingInScript implements ECHO, and PING within a script. A client's own PING goes to the ping
-// handler instead.
+// pingInScript implements ECHO, and also implements PING when a script calls it. A PING that a
+// client sends directly is handled by the function ping.
 func pingInScript(_ *txn, args []string) (reply, error) {
 	if len(args) > 0 {
 		return args[0], nil

@@ -2,8 +2,9 @@ package redisapi
 
 import "time"
 
-// commands lists the commands that run in a txn, so scripts and MULTI can use them too. The SELECT
-// in this table lasts only until the txn ends.
+// commands lists the commands that run in a txn. Clients can send them directly, queue them with
+// MULTI, or call them from a script. The entry for SELECT changes the database only until the txn
+// ends.
 var commands = map[string]command{
 	"GET":       {reads, 1, 1, firstIsKey, get},
 	"MGET":      {reads, 1, -1, allAreKeys, getAll},

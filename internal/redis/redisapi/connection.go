@@ -19,7 +19,7 @@ import (
 
 const (
 	maxBatch      = 256      // concurrent commands per connection
-	maxKeptBuffer = 64 << 10 // largest reply buffer to keep; longer output is sent in parts
+	maxKeptBuffer = 64 << 10 // largest reply buffer that is reused; longer output is sent in parts
 )
 
 // connection serves one client. Commands that arrive together form a batch. The commands of a batch
@@ -66,12 +66,14 @@ func (c *connection) serve() {
 			c.runBatch(batch)
 		}
 	}
-	c.input.arrivals.Suspend() // the socket may stay open for a while, but no further command is read
+	// No further command will be read, although the socket may stay open for a while. Stop other
+	// connections from waiting for this one's unread commands.
+	c.input.arrivals.Suspend()
 	if rejection, wrong := errors.AsType[errorReply](err); wrong && !c.replyMode.silent() {
 		c.out = appendReply(c.out, 2, rejection)
 	}
-	c.outbox.unblock()   // unblock a message that the client is not reading
-	c.subscriber.pause() // no more messages may follow
+	c.outbox.unblock()   // interrupt any pub/sub write that is blocked because the client is not reading
+	c.subscriber.pause() // no pub/sub message may follow the last reply
 	c.write()
 	c.revokeUndelivered()
 }
@@ -154,8 +156,9 @@ func (c *connection) fill() error {
 		}
 		c.conn.SetReadDeadline(until)
 		if c.server.stopped.Err() != nil {
-			// Shutdown interrupts reads by setting a past deadline, which the call above may just
-			// have overwritten.
+			// The server is shutting down. Shutdown interrupts reads by setting a deadline in the
+			// past, and SetReadDeadline above may just have overwritten that deadline, so fail the
+			// read here.
 			return os.ErrDeadlineExceeded
 		}
 	}
@@ -170,9 +173,10 @@ func (c *connection) fill() error {
 // hasMore reports whether input that follows the current batch has been read from the socket.
 func (c *connection) hasMore() bool {
 	if len(c.reader.rest) == 0 && c.server.options.TLS != nil && c.input.arrivals != nil {
-		// The TLS layer may have buffered more records, so read without touching the socket. The
-		// error can be ignored: it normally means that nothing is buffered, and a real error recurs
-		// in the next fill.
+		// The TLS layer may have buffered input that it has not returned yet. Fetch that input,
+		// with the outbox paused so that the read cannot block on the socket. The error can be
+		// ignored: it normally means that nothing is buffered, and a real error recurs in the next
+		// call of fill.
 		c.outbox.paused = true
 		_ = c.reader.fill()
 		c.outbox.paused = false

@@ -12,10 +12,13 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// Programs use counters for the readers of a read-write lock, or as countdown latches. Some scripts
-// also increment a counter while they acquire a lock, and return its value as a fencing token. In
-// Redis such a counter never expires. Here every key expires, so the counter would restart at 1.
-// Its values are therefore taken from the lock versions, which only increase; see [txn.newToken].
+// This file implements counters. Programs use them to count the readers of a read-write lock, or as
+// countdown latches.
+//
+// Some scripts also increment a counter while they acquire a lock, and return its value as a
+// fencing token. In Redis, such a counter never expires. In Holdfast every key expires, so the
+// counter would restart at 1 and tokens would repeat. The values of such a counter are therefore
+// taken from the service's lock versions, which only increase; see [txn.newToken].
 
 // parseInteger parses text as strictly as Redis does: it rejects a plus sign and leading zeros.
 func parseInteger(text string) (int64, error) {
@@ -44,7 +47,7 @@ func increment(tx *txn, args []string) (reply, error) {
 	}
 	if tx.token != 0 && e.noTTL && !e.incremented {
 		if result.(int64) > int64(tx.token) {
-			return nil, errChanged // another client has since received a higher token
+			return nil, errChanged // the counter has passed tx.token, so another client has a higher token; retry
 		}
 		result, e.value = int64(tx.token), strconv.FormatUint(tx.token, 10)
 	}
@@ -60,8 +63,9 @@ func incrementBy(tx *txn, args []string) (reply, error) {
 	return tx.addToCounter(args[0], by)
 }
 
-// decrementBy implements DECRBY key decrement. Semaphores use it to take permits, so it rejects a
-// counter without a TTL: that counter would expire here, and all its permits with it.
+// decrementBy implements DECRBY key decrement. It rejects a counter that has no TTL. Semaphores
+// keep their free permits in such a counter, and expect it to last forever. In Holdfast the counter
+// would expire, and the permits would be lost.
 func decrementBy(tx *txn, args []string) (reply, error) {
 	by, err := parseInteger(args[1])
 	if err != nil {
@@ -117,9 +121,10 @@ func (tx *txn) incrementsCounter() bool {
 // incrementsToken reports whether tx uses a counter as a fencing token. That is assumed if tx has
 // run INCR on a counter without a TTL and also acquires or renews a lock.
 //
-// A script that limits the number of owners can look the same, because it increments a counter and
-// acquires its lock while the count is small. finish tells the two apart: once INCR returns a large
-// token, such a script acquires nothing, so its counter stays an ordinary one.
+// A script that limits the number of owners also fits this description: it increments a counter,
+// and acquires its lock if the count is small. finish tells the two kinds apart by running the
+// script again with INCR returning a fencing token, which is a very large number. If the script
+// then acquires no lock, its counter is treated as an ordinary one.
 func (tx *txn) incrementsToken() bool {
 	return tx.incrementsCounter() &&
 		slices.ContainsFunc(tx.entries, func(e *entry) bool { return !e.counted && (e.change() == acquired || e.change() == renewed) })
@@ -128,16 +133,19 @@ func (tx *txn) incrementsToken() bool {
 // versionLockTTL is the TTL of the temporary lock that newToken acquires.
 const versionLockTTL = 30 * time.Second
 
-// maxTokenLead limits how far a token may be ahead of the versions and of the clock. The range of
-// versions is finite, and a client can set a counter to any value.
+// maxTokenLead limits how far a fencing token may exceed the latest lock version or the version
+// that corresponds to the current time, whichever is higher. A higher token raises the version
+// counter. Without a limit, a client could set its counter to a huge value and use up the finite
+// range of versions.
 const maxTokenLead = 1 << 16
 
-// newToken returns a fencing token for the counters that tx has incremented. The token is a fresh
-// version, which newToken obtains by locking a unique key. Versions only increase, so later tokens
-// are higher even if the counter expires in between.
+// newToken returns a fencing token for the counters that tx has incremented. The token is normally
+// a fresh lock version, which newToken obtains by briefly locking a unique key. Versions only
+// increase, so later tokens are higher even if the counter expires in between.
 //
-// Clients that increment a counter without acquiring its lock may have pushed it past that version.
-// The token is then the counter's next value, and floorKey is the counter's key.
+// A counter can already be ahead of that version, if clients have incremented it without acquiring
+// a lock. In that case the token is the counter's next value, and floorKey is the counter's key.
+// Otherwise floorKey is empty.
 func (tx *txn) newToken() (token uint64, floorKey string, err error) {
 	uid := tx.newUID()
 	grant, err := tx.server.trusted.Lock(tx.lockCtx, holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(versionKey(uid)), Exp: versionLockTTL})
@@ -145,7 +153,8 @@ func (tx *txn) newToken() (token uint64, floorKey string, err error) {
 		return 0, "", err
 	}
 	if _, err := tx.server.trusted.Unlock(tx.ctx, holdfast.UnlockRequest{UID: uid, Tokens: grant.Tokens}); err != nil {
-		// The token is still valid. The key is unique, and expires after versionLockTTL.
+		// Failing to release the temporary lock is harmless. The token is still valid, nobody else
+		// uses the key, and the lock expires after versionLockTTL.
 		tx.server.options.Logger.Debug("cannot release the temporary lock for a fencing token", "error", err)
 	}
 	token = grant.Tokens[0].Version

@@ -9,36 +9,41 @@ import (
 	"holdfast"
 )
 
-// Every lock expires, even if it was set without a TTL. Commands such as EXPIRE NX must still treat
-// such a lock as having no TTL, so the server has to recognize it later. It does so in two ways:
+// Every lock expires, even if its key was set without a TTL. Commands such as EXPIRE NX must still
+// treat such a lock as having no TTL, so the server has to recognize it later. It does so in two
+// ways:
 //
-//   - A new lock without a TTL is given a TTL that is noTTLOffset shorter than the default. No
-//     program requests that exact value.
-//   - When an existing lock loses its TTL, a mark is added to its note.
+//   - A new lock without a TTL is given the implicit TTL, which is noTTLOffset shorter than
+//     Options.DefaultTTL. No program requests that exact value.
+//   - When an existing lock loses its TTL, a no-TTL mark is added to its note.
 //
 // A mark can be stale. Servers built from commit 6b439c89 or earlier do not know the mark for
-// hashes, sorted sets, sets and lists, and leave it in place when they set a TTL. A mark therefore
-// counts only if the lock's age and remaining TTL add up to at least the TTL of a new lock without
-// one.
+// hashes, sorted sets, sets and lists, and leave it in place when they set a TTL. A mark is
+// therefore trusted only if the lock's age and remaining TTL add up to at least the implicit TTL.
 const (
 	noTTLOffset = 7 * time.Millisecond
-	// persistOffset is added to the TTL of a lock that loses its TTL but keeps its value.
-	// redisEvents recognizes the resulting TTL, and does not send subscribers a "set" event for it.
+	// persistOffset is added to the implicit TTL when a lock loses its TTL but keeps its value, as
+	// with PERSIST. The distinct TTL lets redisEvents tell this case from a SET without a TTL, and
+	// so avoid sending subscribers a "set" event.
 	persistOffset   = time.Millisecond
-	noTTLTolerance  = 2 * time.Millisecond // allows for rounding
-	markedTolerance = time.Second          // allows for delays between measurements on a busy server
+	noTTLTolerance  = 2 * time.Millisecond // rounding error allowed when recognizing the implicit TTL
+	markedTolerance = time.Second          // measurement error allowed for a lock with the no-TTL mark
 
-	// noTTLSuffix marks a Base64-encoded note. Servers of all versions ignore line breaks when they
-	// decode Base64.
+	// noTTLSuffix is appended to a Base64-encoded note to mark a key that has no TTL. It does not
+	// alter the value, because servers of all versions ignore line breaks when they decode Base64.
 	noTTLSuffix = "\n"
 
 	infiniteTTL = 365 * 24 * time.Hour // programs use a TTL this long, or longer, to mean no TTL
 )
 
-// The note of a structure (a hash, sorted set, set or list) cannot use noTTLSuffix, because Base64
-// would reduce its capacity. It is marked by percent-encoding one ASCII character that needs no
-// encoding. Servers of all versions decode that to the same value. New structures are marked too,
-// because a busy server may not measure their TTL precisely enough to recognize noTTLOffset.
+// These expressions handle the no-TTL mark in the note of a structure (a hash, sorted set, set or
+// list). The mark is one ASCII character that is percent-encoded although it needs no encoding, so
+// servers of all versions decode the note to the same value. needlessEscape matches the mark, and
+// beforeMark matches the text that precedes its place.
+//
+// Structures cannot be marked with noTTLSuffix, because that requires Base64, which would leave
+// less room for members. Unlike other keys, they are marked even when they are new, because a busy
+// server may not measure their TTL precisely enough to recognize noTTLOffset.
 var (
 	needlessEscape = regexp.MustCompile(`%(?:2[1-46-9A-F]|3[0-9A-CEF]|[4-6][0-9A-F]|7[0-9A-E])`)
 	beforeMark     = regexp.MustCompile(`^redis-(?:zset \S+|hash|set|list) (?:%..|[ =]|[^!-~])*`)
@@ -62,8 +67,8 @@ func (tx *txn) removeTTL(e *entry) error {
 	return err
 }
 
-// awaitsTTL reports whether e was set without a TTL earlier in the same txn, which may still give
-// it one.
+// awaitsTTL reports whether an earlier command in this txn has set e without a TTL. A later command
+// in the txn, such as EXPIRE, may still give e a TTL.
 func (e *entry) awaitsTTL() bool { return e.noTTL && e.exp != 0 }
 
 // hasNoTTL reports whether e, which has just been read from the store, was set without a TTL.
@@ -79,8 +84,10 @@ func hasNoTTLMark(note string) bool {
 	return strings.HasPrefix(note, noteMark) && strings.HasSuffix(note, noTTLSuffix) || isStructure(note) && needlessEscape.MatchString(note)
 }
 
-// newNote returns the note that stores e.value, with the no-TTL mark if it applies. The mark is
-// omitted if the note has no room for it, or no ASCII character to encode.
+// newNote returns the note in which e.value is stored. If the key has no TTL, the note may carry a
+// mark that says so; see the top of this file. The mark is omitted if the note has no room for it.
+// For a structure, the mark is a percent-encoded ASCII character, so it is also omitted if the
+// members contain no such character.
 func (e *entry) newNote() string {
 	switch marked := e.noTTL && (e.exp != 0 || hasNoTTLMark(e.note)); {
 	case marked && isStructure(e.value):

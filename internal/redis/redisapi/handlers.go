@@ -114,7 +114,9 @@ func (s *session) logIn(name, token string) reply {
 	}
 	caller := s.server.options.Keyring.Token(token)
 	if caller == nil || name != "default" && name != "" && name != caller.Name() {
-		s.input.arrivals.Suspend() // other clients' commands must not wait for this delay
+		// A failed login is answered after a delay. Other connections must not wait for this
+		// connection's commands during that delay.
+		s.input.arrivals.Suspend()
 		s.server.attempts.Delay(s.remote.String(), s.server.options.Logger, nil, s.server.ctx.Done())
 		s.input.arrivals.Resume()
 		return errWrongPass

@@ -31,7 +31,7 @@ func client(s *session, _ *job, args []string) reply {
 		return ok
 	case word == "INFO" && len(args) == 1:
 		return s.describe()
-	case (word == "NO-EVICT" || word == "NO-TOUCH") && len(args) == 2: // nothing is ever evicted
+	case (word == "NO-EVICT" || word == "NO-TOUCH") && len(args) == 2: // accepted but ignored, because keys are never evicted
 		if strings.EqualFold(args[1], "ON") || strings.EqualFold(args[1], "OFF") {
 			return ok
 		}
@@ -79,7 +79,7 @@ var parameters = []string{
 func config(_ *session, _ *job, args []string) reply {
 	switch {
 	case strings.EqualFold(args[0], "SET") && len(args) == 3 && strings.EqualFold(args[1], "notify-keyspace-events"):
-		return ok // keyspace notifications are always enabled
+		return ok // accept and ignore the setting, because keyspace notifications are always enabled
 	case strings.EqualFold(args[0], "SET"):
 		return errorf("unknown subcommand 'SET' of CONFIG: the settings are flags of holdfast serve")
 	case !strings.EqualFold(args[0], "GET"):

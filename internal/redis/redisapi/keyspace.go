@@ -30,8 +30,8 @@ const (
 // watchPause is the delay before a failed watch is restarted.
 const watchPause = 250 * time.Millisecond
 
-// valueOnlyTTL is the TTL reported in the "extended" event of a lock whose value has changed but
-// whose TTL has not.
+// valueOnlyTTL is a special TTL in an "extended" lock event. It signals that only the value of the
+// lock has changed, and that the lock has kept its TTL.
 const valueOnlyTTL = time.Millisecond
 
 // keyspaceEvents lists the Redis events that can occur for a lock.
@@ -58,8 +58,8 @@ func redisEvents(e *holdfast.Event, implicitTTL time.Duration) []string {
 
 const errNoSuchEvent = errorReply("UNSUPPORTED no messages are published on this channel: locks have the events set, expire, del and expired")
 
-// followsKeys reports whether s can receive keyspace notifications. A pattern such as * receives
-// other messages too.
+// followsKeys reports whether s can receive keyspace notifications. It is also true for a broad
+// pattern such as *, which matches ordinary channels as well.
 func (s subscription) followsKeys() bool {
 	if s.pattern {
 		return canMatchPrefix(s.name, keyspacePrefix) || canMatchPrefix(s.name, keyeventPrefix)
@@ -87,9 +87,10 @@ func keyeventChannel(database int, event string) string {
 	return keyeventPrefix + strconv.Itoa(database) + "__:" + event
 }
 
-// locks returns the lock names that s follows if s names a single key, as __keyspace@*__:job does.
-// There is one name per matching database. For a broader subscription, names is nil. canMatch is
-// false if no notification can ever match s.
+// locks returns the names of the locks whose notifications s receives, provided that s is limited
+// to a single Redis key, as the pattern __keyspace@*__:job is. The result has one name for each
+// database that s matches. If s covers more than one key, names is nil. canMatch is false if no
+// notification can ever match s.
 func (s subscription) locks() (names []string, canMatch bool) {
 	begin, key, complete := strings.Cut(s.name, ":")
 	if s.pattern && !complete {
@@ -219,7 +220,9 @@ func (k *keyspace) notify(name, event string) {
 	k.broker.deliver(message{channel: keyeventChannel(database, event), text: key, lock: name})
 }
 
-// catchUp compensates for missed events by sending "del" for each followed key that is free.
+// catchUp is called after the watch may have missed events. For each key that a client subscribes
+// to individually, it sends a "del" notification if the key is now free, so that a client waiting
+// for the release does not wait forever.
 func (k *keyspace) catchUp(ctx context.Context) {
 	for _, name := range k.broker.keysToCheck() {
 		if lock, err := k.service.Get(ctx, name); err == nil && len(lock.Holders) == 0 {

@@ -14,8 +14,8 @@ import (
 // literal prefix of the pattern, and return all matches in one reply.
 const maxListed = 10_000
 
-// scan implements SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]. Cursor 0 returns all keys,
-// so any other cursor returns none.
+// scan implements SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]. It does not paginate: a
+// call with cursor 0 returns all matching keys, and a call with any other cursor returns none.
 func scan(tx *txn, args []string) (reply, error) {
 	cursor, err := strconv.ParseUint(args[0], 10, 64)
 	if err != nil {
@@ -98,9 +98,10 @@ func (tx *txn) listed(prefix string) ([]listedLock, error) {
 // plainNames is the set of lock names that are not encoded; see keyMark.
 var plainNames = storeapi.Scope{{Prefix: keyMark, Allowed: false}, {Prefix: "", Allowed: true}}
 
-// appendListed appends the locks whose names start with namePrefix. If namePrefix is not encoded
-// (see keyMark), it skips the encoded names, which include all keys of other databases. prefix is
-// the corresponding Redis key prefix, for the error message.
+// appendListed appends to locks the held locks whose names start with namePrefix. Names that start
+// with keyMark are skipped unless namePrefix starts with keyMark too; these are encoded names,
+// which include all keys of databases other than 0. prefix is the Redis key prefix that corresponds
+// to namePrefix, and is used only in an error message.
 func (tx *txn) appendListed(locks []listedLock, namePrefix, prefix string) ([]listedLock, error) {
 	var scope storeapi.Scope
 	if !strings.HasPrefix(namePrefix, keyMark) {
@@ -124,9 +125,12 @@ func (tx *txn) appendListed(locks []listedLock, namePrefix, prefix string) ([]li
 
 const globChars = `*?[\` // the metacharacters of glob patterns
 
-// literalPrefix returns the prefix shared by all keys that match pattern. The prefix stops before
-// any byte that is not valid UTF-8. On its own, such a byte would be percent-encoded in the lock
-// name. In a matching key, it may be the start of a valid character, which is not encoded.
+// literalPrefix returns the part of pattern before its first glob metacharacter, which is a prefix
+// of every matching key.
+//
+// The prefix also stops before a byte that is not valid UTF-8, because it would otherwise map to
+// the wrong lock names. At the end of a prefix, such a byte is percent-encoded. In a complete key,
+// the same byte may start a valid character, which is not encoded.
 func literalPrefix(pattern string) string {
 	end := strings.IndexFunc(pattern, func(r rune) bool { return strings.ContainsRune(globChars, r) || r == utf8.RuneError })
 	if end < 0 {

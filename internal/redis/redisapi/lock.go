@@ -11,13 +11,15 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// LOCK value milliseconds wait key [key ...] is a Holdfast extension that waits in the queue where
-// SET NX would fail. The value identifies the owner, so retrying the command returns the same hold,
-// or resumes waiting at the same queue position.
+// This file implements "LOCK value milliseconds wait key [key ...]", a command that Redis does not
+// have. It acquires locks like SET NX, but waits in the queue if a key is taken. The value
+// identifies the owner, so retrying the command returns the same hold, or resumes waiting at the
+// same queue position.
 //
 // Client libraries time out on slow commands, so programs call LOCK repeatedly with a short wait.
-// Between calls, the request stays in the queue for keepPosition. If it is granted during that
-// time, the grant is revoked immediately and the keys go to the next waiter.
+// After each call, the request stays in the queue for the duration keepPosition, so that the next
+// call keeps its place. If the request is granted between two calls, the grant is revoked
+// immediately and the keys go to the next waiter.
 
 const (
 	minOwner     = 16 // minimum length of the value, so that clients do not collide by chance

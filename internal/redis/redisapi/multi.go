@@ -112,7 +112,7 @@ func execute(s *session, j *job, _ []string) reply {
 			e.compared = true
 		}
 		results := list{}
-		s.database, s.replyMode = database, mode // undo the effects of an earlier attempt
+		s.database, s.replyMode = database, mode // undo any SELECT or CLIENT REPLY of an earlier attempt
 		for _, one := range t.steps {
 			result, err := one.run(tx)
 			tx.database = s.database // SELECT applies to later commands, and persists after EXEC
@@ -136,7 +136,9 @@ func execute(s *session, j *job, _ []string) reply {
 		}
 		s.replyMode.next()
 		if all, done := result.(list); done && mode.silent() {
-			// If the transaction contains CLIENT REPLY ON, send the replies from that point on.
+			// Replies were suppressed when EXEC started, but a queued CLIENT REPLY ON may have
+			// enabled them. Send the replies of the commands from that one on individually, instead
+			// of as an array.
 			j.silent = len(all) == 0
 			result = multiReply(all)
 		}

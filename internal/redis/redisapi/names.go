@@ -71,10 +71,11 @@ func isText(key string) bool {
 	return key != "" && utf8.ValidString(key) && !strings.ContainsFunc(key, unicode.IsControl)
 }
 
-// A Redis value is an arbitrary byte string, but the note that stores it must be text. A value that
-// is valid UTF-8 is stored unchanged. Any other value, and a value that starts with noteMark, is
-// stored as noteMark followed by Base64. So is the empty value, because an empty note would leave
-// the previous note in place.
+// noteMark is the prefix of a note that holds a Base64-encoded value. A Redis value is an arbitrary
+// byte string, but the lock note that stores it must be text. Most values are stored unchanged. A
+// value is encoded if it is not valid UTF-8, if it starts with noteMark itself, or if it is empty.
+// The empty value needs encoding because the service treats an empty note as "keep the previous
+// note".
 const noteMark = "base64:"
 
 func noteOf(value string) string {
@@ -95,14 +96,14 @@ func valueOf(note string) string {
 		}
 	}
 	if isStructure(note) {
-		return needlessEscape.ReplaceAllStringFunc(note, unescaped) // remove the no-TTL mark; see expiry.go
+		return needlessEscape.ReplaceAllStringFunc(note, unescaped) // remove the escape that marks a key without a TTL; see expiry.go
 	}
 	return note
 }
 
 // uidMark appears in the UID of every lock acquired over the Redis protocol, after any prefix that
-// the client's access token requires. Locks without it were acquired over HTTP. Their notes are not
-// Redis values, and a Redis client must not release them by accident.
+// the client's access token requires. It distinguishes these locks from locks acquired over HTTP,
+// whose notes are not Redis values, and which a Redis client must not release by accident.
 const uidMark = "redis-client/"
 
 func takenByRedisClient(uid string) bool { return strings.Contains(uid, uidMark) }
@@ -117,6 +118,6 @@ func valueIn(h *holdfast.Holder) string {
 
 func valueOfHTTPLock(uid string) string { return "holdfast uid " + uid }
 
-// versionKey returns a key that only uid locks, in order to obtain a version. No Redis key maps to
-// this name.
+// versionKey returns the key of the temporary lock that newToken acquires to obtain a fresh
+// version. The key is unique to uid, and no Redis key maps to it.
 func versionKey(uid string) string { return keyMark + "version:" + uid }

@@ -41,12 +41,14 @@ type effect int
 
 const (
 	reads        effect = iota + 1
-	acquires            // acquires locks, but changes none that is held
+	acquires            // can acquire free locks, but cannot change a held lock
 	changes             // can change a held lock, or publishes messages
-	acquiresIfNX        // acquires if the NX option is given, and changes otherwise
+	acquiresIfNX        // like acquires if the command has the NX option, and like changes otherwise
 )
 
-// with resolves acquiresIfNX according to args, and returns other effects unchanged.
+// with returns the effect of a command that is called with args. For acquiresIfNX, the result is
+// acquires if args contain the NX option, and changes if they do not. Any other effect is returned
+// unchanged.
 func (e effect) with(args []string) effect {
 	if e != acquiresIfNX {
 		return e
@@ -57,25 +59,29 @@ func (e effect) with(args []string) effect {
 	return changes
 }
 
-// order enforces the rules above for all connections of a server.
+// order decides in which order the commands from all connections of a server run. It enforces the
+// three rules at the top of this file.
 type order struct {
-	latches  latch.Manager
-	yielding latch.Manager // the commands that have yielded, sorted by rule 3
+	latches latch.Manager
+	// yielding queues the commands that have let earlier commands go first (rule 2), in the order
+	// that rule 3 gives them.
+	yielding latch.Manager
 
-	// begun counts, per key, how often a command that can change a held lock has acquired the
-	// latch. A command that yields compares the counts to learn whether its reads may be stale.
-	// Keys are mapped to counters by hash.
+	// begun counts, per key, the commands that have acquired the key's latch and can change a held
+	// lock. A command that lets others go first (see yield) reads the counts before and after it
+	// waits. If they differ, the locks that it has read may have changed. Keys are mapped to
+	// counters by hash.
 	begun [1 << 10]atomic.Uint32
 }
 
-// ticket is one command's position in the order.
+// ticket tracks one command's place in the order in which the commands on the same keys run.
 type ticket struct {
 	order   *order
 	from    *input
 	values  []string     // the arguments of a script; see reliesOnLock
-	names   []latch.Name // nil if the command is not ordered
+	names   []latch.Name // the latches of the command's keys; nil if the command needs no ordering
 	changes bool         // whether the command can change a held lock
-	guard   *latch.Guard // nil if no later command has to wait
+	guard   *latch.Guard // its place in the latch queues; nil if no later command has to wait for it
 	yielded bool         // whether yield has been called
 	rank    *latch.Guard // position in order.yielding; nil unless yield had to wait
 }
@@ -107,14 +113,16 @@ func (o *order) counter(name latch.Name) *atomic.Uint32 {
 	return &o.begun[name%latch.Name(len(o.begun))]
 }
 
-// count records that the command has acquired its latches.
+// count increments the order.begun counter of each of the command's keys. Commands that are waiting
+// in yield thereby learn that this command may change those keys.
 func (t *ticket) count() {
 	for _, name := range t.names {
 		t.order.counter(name).Add(1)
 	}
 }
 
-// activity returns a number that changes whenever count is called for one of the command's keys.
+// activity returns the sum of the order.begun counters of the command's keys. The sum changes
+// whenever a command that can change a held lock starts on one of those keys.
 func (t *ticket) activity() (sum uint32) {
 	for _, name := range t.names {
 		sum += t.order.counter(name).Load()
@@ -129,8 +137,9 @@ func (t *ticket) enqueue() {
 	}
 }
 
-// await waits for the latches. After a timeout, the command runs anyway, and the service preserves
-// the order as far as it can.
+// await waits until the command has acquired the latches of its keys, for at most latchTimeout.
+// After a timeout, the command runs without them, and only the lock service's own, weaker ordering
+// applies.
 func (t *ticket) await(ctx context.Context) {
 	if t.guard == nil {
 		return
@@ -141,9 +150,10 @@ func (t *ticket) await(ctx context.Context) {
 	}
 }
 
-// yield applies rules 2 and 3 to a command that is about to set ttl, which is zero if it sets none.
-// It reports whether other commands may have changed the locks in the meantime. Only the first call
-// waits.
+// yield lets commands that reached the server earlier run before this one; see rules 2 and 3 at the
+// top of this file. ttl is the TTL that the command is about to set, or zero if it sets none. yield
+// reports whether other commands may have changed the command's locks while it waited. A command
+// yields only once; later calls return false immediately.
 func (t *ticket) yield(ctx context.Context, ttl time.Duration) bool {
 	if t.names == nil || t.yielded {
 		return false
@@ -166,13 +176,16 @@ func (t *ticket) yield(ctx context.Context, ttl time.Duration) bool {
 		stepBack()
 	}
 
-	// Queue for the latch again. By the time it is acquired, every earlier command has either run
-	// or is itself queued in order.yielding.
+	// This command has released its latches to let earlier commands run, so queue for them again.
+	// By the time they are acquired, every earlier command has either run or is itself waiting in
+	// order.yielding.
 	t.enqueue()
 	t.await(ctx)
 	if !t.rank.IsFirst() {
 		t.releaseLatch()
-		t.from.arrivals.Suspend()             // a command with a lower rank may be waiting for this connection
+		// A command ahead of this one in order.yielding may be waiting for this connection's input
+		// to be handled. Suspend that wait, so that the two commands do not block each other.
+		t.from.arrivals.Suspend()
 		_ = t.rank.Acquire(ctx, latchTimeout) // proceed after a timeout, as in await
 		t.from.arrivals.Resume()
 		t.enqueue()
@@ -180,7 +193,7 @@ func (t *ticket) yield(ctx context.Context, ttl time.Duration) bool {
 	}
 	changed := t.activity() != before
 	if t.changes {
-		t.count() // notify the commands that are still yielding
+		t.count() // tell the commands still waiting in yield that these keys may change
 	}
 	return changed
 }
@@ -195,8 +208,9 @@ func (t *ticket) end() {
 	t.rank.Release()
 }
 
-// reliesOnLock reports whether tx acquires, renews or confirms a lock. A script confirms a lock if
-// it changes nothing and finds that the lock's value is one of its arguments.
+// reliesOnLock reports whether the client will assume that it holds a lock once tx has succeeded.
+// That is the case if tx acquires or renews a lock. It is also the case if tx is a script that only
+// checks ownership: it changes nothing, and finds that a lock's value is one of its arguments.
 //
 // ttl is the shortest TTL that tx sets. It is zero if tx also releases a lock, or changes one
 // without setting a TTL.

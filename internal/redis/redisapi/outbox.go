@@ -33,7 +33,7 @@ type outbox struct {
 
 	paused  bool        // makes Read fail with a timeout instead of reading
 	written uint64      // total bytes passed to Write
-	direct  atomic.Bool // Write is writing to the socket itself
+	direct  atomic.Bool // a Write call is writing directly to the socket, bypassing the queue
 
 	// queueing is set while flush is running. During that time, only flush may set the failure
 	// field.

@@ -16,8 +16,8 @@ import (
 
 const (
 	maxOutgoing   = 4096                  // messages queued for other servers
-	maxBundle     = 64 << 10              // bytes of channel names and payloads per announcement
-	bundleTimeout = 30 * time.Millisecond // how long an unresponsive server can delay the next bundle
+	maxBundle     = 64 << 10              // bytes of channel names and payloads sent to other servers in one batch
+	bundleTimeout = 30 * time.Millisecond // how long to wait for other servers before sending the next batch
 )
 
 type message struct {
@@ -134,8 +134,9 @@ func (b *broker) subscribers(channel string) (n int) {
 func (b *broker) send() {
 	for {
 		b.mu.Lock()
-		// A bundle is a JSON array of [channel, text] pairs, which distinguishes it from other
-		// announcements: those are JSON objects.
+		// Messages are sent to the other servers in a bundle, which is a JSON array of [channel,
+		// text] pairs. All other announcements between servers are JSON objects, so a receiver can
+		// tell them apart.
 		var bundle [][2][]byte
 		size := 0
 		for len(b.outgoing) > 0 && size < maxBundle {

@@ -69,7 +69,7 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 	}
 	one := step{keys: s.names(keys), effect: changes, values: rest}
 	switch {
-	case read == nil: // an earlier command in the same MULTI may load the script
+	case read == nil: // not cached yet, but an earlier command in the same MULTI may load the script
 		one.run = func(tx *txn) (reply, error) {
 			loaded, err := s.scriptStep(command, args)
 			if err != nil {

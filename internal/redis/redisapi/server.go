@@ -118,7 +118,7 @@ type Server struct {
 	process      string // random string that makes this process's UIDs unique
 	uids         atomic.Uint64
 	clients      atomic.Int64 // ID of the most recent connection
-	unread       atomic.Int64 // see outbox
+	unread       atomic.Int64 // bytes of replies queued in the outboxes of all clients
 	handshakeLog logs.Throttle
 	warnOnce     sync.Once // for the warning about keys without a TTL
 

@@ -87,9 +87,11 @@ type job struct {
 	granted  holdfast.UnlockRequest
 	silent   bool // the reply is suppressed; see replyMode
 	waits    bool // the command may block
-	barrier  bool // runs after all earlier commands, and before the next one is read
+	barrier  bool // the job runs after all earlier commands, and before the next command is read
 
-	needsLatch bool // can change a held lock and has not yet queued for its latches; see input
+	// needsLatch is set while the job can change a held lock but has not yet queued for the latches
+	// of its keys. Commands on other connections may be waiting for it to queue; see [input].
+	needsLatch bool
 }
 
 // prepare converts a command to a job. Commands that affect only the session are executed
@@ -135,7 +137,7 @@ type step struct {
 	values []string // a script's ARGV
 	effect effect
 	anyKey bool // the command may also access keys that it does not declare
-	blind  bool // see [txn]
+	blind  bool // the command may acquire a key without reading it first; see txn.blind
 	run    func(tx *txn) (reply, error)
 }
 
@@ -156,7 +158,7 @@ func (s *session) prepareStep(j *job, name string, args []string) {
 	}
 }
 
-// step parses a key command or a script call.
+// step parses a command that accesses keys, or a call of a script, into a step that a txn can run.
 func (s *session) step(name string, args []string) (step, error) {
 	if isScript(name) {
 		return s.scriptStep(name, args)
@@ -169,8 +171,9 @@ func (s *session) step(name string, args []string) (step, error) {
 	if err != nil {
 		return step{}, err
 	}
-	// These commands have no key arguments but must still run after earlier commands. For PUBLISH,
-	// that is because the message may announce a release.
+	// These commands have no key arguments, but must still run after all earlier commands of the
+	// connection. KEYS and SCAN can read any key. PUBLISH may announce the release of a lock, so it
+	// must not overtake the command that releases the lock.
 	anyKey := name == "KEYS" || name == "SCAN" || name == "PUBLISH"
 	keys := s.names(c.keys.of(args))
 	return step{keys: keys, effect: c.effect.with(args), anyKey: anyKey, blind: true, run: func(tx *txn) (reply, error) { return c.run(tx, args) }}, nil
@@ -205,8 +208,9 @@ func (s *session) withRetries(j *job, st step) func() (reply, holdfast.UnlockReq
 		for range maxAttempts {
 			*tx = txn{access: access, database: database, blind: st.blind, attempt: known}
 			result, err := reply(nil), tx.prefetch(st.keys)
-			// Ignore prefetch errors other than an outage. An error such as a missing permission
-			// matters only if the command uses that key, and it then occurs again.
+			// Run the step even if prefetch has failed, unless the service is unavailable. Any
+			// other error, such as a missing permission for one key, matters only if the step
+			// actually uses that key, and in that case the step gets the same error itself.
 			if holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 				result, err = st.run(tx)
 			}

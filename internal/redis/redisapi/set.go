@@ -70,7 +70,7 @@ func parseTTLOption(command, option, text string) (time.Duration, error) {
 	if n <= 0 {
 		return 0, errorf("invalid expire time in '%s' command", command)
 	}
-	// A key whose deadline is in the past expires as soon as possible.
+	// An absolute expiry time can be in the past. Such a key gets the minimum TTL of 1 ms.
 	return max(toTTL(n, unit, absolute), time.Millisecond), nil
 }
 

@@ -30,12 +30,13 @@ const (
 	plainText = "string"
 )
 
-// jobQueues recognizes the keys that the job queues Sidekiq, Resque, RQ and Celery write before
-// they enqueue their first job, or when they schedule one. These writes are rejected, because the
-// jobs may be small enough to fit in a lock, and would then be lost when it expires.
+// jobQueues matches the writes that the job queues Sidekiq, Resque, RQ and Celery make before they
+// enqueue their first job, or when they schedule one. The server rejects these writes. Otherwise
+// jobs that are small enough would be stored as the value of a lock, and would be lost when the
+// lock expires.
 //
-// The expression is matched against "TYPE KEY FIRST-MEMBER". The member is included because a
-// semaphore may have the same key as a job schedule, but its members are not JSON objects.
+// The expression is matched against "TYPE KEY FIRST-MEMBER". The first member distinguishes a job
+// schedule, whose members are JSON objects, from a semaphore that happens to use the same key.
 var jobQueues = regexp.MustCompile(`^set (.*:)?queues |^set _kombu\.binding\.|^zset (.*:)?schedule \{`)
 
 const errWrongType = errorReply("WRONGTYPE Operation against a key holding the wrong kind of value")
@@ -91,7 +92,7 @@ func (tx *txn) members(key, kind string) (*entry, []member, error) {
 func (tx *txn) setMembers(e *entry, kind string, members []member) error {
 	err := e.checkWritable()
 	switch {
-	case len(members) == 0 && (err != nil || !e.exists): // it was already empty
+	case len(members) == 0 && (err != nil || !e.exists): // there are no members to remove
 		return nil
 	case len(members) == 0:
 		return e.remove()
@@ -114,7 +115,7 @@ func (tx *txn) setMembers(e *entry, kind string, members []member) error {
 		}
 	}
 	if kind == sortedSet && e.exists && strings.HasSuffix(e.value, string(text[head:])) && strings.Count(e.value, " ") == len(members)+1 {
-		return nil // only the clock would change
+		return nil // the members are unchanged, so do not write just to update the set's clock
 	}
 	if len(text) > holdfast.MaxNote {
 		return redislua.Unsupportedf("no room for %d members: they take %d bytes, and a lock has room for %d. For more owners, use shared "+
@@ -125,7 +126,9 @@ func (tx *txn) setMembers(e *entry, kind string, members []member) error {
 			return redislua.Unsupportedf("'%s' is about the jobs of a queue. "+redislua.OtherData, excerpt(name))
 		}
 		e.exp = tx.defaultTTL()
-		e.claimed = kind == hash || kind == sortedSet // these types list the owners of a lock
+		// Lock libraries use hashes and sorted sets to list the owners of a lock, so creating one
+		// counts as acquiring a lock, like SET NX.
+		e.claimed = kind == hash || kind == sortedSet
 		if kind == listType {
 			// Wake the blocked clients. They block only on empty lists, so only a new list needs
 			// this.

@@ -15,7 +15,7 @@ import (
 
 const (
 	maxUndelivered      = 1024    // queued messages; a client with more is disconnected
-	maxUndeliveredBytes = 1 << 20 // the corresponding limit in bytes
+	maxUndeliveredBytes = 1 << 20 // bytes of queued messages; a client with more is disconnected
 	maxSubscriptions    = 4096    // per client
 	maxChannel          = holdfast.MaxKey + len("__keyspace@15__:")
 )
@@ -26,18 +26,19 @@ type subscriber struct {
 	conn     net.Conn
 	queue    chan []byte
 	queued   atomic.Int64 // bytes in queue
-	closing  sync.Once    // closes the connection
+	closing  sync.Once    // ensures that disconnect closes the connection only once
 	protocol int          // guarded by broker.mu
 
-	// callers maps each subscription to the caller that made it, which is nil without an auth file.
-	// Only the connection's goroutine modifies the map, and it holds broker.mu to do so.
+	// callers maps each subscription to the authenticated caller that made it. The caller is nil if
+	// the server has no auth file. Only the connection's goroutine modifies the map, and it holds
+	// broker.mu to do so.
 	callers       map[subscription]*auth.Caller
 	stopAuthWatch func() // unregisters checkPermissions
 
 	// writing is held while data is written to the connection. SUBSCRIBE holds it until its reply
 	// has been written, so that no message from the channel precedes the reply.
 	writing sync.Mutex
-	paused  bool // whether the connection's goroutine holds writing
+	paused  bool // whether pause has locked the writing mutex
 }
 
 func newSubscriber(b *broker, keyring *auth.Keyring, conn net.Conn, protocol int) *subscriber {
@@ -55,7 +56,7 @@ func newSubscriber(b *broker, keyring *auth.Keyring, conn net.Conn, protocol int
 			s.writing.Unlock()
 			s.queued.Add(-int64(len(text)))
 			if err != nil {
-				s.conn.Close() // the connection's goroutine then calls close
+				s.conn.Close() // the goroutine that serves the connection notices this and calls s.close
 			}
 		}
 	}()
@@ -218,9 +219,11 @@ func (s *session) subscribe(to subscription) error {
 	}
 	r.broker.mu.Lock()
 	defer r.broker.mu.Unlock()
-	err := s.maySubscribe(to) // under the lock, so that checkPermissions cannot miss the subscription
+	// Check the permission while holding broker.mu. If the auth file changes after this check,
+	// checkPermissions is then certain to see the new subscription.
+	err := s.maySubscribe(to)
 	if followsKeys && (err != nil || r.broker.table(to.pattern)[to.name][r]) {
-		r.broker.keyspace.end() // undo begin, since no subscription is added
+		r.broker.keyspace.end() // undo keyspace.begin above, because no subscription is added
 	}
 	if err == nil {
 		r.callers[to] = s.caller

@@ -14,8 +14,9 @@ import (
 func (tx *txn) transact(toCompare, toAcquire, toChange []*entry) error {
 	ctx := tx.lockCtx
 	if !slices.ContainsFunc(toAcquire, (*entry).isLock) && slices.ContainsFunc(toChange, (*entry).isLock) && !slices.ContainsFunc(toChange, (*entry).hasNewOwner) {
-		// The txn changes a held lock, and the keys that it creates are only markers (see isLock).
-		// Write them even if the client has disconnected, because it may retry and look for them.
+		// The txn changes a held lock but acquires none: any keys that it creates are counters or
+		// markers (see isLock). Commit it even if the client has disconnected, because the client
+		// may retry its script and look for those keys.
 		ctx = tx.ctx
 	}
 	t := storeapi.Transaction{Owner: tx.newUID(), Keep: ctx == tx.ctx}
@@ -23,7 +24,7 @@ func (tx *txn) transact(toCompare, toAcquire, toChange []*entry) error {
 		t.Floor = tx.token
 	}
 	for _, e := range toCompare {
-		if !e.held || e.uid != "" { // skip keys that are reserved for a waiter
+		if !e.held || e.uid != "" { // a key that is only reserved for a queued request has no holder to compare
 			t.Changes = append(t.Changes, storeapi.Update{UID: e.uid, Token: holdfast.Token{Key: e.key, Version: e.version}, Note: e.note})
 		}
 	}
@@ -45,9 +46,9 @@ func (tx *txn) transact(toCompare, toAcquire, toChange []*entry) error {
 	return err
 }
 
-// isLock reports whether the change to e concerns a lock, as opposed to a counter or a marker. A
-// marker is a key that is created without NX. Some scripts release a lock and leave a marker under
-// another key, such as a record of the release or a list that wakes a waiting client.
+// isLock reports whether e is used as a lock, as opposed to a counter or a marker. A marker is a
+// key that is created without NX. For example, some scripts release a lock and then create a marker
+// under another key, to record the release or to wake a waiting client.
 func (e *entry) isLock() bool { return !e.counted && (e.held || e.claimed) }
 
 // hasNewOwner reports whether e is a held structure that has grown, which is taken to mean that it
@@ -63,8 +64,8 @@ func (tx *txn) changeHeld(entries []*entry) error {
 	if slices.ContainsFunc(entries, (*entry).hasNewOwner) {
 		ctx = tx.lockCtx
 	}
-	// The transaction acquires nothing and so needs no Owner, but a leader built from commit
-	// 6b439c89 rejects a transaction without one.
+	// Owner is set only for compatibility. The transaction acquires nothing and so needs no owner,
+	// but a leader built from commit 6b439c89 rejects a transaction without one.
 	done, err := tx.server.service.Transact(ctx, storeapi.Transaction{Owner: tx.newUID(), Changes: lists.Map(entries, (*entry).update), Keep: true})
 	if err == nil && !done.Done {
 		return errChanged

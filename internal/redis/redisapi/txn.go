@@ -35,7 +35,7 @@ func (a *access) uidPrefix() string {
 	if a.caller == nil {
 		return uidMark
 	}
-	return a.caller.UID() + uidMark // the prefix can change when the auth file is reloaded
+	return a.caller.UID() + uidMark // not cached, because reloading the auth file can change the caller's UID prefix
 }
 
 // mayRead returns an error if the client is permitted neither to lock nor to list key.
@@ -74,7 +74,7 @@ type txn struct {
 
 	readOnly bool // set while a read-only script runs
 
-	granted holdfast.UnlockRequest // the request that would release the acquired locks
+	granted holdfast.UnlockRequest // the unlock request that would release the locks that tx has acquired
 
 	messages []message // published after the commit
 }
@@ -83,20 +83,24 @@ type txn struct {
 type attempt struct {
 	snapshot map[string]holdfast.Lock // the states of several keys, read atomically
 
-	// token is the new value for counters that serve as fencing tokens, or zero if there are none.
+	// token is the fencing token that INCR returns in this txn, in place of the counter's next
+	// value. It is zero if the txn uses no counter as a fencing token; see newToken.
 	token uint64
 
-	// floorKey is the key of a counter whose token is higher than any version so far. If it is set,
-	// the commit raises the version counter to the token.
+	// floorKey is set if token is higher than every version that the service has issued, and names
+	// the counter that made it so high. The commit must then raise the service's version counter to
+	// token, so that later tokens are higher still.
 	floorKey string
 
-	// tokenBlockedReads holds the entries of an attempt that was given a token for its counter and
-	// then acquired no lock. While later attempts read the same states, the counter is treated as
-	// an ordinary one; see incrementsToken.
+	// tokenBlockedReads holds the entries read by an earlier attempt in which INCR returned a
+	// fencing token and the script then acquired no lock. Such a script probably uses its counter
+	// to limit the number of owners; see incrementsToken. As long as later attempts read the same
+	// lock states, INCR therefore increments the counter normally.
 	tokenBlockedReads []*entry
 
-	// rejected contains the keys that could not be acquired. The value is true if the key is
-	// reserved for a waiter, in which case it may appear to be free.
+	// rejected contains the keys that earlier attempts could not acquire. The value is false if the
+	// key had a holder. It is true if the key was reserved for a queued request, in which case a
+	// read may show the key as free.
 	rejected map[string]bool
 }
 
@@ -162,8 +166,8 @@ func (tx *txn) loadName(key string) (*entry, error) {
 // prefetch reads a snapshot of keys, which the txn is about to access.
 func (tx *txn) prefetch(keys []string) error {
 	if len(keys) < 2 || len(keys) > holdfast.MaxKeys || tx.entries != nil || tx.snapshot != nil {
-		// Skip the snapshot. If the keys are then read one by one, isTorn detects possibly
-		// inconsistent reads.
+		// No snapshot is needed or possible, so the keys are read one by one. isTorn later detects
+		// whether those reads may be inconsistent.
 		return nil
 	}
 	return tx.readSnapshot(keys)
@@ -187,10 +191,10 @@ func (tx *txn) readSnapshot(keys []string) error {
 	return nil
 }
 
-// isTorn reports whether the result of tx may be based on an inconsistent view of its keys. err is
-// the error of its commands. The view may be inconsistent if the keys were read at different times.
-// A commit would validate those reads, but there is none if tx changes nothing or has failed with
-// an error reply.
+// isTorn reports whether the result of tx may rest on an inconsistent view of its keys, because the
+// keys were read at different times and nothing will validate those reads. A commit normally
+// validates them, but no commit takes place if tx changes nothing or if its commands have failed
+// with an error reply. err is the error of the commands.
 func (tx *txn) isTorn(err error) bool {
 	if tx.separateReads == 0 || len(tx.entries) < 2 || len(tx.entries) > holdfast.MaxKeys {
 		return false
@@ -289,7 +293,7 @@ func (e *entry) checkWritable() error {
 // These errors make withRetries run the txn again.
 var (
 	errChanged = errors.New("a lock has changed") // a conflict with another client
-	errAgain   = errors.New("more is known now")  // the next attempt has more information; see [attempt]
+	errAgain   = errors.New("more is known now")  // the txn must run again with newer information; see [attempt]
 )
 
 // finish commits tx and publishes its messages. err is the error of its commands; if it is not nil,
@@ -335,7 +339,8 @@ func (tx *txn) commit() error {
 	switch {
 	case len(rest) == 0:
 		return nil
-	// Skip the single-key shortcuts below, because only transact can raise the version counter.
+	// The commit must raise the version counter (see floorKey), which only transact can do. This
+	// empty case skips the single-key shortcuts below.
 	case tx.floorKey != "":
 	case one && len(free) == 1:
 		return tx.acquire(free[0])

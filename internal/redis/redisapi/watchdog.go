@@ -15,8 +15,10 @@ import (
 
 const (
 	checkInterval = 50 * time.Millisecond
-	// After eagerChecks checks, a connection is probed for a disconnect only on every tenth check,
-	// because thousands of clients may be waiting for a lock.
+	// eagerChecks limits how often the watchdog probes a connection for a disconnect. Once a
+	// command has been running for eagerChecks watchdog checks, its connection is probed only on
+	// every tenth check, because probing thousands of clients that wait for a lock would be
+	// expensive.
 	eagerChecks = 10
 
 	// halfClosedTime is how long a command may keep running after its client has closed its sending

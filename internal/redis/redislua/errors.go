@@ -3,7 +3,7 @@ package redislua
 import "fmt"
 
 // luaError is an error that a script raises or causes. Scripts inspect the errors that they catch,
-// so value matches what Redis produces.
+// so the caught value must be the same as in Redis.
 type luaError struct {
 	value value // what pcall and xpcall catch
 	reply Error // what the client receives if the script does not catch the error
@@ -40,8 +40,9 @@ func (e *evaluator) lineAt(level float64) int {
 	return 0
 }
 
-// raise implements error(value, level). A string or a number is prefixed with the position at
-// level, unless level is 0.
+// raise implements Lua's error(value, level). If value is a string or a number, it is prefixed with
+// a line number. level selects the function whose line is used: 1 is the function that called
+// error, 2 is its caller, and 0 omits the prefix.
 func raise(e *evaluator, args []value) value {
 	raised := at(args, 0)
 	level := e.integerOr(at(args, 1), 1)
@@ -100,8 +101,8 @@ func (e *evaluator) catch(run func() value) (result value, failure *luaError) {
 	return run(), nil
 }
 
-// callProtected calls the Lua value in its first argument on behalf of pcall or xpcall, and catches
-// any error.
+// callProtected calls the Lua value called with args, and catches any error that the call raises.
+// pcall and xpcall are built on it.
 func (e *evaluator) callProtected(called value, args []value) (value, *luaError) {
 	return e.catch(func() value {
 		e.enterFunction()
@@ -122,8 +123,8 @@ func succeeded(result value) value {
 	return &multiValue{[]value{true, result}}
 }
 
-// pcall implements pcall(f, ...). As in Redis, it returns the field "err" of an error reply instead
-// of the table.
+// pcall implements pcall(f, ...). If f fails with a Redis error reply, which is a table with the
+// field "err", pcall returns the text in that field instead of the table, as Redis does.
 func pcall(e *evaluator, args []value) value {
 	e.check(len(args) > 0, "bad argument: a value is needed")
 	result, failure := e.callProtected(args[0], args[1:])

@@ -28,7 +28,9 @@ type scope struct {
 	variables []variable
 	outer     *scope
 
-	captured bool // a closure refers to the scope, so later declarations need a new one
+	// captured is set once a closure refers to the scope. Variables that are declared afterwards go
+	// into a new scope, so that the closure does not see them.
+	captured bool
 }
 
 type variable struct {
@@ -67,7 +69,7 @@ type evaluator struct {
 	depth  int
 	random randomState
 
-	line    int   // the line of the running statement; 0 while pcall itself is the running function
+	line    int   // line of the running statement; 0 directly inside pcall, which has no line
 	callers []int // the line of each active call, outermost first
 
 	returned value // the values of the last return statement
@@ -153,7 +155,8 @@ func (e *evaluator) step() {
 	}
 }
 
-// scan charges for examining a string, at one step per 64 bytes.
+// scan counts the work of examining a string of the given length against the script's limit,
+// maxSteps. Every 64 bytes count as one step.
 func (e *evaluator) scan(bytes int) {
 	e.steps += bytes / 64
 	if bytes >= 64 {
@@ -169,7 +172,8 @@ func (e *evaluator) allocate(bytes int) {
 	}
 }
 
-// enter charges one step and one level of nesting. It must be paired with leave.
+// enter is called before evaluating a nested expression or block. It counts one step against
+// maxSteps and one level against maxDepth, and must be paired with leave.
 func (e *evaluator) enter() {
 	e.depth++
 	if e.depth > maxDepth {
@@ -224,7 +228,9 @@ func (e *evaluator) statement(statement ast.Stmt, s *scope) completion {
 			return nil
 		})
 	case *ast.RepeatStmt:
-		until := &ast.IfStmt{Condition: st.Condition, Then: []ast.Stmt{&ast.BreakStmt{}}} // the condition sees the body's locals
+		// Evaluate the condition as a final "if condition then break" in the loop body, because Lua
+		// lets the condition use the body's local variables.
+		until := &ast.IfStmt{Condition: st.Condition, Then: []ast.Stmt{&ast.BreakStmt{}}}
 		until.SetLine(st.Condition.Line())
 		return e.loop(append(slices.Clip(st.Stmts), until), func() *scope { return s })
 	case *ast.NumberForStmt:

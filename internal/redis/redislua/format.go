@@ -11,8 +11,8 @@ import (
 // directives. Its groups are the flags, the width, and the precision including its dot.
 var formatPart = regexp.MustCompile(`%([-+ #0]{0,5})([0-9]{0,2})(\.[0-9]{0,2})?[a-zA-Z%]|[^%]+|%`)
 
-// directive is a conversion such as %-5d. Redis passes it to C's sprintf, which differs from
-// package fmt: widths count bytes, and flags apply to fewer conversions.
+// directive is a string.format conversion such as %-5d. It cannot simply be passed to package fmt,
+// because Redis uses C's sprintf, in which widths count bytes and flags apply to fewer conversions.
 type directive struct {
 	flags     string
 	width     int
@@ -135,7 +135,8 @@ func (d directive) formatInteger(n float64) string {
 	return d.pad(prefix + digits)
 }
 
-// formatFloat leaves the conversion to package fmt, which agrees with C once a precision is given.
+// formatFloat formats n for the verbs e, E, f, g and G. It uses package fmt, which produces the
+// same text as C's sprintf provided that the precision is explicit.
 func (d directive) formatFloat(n float64) string {
 	precision := d.precision
 	switch {

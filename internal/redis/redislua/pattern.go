@@ -8,7 +8,9 @@ type matcher struct {
 	e             *evaluator
 	text, pattern string
 	captures      []capture
-	lazy          bool // the caller may ignore some captures, so unfinished ones fail only when used
+	// lazy defers the error for an unfinished capture until the capture is used. string.gsub sets
+	// it if the replacement may use only some of the captures.
+	lazy bool
 }
 
 // capture is the part of the text that a parenthesized subpattern matched.
@@ -148,7 +150,9 @@ func (m *matcher) special(s, p int) (length, next int) {
 	case 'b':
 		m.e.check(p+2 < len(m.pattern), "unbalanced pattern")
 		length = balanced(m.text[s:], m.pattern[p+1], m.pattern[p+2])
-		if length < 0 && s < len(m.text) && m.text[s] == m.pattern[p+1] { // balanced scanned the rest of the text
+		// If the opening character matched but no closing one was found, balanced has scanned the
+		// rest of the text. Charge the script for that scan.
+		if length < 0 && s < len(m.text) && m.text[s] == m.pattern[p+1] {
 			m.e.scan(len(m.text) - s)
 		}
 		m.e.scan(length)

@@ -19,9 +19,9 @@ func (e *evaluator) startOf(args []value, text string) int {
 	return max(1, position(text, e.integerOr(at(args, 2), 1))) - 1
 }
 
-// values returns the captures of a match, or the whole match if the pattern has none. An unfinished
-// capture raises an error. If m.lazy is set, it is returned as a *luaError instead; see
-// checkCapture.
+// values returns the captures of a match, or the whole match if the pattern has no captures. A
+// capture whose closing parenthesis is missing normally raises an error. If m.lazy is set, the
+// error is returned in place of that capture, as a *luaError that checkCapture raises later.
 func (m *matcher) values(begin, end int) []value {
 	if len(m.captures) == 0 {
 		m.e.allocate(16)
@@ -45,7 +45,8 @@ func (m *matcher) values(begin, end int) []value {
 	return values
 }
 
-// checkCapture returns capture, or raises its error if it is unfinished.
+// checkCapture takes one result of matcher.values. It raises the result if it is the error for an
+// unfinished capture, and returns it unchanged otherwise.
 func checkCapture(capture value) value {
 	if failure, failed := capture.(*luaError); failed {
 		panic(failure)
@@ -137,7 +138,7 @@ func replaceMatches(e *evaluator, args []value) value {
 	m := newMatcher(e, args)
 	with := at(args, 2)
 	switch with.(type) {
-	case *function: // receives all captures
+	case *function: // a function receives every capture, so m.lazy stays false
 	case string, float64, *table:
 		m.lazy = true
 	default:

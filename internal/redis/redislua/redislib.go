@@ -39,7 +39,7 @@ var redisFunctions = map[string]call{
 		return &multiValue{}
 	},
 	"log":                noop,                                             // scripts may not write to the server's log
-	"replicate_commands": func(*evaluator, []value) value { return true },  // effects are always replicated
+	"replicate_commands": func(*evaluator, []value) value { return true },  // changes are always replicated, so report success
 	"set_repl":           noop,                                             // replication cannot be turned off
 	"breakpoint":         func(*evaluator, []value) value { return false }, // there is no debugger
 	"debug":              noop,
@@ -68,7 +68,7 @@ func callRedis(e *evaluator, args []value) value {
 		case string:
 			words[i] = arg
 		case float64:
-			words[i] = formatNumber(arg, 17) // a time in microseconds must not lose digits
+			words[i] = formatNumber(arg, 17) // 17 digits, so that a timestamp in µs keeps its full precision
 		default:
 			panic(Errorf("Lua redis lib command arguments must be strings or integers"))
 		}

@@ -21,8 +21,9 @@ func (e Error) Error() string { return string(e) }
 func Errorf(format string, args ...any) Error { return Error("ERR " + fmt.Sprintf(format, args...)) }
 
 // Unsupportedf returns an Error with the code UNSUPPORTED, for a Redis feature that this server
-// lacks. The code is not ERR because phpredis returns false for ERR, which looks like a held lock,
-// whereas it throws an exception for other codes.
+// lacks. The usual code ERR would mislead programs that use the PHP client phpredis. That client
+// returns false for ERR, which programs take to mean that the lock is held, whereas it throws an
+// exception for other codes.
 func Unsupportedf(format string, args ...any) Error {
 	return Error("UNSUPPORTED " + fmt.Sprintf(format, args...))
 }

@@ -32,7 +32,7 @@ const (
 // Script is a parsed script. It can be run any number of times, including concurrently.
 type Script struct {
 	SHA      string
-	Releases bool // it is the standard compare-and-delete script that releases a lock
+	Releases bool // the script is the standard compare-and-delete that releases a lock
 	Selects  bool // it may call SELECT to change the database
 
 	size int
@@ -40,9 +40,12 @@ type Script struct {
 }
 
 // releaseScript matches the common spellings of the compare-and-delete script that releases a lock.
-// It enables a fast path, because evaluating the script takes longer than the release itself. Each
-// space in the expression stands for optional white space. That is safe because a script that omits
-// required white space does not compile.
+// The server handles such a script without evaluating it, because evaluation would take longer than
+// the release itself.
+//
+// Each space in the expression matches any amount of white space, including none. The expression
+// thus also matches scripts that lack required white space, but that is harmless because they fail
+// to compile.
 var releaseScript = regexp.MustCompile("^" + strings.ReplaceAll(
 	` if redis\.call \( ["'](get|GET)["'] , KEYS \[ 1 \] \) == ARGV \[ 1 \] then `+
 		`return redis\.call \( ["'](del|DEL)["'] , KEYS \[ 1 \] \) (else return 0 end|end return 0) `,

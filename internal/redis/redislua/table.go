@@ -39,7 +39,8 @@ func (t *table) set(key, to value) {
 	}
 }
 
-// append adds item to t.items, and then moves over any fields whose keys continue the sequence.
+// append adds item to the end of t.items. If t.fields has values for the integer keys that follow,
+// append moves them to t.items too, so that the sequence stays in one place.
 func (t *table) append(item value) {
 	for item != nil {
 		t.items = append(t.items, item)

@@ -87,8 +87,8 @@ func unpack(e *evaluator, args []value) value {
 	first, last := e.integerOr(at(args, 1), 1), e.integerOr(at(args, 2), float64(len(t.items)))
 	e.check(last-first < maxSteps, "too many results to unpack")
 	var values []value
-	// Count from 0 and not from first. Incrementing a float above 2^53 has no effect, so the loop
-	// would never end.
+	// Loop over an offset from 0 instead of over the index itself. first may be above 2^53, where
+	// incrementing a float has no effect, and the loop would then never end.
 	for i := 0.0; i <= last-first; i++ {
 		values = append(values, t.get(first+i))
 	}

@@ -22,8 +22,8 @@ import (
 type Conn struct {
 	option rueidis.ClientOption
 
-	// Calls and subscriptions use separate clients. Redis disconnects a subscriber that reads too
-	// slowly, which must not fail any calls.
+	// Calls and subscriptions use separate clients. Redis closes the connection of a subscriber
+	// that reads too slowly, and calls on the same connection would fail with it.
 	calls, subscriptions atomic.Pointer[rueidis.Client] // nil until the first Connect succeeds
 
 	runID           atomic.Pointer[string] // run_id of Redis at the last Connect; empty if unknown
@@ -47,10 +47,11 @@ func New(url string, timeout time.Duration) (*Conn, error) {
 
 func setTimeouts(option *rueidis.ClientOption, timeout time.Duration) {
 	option.Dialer.Timeout = timeout / 2
-	option.Dialer.KeepAlive = timeout / 4 // the ping interval
+	option.Dialer.KeepAlive = timeout / 4 // rueidis also uses this value as its PING interval
 	option.Sentinel.Dialer = option.Dialer
-	// Calls share a few connections, so a slow reply should fail only its own call. That requires
-	// pipelining, and a connection timeout that is longer than the call timeout.
+	// Many calls share each connection, so a call that times out must not close the connection for
+	// the others. rueidis keeps it open only if pipelining is enabled and the connection's timeout
+	// is longer than the call's.
 	option.ConnWriteTimeout = timeout * 3 / 2
 	option.AlwaysPipelining = true
 	option.DisableRetry = true // callers decide whether to retry

@@ -38,7 +38,7 @@ func (c *Conn) FollowURL(ctx context.Context, log *slog.Logger, timeout time.Dur
 func (c *Conn) hasMoved(ctx context.Context, timeout time.Duration) bool {
 	before := c.runID.Load()
 	if before == nil || *before == "" {
-		return false // INFO is not permitted
+		return false // the run_id is unknown, as when INFO is forbidden, so there is nothing to compare
 	}
 	option := c.option
 	option.PipelineMultiplex = -1 // one connection

@@ -21,8 +21,9 @@ const (
 	// maxPrimaryDials limits the connection attempts in one search for the primary.
 	maxPrimaryDials = 20
 
-	// searchPause is how long searching is suspended after a failed search. It limits the load on
-	// Redis while the address leads only to replicas.
+	// searchPause is how long the dialer stops searching for the primary after a search has found
+	// only replicas. The pause limits the load on Redis, because each search opens many
+	// connections.
 	searchPause = time.Second
 
 	// maxHelloReply limits the size of the reply to HELLO, in bytes.
@@ -47,8 +48,9 @@ func newPrimaryDialer(option rueidis.ClientOption) *primaryDialer {
 	return d
 }
 
-// dial returns a connection to the primary. If it finds none, or cannot learn the role of a
-// server, it returns an unchecked connection, so that the caller gets the error from Redis itself.
+// dial connects to address repeatedly until it reaches the primary, and returns that connection. If
+// it reaches only replicas, or if a server does not reveal its role, dial returns a new connection
+// without checking the role. The caller then gets any error from Redis itself.
 func (d *primaryDialer) dial(ctx context.Context, address string, dialer *net.Dialer, config *tls.Config) (net.Conn, error) {
 	connect := dialer.DialContext
 	if config != nil {

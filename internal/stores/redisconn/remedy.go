@@ -30,9 +30,10 @@ var remedies = []struct{ prefix, remedy string }{
 	{"READONLY", "point the Redis URL at the primary, unless a failover is in progress"},
 }
 
-// firstConnectError is a failure to connect to a Redis that was never reached. In that case, a
-// closed or silent connection suggests a wrong URL scheme. After an earlier success, it suggests an
-// outage.
+// firstConnectError wraps a connection error that occurred before any connection to Redis had
+// succeeded. The distinction decides which fix is suggested. If Redis closes the connection or
+// stays silent on first contact, the URL scheme (redis or rediss) is probably wrong. After an
+// earlier success, the same symptom indicates an outage.
 type firstConnectError struct {
 	error
 	tls bool // the URL asks for TLS

@@ -97,8 +97,8 @@ func splitHosts(base, rest string) (u *url.URL, hosts string, err error) {
 	}
 	rest = rest[len(authority):]
 	if strings.Contains(rest, "@") {
-		// An unescaped character in the password ended the authority early. An error from net/url
-		// would reveal the rest of the password.
+		// An "@" after the host part means that the password contains an unescaped "/", "?" or "#".
+		// Reject the URL here, because the error from net/url would reveal part of the password.
 		return nil, "", errUnescaped
 	}
 	begin := strings.LastIndex(authority, "@") + 1
@@ -145,7 +145,8 @@ func readPath(option *rueidis.ClientOption, text, form string) (err error) {
 		if option.Sentinel.MasterSet == "" {
 			return errors.New("the Redis URL is missing the name that the sentinels use for the primary: redis+sentinel://host/name")
 		}
-		// Poll the sentinels, because a demoted primary does not close its connections.
+		// Poll the sentinels for the current primary. A demoted primary keeps its connections open,
+		// so a client that has missed the sentinels' notification would otherwise keep using it.
 		option.Sentinel.TopologyRefreshInterval = sentinelRefresh
 	}
 	if len(path) > 1 {
@@ -248,8 +249,8 @@ func credentialsFrom(user, file string) func(rueidis.AuthCredentialsContext) (ru
 		text, err := os.ReadFile(file)
 		password := strings.TrimRight(string(text), "\r\n")
 		if failed, ok := errors.AsType[*fs.PathError](err); ok {
-			// Omit the file name: it may be the password by mistake, and /readyz shows this error
-			// without authentication.
+			// Omit the file name from the error. The user may have given the password itself as
+			// password_file by mistake, and /readyz shows this error without authentication.
 			err = failed.Err
 		}
 		if err == nil && password == "" {

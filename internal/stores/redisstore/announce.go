@@ -57,8 +57,9 @@ func (s *Store) Announce(ctx context.Context, message []byte) bool {
 		return false
 	}
 	handled := false
-	// This server is one of the receivers. In a Redis Cluster, PUBLISH counts only the receivers
-	// that are connected to one node.
+	// Wait for a response from each receiver except this server, which subscribes to the channel
+	// too. In a Redis Cluster the number of receivers can be too low, because PUBLISH counts only
+	// the subscribers that are connected to the node that runs it.
 	for range receivers - 1 {
 		select {
 		case response := <-responses:

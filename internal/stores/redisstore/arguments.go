@@ -11,7 +11,8 @@ import (
 // This file builds script arguments. The arguments of the batch script are derived from those of
 // the lock and unlock scripts, so a request means the same whether it is sent alone or in a batch.
 
-// argsBeforeAsks is the number of lock script arguments that precede the modes and keys.
+// argsBeforeAsks is the number of fixed arguments of lock.lua. They are followed by a mode and a
+// key for each requested key.
 const argsBeforeAsks = 5
 
 // lockArgs returns the arguments of lock.lua for a request that does not wait.

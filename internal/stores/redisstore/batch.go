@@ -67,7 +67,8 @@ func (s *Store) sendInBatch(lock bool, args []string) (fastReply, error) {
 		go s.sendBatches()
 	}
 	b.mu.Unlock()
-	// This wait is bounded: no batch outlasts the window of its first request.
+	// This wait needs no timeout, because every batch succeeds or fails by the deadline of its
+	// first request.
 	<-r.done
 	return r.reply, r.err
 }
@@ -92,8 +93,9 @@ func (s *Store) sendBatches() {
 			args = appendToBatch(args, r.lock, r.args)
 		}
 		reply, err := s.runBatch(batch, args)
-		// counter tracks the value that the version counter had when Redis handled each request. It
-		// starts at the last element of the reply, and each grant advances it.
+		// counter reconstructs the value of Redis's version counter at the time of each request in
+		// the batch. The last element of the reply is the value before the batch, and each grant
+		// raises it.
 		counter := int64(0)
 		if err == nil {
 			counter, err = reply[len(batch)].AsInt64()
@@ -106,7 +108,10 @@ func (s *Store) sendBatches() {
 			if r.lock {
 				counter = max(counter, r.reply.number)
 			} else if r.reply.number == fastReleased {
-				r.reply.number = max(counter, firstCounter) // an operator may have deleted the counter
+				// Replace the status code with the version counter, as an unbatched unlock returns
+				// it. Use at least firstCounter: if an operator has deleted the counter in Redis,
+				// its value would be mistaken for a status code.
+				r.reply.number = max(counter, firstCounter)
 			}
 			close(r.done)
 		}
@@ -117,8 +122,9 @@ func (s *Store) sendBatches() {
 func (s *Store) runBatch(batch []*fastRequest, args []string) ([]rueidis.RedisMessage, error) {
 	w := batch[0].window
 	if now := time.Now(); now.Sub(w.start) > w.sharedFor {
-		// The window is too old to use as it is. Keep its deadline, but recompute the range of
-		// Redis time in which the script may start.
+		// The request has waited in the queue for so long that Redis might reject the script as
+		// late. Keep the window's deadline, but recompute the range of Redis time in which the
+		// script may start.
 		later := *w
 		s.setTimes(&later, now, false)
 		w = &later
@@ -175,7 +181,8 @@ func (s *Store) takeBatch(batch []*fastRequest) []*fastRequest {
 	return batch
 }
 
-// collect yields the processor a few times, for as long as other goroutines keep adding requests.
+// collect gives other goroutines a chance to add requests to the next batch. It yields the
+// processor a few times, and returns as soon as the queue stops growing or holds a full batch.
 func (b *batcher) collect() {
 	before := -1
 	for range 8 {

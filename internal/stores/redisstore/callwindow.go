@@ -12,19 +12,21 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// A script can reach Redis late, after Redis has stalled or the network has failed. By then its
-// client may have received an error, or its server may have died. To prevent it from taking effect,
-// every script that changes holds carries a window of Redis time, and does nothing outside that
-// window (lua/in_time.lua). The server reports an unknown outcome only after the window has closed.
+// A script can reach Redis late, after Redis has stalled or the network has failed. By then the
+// client may have received an error, or the server that sent the script may have died, so the
+// script must no longer take effect. Every script that changes holds therefore carries a window,
+// which is a range of Redis time, and does nothing if it runs outside that window
+// (lua/in_time.lua). The server reports an unknown outcome only after the window has closed.
 
 const (
 	// maxStartDelay limits how late a script may start. The first attempt must start within
-	// maxStartDelay plus two round trips of being sent. If it arrives later, the server resends it
-	// with all of the call's remaining time. Keeping the first window short means that scripts from
-	// a dead server almost never run.
+	// maxStartDelay plus two round trips of being sent. If it starts later, it does nothing, and
+	// the server resends it with a window that lasts until the call's deadline. Keeping the first
+	// window short means that a script almost never takes effect after its server has died.
 	maxStartDelay = 100 * time.Millisecond
 
-	// clockMargin is the largest jump of the Redis clock that has no effect on scripts.
+	// clockMargin is how far the Redis clock can jump, in either direction, without causing a
+	// script to be wrongly rejected or wrongly accepted by the check of its time window.
 	clockMargin = 100 * time.Millisecond
 )
 
@@ -32,7 +34,7 @@ const (
 type redisClock struct {
 	mu        sync.Mutex
 	known     bool
-	low, high int64 // bounds on the offset of TIME from Store.micros
+	low, high int64 // lower and upper bound on Redis time minus local time (Store.micros)
 	at        int64 // when the bounds were computed; see Store.micros
 }
 
@@ -74,7 +76,8 @@ func (s *Store) window() *window {
 	w := s.sharedWindow.Load()
 	if w == nil || time.Since(w.start) > w.sharedFor {
 		now := time.Now()
-		// Only the deadline cancels ctx, because no call knows whether it is the last to use it.
+		// Let ctx run until its deadline instead of canceling it early. Several calls share the
+		// window, and none of them knows whether it is the last to use ctx.
 		ctx, cancel := context.WithDeadline(context.Background(), now.Add(s.options.Timeout))
 		context.AfterFunc(ctx, cancel)
 		w = &window{ctx: ctx, start: now, deadline: now.Add(s.options.Timeout), sharedFor: min(s.options.Timeout/8, maxStartDelay)}
@@ -84,9 +87,9 @@ func (s *Store) window() *window {
 	return w
 }
 
-// setTimes computes w.from and w.to for a script that will be sent no earlier than the local time
-// now. A first attempt must start within about maxStartDelay, whereas a retry may start until the
-// call's deadline.
+// setTimes computes w.from and w.to, the range of Redis time in which a script may start. now is
+// the earliest local time at which the script will be sent. For a first attempt, the range ends
+// about maxStartDelay after the script is sent. For a retry, it lasts until the call's deadline.
 func (s *Store) setTimes(w *window, now time.Time, retry bool) {
 	c := &s.clock
 	c.mu.Lock()
@@ -147,7 +150,8 @@ func (s *Store) retryWindow(w *window, reply []rueidis.RedisMessage, sent time.T
 	s.observeClock(f.number(), sent)
 	s.sharedWindow.CompareAndSwap(w, nil)
 	now := time.Now()
-	// setTimes ends a window clockMargin before the deadline, so the new window would be empty.
+	// Give up if no more than clockMargin remains. A window ends clockMargin before the call's
+	// deadline (see setTimes), so the new window would already be closed.
 	if w.deadline.Sub(now) <= clockMargin {
 		return nil
 	}

@@ -23,11 +23,14 @@ import (
 type changeLog struct {
 	mu                sync.Mutex
 	current, previous []change // the last two generations, in reply order
-	older             []change // earlier generations, without their grants
+	older             []change // changes from earlier generations; rotate has dropped their grants
 	rotatedAt         int64    // when current last became previous
-	confirmedAt       int64    // ages are measured from this time; see expire
-	// replayedAt is when the log was last read for a replay. A script that was sent before then may
-	// have been run by the old primary.
+	// confirmedAt is the send time of the last heartbeat that aged the log; see expire. The age of
+	// a change is measured up to this time instead of the present, so changes do not age during an
+	// outage.
+	confirmedAt int64
+	// replayedAt is when toReplay last collected the changes to replay after a failover. A script
+	// that was sent before then may have run on the old primary.
 	replayedAt int64
 
 	heartbeats      []heartbeat // the most recent heartbeats, at most maxHeartbeats
@@ -44,9 +47,9 @@ type heartbeat struct {
 // change describes what one script did to one hold.
 type change struct {
 	kind        changeKind
-	requestedAt int64 // a lower bound on the time of the change
+	requestedAt int64 // when the request was first sent, so the change happened no earlier
 	repliedAt   int64
-	hold        holdfast.Hold // Mode is not set for an extension
+	hold        holdfast.Hold // the changed hold; its Mode is not set for a renewal
 	revocation  *[]string     // arguments of revoke.lua, if kind is revoked
 	update      *update       // set if kind is updated
 }
@@ -76,14 +79,16 @@ const (
 	extended
 	updated // a transaction set the value or the TTL
 	ended
-	revoked // a grant was revoked; only Redis knows which holds that ended
+	// revoked means that an undelivered grant was revoked. Only Redis knows which holds the
+	// revocation ended.
+	revoked
 
 	// withdrawn marks a grant that must not be replayed, because it was undelivered or its hold is
 	// known to be gone.
 	withdrawn
 )
 
-// String returns the KIND argument of lua/term.lua.
+// String returns the name of k as lua/term.lua expects it in its KIND argument.
 func (k changeKind) String() string {
 	return [...]string{"granted", "again", "extended", "updated", "ended", "revoked"}[k]
 }
@@ -106,8 +111,8 @@ const (
 func (k changeKind) grants() bool { return k == granted || k == regranted }
 
 // add records the changes of a script that was sent at sentAt and whose reply arrived at repliedAt.
-// It returns false, and records nothing, if the log has been read for a replay since the script was
-// sent.
+// If a post-failover replay has started since the script was sent, the changes have missed that
+// replay. In that case add records nothing and returns false.
 func (c *changeLog) add(sentAt, repliedAt int64, all ...change) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,8 +133,9 @@ func (c *changeLog) add(sentAt, repliedAt int64, all ...change) bool {
 	return true
 }
 
-// rotate starts a new generation and returns the slice of the discarded one for reuse. The caller
-// must hold c.mu.
+// rotate starts a new generation of the log. The current generation becomes the previous one, and
+// the changes of the previous one, except grants, move to c.older. rotate returns the slice that
+// held the previous generation, so that the caller can reuse its memory. The caller must hold c.mu.
 func (c *changeLog) rotate(now int64) (spare []change) {
 	for i := range c.previous {
 		if kind := c.previous[i].kind; !kind.grants() && kind != withdrawn {
@@ -154,8 +160,9 @@ func (c *changeLog) expire(beat heartbeat) {
 	}
 	c.heartbeats = append(c.heartbeats, beat)
 	if c.replayedAt > 0 && beat.sent-c.replayedAt < grantRetention.Microseconds() {
-		// Do not age the changes yet. A recent replay has written them to the new primary, whose
-		// replicas may not have them, so another failover could lose them again.
+		// Keep all changes for now, because this server has recently replayed changes to a new
+		// primary. That primary's replicas may not have received them yet, so a second failover
+		// could lose them again.
 		return
 	}
 	c.confirmedAt = beat.sent
@@ -190,9 +197,10 @@ func (c *changeLog) toReplay(counter uint64, now int64) []change {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.replayedAt = now
-	// Replication preserves order. If the new primary has a heartbeat or a grant that was sent at
-	// some time, it also has every change that was acknowledged earlier. cutoff is the latest such
-	// time.
+	// Compute cutoff, the time before which no change needs to be replayed. Replication preserves
+	// order, so if the new primary has received a heartbeat or a grant, it also has every change
+	// that Redis acknowledged before that heartbeat or grant was sent. cutoff is the latest such
+	// send time.
 	cutoff := c.replicatedUntil
 	shortened := map[holdfast.Token]int64{}
 	c.each(func(change *change) {
@@ -216,8 +224,8 @@ func (c *changeLog) toReplay(counter uint64, now int64) []change {
 		case change.kind == ended:
 			ends = append(ends, *change)
 		case (change.kind == extended || change.kind == regranted) && change.repliedAt < shortened[change.token()]:
-			// Replay the change without its TTL, which would undo the shorter TTL that a later
-			// transaction has set.
+			// A later transaction has shortened the TTL of this hold. Replay this renewal without
+			// its TTL, so that it does not lengthen the TTL again.
 			superseded := *change
 			superseded.hold.Exp = 0
 			others = append(others, superseded)
@@ -253,8 +261,9 @@ func (c *changeLog) forgetGrants(keys map[string]bool, cutoff int64) {
 	})
 }
 
-// withdraw excludes an undelivered grant of tokens from replay. If the log contains several grants
-// of the same hold, it excludes the one with the earliest deadline.
+// withdraw marks a grant that never reached its client, so that the grant is not replayed after a
+// failover. uid and tokens identify the granted holds. If the log contains several grants of the
+// same hold, withdraw marks only the one that expires first.
 func (c *changeLog) withdraw(uid string, tokens []holdfast.Token) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -274,9 +283,10 @@ func (c *changeLog) withdraw(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// delivered reports whether this server has delivered a grant whose new holds have the given
-// version. Redis cannot always tell: after a failover, it may have the grant but not the claim that
-// this server made before delivering it.
+// delivered reports whether this server has delivered to a client the grant whose new holds have
+// the given version. Redis normally knows this too, because a server claims each grant in Redis
+// before delivering it. After a failover, however, the new primary may have the grant but not the
+// claim.
 func (c *changeLog) delivered(version string) (found bool) {
 	n, _ := strconv.ParseUint(version, 10, 64)
 	c.mu.Lock()
@@ -301,9 +311,10 @@ func (c *changeLog) each(do func(*change)) {
 	}
 }
 
-// recordChanges logs the changes of a script whose reply has just arrived. sentAt is when the
-// script was sent. It returns false if a replay has started since then. That replay did not include
-// the changes, so the failover may have lost them.
+// recordChanges adds the changes of a script to the change log. The script was sent at sentAt, and
+// its reply has just arrived. recordChanges returns false if this server has started a
+// post-failover replay since sentAt. That replay did not include the changes, so the new primary
+// may lack them.
 func (s *Store) recordChanges(sentAt time.Time, all ...change) bool {
 	return s.changes.add(s.micros(sentAt), s.micros(time.Now()), all...)
 }
@@ -329,23 +340,27 @@ func (s *Store) recordOrReplay(sentAt time.Time, all ...change) error {
 		switch {
 		case err != nil:
 			return holdfast.Unknown(err)
-		// The new primary could not apply a change. The outcome is unknown and not a failure,
-		// because another client may have seen the change on the old primary.
+		// The new primary could not apply one of the changes. Report an unknown outcome instead of
+		// a failure, because the change did take effect on the old primary, where another client
+		// may have seen it.
 		case reply.lost > 0:
 			return holdfast.Unknown(errRestoring)
 		case reply.state == "open":
 			sentAt = resent
-		case !timing.Sleep(ctx, termPause): // this connection is to another Redis process
+		case !timing.Sleep(ctx, termPause): // the script reached a Redis process of another term; pause and retry
 			return holdfast.Unknown(errRestoring)
 		}
 	}
 	return nil
 }
 
-// recordGrant logs a grant with recordOrReplay. requestedAt is when req was first sent to Redis,
-// and sentAt is when the script that returned the grant was sent. newVersion is the version of the
-// holds that the grant created, or 0 if it created none; claim.lua calls it "fresh". On error,
-// recordGrant revokes the grant, and the caller must not deliver it.
+// recordGrant adds a grant to the change log, so that it survives a failover; see recordOrReplay.
+// If that fails, recordGrant revokes the grant and returns an error, and the caller must not
+// deliver the grant.
+//
+// requestedAt is when req was first sent to Redis, and sentAt is when the script that returned the
+// grant was sent. newVersion is the version of the holds that the grant created, or 0 if it created
+// none; claim.lua calls this value "fresh".
 func (s *Store) recordGrant(req *holdfast.LockRequest, tokens []holdfast.Token, newVersion int64, requestedAt, sentAt time.Time) error {
 	all := make([]change, len(tokens))
 	for i, token := range tokens {
@@ -373,8 +388,9 @@ func changesOf(kind changeKind, uid string, tokens []holdfast.Token, exp time.Du
 	return all
 }
 
-// recordEnds logs that this server has ended holds. It returns false if a failover may have undone
-// that.
+// recordEnds adds to the change log that the given holds have ended. It returns false if a failover
+// has happened since the script that ended them was sent, in which case the holds may still exist
+// on the new primary.
 func (s *Store) recordEnds(sent time.Time, holds []history.Ended) bool {
 	var all []change
 	for i := range holds {
@@ -384,8 +400,9 @@ func (s *Store) recordEnds(sent time.Time, holds []history.Ended) bool {
 	return s.recordChanges(sent, all...)
 }
 
-// recordRelease logs the end of every hold that req names, including those that had already
-// expired. It retries the unlock if a failover may have undone it.
+// recordRelease adds to the change log that every hold in req has ended, including holds that had
+// already expired. If a failover has happened since the unlock was sent, the new primary may still
+// have the holds, so recordRelease sends the unlock again.
 func (s *Store) recordRelease(sent time.Time, req holdfast.UnlockRequest) error {
 	req.Returned = nil
 	for !s.recordChanges(sent, changesOf(ended, req.UID, req.Tokens, 0, "")...) {
@@ -405,8 +422,9 @@ func (s *Store) recordRevocation(sent time.Time, args []string) bool {
 
 func changeOfRevocation(args []string) change { return change{kind: revoked, revocation: &args} }
 
-// forgetFlushed forgets the grants whose keys are free. FLUSHALL ends holds without telling any
-// server, and a later failover must not bring them back.
+// forgetFlushed asks Redis which of the keys in the change log are free, and excludes the grants of
+// those keys from future replays. FLUSHALL ends holds without telling any server, and a replay
+// after a later failover must not bring those holds back.
 func (s *Store) forgetFlushed(ctx context.Context) error {
 	began := s.micros(time.Now())
 	free := map[string]bool{}

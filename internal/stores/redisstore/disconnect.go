@@ -14,10 +14,10 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// A client may disconnect while Redis grants its request, or while the server claims the grant. The
-// undelivered grant is then revoked (rule 9) by revoke.lua, whose arguments are taken from the
-// reply that contained the grant. A hold is kept if its owner has since requested it again through
-// any server.
+// A client may disconnect after Redis has granted its request, but before the server has delivered
+// the grant. The server then revokes the undelivered grant, as rule 9 in docs/guarantees.md
+// requires. It runs revoke.lua with arguments taken from the reply that contained the grant. The
+// script keeps any hold that its owner has since requested again, through any server.
 //
 // If the request's context was canceled with [storeapi.ErrMayReconnect], the client may come back.
 // Its queue position or grant is then reserved for Options.GracePeriod before it is removed or
@@ -46,8 +46,9 @@ func (s *Store) afterGracePeriod(f func(closed bool)) {
 		select {
 		case <-s.after(s.options.GracePeriod):
 			f(false)
-			// Run maintenance now. If f has revoked an upgrade, the shared hold is back, and it may
-			// expire before the next heartbeat.
+			// Check for expired holds now. If f has revoked an upgrade from shared to exclusive,
+			// the owner's earlier shared hold has been restored, and that hold may expire before
+			// the next heartbeat.
 			s.expiresIn(0)
 		case <-s.closing:
 			f(true)
@@ -61,11 +62,11 @@ func (q *waiters) reserve(w *waiter, onLeave func()) {
 	q.mu.Lock()
 	w.requests--
 	switch {
-	case w.ended && w.grant != nil: // the grant was claimed concurrently
+	case w.ended && w.grant != nil: // the grant has already been claimed, so there is no position to keep
 		q.mu.Unlock()
 		q.store.afterGracePeriod(func(bool) { _, _ = q.store.revokeGrant(w.uid, w.tokens) })
 		return
-	case w.ended || w.requests > 0: // another request waits at this position
+	case w.ended || w.requests > 0: // the waiter has ended, or another request keeps the position
 		q.mu.Unlock()
 		return
 	}
@@ -76,7 +77,9 @@ func (q *waiters) reserve(w *waiter, onLeave func()) {
 	_, err := q.store.run(context.Background(), q.store.scripts.reserve, position, q.store.id, w.ticket)
 	q.store.afterGracePeriod(func(closed bool) {
 		if closed {
-			return // Redis keeps the position until other servers declare this one dead
+			// The store has stopped, so leave the position in Redis. It is removed once the other
+			// servers declare this server dead.
+			return
 		}
 		q.mu.Lock()
 		delete(q.reserved, w.ticket)
@@ -133,9 +136,9 @@ func revocation(uid, asks string, reply []rueidis.RedisMessage) []string {
 	return args
 }
 
-// uncounted is a special value in a reply of claim.lua, in the place of the new holds' version. It
-// means that other servers also deliver the grant, and that Redis does not know how many responses
-// do so. Such a grant cannot be revoked.
+// uncounted is the value that claim.lua returns in place of the version of the new holds when a
+// grant must not be revoked. That is the case if other servers also deliver the grant and Redis has
+// not counted those responses, because the owner may have received one of them.
 const uncounted = "-1"
 
 // setGrant stores a claimed grant in w. sentAt is when the claim was sent, and the clients argument
@@ -144,7 +147,7 @@ func (q *waiters) setGrant(w *waiter, reply []rueidis.RedisMessage, sentAt time.
 	w.grant, w.claimedAt = reply, sentAt
 	args := revocation(w.uid, w.asks, reply)
 	if args == nil {
-		return // readGrant reports the error
+		return // the reply is malformed; readGrant returns an error for it later
 	}
 	words, versions := strings.Split(w.asks, "\x00"), strings.Fields(args[2])
 	w.tokens = make([]holdfast.Token, len(versions))
@@ -161,9 +164,11 @@ func (q *waiters) setGrant(w *waiter, reply []rueidis.RedisMessage, sentAt time.
 	}
 }
 
-// revokeInBackground revokes the grant of w, for a request that was counted as a recipient of the
-// grant but will not deliver it. It may be called only during lockWaiting, which is registered in
-// Store.tasks and so keeps Close from finishing before the revocation has been added.
+// revokeInBackground revokes the grant of w on behalf of a request that was counted as a recipient
+// of the grant but will not deliver it.
+//
+// It may be called only during lockWaiting. lockWaiting is itself registered in Store.tasks, so
+// Close cannot finish waiting for the tasks before the revocation has been added to them.
 func (q *waiters) revokeInBackground(w *waiter) {
 	q.store.tasks.Go(func() { _, _ = q.store.revokeGrant(w.uid, w.tokens) })
 }
@@ -183,10 +188,10 @@ func (s *Store) revokeUndelivered(ctx context.Context, args []string) error {
 
 // cancellationError returns the error for a request that left the queue because ctx is done.
 //
-// If the server itself canceled ctx, the client is still connected and acts on the error, so the
-// error must not promise too much. Other servers may recently have declared this one dead, in which
-// case Redis still reserves the position or its grant. The outcome is therefore reported as
-// unknown.
+// If the server canceled ctx, and not the client, the error reports an unknown outcome. The client
+// is then still connected and acts on the error, so the error must not claim that the request is
+// gone. It may not be: if the other servers have recently declared this server dead, Redis still
+// reserves the request's queue position or its grant.
 func cancellationError(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	if holdfast.ErrorCode(cause) == holdfast.CodeUnavailable {
@@ -199,7 +204,7 @@ func cancellationError(ctx context.Context) error {
 // returns an error with an unknown outcome and retries in the background. The script is idempotent:
 // it ends only the versions that args name, and only if no other response delivers them.
 func (s *Store) revoke(args []string) (storeapi.RevokeResult, error) {
-	args = append(slices.Clone(args), rand.Text()) // lets Redis recognize a retry
+	args = append(slices.Clone(args), rand.Text()) // a unique ID, by which Redis recognizes a retry of this revocation
 	sent := time.Now()
 	reply, err := s.run(context.Background(), s.scripts.revoke, args...)
 	if err != nil || !s.recordRevocation(sent, args) {
@@ -211,7 +216,8 @@ func (s *Store) revoke(args []string) (storeapi.RevokeResult, error) {
 	if status(reply) != "certain" {
 		return storeapi.RevokeUnknown, nil
 	}
-	// The script does not say whether any hold remains, so report the more cautious result.
+	// The revocation succeeded, but revoke.lua does not report whether the owner still has any of
+	// the holds. Assume that it does, which is the safer result.
 	return storeapi.StillHeld, nil
 }
 

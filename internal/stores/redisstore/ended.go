@@ -30,11 +30,12 @@ type fastReply struct {
 	record string // the released hold, if requested with argReturnRecords
 }
 
-// Numbers below firstCounter are status codes, not versions.
+// These status codes can appear in fastReply.number. All of them are below firstCounter, which
+// distinguishes them from versions.
 const (
 	fastNotApplied      = -1 // the fast path does not apply, and nothing was changed
 	fastNotHeld         = 0  // no hold matches the token
-	fastReleased        = 1  // released; lua/batch.lua returns this instead of the version counter
+	fastReleased        = 1  // the hold was released; only batch.lua uses this code
 	fastAlreadyReleased = 2  // the hold had already been released
 	firstCounter        = 3
 )
@@ -74,11 +75,11 @@ func readRecord(key, record string, now int64) (*table.HistoryRecord, bool) {
 	if numbers[32]%2 == 1 {
 		p.Mode = holdfast.Shared
 	}
-	// For an upgraded hold, Redis keeps the start time of the shared hold. The version is a
-	// timestamp, so it tells when the upgrade happened.
+	// If the hold was upgraded from shared to exclusive, the stored start time is still that of the
+	// shared hold. The version is the time of the latest grant in µs, so use it if it is later.
 	p.Since = max(p.Since, int64(p.Version/1000))
-	// The start time can be in the future if versions are ahead of the clock. Use the time of the
-	// last renewal instead.
+	// Versions can run ahead of the Redis clock, so a start time derived from a version can be in
+	// the future. In that case, use the time of the last renewal instead.
 	if p.Since > now {
 		p.Since, p.TwoClocks = min(now, float(8)/1000-p.Exp.Milliseconds()), true
 	}
@@ -140,11 +141,11 @@ func (s *Store) receiveEnded(message string) {
 			return
 		}
 		if server == s.id {
-			continue // Force has recorded the end
+			continue // this server force-released the hold, and Force has already recorded that
 		}
 		if end == holdfast.EndExpired || end == holdfast.EndUpgraded {
 			s.past.Ended([]history.Ended{endedAs(hold, counter)}, end, reason, "")
-		} else { // the server that released the hold has already recorded it
+		} else { // the hold was released, and the server that released it has recorded that
 			s.past.EndedElsewhere(endedAs(hold, counter), end, reason)
 		}
 	}

@@ -23,8 +23,10 @@ type watchers struct {
 	subscribed chan struct{} // closed once the feed is in sync with Redis; nil while unsubscribed
 	done       sync.WaitGroup
 
-	synced bool   // the feed uses the event IDs of Redis
-	floor  uint64 // lower bound on the ID of the next event
+	// synced is set once Store.feed has adopted the event IDs that Redis assigns.
+	synced bool
+	// floor is the lowest ID that Redis may assign to the next event; see raiseFloor.
+	floor uint64
 }
 
 // Watch implements [storeapi.Store].
@@ -69,8 +71,8 @@ func (s *Store) addWatcher(ctx context.Context) error {
 		w.done.Go(func() {
 			s.conn.Subscribe(run, s.keys[1], func() {
 				w.mu.Lock()
-				// Record the feed's next ID before Interrupt, after which the feed may resume at
-				// another ID.
+				// Call raiseFloor before Interrupt. raiseFloor reads the feed's next event ID,
+				// which may be reset when the interrupted feed resumes.
 				s.raiseFloor()
 				w.mu.Unlock()
 				s.feed.Interrupt()
@@ -99,9 +101,10 @@ func (s *Store) addWatcher(ctx context.Context) error {
 	return err
 }
 
-// startNow makes a new watch start at the present moment. Events that Redis has already published
-// may still be in flight, so startNow waits until the feed has received them. It returns req with
-// After set to the last of those events, unless req.After was already set.
+// startNow adjusts req so that a new watch receives only events that happen from now on. It sets
+// req.After to the ID of the last event that Redis has published, unless req.After is already set.
+// That event may still be on its way to this server, so startNow also waits until Store.feed has
+// received it.
 func (s *Store) startNow(ctx context.Context, req holdfast.WatchRequest) (holdfast.WatchRequest, error) {
 	now, err := s.tick(ctx, "0")
 	if err != nil {
@@ -120,7 +123,8 @@ func (s *Store) startNow(ctx context.Context, req holdfast.WatchRequest) (holdfa
 // resumePause is the delay before retrying a failed attempt to resume the feed.
 const resumePause = 100 * time.Millisecond
 
-// resumeFeed resumes the feed after the latest event in Redis. It runs after each new subscription.
+// resumeFeed asks Redis for the ID of its latest event, and resumes Store.feed at the next ID. It
+// runs each time the subscription to events has been established or reestablished.
 func (s *Store) resumeFeed(ctx context.Context) {
 	for ctx.Err() == nil {
 		if now, err := s.tick(ctx, "0"); err == nil {
@@ -150,8 +154,10 @@ func (s *Store) removeWatcher() {
 	s.watch.last = time.Now()
 }
 
-// eventSettings returns the WATCHERS and FLOOR arguments of tick.lua. It also cancels the
-// subscription if there has been no watcher for eventsLinger.
+// eventSettings returns the two arguments of tick.lua that control events. linger (WATCHERS) is the
+// time in ms for which Redis should keep publishing events, and floor (FLOOR) is the lowest ID that
+// the next event may have. eventSettings also cancels the subscription to events if there has been
+// no watcher for eventsLinger.
 func (s *Store) eventSettings() (linger string, floor uint64) {
 	w := &s.watch
 	w.mu.Lock()

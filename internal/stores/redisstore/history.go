@@ -33,7 +33,8 @@ func (s *Store) addToHistory(req *holdfast.LockRequest, grant holdfast.Grant, er
 	case rejected && rejection.Code == holdfast.CodeDeadlock:
 		s.past.Deadlock(rejection.Cycle)
 	case queuedAt.IsZero() || err == storeapi.ErrMayReconnect || rejected && rejection.Code == holdfast.CodeUnavailable:
-		// The request never waited, or it may still be queued.
+		// Record nothing: the request either never waited or may still be queued, so it has not
+		// abandoned a wait.
 	default:
 		s.past.Abandoned(req, queuedAt)
 	}
@@ -53,14 +54,15 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	if err != nil {
 		return holdfast.History{}, err
 	}
-	// The summary by key omits current holds, because querying Redis for each key is too slow.
+	// A request with ByKey set is answered from this server's history alone. The result omits
+	// current holds, because querying Redis for each key would be too slow.
 	if req.ByKey {
 		s.past.Sweep()
 		h, err := s.past.ReadByKey(req, visible.Allows, func(string, func(*table.HistoryRecord)) {})
 		h.Partial = true
 		return h, err
 	}
-	now := s.redisTime() // the page may omit what happens after this time
+	now := s.redisTime() // read the time first; changes after this time may be missing from the page
 	page, err := history.NewPage(req, visible.Allows)
 	if err != nil {
 		return holdfast.History{}, err

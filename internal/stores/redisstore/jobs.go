@@ -16,8 +16,8 @@ import (
 // very many, because every successful job run leaves a lock behind that records its completion.
 const maxListedForJobs = 5 * holdfast.MaxPage
 
-// Jobs implements [storeapi.Store]. The result is partial: it covers this server's history, and
-// the current holds that scanCurrent finds.
+// Jobs implements [storeapi.Store]. The result is marked as partial, because it is based only on
+// this server's own history and on a limited scan of the current holds; see scanCurrent.
 func (s *Store) Jobs(ctx context.Context, req holdfast.JobsRequest, visible storeapi.Scope) (holdfast.Jobs, error) {
 	if !s.past.Enabled() {
 		return holdfast.Jobs{}, storeapi.ErrNoHistory()
@@ -36,8 +36,9 @@ func (s *Store) Jobs(ctx context.Context, req holdfast.JobsRequest, visible stor
 	return summary, nil
 }
 
-// scanCurrent returns a scan of the current holds on the visible keys with prefix. It covers the
-// first maxListedForJobs keys in Redis, and every hold that was granted through this server.
+// scanCurrent returns a function that iterates over the current holds on the keys that start with
+// prefix and are in the scope visible. The function yields the holds on the first maxListedForJobs
+// such keys in Redis, and also every hold that was granted through this server.
 func (s *Store) scanCurrent(ctx context.Context, prefix string, visible storeapi.Scope) (jobs.Scan, error) {
 	var listed []holdfast.PastHold
 	keys := 0
@@ -89,12 +90,14 @@ func (s *Store) annotateRuns(ctx context.Context, page *holdfast.History, visibl
 	})
 }
 
-// JobCounter returns the counter of job runs, for setting its prefixes.
+// JobCounter returns the counter of job runs. Call its SetPrefixes method to choose the key
+// prefixes for which runs are counted.
 func (s *Store) JobCounter() *jobs.Counter { return s.past.JobCounter() }
 
-// JobStats returns the metrics of job runs for the prefixes of JobCounter. A run that succeeded
-// before this server started is known only if the lock that records its completion was still in
-// Redis at the first call.
+// JobStats returns the metrics of job runs for each key prefix that is configured in
+// [Store.JobCounter]. A successful run leaves behind a lock that records its completion. The first
+// call scans Redis for these locks, so a run from before this server started is known only if its
+// lock still exists at that time.
 func (s *Store) JobStats(ctx context.Context) []jobs.Stats {
 	return s.JobCounter().Read(func(prefix string) (jobs.Scan, error) { return s.scanCurrent(ctx, prefix, nil) })
 }

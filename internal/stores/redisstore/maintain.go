@@ -120,8 +120,8 @@ func (s *Store) tickAll(ctx context.Context) (errFull, err error) {
 		s.readName(ctx)
 	}
 	for {
-		// Reset nextExpiry before the script runs, so that concurrent calls of expiresIn are not
-		// lost.
+		// Reset nextExpiry before the script runs. Resetting it afterwards would discard any expiry
+		// that a concurrent call of expiresIn reports while the script is running.
 		s.nextExpiry.Store(math.MaxInt64)
 		now, err := s.tick(ctx, age)
 		if err != nil {
@@ -154,8 +154,9 @@ type tickReply struct {
 	firstHeartbeat bool // Redis had no earlier heartbeat of this server, so it may have lost its data
 }
 
-// tick runs tick.lua once. If this server is subscribed to events, the script also keeps Redis
-// publishing them for several more seconds.
+// tick runs the maintenance script tick.lua once, which sends this server's heartbeat and ends
+// expired holds. If this server is subscribed to lock events, the script also tells Redis to keep
+// publishing events for several more seconds.
 func (s *Store) tick(ctx context.Context, age string) (t tickReply, err error) {
 	s.waiters.mu.Lock()
 	waiters := "0"
@@ -173,7 +174,9 @@ func (s *Store) tick(ctx context.Context, age string) (t tickReply, err error) {
 	f := fields{reply}
 	t.done, t.left = f.number(), f.number()
 	if f.number() == 0 {
-		s.reconcileSoon() // Redis may have lost its data, or this server was declared dead
+		// Redis did not know that this server has waiters. Either Redis has lost its data, or the
+		// other servers have declared this server dead.
+		s.reconcileSoon()
 	}
 	s.counts.Expiries.Add(uint64(f.number()))
 	t.event = uint64(f.number())

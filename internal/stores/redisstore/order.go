@@ -27,9 +27,10 @@ func (s *Store) Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Toke
 	return guard.Attach, guard.Release
 }
 
-// acquireLatch queues a call for the latch on the given holds, and returns its guard. A call needs
-// the latch if it can end the holds (mayEnd), or if an earlier call has the latch. Otherwise
-// acquireLatch returns nil.
+// acquireLatch queues a call for the latch that orders the calls on the given holds, and returns
+// the call's guard. mayEnd says whether the call can end the holds. A call that cannot end them
+// needs the latch only if an earlier call holds it or is waiting for it. If the call does not need
+// the latch, acquireLatch returns nil.
 func (s *Store) acquireLatch(mayEnd bool, holds latch.NamesFunc) *latch.Guard {
 	if !mayEnd && !s.latches.AnyInUse() {
 		return nil

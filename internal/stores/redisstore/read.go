@@ -50,9 +50,11 @@ func (s *Store) GetLimited(ctx context.Context, key string, limit int) (holdfast
 	return s.readLock(ctx, reply, maxWaiters)
 }
 
-// GetMulti returns an atomic snapshot of keys. If the keys have too many holds for one script, it
-// reads them one at a time; a lock that moves between two keys may then appear under both or
-// neither.
+// GetMulti implements [storeapi.Store]; see that interface for what the returned states omit.
+//
+// The read is normally atomic. If the keys have too many holds for one script, however, GetMulti
+// reads the keys one at a time. A lock that moves from one key to another during the read may then
+// appear under both keys or under neither.
 func (s *Store) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
 	if err := cmp.Or(holdfast.ValidKeys(keys), s.checkOpen(ctx)); err != nil {
 		return nil, err
@@ -108,8 +110,8 @@ func (s *Store) page(ctx context.Context, req holdfast.ListRequest) (holdfast.Pa
 	var (
 		page      holdfast.Page
 		after     = req.After
-		busyOwner bool     // the owner has too many waiting requests for one script
-		awaited   []string // the keys that a busy owner waits for, sorted
+		busyOwner bool     // req.UID has more waiting requests than one script can read
+		awaited   []string // the keys that req.UID waits for, sorted; set only if busyOwner is true
 	)
 	for {
 		args := []string{req.Prefix, req.UID, after, waited, strconv.Itoa(req.Limit - len(page.Locks)), strconv.Itoa(maxWaiters)}
@@ -139,7 +141,8 @@ func (s *Store) page(ctx context.Context, req holdfast.ListRequest) (holdfast.Pa
 			if err != nil {
 				return holdfast.Page{}, err
 			}
-			// The state may have changed between two scripts.
+			// A key can take several scripts to read, and its state may change between them. Skip
+			// the key if it has become free, or if req.UID no longer holds it or waits for it.
 			free := len(lock.Holders)+len(lock.Waiters) == 0
 			ownerLeft := busyOwner && lock.QueueLength == 0 && !involves(lock, req.UID)
 			if !free && !ownerLeft {
@@ -177,8 +180,9 @@ func (s *Store) awaitedKeys(ctx context.Context, uid, prefix string) ([]string, 
 	return slices.Compact(keys), nil
 }
 
-// appendAwaited appends the REST and KEY… arguments of list.lua to args. The keys must be sorted.
-// It appends at most limit keys, starting with the first one that sorts after cursor.
+// appendAwaited appends to args the next keys that list.lua should read. These are at most limit of
+// the given keys, which must be sorted, starting with the first key after cursor. They are preceded
+// by the script's REST argument, which is "1" if more keys remain and "0" otherwise.
 func appendAwaited(args, keys []string, cursor string, limit int) []string {
 	first, found := slices.BinarySearch(keys, cursor)
 	if found {
@@ -261,8 +265,9 @@ func addHolders(lock *holdfast.Lock, held *fields) {
 			Exp: held.millis(), Held: held.millis(), Note: held.text(), Heard: held.millis(),
 		}
 		exp := held.millis()
-		// A Due of zero means "unknown", so a renewal that is due right now is reported as 1 ms
-		// overdue.
+		// Due is the time until the owner's next renewal, which is expected a third of the TTL
+		// after the last one. Zero would mean "unknown", so a renewal that is due right now is
+		// reported as 1 ms overdue.
 		h.Due = cmp.Or((exp/3 - h.Heard).Truncate(time.Millisecond), -time.Millisecond)
 		lock.Holders = append(lock.Holders, h)
 	}

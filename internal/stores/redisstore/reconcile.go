@@ -29,7 +29,7 @@ func (q *waiters) reconcile(ctx context.Context) {
 	began := time.Now()
 	for _, o := range orphans {
 		if time.Since(began) > heartbeatPeriod/2 {
-			q.store.reconcileSoon() // continue after the next heartbeat
+			q.store.reconcileSoon() // this round is out of time; handle the remaining orphans in the next one
 			return
 		}
 		if o.reserved {
@@ -54,12 +54,13 @@ func (q *waiters) reconcile(ctx context.Context) {
 // orphan is a queue position that Redis assigns to this server, but that has no local waiter.
 type orphan struct {
 	ticket, position string
-	claimed          bool // the grant was delivered, but Redis has lost the claim
-	reserved         bool // the position is reserved for a client, but Redis has lost the reservation
+	claimed          bool // this server has delivered the position's grant, but Redis does not know that
+	reserved         bool // this server reserves the position for a client, but Redis does not know that
 }
 
-// positions lists this server's queue positions in Redis; see lua/positions.lua. Each takes three
-// elements: the ticket, the position, and the version of the new holds if it has been granted.
+// positions lists this server's queue positions in Redis; see lua/positions.lua. The result has
+// three consecutive elements per position: the ticket, the position itself, and the version of the
+// holds that its grant created, which is empty if it has not been granted.
 func (q *waiters) positions(ctx context.Context) (all []rueidis.RedisMessage, err error) {
 	for cursor := "0"; ; {
 		reply, err := q.store.run(ctx, q.store.scripts.positions, q.store.id, cursor)
@@ -75,8 +76,10 @@ func (q *waiters) positions(ctx context.Context) (all []rueidis.RedisMessage, er
 	}
 }
 
-// compare compares the local waiters with Redis, and wakes those that may have missed their grant.
-// It returns the orphans, and copies of the waiters that are missing from Redis.
+// compare finds the differences between this server's waiters and its queue positions in Redis.
+// found lists the positions that have no local waiter, and missing contains copies of the waiters
+// that Redis does not have. compare also wakes the waiters that Redis has granted, in case their
+// wake-up message was lost.
 //
 // ok is false if Redis did not reply. It is also false if the store has stopped, because a stopped
 // store must leave its positions in Redis for clients that reconnect.

@@ -18,8 +18,9 @@ type replySlots struct {
 	newest int64 // the highest version seen in any reply
 }
 
-// replySlot is a hash field for one saved reply. Its calls counter is incremented whenever the
-// field is reused, which distinguishes the current reply from a stale one.
+// replySlot is a field of a Redis hash in which a script saves a copy of its reply. Fields are
+// reused, so each reply is saved together with the value of calls, which counts the uses of the
+// field. The server can thus tell the reply that it wants from one left by an earlier script.
 type replySlot struct {
 	field string
 	calls int
@@ -48,7 +49,9 @@ func (p *replySlots) put(free *replySlot, reply rueidis.RedisMessage) {
 	p.free = append(p.free, free)
 }
 
-// noteVersion records a version from a reply that was not saved in a slot.
+// noteVersion raises p.newest, the highest version that this server has seen, to version. It is
+// needed only for replies that were not saved in a slot, because put records the versions of the
+// others.
 func (p *replySlots) noteVersion(version int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,9 +93,10 @@ func (s *Store) runSavingReply(ctx context.Context, w *window, script *script, a
 	return reply, nil, err
 }
 
-// revokeLost handles a script whose reply was lost. As soon as Redis is reachable, it fetches the
-// copy of the reply from slot and revokes the grants in it. The revocations function must return
-// the arguments of revoke.lua for each of those grants. If slot is nil, revokeLost does nothing.
+// revokeLost revokes the grants of a script whose reply never reached this server. As soon as Redis
+// is reachable, it fetches the copy of the reply that Redis saved in slot. It passes the copy to
+// the revocations function, which must return the arguments of revoke.lua for each grant in it. If
+// slot is nil, revokeLost does nothing.
 func (s *Store) revokeLost(slot *replySlot, revocations func(reply rueidis.RedisMessage) [][]string) {
 	if slot == nil {
 		return
@@ -104,7 +108,9 @@ func (s *Store) revokeLost(slot *replySlot, revocations func(reply rueidis.Redis
 		}
 		s.replySlots.put(slot, reply)
 		for _, args := range revocations(reply) {
-			if args != nil && args[3] != uncounted { // another response may deliver an uncounted grant
+			// Skip a grant that is marked as uncounted, because another server may have delivered
+			// the same grant to the owner.
+			if args != nil && args[3] != uncounted {
 				_, _ = s.revoke(args) // retries in the background on failure
 			}
 		}

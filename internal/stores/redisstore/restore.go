@@ -12,28 +12,30 @@ import (
 )
 
 // After a failover, the new primary may lack the most recent changes, so each server replays its
-// own changes before any other script runs (see term.go). Redis grants nothing during a fixed pause
-// after the failover, and for as long as some server is making progress with its replay. It waits
-// only briefly for a server that does not respond (lua/term.lua). Afterwards, waiting requests are
-// evaluated again.
+// own changes before any other script runs (see term.go). To give the servers time for that, Redis
+// grants nothing during a fixed pause after the failover, and extends the pause for as long as some
+// server is making progress with its replay. It waits only briefly for a server that does not
+// respond (lua/term.lua). When the pause is over, each server asks Redis to grant those of its
+// waiting requests that are no longer blocked.
 
 // restoration is the state of the transition from one term to the next. Only maintain uses it.
 type restoration struct {
 	next      *term           // the latest term into which this server has replayed its changes
 	pastTerms map[string]bool // names of earlier terms
 	lost      []change
-	reached   int64 // estimated time of the lease clock before the term, in µs
-	late      bool  // the term was opened before this server finished its replay
-	evaluate  bool  // the waiters still need to be evaluated
+	reached   int64 // the time that the lease clock had reached before the failover (estimated, in µs)
+	late      bool  // Redis resumed granting locks before this server finished its replay
+	evaluate  bool  // reconcile still has to call waiters.evaluate for the new term
 
 	// The next three fields let a failed replay resume where it stopped. Starting over would take
 	// too long, because all servers are waiting for the replay.
 	replaying string // the term that r.lost was computed for; "" if no replay is in progress
 	replayed  int    // how many of the changes in r.lost Redis has received
-	tooLate   int64  // how many of those Redis could not apply
+	tooLate   int64  // how many of the replayed changes arrived too late for Redis to apply them
 
-	// missedRedis is set once Redis has been unavailable. If Redis is empty after that, it may have
-	// restarted, and other servers may be about to replay their changes.
+	// missedRedis is set once this server has found Redis unavailable. From then on, an empty Redis
+	// does not imply a new installation: Redis may have restarted, and other servers may be about
+	// to replay their changes.
 	missedRedis bool
 }
 
@@ -73,8 +75,9 @@ func (s *Store) openTerm(ctx context.Context) error {
 	return errRestoring
 }
 
-// restore replays the changes that Redis may have lost into the term called name. It reports
-// whether the term is open, which means that Redis waits for no more servers.
+// restore replays to Redis the changes that a failover may have lost. name is the name of the new
+// term. open reports whether Redis has stopped waiting for the replays of all servers, and so
+// grants locks again.
 func (s *Store) restore(ctx context.Context, name string) (open bool, err error) {
 	r, step := &s.restoration, "last"
 	if r.next == nil && !r.missedRedis {
@@ -90,7 +93,9 @@ func (s *Store) restore(ctx context.Context, name string) (open bool, err error)
 		r.next = s.newTerm(name)
 		if client := s.conn.Client(); client != nil { // preload the most common scripts
 			err := s.load(ctx, client, r.next, false, s.scripts.lock, s.scripts.unlock, s.scripts.batch, s.scripts.extend, s.scripts.claim, s.scripts.tick)
-			if isRejection(err) { // after other errors, each script is loaded on first use
+			// Only an error reply from Redis is fatal. After a network error, each script is loaded
+			// on first use instead.
+			if isRejection(err) {
 				return false, s.failure(ctx, err)
 			}
 		}
@@ -144,8 +149,9 @@ func (s *Store) beginTerm(sentAt time.Time) {
 		switch c := &r.lost[i]; {
 		case c.kind == revoked:
 			s.retryRevoke(*c.revocation)
-		// The term opened before this end was replayed, so the owner may since have requested the
-		// hold again. retryUnlock releases the hold only if the owner has not.
+		// The change ended a hold, but Redis had already resumed granting locks when it was
+		// replayed. The owner may have requested the hold again in the meantime, so use
+		// retryUnlock, which releases the hold only if the owner has not.
 		case c.kind == ended && r.late:
 			token := holdfast.Token{Key: c.hold.Key, Version: c.hold.Version}
 			s.retryUnlock(holdfast.UnlockRequest{UID: c.hold.UID, Tokens: []holdfast.Token{token}}, s.start.Add(time.Duration(c.requestedAt)*time.Microsecond), false)
@@ -157,13 +163,15 @@ func (s *Store) beginTerm(sentAt time.Time) {
 // termState is the reply of lua/term.lua.
 type termState struct {
 	state  string
-	before uint64 // the version counter before the term
-	lost   int64  // the number of changes that were replayed too late
+	before uint64 // value of the version counter when the term began
+	lost   int64  // number of changes that arrived too late for Redis to apply them
 
 	heartbeat int64 // time of this server's latest heartbeat in Redis; set only by step "first"
 }
 
-// runTerm runs one step of lua/term.lua for the term called name, and replays changes.
+// runTerm calls lua/term.lua, which replays the given changes into the term called name. step says
+// how far this server's replay has progressed, such as "first" or "last"; the script lists the
+// values.
 func (s *Store) runTerm(ctx context.Context, name, step string, changes []change) (termState, error) {
 	reached, previous := int64(0), ""
 	if step == "first" {
@@ -217,8 +225,9 @@ func (q *waiters) restore(ctx context.Context, term string) error {
 	return nil
 }
 
-// evaluate asks Redis to grant any of this server's waiting requests that are no longer blocked.
-// They would otherwise wait until their keys next change.
+// evaluate asks Redis to grant those of this server's waiting requests that are no longer blocked.
+// It is called after a failover. Without it, such a request would keep waiting until the next
+// change to one of its keys.
 func (q *waiters) evaluate(ctx context.Context) error {
 	var positions []string
 	q.mu.Lock()

@@ -10,15 +10,17 @@ import (
 // has since requested again.
 
 const (
-	// maxRetryAge is how long a task is retried. tick.lua keeps saved replies for equally long.
+	// maxRetryAge is how long a task is retried. Redis keeps its copies of script replies for
+	// equally long (see tick.lua), because a task may need such a copy to revoke a grant whose
+	// reply was lost.
 	maxRetryAge = 10 * time.Minute
 
 	// retryInterval is the delay before each attempt of a task, including the first.
 	retryInterval = 250 * time.Millisecond
 
-	// maxRetryTasks limits the unfinished tasks. Further tasks are dropped, not the oldest ones: in
-	// an outage, only the earliest scripts are likely to have reached Redis and to need cleaning
-	// up.
+	// maxRetryTasks limits the number of unfinished tasks. At the limit, new tasks are dropped and
+	// old ones are kept. The old ones matter more: in an outage, only the earliest scripts are
+	// likely to have reached Redis and to have left something to clean up.
 	maxRetryTasks = 10_000
 )
 
@@ -35,7 +37,7 @@ type retryQueue struct {
 type retryTask struct {
 	run     func() error
 	due     time.Time // when to make the next attempt
-	expires time.Time // a failure at or after this time is final
+	expires time.Time // the task is not retried if it fails at or after this time
 }
 
 // retryInBackground calls run in the background until it returns nil or maxRetryAge has passed. An
@@ -88,9 +90,12 @@ func (q *retryQueue) front() retryTask {
 	return q.tasks[0]
 }
 
-// finishAttempt removes the first task, whose attempt has returned err. If the task has to be
-// retried, it goes to the back so that it cannot block the others. finishAttempt reports whether any
-// tasks remain. If none does, the worker must exit, because the next task starts a new one.
+// finishAttempt handles the result err of running the first task in the queue. It removes the task.
+// If the task failed and has not expired, it is appended again, at the back so that it cannot block
+// the other tasks.
+//
+// more reports whether any tasks remain. If it is false, the worker goroutine must exit, because
+// adding a task to an empty queue starts a new worker.
 func (q *retryQueue) finishAttempt(err error) (more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

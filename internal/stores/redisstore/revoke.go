@@ -18,14 +18,14 @@ func (s *Store) Revoke(_ context.Context, uid string, tokens []holdfast.Token) (
 	return s.revokeGrant(uid, tokens)
 }
 
-// newHoldsOnly adapts a revocation for replay on a new primary. args are the arguments of
-// revoke.lua, and counter is the new primary's version counter. The result revokes only the holds
-// that the grant created. It is nil if the grant created none, or if the new primary never received
-// the grant.
+// newHoldsOnly restricts a revocation to the holds that the revoked grant created, so that it can
+// be replayed on a new primary. args and the result are arguments of revoke.lua, and counter is the
+// new primary's version counter. The result is nil if the grant created no holds, or if the new
+// primary never received the grant.
 //
-// The grant may also have returned holds that the owner already had. Redis counts the responses
-// that deliver each hold, and a revocation decrements that count. The new primary may never have
-// counted this response, so those holds are left alone.
+// A grant can also include holds that the owner already had, and those must be left alone. For each
+// hold, Redis counts the responses that deliver it, and a revocation decrements that count. The new
+// primary may never have counted the revoked response, so its count would become too low.
 func newHoldsOnly(args []string, counter uint64) []string {
 	fresh, _ := strconv.ParseUint(args[3], 10, 64)
 	if fresh == 0 || fresh > counter {
@@ -62,20 +62,22 @@ func (s *Store) revokeGrant(uid string, tokens []holdfast.Token) (storeapi.Revok
 		versions[i] = strconv.FormatUint(token.Version, 10)
 		newest = max(newest, token.Version)
 	}
-	// If the grant created any holds, they have the newest version. Redis tracks which holds have
-	// been requested again or renewed, so it can tell which ones the owner already had.
+	// revoke.lua needs the version of the holds that the grant created. If there are any, they have
+	// the highest version among the tokens. If there are none, passing that version is still safe:
+	// Redis tracks which holds have been requested again or renewed, and so recognizes a hold that
+	// the owner already had.
 	return s.revoke([]string{uid, encodeAsks(asks), strings.Join(versions, " "), strconv.FormatUint(newest, 10)})
 }
 
 // grantInfos stores what revokeGrant needs to know about a grant besides its tokens. Few grants
 // need an entry.
 //
-// Redis counts how many responses deliver each hold. However, when several clients wait for one
-// queue position at this server, the server claims the grant once and delivers it to all of them,
-// so Redis counts only one response. The additional clients are counted in grantInfo.spare, and
-// only the last client to withdraw decrements the count in Redis. All responses are equivalent, so
-// it does not matter which client is last, or whether the owner also received the tokens in another
-// response.
+// One case is a grant that this server delivers to several clients, which all waited for the same
+// queue position. Redis counts the responses that deliver each hold, but the server claims the
+// grant only once, so Redis counts one response for all these clients. The server counts the
+// additional clients in grantInfo.spare. When clients withdraw, only the last of them decrements
+// the count in Redis. All responses carry the same tokens, so it does not matter which client is
+// last, or whether the owner also received the tokens in another response.
 type grantInfos struct {
 	mu     sync.Mutex
 	grants map[string]grantInfo // by grantID
@@ -83,8 +85,8 @@ type grantInfos struct {
 }
 
 type grantInfo struct {
-	spare     int      // clients that received the grant, minus the responses that Redis counts
-	uncounted bool     // Redis does not know how many responses deliver the grant
+	spare     int      // recipients of the grant beyond the one that Redis has counted
+	uncounted bool     // the grant must not be revoked; see the constant uncounted
 	upgrade   []string // arguments of revoke.lua if the grant upgraded a hold, otherwise nil
 	at        time.Time
 }
@@ -123,8 +125,9 @@ func (a *grantInfos) add(uid string, tokens []holdfast.Token, info grantInfo) {
 	}
 }
 
-// withdraw returns the entry for a grant that a client withdraws. If its spare count is positive,
-// withdraw decrements the stored count; the result has the count from before.
+// withdraw records that one recipient of a grant has given it up, by decrementing the grant's spare
+// count if that count is positive. It returns the grant's entry as it was before the decrement, or
+// the zero value if there is no entry.
 func (a *grantInfos) withdraw(uid string, tokens []holdfast.Token) grantInfo {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -56,8 +56,10 @@ func (s *Store) runAny(ctx context.Context, script *script, args []string) (ruei
 	}
 }
 
-// runWithin runs a script that changes holds within the window w. It returns when Redis has replied
-// or the window has closed. Canceling ctx only prevents retries.
+// runWithin runs a script that changes holds. The script takes effect only if Redis starts it
+// within the time window w, and runWithin returns when Redis has replied or the window has closed.
+// Canceling ctx does not interrupt the call; it only stops runWithin from resending a script that
+// arrived late.
 func (s *Store) runWithin(ctx context.Context, w *window, script *script, args []string) (rueidis.RedisMessage, error) {
 	caller := ctx
 	for {

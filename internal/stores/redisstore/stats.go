@@ -47,10 +47,10 @@ func (c *counts) waited(startedAt time.Time, outcome string) {
 	}
 }
 
-// released counts an unlocked hold and records how long it was held. A version is normally the
-// Redis time of the grant in µs, so the duration can be computed without asking Redis. It is off by
-// the skew between the two clocks. If versions are ahead of the local clock, no duration is
-// recorded.
+// released counts a released hold and records how long it was held. The token's version is normally
+// the Redis time of the grant in µs, so the duration is computed as the local time minus the
+// version, without asking Redis. Any skew between the local clock and the Redis clock distorts the
+// result, and a negative duration is not recorded.
 func (c *counts) released(token holdfast.Token) {
 	c.Releases.Add(1)
 	if held := time.Now().UnixMicro() - int64(token.Version); held >= 0 {

@@ -12,18 +12,20 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// A term is the period during which one Redis process is the primary. It is named after the SHA-1
-// of the lease script, which is unique to each process.
+// A term is the period during which one Redis process is the primary. Each process is given a lease
+// script with a unique text (see lease.go), and the SHA-1 of that script is the name of the term.
 //
-// The other scripts embed the name of the term in their first line. After a failover or a restart,
-// Redis therefore does not know them, and rejects the calls of every server, regardless of how it
-// is connected. A server loads the scripts for the new term once the locks have been restored; see
-// restore.go.
+// The other scripts embed the name of the term in their first line, so their SHA-1 is different in
+// each term. After a failover or a restart, the new process does not know these scripts, and
+// therefore rejects the calls of every server, regardless of how the server is connected. A server
+// loads the scripts for the new term once the locks have been restored; see restore.go.
 type term struct {
 	name string             // empty between terms, when Redis may lack locks and all calls wait
 	sums map[*script]string // the SHA-1 of each script
 
-	confirmed atomic.Int64 // when the last successful confirmation was sent; see Store.micros
+	// confirmed is when this server last verified that the term's Redis process is still the
+	// primary. It is the send time of that check, in the units of Store.micros.
+	confirmed atomic.Int64
 	begun     atomic.Int64 // when this server started running calls in the term; see Store.micros
 
 	mu     sync.Mutex
@@ -31,9 +33,10 @@ type term struct {
 }
 
 const (
-	// confirmedFor is how long a server trusts its last confirmation of the term. A former primary
-	// that is promoted again still knows the scripts of its earlier term, and a server that has
-	// missed the term in between must not run them.
+	// confirmedFor is how long a server may run scripts before it must verify again that its term
+	// is still the current one. Redis cannot be relied on to reject the scripts of an old term:
+	// after two failovers, the original primary may be the primary again, and it still knows those
+	// scripts. A server that noticed neither failover must not keep running them.
 	confirmedFor = 2 * heartbeatPeriod
 
 	termPause = 5 * time.Millisecond // polling interval while waiting for a term
@@ -47,24 +50,26 @@ func (s *Store) newTerm(name string) *term {
 	return t
 }
 
-// text returns the source of a script for this term. A script that is called without keys does
-// nothing, so that EVAL can load it where the SCRIPT command is not available.
+// text returns the source of script with a first line that contains the name of the term. That line
+// also makes the script return immediately if it is called without keys. Where SCRIPT LOAD is not
+// available, EVAL can therefore load the script without executing the rest of it.
 func (t *term) text(script *script) string {
 	return "if #KEYS == 0 then return 0 end -- " + t.name + "\n" + script.source
 }
 
 var errRestoring = holdfast.Unavailable(nil, "Redis has restarted or was replaced, and the servers are replaying their last changes")
 
-// inMaintenance is a context key that marks the calls of maintain. They must not wait for the next
-// term, because maintain is what starts it.
+// inMaintenance is a context key that marks the Redis calls made by the background loop,
+// Store.maintain. While no term is open, these calls fail instead of waiting for the next term,
+// because that loop is what opens it.
 type inMaintenance struct{}
 
-// termOfCall is the context key for a *termRecord, in which exec records the term in which it sent
-// the script.
+// termOfCall is a context key whose value is a *termRecord. A caller sets it to learn in which term
+// its script was sent; exec fills in the record.
 type termOfCall struct{}
 
 type termRecord struct {
-	begun int64 // term.begun; 0 if no script was sent in a term
+	begun int64 // when the script's term began (term.begun); 0 if no script was sent in a term
 }
 
 // awaitTerm returns the current term, waiting for the next one if none is open. It takes two
@@ -97,7 +102,7 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 		if t != last {
 			last, tries = t, 0
 		}
-		if t == nil { // only in tests that run without heartbeats
+		if t == nil { // the store has no term only in tests that run without heartbeats
 			return script.Exec(ctx, client, s.keys, args)
 		}
 		if s.micros(time.Now())-t.confirmed.Load() > confirmedFor.Microseconds() {
@@ -123,7 +128,9 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 			timing.Sleep(ctx, termPause)
 		}
 		err = s.load(ctx, client, t, tries > 0, script)
-		if isRejection(err) { // after other errors, the next attempt uses a new connection
+		// Give up only if Redis replied with an error. After a network error, the next iteration
+		// retries with the latest connection.
+		if isRejection(err) {
 			return rueidis.NewErrorResult(err)
 		}
 		if latest := s.conn.Client(); latest != nil {
@@ -143,7 +150,9 @@ func (s *Store) confirmTerm(ctx context.Context, client rueidis.CoreClient, t *t
 		return false, err
 	}
 	f := fields{reply}
-	if current := f.text(); current != t.name && current != "" { // FLUSHALL erases the name but does not end the term
+	// The reply names the current term. An empty name is accepted, because FLUSHALL erases the
+	// stored name without ending the term.
+	if current := f.text(); current != t.name && current != "" {
 		return false, nil
 	}
 	t.confirmed.Store(s.micros(sent))
@@ -171,12 +180,13 @@ func (s *Store) noTermError() error {
 	return errRestoring
 }
 
-// load loads the given scripts for the term t, after confirming that the Redis process of t is
-// still the primary. If it is not, load ends the term. It does nothing if the first script is
-// already loaded, unless reload is set.
+// load loads the given scripts into Redis for the term t. It first confirms that the Redis process
+// of t is still the primary, and ends the term instead of loading if it is not. Unless reload is
+// set, load does nothing if scripts[0] is already loaded.
 //
-// The confirmation and the loading must reach the same process, so they share a dedicated
-// connection. Calls of load are serialized, so that they do not each need a connection.
+// The confirmation and the scripts must reach the same process, so they are sent over one dedicated
+// connection. Calls of load are serialized, so that concurrent calls do not each open such a
+// connection.
 func (s *Store) load(ctx context.Context, client rueidis.Client, t *term, reload bool, scripts ...*script) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 // ticket.
 type waiters struct {
 	store   *Store
-	leaving chan struct{} // a semaphore; see maxLeaving
+	leaving chan struct{} // a semaphore that limits concurrent calls of leave.lua to maxLeaving
 
 	mu        sync.Mutex // guards the fields below
 	byRequest map[request]*waiter
@@ -37,7 +37,7 @@ type waiter struct {
 
 	// Guarded by waiters.mu.
 	requests    int                    // number of requests that are waiting
-	timedOut    int                    // number of timed-out requests that can still receive the grant
+	timedOut    int                    // requests that have timed out, but whose last check may still find a grant
 	position    string                 // position in the queue; empty until known
 	lastRequest *holdfast.LockRequest  // the latest request; set together with position
 	since       time.Time              // when the first request arrived
@@ -55,10 +55,10 @@ type request struct{ uid, asks string }
 const (
 	statusGranted = "granted"
 	statusWaiting = "waiting" // not granted yet
-	statusShared  = "shared"  // other servers also deliver the grant
+	statusShared  = "shared"  // granted, and other servers also have requests waiting for this grant
 	statusGone    = "gone"    // Redis has no such waiter for this server
 	statusLeft    = "left"    // the waiter has left the queue
-	statusStays   = "stays"   // other requests still wait at the position
+	statusStays   = "stays"   // the waiter stays queued, because other requests still wait for it
 )
 
 // receiveWakeups handles this server's wake-up channel until ctx is done. There are three kinds of
@@ -90,8 +90,9 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 
 	deadline := time.Now().Add(req.Wait)
 	timeout := time.After(req.Wait)
-	// Once the request has been queued, later errors have an unknown outcome: it may have been
-	// granted, and its hold may even have expired.
+	// queued records whether Redis has queued the request. Any error after that point is reported
+	// as an unknown outcome, because Redis may have granted the request in the meantime, and the
+	// hold may even have expired already.
 	queued := false
 	for {
 		w := q.attach(request{req.UID, encodeAsks(req)})
@@ -102,7 +103,9 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 			q.revokeInBackground(w)
 		}
 		if err != nil {
-			q.store.reconcileSoon() // the request may still be queued, now or in a moment
+			// The script may have queued the request despite the error, or may be about to.
+			// Reconciling removes such a leftover queue position.
+			q.store.reconcileSoon()
 			if queued {
 				err = holdfast.Unknown(err)
 			}
@@ -119,8 +122,8 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 		if !q.setPosition(w, &req, reply) {
 			continue
 		}
-		// There is no change to record. The call only checks whether a failover has happened since
-		// the script was sent, in which case Redis may have lost the position.
+		// Called without changes, recordChanges only reports whether a failover has happened since
+		// the script was sent. If one has, the new primary may have lost this queue position.
 		if !q.store.recordChanges(sent) {
 			q.store.reconcileSoon()
 		}
@@ -128,17 +131,19 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 		outcome, reply, err := q.awaitGrant(ctx, w, timeout, func() { q.store.addToHistory(&req, holdfast.Grant{}, context.Canceled, sent, began) })
 		q.store.counts.waited(w.since, outcome)
 		if outcome == statusStays {
-			*queuedAt = time.Time{} // the waiter is still queued
+			*queuedAt = time.Time{} // the position is still queued, so the history must not record an abandoned wait
 		}
 		switch {
 		case err != nil:
 			return holdfast.Grant{}, err
 		case outcome != statusGone:
 			q.mu.Lock()
-			sent := w.claimedAt // another request may have sent the claim
+			sent := w.claimedAt // use the time of the claim, which another request of this waiter may have sent
 			q.mu.Unlock()
 			return q.store.readGrant(reply, req, began, sent)
-		case time.Until(deadline) <= 0: // make a last attempt without waiting
+		// Redis no longer has the waiter, and the wait time is over. Make one last attempt, without
+		// queuing.
+		case time.Until(deadline) <= 0:
 			args[3] = ""
 			sent := time.Now()
 			reply, err := q.store.runLock(ctx, &req, args)
@@ -192,11 +197,12 @@ func (q *waiters) end(w *waiter) {
 	delete(q.byTicket, w.ticket)
 }
 
-// setPosition stores in w the queue position from reply, and returns true.
+// setPosition stores in w the queue position that lock.lua returned in reply, and reports whether
+// the request can wait on w.
 //
-// The waiter may have ended while the script was running. Unless it ended with a grant for this
-// position, setPosition then detaches the request and returns false, and the caller must resend the
-// request.
+// The request cannot wait on w if w ended while the script was running, unless w ended with a grant
+// for this very position. When it cannot, setPosition detaches the request from w and returns
+// false, and the caller must resend the request.
 func (q *waiters) setPosition(w *waiter, req *holdfast.LockRequest, reply []rueidis.RedisMessage) bool {
 	position, _ := reply[1].ToString()
 	if ms, err := reply[2].AsInt64(); err == nil {
@@ -288,8 +294,8 @@ func (q *waiters) awaitGrant(ctx context.Context, w *waiter, timeout <-chan time
 	}
 }
 
-// stopWaiting detaches a request because the store is stopping. Its position stays reserved, as if
-// the server had died.
+// stopWaiting detaches a request from w because the store is stopping. It does not notify Redis, so
+// the queue position stays reserved for the client, as it would if this server had crashed.
 func (q *waiters) stopWaiting(w *waiter) (string, []rueidis.RedisMessage, error) {
 	q.detach(w)
 	return "", nil, holdfast.Unknown(errClosed())
@@ -304,8 +310,9 @@ func (s *Store) stopping() bool {
 	}
 }
 
-// claim claims the grant of w, once on behalf of all its requests. It must succeed before the grant
-// is delivered to a client, because it prevents other servers from revoking the grant.
+// claim tells Redis that this server is about to deliver the grant of w, and fetches that grant.
+// One claim serves all requests of w. It must succeed before the grant is delivered to a client,
+// because other servers may revoke a grant that has not been claimed.
 func (q *waiters) claim(ctx context.Context, w *waiter) (string, []rueidis.RedisMessage, error) {
 	select {
 	case w.claiming <- struct{}{}:
@@ -322,7 +329,8 @@ func (q *waiters) claim(ctx context.Context, w *waiter) (string, []rueidis.Redis
 	position := w.position
 	q.mu.Unlock()
 	sent := time.Now()
-	// The script ignores ctx, because other requests may be waiting for the same grant.
+	// Run the script to completion even if ctx is canceled, because the other requests of w may be
+	// waiting for the same grant.
 	reply, err := q.runClaim(w, q.store.scripts.claim, position, q.store.id, w.ticket)
 	if err == nil && status(reply) == statusShared {
 		reply, err = q.runClaim(w, q.store.scripts.leave, position, q.store.id, w.ticket, "over")
@@ -330,14 +338,16 @@ func (q *waiters) claim(ctx context.Context, w *waiter) (string, []rueidis.Redis
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if err != nil {
-		w.wake() // let the other requests retry
+		w.wake() // let the other requests of w retry the claim
 		return "", nil, err
 	}
 	switch status := status(reply); {
 	case status == statusGranted:
 		q.setGrant(w, reply, sent, w.requests+w.timedOut)
 		q.end(w)
-	case status == statusWaiting || w.position != position: // a retry may have moved the waiter
+	// Keep waiting if there is no grant yet, or if the reply is outdated because a retried request
+	// has given w another queue position.
+	case status == statusWaiting || w.position != position:
 		return statusWaiting, nil, nil
 	default:
 		q.end(w)
@@ -368,9 +378,10 @@ func (w *waiter) outcome() (string, []rueidis.RedisMessage, error) {
 	return statusGranted, w.grant, nil
 }
 
-// leave detaches a request from w. reason is "gone" if the client has disconnected, and "over" if
-// the wait has timed out. After a timeout, the reply is either a last-moment grant or the list of
-// blockers. The waiter leaves the queue if it has no other requests.
+// leave detaches a request from w, and removes w from the queue if it has no other requests. reason
+// is "gone" if the client has disconnected, and "over" if the wait has timed out. After a timeout,
+// the returned reply contains the grant if Redis made one at the last moment, and otherwise lists
+// what blocks the request.
 func (q *waiters) leave(ctx context.Context, w *waiter, reason string) (string, []rueidis.RedisMessage, error) {
 	q.mu.Lock()
 	w.requests--
@@ -396,7 +407,7 @@ func (q *waiters) leave(ctx context.Context, w *waiter, reason string) (string, 
 	outcome := status(reply)
 	if err != nil {
 		q.store.reconcileSoon() // the waiter may still be queued
-	} else if reason == "look" && outcome == statusWaiting { // there is a grant to claim
+	} else if reason == "look" && outcome == statusWaiting { // after a "look", this status means that a grant is ready to claim
 		outcome, reply, err = q.claim(ctx, w)
 	}
 	q.mu.Lock()

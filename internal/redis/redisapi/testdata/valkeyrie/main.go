@@ -1,4 +1,6 @@
-// Command valkeyrie checks the locks of valkeyrie, whose clients wait for events of a key. Arguments: HOST PORT.
+// Command valkeyrie tests the locks of the valkeyrie library against the server at HOST and PORT,
+// which are its arguments. The library relies on keyspace notifications to learn that a lock has
+// been released.
 package main
 
 import (
@@ -12,7 +14,8 @@ import (
 	"github.com/kvtools/valkeyrie/store"
 )
 
-// newLock returns the lock of another client, with an expiry time of 3 s.
+// newLock creates a new client and returns its lock for key, which has a TTL of 3 s and has not
+// been acquired yet.
 func newLock(key string) store.Locker {
 	ctx := context.Background()
 	client, err := redis.NewWithCodec(ctx, []string{net.JoinHostPort(os.Args[1], os.Args[2])}, nil, &redis.JSONCodec{})
