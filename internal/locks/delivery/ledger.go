@@ -37,13 +37,14 @@ type Ledger struct {
 
 type entry struct {
 	Grant
-	end uint64 // offset in the connection's output at which the response ends
+	end uint64 // total bytes written to the connection, up to the end of the grant's response
 }
 
 const (
 	minPruneAt = 32 // lower bound for Ledger.pruneAt, because the query costs two system calls
-	// pruneGrowth is the factor by which the ledger must grow before Prune queries the socket
-	// again. The most recent responses are usually still unacknowledged.
+	// pruneGrowth is the factor by which the ledger must grow before Prune asks the socket again
+	// how many bytes the client has acknowledged. Asking sooner would remove little, because the
+	// most recent responses are usually still unacknowledged.
 	pruneGrowth = 8
 	// maxReusedCap is the largest capacity that an empty ledger keeps for reuse.
 	maxReusedCap = 256

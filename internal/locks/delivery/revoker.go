@@ -20,7 +20,7 @@ const (
 // Revoker revokes grants that the store has already returned. Its exported fields must be set
 // before first use. It is safe for concurrent use.
 type Revoker struct {
-	Service  storeapi.Store  // must bypass access control
+	Service  storeapi.Store  // the store, without any wrapper that checks permissions
 	Stopping context.Context // cancels background retries
 	Running  *sync.WaitGroup // tracks background retries
 	Logger   *slog.Logger
@@ -28,9 +28,11 @@ type Revoker struct {
 	logged logs.Throttle
 }
 
-// Revoke calls [storeapi.Store.Revoke]. If the store is unavailable, it retries in the background
-// and returns RevokeUnknown. It never retries after an unknown outcome, because a second revocation
-// could release a hold that another response delivered.
+// Revoke calls [storeapi.Store.Revoke]. If the store is unavailable, Revoke returns RevokeUnknown
+// and retries in the background.
+//
+// It retries only attempts that certainly had no effect. Revoking the same grant twice could
+// release a hold that the client has received in the response to another request.
 func (r *Revoker) Revoke(uid string, tokens []holdfast.Token) storeapi.RevokeResult {
 	ctx, cancel := context.WithTimeout(context.Background(), revokeTimeout)
 	result, err := r.Service.Revoke(ctx, uid, tokens)

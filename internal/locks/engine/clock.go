@@ -76,15 +76,16 @@ func (e *Engine) expireSome(ctx context.Context, log Log) bool {
 	})
 	e.mu.Unlock()
 	if len(ended) > 0 {
-		// If this fails, the clock yields the holds again a second later.
+		// The error is ignored. If the command fails, the lease clock reports the same holds as
+		// expired again a second later.
 		log.Propose(ctx, table.Command{Op: table.Expire, Ended: ended, AsOf: asOf})
 	}
 	return len(ended) == holdBatch
 }
 
-// ReservePositions keeps all queue positions in the table for clients that have yet to reconnect. A
-// new leader calls it before it serves its first request. The waiting clients were connected to
-// another server, and will retry their requests to claim their positions.
+// ReservePositions keeps the queued requests in the table after a leader change, so that their
+// clients have time to reconnect. A client claims its queue position by retrying its request. A new
+// leader must call ReservePositions before it serves its first request.
 //
 // The returned function waits for the grace period. It then cancels the positions that no client
 // has claimed, and revokes any grants made to those positions (rule 9).
@@ -103,9 +104,10 @@ func (e *Engine) ReservePositions() (cancelUnclaimed func(ctx context.Context, l
 	}
 }
 
-// tryCancelUnclaimed cancels each of the given positions at which no request is waiting, and
-// revokes the grants that no client has claimed. It returns false if a command failed, in which
-// case the caller must retry.
+// tryCancelUnclaimed cleans up after the clients that have not reconnected since a leader change.
+// It cancels each of the given queue positions at which no request is waiting, and revokes the
+// grants that no client has received. It returns false if a command failed, in which case the
+// caller must retry.
 func (e *Engine) tryCancelUnclaimed(ctx context.Context, log Log, positions []uint64) bool {
 	var failed atomic.Bool
 	inParallel(positions, func(position uint64) {

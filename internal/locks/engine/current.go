@@ -94,10 +94,10 @@ func (p *currentState) eachHeld(yield func(*table.HistoryRecord)) {
 	})
 }
 
-// scan yields the items of a sorted index whose keys match the history request, until yield returns
-// false. The ascend function must yield the items in key order, starting at the key that it is
-// given. scan skips ranges of keys that the caller may not see, and visits only one item of each
-// such range.
+// scan yields the items whose keys match the history request, in key order, until yield returns
+// false. It reads the items by calling ascend, which must yield them in key order starting at the
+// given key. When scan finds a key that the client may not see, it jumps past the whole excluded
+// prefix instead of reading every item under it.
 func scan[T any](p *currentState, ascend func(from string, yield func(T) bool), keyOf func(T) string, yield func(T) bool) {
 	stopped := false
 	for cursor := p.visible.Cursor(cmp.Or(p.req.Key, p.req.Prefix), ""); !cursor.Done() && !stopped; {

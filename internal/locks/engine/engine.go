@@ -40,15 +40,16 @@ type Engine struct {
 
 	gracePeriod time.Duration // copied from the Service; determines how long formerClock is kept
 
-	// inherited holds the last version and the last queue position that were assigned before the
-	// lease clock started. Holds and waiters up to those numbers predate this leader, so their
-	// start times must be read from the table.
+	// inherited is the last version and the last queue position that had been assigned when this
+	// process became the leader. Holds and waiters up to those numbers began under an earlier
+	// leader. This process did not see them start, so it reads their start times from the table.
 	inherited struct{ version, position uint64 }
 
 	queue map[uint64]*queuePosition // positions that have requests waiting on this server
 
-	// reservedGrants collects grants to reserved positions whose clients have not reconnected yet.
-	// It is non-nil only while positions are reserved; see ReservePositions.
+	// reservedGrants collects the grants to requests that were queued under the previous leader and
+	// whose clients have not reconnected yet. It is non-nil only during the grace period after a
+	// leader change; see ReservePositions.
 	reservedGrants []table.Grant
 
 	wallClock  wallClock
@@ -75,14 +76,15 @@ type Engine struct {
 	runs    jobs.Counter
 }
 
-// queuePosition tracks the requests on this server that wait for one queue position to be granted.
-// There is usually one request, but an owner may retry before it has received a response.
+// queuePosition represents one position in the table's queue, and tracks the requests on this
+// server that wait for it to be granted. There is usually one request. There are several if the
+// owner retries before it has received a response.
 //
-// When the position is granted, the lease clock counts one delivery for each request. Each request
-// must therefore either respond to its client or call Engine.undelivered.
+// When the position is granted, the lease clock assumes that each of these requests will deliver
+// the grant to its client. A request that cannot do so must call Engine.undelivered.
 //
-// When the last waiting request leaves, a Cancel command removes the position. This happens even if
-// an earlier attempt by the same owner has reserved the position.
+// When the last waiting request gives up, a Cancel command removes the position from the table.
+// This happens even if the position is still reserved for an earlier attempt by the same owner.
 type queuePosition struct {
 	position uint64
 	since    time.Time
@@ -99,8 +101,9 @@ type requestState int
 const (
 	// waiting means that the client is waiting for the response.
 	waiting requestState = iota
-	// reserved means that the position will be cancelled after the grace period, because the client
-	// may reconnect or because a Cancel command failed.
+	// reserved means that no client is waiting for the response, but the queue position is kept
+	// until the grace period ends. The reason is either that the client may reconnect, or that a
+	// Cancel command failed and will be retried then.
 	reserved
 	// cancelling means that a Cancel command is in flight. The position may still be granted before
 	// the command is applied.
@@ -134,8 +137,10 @@ type Result struct {
 
 	Exp time.Duration // shortest remaining TTL among granted or extended Tokens
 
-	// queued is the position to wait at if Status is Queued. If Status is Rejected, it is the
-	// position of an earlier attempt of the same request, which must be cancelled, or nil.
+	// queued is the queue position that the caller must take care of, or nil.
+	//   - If Status is Queued, the caller must wait at this position.
+	//   - If Status is Rejected, an earlier attempt of the same request is still queued at this
+	//     position, and the caller must cancel it.
 	queued *queuePosition
 }
 
@@ -158,20 +163,23 @@ func New(floor uint64) *Engine {
 	return e
 }
 
-// ApplyReplicated applies a command whose result no request on this server is waiting for. Such a
-// command was proposed by another process, or by this process before a restart.
+// ApplyReplicated applies a command that another process proposed, or that this process proposed
+// before a restart. No caller on this server is waiting for the command's result.
 //
-// The command may grant a position at which local requests are waiting. Those requests are woken
-// without the grant and must resubmit, because only the proposer knows when the holds expire.
+// The command may grant a queued request that is waiting on this server. That request is woken
+// without the grant and must submit its Lock command again, because only the process that proposed
+// the command knows when the granted holds expire.
 func (e *Engine) ApplyReplicated(cmd *table.Command) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.apply(cmd, e.wallClock.now(), false)
 }
 
-// Apply applies a command on the leader. The result of a Lock or Extend command must either reach
-// the client or be passed to [Service.Abandon], which revokes an undelivered grant and frees an
-// unclaimed queue position.
+// Apply applies a command on the leader and returns its result.
+//
+// If the result of a Lock or Extend command cannot be sent to the client, the caller must pass it
+// to [Service.Abandon]. Otherwise a grant or a queue position would remain that no client knows
+// about.
 func (e *Engine) Apply(cmd *table.Command) Result {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -190,8 +198,9 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	}
 	before := e.table.Version()
 	if cmd.Op == table.Shorten && e.clock != nil {
-		// Shorten the leases before the table changes. The lease clock may still have to load a
-		// hold from the table, and must then see the old TTL.
+		// Update the lease clock before the table. After a leader change, the clock loads each
+		// existing hold from the table on first use. It must load the old TTL, because it counts a
+		// loaded TTL from the leader change and the shorter TTL starts only now.
 		e.clock.Shorten(cmd.UID, cmd.Tokens, cmd.Exp)
 	}
 	out = e.table.Apply(cmd)
@@ -223,8 +232,9 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	e.countRuns(cmd.Time, out)
 	e.history.Add(e.table.Applied(), cmd.Time, out)
 	if proposedHere && out.Position != 0 {
-		// Register before handling the grants: queuing a request can unblock others, and so lead to
-		// its own grant within the same command.
+		// Register the waiting request before the loop below hands out the grants. The command that
+		// queues a request can also grant it, because queuing it may unblock other requests that
+		// are ahead of it.
 		q = e.addWaiter(out.Position)
 	}
 	for i := range out.Grants {
@@ -252,11 +262,12 @@ func (e *Engine) addWaiter(position uint64) *queuePosition {
 	return q
 }
 
-// wakeWaiters wakes the requests at position. If the position was granted, it passes the grant to
-// them and counts one delivery for each. Otherwise grant is nil.
+// wakeWaiters wakes the requests that wait on this server at the given queue position. If grant is
+// not nil, they receive it, and the lease clock records that each of them is about to deliver it to
+// its client.
 //
-// A granted position may have no requests yet, because its client has not reconnected after a
-// leader change. The grant is then kept in e.reservedGrants; see ReservePositions.
+// After a leader change, a position can be granted before its client has reconnected, so that no
+// request is waiting there yet. The grant is then kept in e.reservedGrants; see ReservePositions.
 func (e *Engine) wakeWaiters(position uint64, grant *table.Grant) {
 	q, ok := e.queue[position]
 	switch {
@@ -343,9 +354,12 @@ func (e *Engine) reserve(q *queuePosition) {
 	q.requests[reserved]++
 }
 
-// endReservation ends the grace period of a reserved request. It returns false if other requests
-// still use the position. Otherwise it moves the request back to the waiting state, and the caller
-// must cancel the position or revoke its grant.
+// endReservation is called when the grace period of a reserved request at q has passed. It returns
+// false if other requests still use the queue position, in which case there is nothing to clean up.
+//
+// If it returns true, the caller must cancel the position, or revoke the grant if the position has
+// been granted. The request is then back in the waiting state, so that the caller can treat it like
+// any waiting request that gives up.
 func (e *Engine) endReservation(q *queuePosition) (last bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -357,9 +371,10 @@ func (e *Engine) endReservation(q *queuePosition) (last bool) {
 	return true
 }
 
-// startCancel removes a waiting request from q. If no other request is waiting there, it returns a
-// Cancel command. The caller must propose the command and then call finishCancel. A reservation by
-// an earlier attempt of the same owner does not prevent the cancellation.
+// startCancel removes a request that has given up from the queue position q. If no other request is
+// waiting at q, it returns the Cancel command that removes the position from the table. The caller
+// must propose the command and then call finishCancel. Requests in the reserved state do not count
+// as waiting.
 //
 // If there is nothing to cancel, startCancel returns an error: CodeLocked if other requests keep
 // waiting, or errResubmit if the wait at q had already ended.
@@ -377,10 +392,12 @@ func (e *Engine) startCancel(q *queuePosition) (*table.Command, error) {
 	return &table.Command{Op: table.Cancel, Position: q.position, AsOf: e.table.Applied()}, nil
 }
 
-// finishCancel must be called after the command from startCancel has been proposed. It reports
-// whether the position is still queued on this server. That happens if the command failed, or if
-// the owner retried in the meantime. If the command failed, the request moves to the reserved
-// state, so that the cancellation can be retried later.
+// finishCancel completes a cancellation. It must be called after the Cancel command from
+// startCancel has been proposed, and the failed argument says whether the proposal failed. After a
+// failure, the request moves to the reserved state, so that the cancellation can be retried later.
+//
+// finishCancel reports whether the position is still queued on this server, either because the
+// command failed or because the owner retried its request in the meantime.
 func (e *Engine) finishCancel(q *queuePosition, failed bool) (queued bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

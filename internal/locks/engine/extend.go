@@ -8,9 +8,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// shortenTolerance is the largest reduction of a TTL that is not written to the table. Programs
-// that compute the TTL from a clock send a slightly different value with each extension, which
-// should not cost a log write.
+// shortenTolerance is by how much a renewal may reduce a hold's TTL without being written to the
+// log. Programs that compute the TTL from a clock send a slightly different value with each
+// renewal, and these small differences should not cost a log write each.
 const shortenTolerance = 100 * time.Millisecond
 
 // OnlyExtends reports whether cmd would leave the table unchanged, because it only renews existing

@@ -9,8 +9,9 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// MaxClock bounds the wall-clock times, in Unix microseconds, that the version counter follows. It
-// falls in the year 2112 and leaves half of the versions below [holdfast.VersionEnd] unused.
+// MaxClock is the latest wall-clock time, in Unix microseconds, that is accepted as a starting
+// value for the version counter. It falls in the year 2112. A counter that starts there still has
+// half of the versions below [holdfast.VersionEnd] left.
 const MaxClock = 1 << 52
 
 // builtAt is the commit time in Unix seconds. The build sets it with -ldflags "-X …".

@@ -12,9 +12,10 @@ import (
 
 // Force releases the holds that req selects, in batches if there are many.
 //
-// It proposes Expire commands with the Forced flag instead of Force commands. An Expire command
-// lists its holds, so it has the same effect on nodes of every release. A node that does not know
-// the flag merely reports a different event type.
+// It does not use the table's Force command. It proposes Expire commands with the Forced flag,
+// because an Expire command lists the exact holds to end and therefore has the same effect on nodes
+// that run older releases. A node that does not know the flag ends the same holds, but reports them
+// as expired.
 func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	req, err := req.Normal()
 	if err == nil {
@@ -44,9 +45,10 @@ func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdf
 	}
 }
 
-// forceCommand returns the command that releases the next batch of the holds that req selects. The
-// batch starts after afterUID. The result next is the afterUID for the following batch, or "" at
-// the end.
+// forceCommand returns the command that force-releases the next batch of the holds that req
+// selects. Holds are taken in the order of their uids, starting after afterUID. To get the
+// following batch, pass the result next as afterUID. An empty next means that this is the last
+// batch.
 //
 // If req.AsOf is set, a hold is not released if its owner renews it before the command is applied.
 func (e *Engine) forceCommand(req *holdfast.ForceRequest, afterUID string) (cmd table.Command, next string, err error) {

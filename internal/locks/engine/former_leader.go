@@ -16,17 +16,18 @@ type replicatedLog interface {
 	// Term returns a number that identifies this process's most recent period of leadership.
 	Term() uint64
 
-	// RevokeAtNextLeader asks the next leader to revoke an undelivered grant. It acts only if this
-	// process has lost leadership since the given term, or is losing it now. It then calls the
-	// unconfirmed function to get the holds to revoke.
+	// RevokeAtNextLeader asks the next leader to revoke a grant that did not reach its client. It
+	// does nothing unless this process has lost, or is losing, the leadership that term identifies.
+	// The unconfirmed function must return the holds that still need to be revoked.
 	//
-	// The caller must call Term before it records the grant as undelivered.
+	// The caller must get term from Term before it records the grant as undelivered.
 	RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token)
 }
 
-// formerClockMargin is how long a former leader keeps its lease clock beyond the grace period. The
-// clock is still needed when a client's grace period ends, because only that clock knows whether
-// another response has delivered the client's grant.
+// formerClockMargin is the extra time, on top of the grace period, for which a former leader keeps
+// its lease clock. When the grace period of a disconnected client ends, the server must decide
+// whether to revoke the client's grant. Only the old clock knows whether another response has
+// delivered that grant.
 const formerClockMargin = 15 * time.Second
 
 // dropFormerClockLater schedules formerClock to be freed. The caller must hold mu.
@@ -64,8 +65,9 @@ func (e *Engine) lastClock() *lease.Clock {
 	return cmp.Or(e.clock, e.formerClock)
 }
 
-// undeliveredAt records in the clock of an earlier term that a grant was not delivered, and returns
-// the holds that no other response from that term delivered.
+// undeliveredAt records that a grant did not reach its client. The record is made in clock, the
+// lease clock from an earlier leadership term of this process. undeliveredAt returns the holds that
+// must be revoked, because no other response in that term delivered them.
 func (e *Engine) undeliveredAt(clock *lease.Clock, uid string, tokens []holdfast.Token) (undelivered []holdfast.Token) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -90,9 +92,10 @@ func (s *Service) RevokeAsFormerLeader(uid string, tokens []holdfast.Token) bool
 	return known
 }
 
-// unconfirmed returns the holds in a failed Revoke command that still need to be revoked. It leaves
-// out holds that a response has delivered in the meantime, which happens if the owner retried while
-// this process was still the leader. clock is the lease clock that recorded the failed delivery.
+// unconfirmed returns the holds that still need to be revoked after the Revoke command undo has
+// failed. It leaves out the holds that the owner has received in the meantime, by retrying its
+// request while this process was still the leader. clock is the lease clock that recorded the
+// failed delivery.
 func (e *Engine) unconfirmed(undo *table.Command, clock *lease.Clock) []holdfast.Token {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -106,8 +109,8 @@ func (e *Engine) unconfirmed(undo *table.Command, clock *lease.Clock) []holdfast
 // no holds remain, the result is nil.
 func (e *Engine) InheritedRevocation(uid string, tokens []holdfast.Token) *table.Command {
 	e.mu.Lock()
-	// The check below and AsOf are read under one lock, so a hold that is confirmed later is newer
-	// than AsOf and survives the command.
+	// Keep the mutex until the command's AsOf field is set. If the owner renews a hold after the
+	// check below, the renewal is then later than AsOf, and the command does not revoke that hold.
 	defer e.mu.Unlock()
 	unconfirmed := e.notRenewedSince(uid, tokens, time.Time{})
 	if len(unconfirmed) == 0 {

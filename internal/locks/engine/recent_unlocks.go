@@ -36,8 +36,9 @@ func (r *recentUnlocks) add(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// among returns the tokens that uid had already unlocked before the current command. The released
-// argument lists the tokens that the current command unlocked, in the same order as in tokens.
+// among returns those of an Unlock command's tokens that uid had already unlocked with an earlier
+// command. The released argument lists the tokens that the current command unlocked. It must be in
+// the same order as tokens.
 func (r *recentUnlocks) among(uid string, tokens, released []holdfast.Token) (found []holdfast.Token) {
 	for _, token := range tokens {
 		if len(released) > 0 && token == released[0] {

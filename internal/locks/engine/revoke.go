@@ -21,8 +21,9 @@ func (s *Service) RevokeLater(uid string, tokens []holdfast.Token) {
 			s.revoke(uid, tokens)
 			return
 		}
-		// This process lost leadership and regained it. The new clock presumes that inherited holds
-		// were delivered, so only the old clock can decide what to revoke.
+		// This process lost leadership and regained it, so it has a new lease clock. The new clock
+		// assumes that all older holds reached their owners. Only the old clock knows which of them
+		// did not and must be revoked.
 		if undelivered := s.engine.undeliveredAt(counted, uid, tokens); len(undelivered) > 0 {
 			log.RevokeAtNextLeader(term, uid, func() []holdfast.Token { return undelivered })
 		}

@@ -131,11 +131,12 @@ func (s *Service) lockCommand(req holdfast.LockRequest) table.Command {
 	}
 }
 
-// interpret converts the result of a Lock command to a grant, an error, or a queue position at
-// which the caller must wait.
+// interpret converts the result of a Lock command to one of three things: a grant, an error, or a
+// queue position at which the caller must wait.
 //
-// A rejected request normally yields an error. If an earlier attempt of the same request is still
-// queued, interpret returns that position instead, so that the caller cancels it.
+// A rejected request normally yields an error. The exception is a rejected retry whose earlier
+// attempt is still queued. interpret then returns the queue position of that attempt, which the
+// caller must cancel before it reports the rejection.
 func (s *Service) interpret(ctx context.Context, req holdfast.LockRequest, r Result, err error) (holdfast.Grant, *queuePosition, error) {
 	switch {
 	case err != nil:
@@ -171,13 +172,15 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 		cmd.Wait = time.Now().Before(deadline)
 		r, err := s.propose(ctx, cmd)
 		if len(grant.Tokens) > 0 {
-			// The previous grant expired before it could be delivered, but some of its holds may
-			// still exist, because an upgrade can outlast the TTL of its request. Revoke them. Any
-			// hold that the new result r also delivers is kept.
+			// The earlier attempt was granted, but its TTL ran out before the grant could be
+			// delivered. Some of its holds may still exist, because an upgraded hold keeps the
+			// deadline of the shared hold if that is later. Revoke them. revoke keeps any hold that
+			// the new attempt has just granted again.
 			s.revoke(req.UID, grant.Tokens)
 		}
 		if err != nil {
-			// The request was queued earlier and may still be granted.
+			// Report an unknown outcome, because the earlier attempt may still be queued and may
+			// still be granted.
 			return holdfast.Grant{}, holdfast.Unknown(err)
 		}
 		grant, q, err = s.interpret(ctx, req, r, nil)
@@ -187,9 +190,10 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 	}
 }
 
-// errResubmit means that a wait ended without a result, because the leader changed or the granted
-// hold expired before it could be delivered. The caller must propose the Lock command again and
-// then revoke the expired grant, if any.
+// errResubmit means that a wait in the queue ended with nothing to report to the client. Either the
+// leader changed, or the request was granted but expired before the grant could be delivered. The
+// caller must propose the Lock command again. If a grant expired, the caller must then revoke that
+// grant.
 var errResubmit = errors.New("the wait ended without a result")
 
 // waitForGrant waits until q is granted, the deadline passes, or ctx is done.
@@ -211,7 +215,8 @@ func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, deadline t
 		s.cancelAfterGrace(q)
 		return holdfast.Grant{}, storeapi.ErrMayReconnect
 	}
-	// stopped is false only if the client itself cancelled the request.
+	// stopped means that the wait may have been interrupted by a server shutdown. It is false if
+	// the client cancelled the request.
 	stopped := !ended || holdfast.ErrorCode(context.Cause(ctx)) == holdfast.CodeUnavailable
 	if stopped && s.closing.Err() != nil && !q.isDone() {
 		// Keep the position, so that the client can claim it from the next leader.
@@ -245,12 +250,13 @@ func (s *Service) cancelAfterGrace(q *queuePosition) {
 	})
 }
 
-// afterGrace runs cleanUp in the background after the grace period. It also serves as the delay
-// before a failed command is retried. If the service stops first, cleanUp does not run, and the
-// next leader cleans up instead.
+// afterGrace runs cleanUp in the background once the grace period (the time that clients get to
+// reconnect) has passed. Callers also use it to retry a failed command after a delay. If the
+// service stops first, cleanUp does not run, and the next leader cleans up instead.
 func (s *Service) afterGrace(cleanUp func()) {
 	if s.closing.Err() != nil {
-		// Start no goroutine, because Service.Wait may already have returned.
+		// The service has stopped. Service.Wait may already have returned, so nothing would wait
+		// for a new goroutine.
 		return
 	}
 	s.background.Go(func() {
@@ -284,7 +290,8 @@ func (s *Service) leaveQueue(ctx context.Context, q *queuePosition) (*table.Gran
 	case err != nil:
 		return nil, holdfast.Unknown(err)
 	case len(r.Blockers) == 0:
-		// A queued position always has a blocker, so the command did not find the position.
+		// The Cancel command did not find the request in the queue. If it had, it would have
+		// reported at least one blocker, because every queued request has one.
 		return nil, errResubmit
 	}
 	return nil, holdfast.Locked(r.Blockers)
@@ -323,7 +330,7 @@ func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeRes
 		return storeapi.RevokeUnknown
 	}
 	if len(r.Tokens) < len(undo.Tokens) {
-		result = min(result, storeapi.StillHeld) // the owner renewed a hold before the command was applied
+		result = min(result, storeapi.StillHeld) // a hold was not revoked, because its owner renewed it first
 	}
 	return result
 }
@@ -337,9 +344,9 @@ func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term 
 	}
 	s.afterGrace(func() {
 		if s.engine.currentClock() != clock {
-			// Stop retrying, because leadership has changed. The owner may have renewed the holds
-			// under the new lease clock. Such renewals can bypass the table, so the table would not
-			// know that the command is stale.
+			// Stop retrying, because leadership has changed and the command may be out of date. The
+			// owner may have renewed the holds since the change. A renewal need not be written to
+			// the table, so the table could not detect it and would revoke holds that are in use.
 			return
 		}
 		if _, err := s.log.Propose(context.Background(), *undo); err != nil {
@@ -348,11 +355,12 @@ func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term 
 	})
 }
 
-// Abandon cleans up after a Lock or Extend command whose client was told that the outcome is
-// unknown. It ignores other commands.
+// Abandon cleans up after a Lock or Extend command that was applied after its client had been told
+// that the outcome is unknown. It revokes the grant, or cancels the queue position, that the client
+// never learned about. It ignores other commands.
 //
-// A client that was willing to wait will retry, and must not lose its place. Abandon therefore
-// keeps that client's queue position or grant for the grace period.
+// If the request was willing to wait, its client will retry and must not lose its place in the
+// queue. Abandon then delays the cleanup until the grace period has passed.
 func (s *Service) Abandon(cmd *table.Command, r Result) {
 	switch {
 	case cmd.Wait && r.Status == table.Granted:
@@ -441,8 +449,10 @@ func (s *Service) extendAll(ctx context.Context, req holdfast.ExtendRequest) (ho
 		if until := time.Now().Add(r.Exp); len(r.Tokens) > 0 && (end.IsZero() || until.Before(end)) {
 			end = until
 		}
-		all.Tokens = append(all.Tokens, r.Tokens...) // ignore r.Lost: the caller did not name these holds
-		runtime.Gosched()                            // yield to requests that wait for the mutex
+		// Ignore r.Lost. The client did not list any holds, so it need not be told about those that
+		// have ended in the meantime.
+		all.Tokens = append(all.Tokens, r.Tokens...)
+		runtime.Gosched() // yield to requests that wait for the mutex
 	}
 	if len(all.Tokens) > 0 {
 		all.Exp = untilExpiry(time.Now(), end)

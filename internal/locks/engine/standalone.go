@@ -6,8 +6,8 @@ import (
 	"holdfast"
 )
 
-// Sequence returns nil functions, because the log of a single process already orders its
-// operations.
+// Sequence implements [storeapi.Store]. It returns nil functions, which means that the operation
+// needs no extra ordering: in a single process, the log already orders all operations.
 func (s *Service) Sequence(string, []holdfast.Ask, []holdfast.Token) (in func(context.Context) context.Context, end func()) {
 	return nil, nil
 }

@@ -85,9 +85,10 @@ func (e *Engine) firstHolders(keys []string) []holdfast.Lock {
 	return locks
 }
 
-// getLarge is like [Engine.get] for a key with any number of holders and waiters. It reads them
-// from a snapshot, and then fills in their times in batches, with one call of withLock per batch.
-// The times are zero for a hold or waiter that has ended since the snapshot.
+// getLarge is like [Engine.get] for a key with too many holders and waiters to copy while holding
+// the mutex. It reads them from a snapshot, and then adds their times, such as the remaining TTL,
+// in batches. Each batch runs inside one call of withLock. The times are zero for a hold or waiter
+// that has ended since the snapshot.
 func (e *Engine) getLarge(key string, limit int, withLock func(read func())) holdfast.Lock {
 	lock := holdfast.Lock{Key: key}
 	var snapshot *table.Snapshot
@@ -120,7 +121,9 @@ func mapInBatches[A, B any](withLock func(read func()), list []A, convert func(*
 	return converted
 }
 
-// asOf returns the current value for holdfast.ForceRequest.AsOf. The caller must hold mu.
+// asOf returns a logical timestamp for the present, or zero if this process is not the leader. A
+// client can pass it back as holdfast.ForceRequest.AsOf to spare the holds that have been renewed
+// since. The caller must hold mu.
 func (e *Engine) asOf() uint64 {
 	if e.clock == nil {
 		return 0
@@ -134,7 +137,8 @@ func (e *Engine) holder(h *holdfast.Hold) holdfast.Holder {
 	holder := holdfast.Holder{UID: h.UID, Version: h.Version, Mode: h.Mode, Limit: h.Limit, Exp: left, Held: held, Note: h.Note}
 	if e.clock != nil {
 		holder.Heard = e.clock.SinceRenewal(h.Key, h.UID)
-		// Replace a Due of exactly zero with -1 ms, because zero means unknown.
+		// Due is the time until the next renewal is expected, assuming three renewals per TTL. Zero
+		// would mean "unknown", so a renewal that is due right now is reported as -1 ms.
 		holder.Due = cmp.Or((h.Exp/3 - holder.Heard).Truncate(time.Millisecond), -time.Millisecond)
 	}
 	if h.Version <= e.inherited.version {
@@ -153,15 +157,16 @@ func (e *Engine) waiter(w *table.Waiter, now time.Time) holdfast.Waiter {
 		since := e.table.QueuedAt(w.Position)
 		waiter.Age = e.age(since, waiter.Waited)
 		if since == 0 {
-			waiter.Waited = 0 // it was queued earlier, at an unknown time
+			waiter.Waited = 0 // unknown: an earlier leader queued it and recorded no time
 		}
 	}
 	return waiter
 }
 
-// age returns the wall-clock time elapsed since startMillis, a Unix time in milliseconds. The
-// measured argument is the part of that time that this leader has observed itself. age returns zero
-// if it would add nothing to that measurement, or if the start is unknown.
+// age returns the age of a hold or waiter that began under an earlier leader, at the Unix time
+// startMillis. The measured argument is how long this leader has observed it. age returns zero if
+// the start is unknown, or if the age is not greater than measured and so tells the client nothing
+// new.
 func (e *Engine) age(startMillis int64, measured time.Duration) time.Duration {
 	age := e.wallClock.now().Sub(time.UnixMilli(startMillis)).Truncate(time.Millisecond)
 	if startMillis == 0 || age <= measured {

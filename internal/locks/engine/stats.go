@@ -19,13 +19,14 @@ func (e *Engine) Stats() stats.Locks {
 		if waitsHere {
 			locks.OldestWaiter = time.Since(q.since)
 		}
-		return !waitsHere // the first position with a local request is the oldest
+		return !waitsHere // stop at the first request that waits on this server: it is the oldest
 	})
 	return locks
 }
 
-// count adds the outcome of a command to the counters. versions is the number of versions that the
-// command used, which is one per grant of new holds.
+// count adds the outcome of a command to the counters. versions is by how much the command advanced
+// the version counter. Each grant of new holds takes one version, so this is used as the number of
+// grants.
 func (e *Engine) count(op table.Op, out *table.Outcome, versions uint64) {
 	c := e.counts
 	if versions > 0 && op != table.RaiseVersion {

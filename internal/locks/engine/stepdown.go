@@ -24,7 +24,7 @@ func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []tabl
 	add := func(uid string, tokens []holdfast.Token) {
 		var created []holdfast.Token
 		for _, token := range tokens {
-			if token.Version > before { // the owner already knew about older holds
+			if token.Version > before { // a new hold; the owner already knows about its older ones
 				created = append(created, token)
 			}
 		}
@@ -44,10 +44,11 @@ func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []tabl
 	return r, grants
 }
 
-// Undelivered takes grants returned by ApplyAfterStepDown, and returns the ones that this process
-// has not delivered. It returns false if it cannot tell. That is the case while this process is the
-// leader, because a later response could still deliver a grant, and after the former lease clock
-// has been freed.
+// Undelivered filters the grants that ApplyAfterStepDown returned, and keeps those that this
+// process has not delivered to their clients. The second result is false if it cannot tell, which
+// happens in two cases:
+//   - This process is the leader again, so a later response could still deliver a grant.
+//   - The former lease clock, which recorded the deliveries, has been freed.
 func (e *Engine) Undelivered(grants []table.Grant) ([]table.Grant, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -66,7 +66,9 @@ func (e *Engine) inheritHolds(clock *lease.Clock, s *table.Snapshot) {
 			return
 		}
 		runtime.Gosched()
-		// Do not sleep past the point at which the holds of this batch start to expire.
+		// Pause so that requests can take the mutex, but not beyond the earliest deadline in this
+		// batch. The remaining holds could be due soon after it, and cannot expire until they are
+		// added.
 		time.Sleep(min(took, time.Until(start.Add(part[0].exp))))
 	}
 	e.withClock(clock, clock.AllInherited)

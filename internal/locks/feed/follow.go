@@ -15,7 +15,9 @@ func (f *Feed) PublishFrom(first uint64, events []holdfast.Event) {
 	f.Publish(events[known:])
 }
 
-// Interrupt records that events may be lost until Resume or PublishFrom supplies the next ID.
+// Interrupt records that the feed has lost contact with the source of its events, and may be
+// missing some. The interruption lasts until Resume or PublishFrom supplies the ID of the next
+// event.
 func (f *Feed) Interrupt() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -39,7 +41,8 @@ func (f *Feed) NextID() uint64 {
 	return f.next
 }
 
-// continueFrom sets the next ID. If that breaks the sequence, it drops all retained events.
+// continueFrom sets the ID of the next event. If that is not the ID that the feed expected, it
+// drops all retained events and wakes the watchers, so that they notice the gap.
 func (f *Feed) continueFrom(next uint64) {
 	f.interrupted = false
 	if next == f.next {

@@ -12,12 +12,15 @@ type group struct {
 	filter filter
 	size   int
 	woken  chan struct{} // closed at the first matching event; no watcher joins after that
-	after  uint64        // last ID before the event that woke the group; zero after a gap
+	// after is the ID just before the event that woke the group. The watchers can skip all events
+	// up to this ID, because none of them matched. It is zero if a gap woke the group.
+	after uint64
 }
 
-// shape describes a filter by the length of its prefix in bytes, and by whether it has a uid. For a
-// given shape, only one filter can match an event. Publishing an event therefore takes one map
-// lookup per distinct shape, instead of one comparison per filter.
+// shape classifies a filter by the length of its prefix in bytes, and by whether it has a uid.
+// Among all filters with the same shape, only one can match a given event, and it can be
+// constructed from the event's key and uid. Publishing an event therefore takes one map lookup per
+// shape, instead of one comparison per filter.
 type shape struct {
 	prefix int
 	uid    bool

@@ -2,9 +2,9 @@ package feed
 
 import "time"
 
-// Waking a watcher costs about 10 µs of CPU time, mostly for writing to the client. One wake-up per
-// wakeInterval therefore uses at most 20% of a core, not counting the cost of the events
-// themselves.
+// These constants limit how often watchers are woken. A wake-up costs about 10 µs of CPU time,
+// mostly for writing to the client. Allowing one per wakeInterval therefore uses at most 20% of a
+// core, not counting the cost of the events themselves.
 const (
 	wakeInterval = 50 * time.Microsecond
 	wakeBurst    = 1000 * wakeInterval // allows a burst of 1000 wake-ups after an idle period
@@ -13,7 +13,9 @@ const (
 
 // pacer limits the rate at which watchers wake.
 type pacer struct {
-	allowed time.Time // when the wake-ups so far will be back within the rate limit
+	// Each wake-up moves allowed forward by wakeInterval. Watchers must pause while it is more than
+	// wakeBurst ahead of the current time.
+	allowed time.Time
 
 	segments int           // the number of segments added to the feed
 	backlog  chan struct{} // closed every Capacity/4 events; nil while no watcher is paused

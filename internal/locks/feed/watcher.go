@@ -22,8 +22,10 @@ type watcher struct {
 	after  uint64          // the ID of the last event read
 	reset  <-chan struct{} // value of Feed.reset when the watcher started
 
-	from    uint64 // value of the after field when the watcher last waited
-	matches uint64 // number of matching events since then
+	// These two fields measure how often events match the filter; see rareMatchRatio. The from
+	// field is the ID of the last event that the watcher had read when it last waited.
+	from    uint64
+	matches uint64 // number of matching events since the watcher last waited
 }
 
 // run yields matching events until yield returns false or ctx is done. If the feed terminates the
@@ -76,8 +78,9 @@ func (w *watcher) read() (events []holdfast.Event, gap holdfast.Event) {
 	return events, gap
 }
 
-// rareMatchRatio separates rare matches from frequent ones. If fewer than one in this many events
-// matches, waking a watcher for each match is cheaper than having it filter every event.
+// rareMatchRatio decides whether a watcher's wake-ups are rate limited. If fewer than one in this
+// many events matches its filter, the watcher is woken for every match. That is cheaper than
+// pausing the watcher, because after a pause it must filter all events that it missed.
 const rareMatchRatio = 1024
 
 // wait blocks until a matching event may be available or the watcher must stop. If matches are

@@ -10,7 +10,8 @@ import (
 
 // details are the optional fields of a hold's record, stored as three varints:
 //
-//	counter     1 + the version counter minus the hold's version, or 0 if unknown
+//	counter     the version counter when the hold ended, stored as (counter - hold's version + 1),
+//	            or 0 if unknown
 //	exp         the TTL in ms
 //	twoClocks   1 if table.HistoryRecord.TwoClocks is set
 type details struct {

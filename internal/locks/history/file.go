@@ -49,10 +49,11 @@ var ErrDamaged = errors.New("the history is damaged")
 // flushSize is the number of buffered bytes at which Save writes to its output.
 const flushSize = 64 << 10
 
-// Save starts saving the history. now is the time of the last command.
+// Save starts saving the history, and returns a function that finishes the work by writing the file
+// to w. now is the time of the last command.
 //
-// The returned function writes the file to w, and may run while records are being added. It takes a
-// callback that must return the index of the last command applied.
+// The returned function may run while records are being added. Its applied argument must return the
+// index of the last command that has been applied at the time of the call.
 func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64) error) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -85,8 +86,9 @@ func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64
 			}
 		})
 		m.lock()
-		// Read m.since and the groups after the keys. If a key was evicted during the save, the
-		// loss of its records is then reflected in one of them.
+		// Read m.since and the groups only now, after all keys have been written. A key that was
+		// evicted in the meantime may be missing from the file. Its eviction advanced either
+		// m.since or the dropped time of its group, so the file still shows that records were lost.
 		since := m.since
 		for _, g := range m.groups {
 			b = appendPart(b, partGroup, func(b []byte) []byte { return binary.AppendUvarint(appendText(b, g.prefix), uint64(g.dropped)) })
@@ -194,7 +196,9 @@ func (m *Memory) readHead(in *reader) {
 	if len(in.rest) > 0 {
 		m.deadlocks.dropped = in.time()
 	} else if len(m.deadlocks.records) > 0 {
-		m.deadlocks.dropped = endOf(m.deadlocks.records) // earlier deadlocks may have been dropped
+		// This older file format does not say whether deadlocks were dropped, so assume that any
+		// before the oldest record were.
+		m.deadlocks.dropped = endOf(m.deadlocks.records)
 	}
 }
 

@@ -12,9 +12,11 @@ import (
 // CurrentHold converts a hold that has not ended.
 func CurrentHold(p *table.HistoryRecord) holdfast.PastHold { return pastHold(p, 0) }
 
-// EachHold yields the ended holds on the keys that match accepts. The pointer is valid only until
-// yield returns. The result is the end time of the newest record that those keys have lost to the
-// size limit.
+// EachHold yields the ended holds on the keys for which match returns true. The pointer is valid
+// only until yield returns.
+//
+// The size limit may have dropped older records of those keys. EachHold returns the end time of the
+// newest dropped record.
 func (m *Memory) EachHold(match func(key string) bool, yield func(*holdfast.PastHold)) (dropped time.Time) {
 	var last int64
 	var hold holdfast.PastHold
@@ -139,7 +141,8 @@ func (c *Recorder) countEnds(ended []Ended, end holdfast.End) {
 		grantedHere := c.held[e.Released]
 		switch {
 		case grantedHere == nil && end == holdfast.EndExpired:
-			// Do not count this expiry. The server that granted the hold counts it.
+			// The hold expired, but another server granted it. That server counts the expiry, so
+			// this one must not.
 		case e.Hold != nil:
 			c.runs.Ended(&e.Hold.Hold, end, markVersion)
 		case grantedHere != nil:
@@ -148,8 +151,8 @@ func (c *Recorder) countEnds(ended []Ended, end holdfast.End) {
 	}
 }
 
-// forgetMarks removes the given holds, which have ended, from c.runs.marks. The caller must hold
-// mu.
+// forgetMarks removes the given holds, which have ended, from c.runs.marks, the map of KEY/done
+// keys that are currently held. The caller must hold mu.
 func (c *Recorder) forgetMarks(holds []table.HistoryRecord) {
 	if len(c.runs.marks) == 0 {
 		return

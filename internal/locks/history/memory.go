@@ -35,7 +35,7 @@ type Memory struct {
 	// yet.
 	since   int64
 	created int64 // when the memory was created
-	begun   bool  // Add has initialized the since field; Add reads this without mu
+	begun   bool  // Add has initialized the since field; only Add uses this flag, so it needs no mutex
 
 	// New records are buffered here until [Memory.lock] moves them to the logs of their keys. The
 	// logs are usually not in the CPU cache, so updating many in a row is faster.
@@ -52,8 +52,9 @@ type Memory struct {
 // those commands are replayed from the Raft log, and they must not be recorded twice.
 type fileCoverage struct {
 	time int64 // no command in the file is later than this
-	// Commands up to this index were applied while the file was being written, so the file may
-	// contain their records for some keys only.
+	// partialUpTo is the index of the last command that was applied while the file was being
+	// written. The file is written key by key, so it may contain only some records of the commands
+	// that were applied during that time.
 	partialUpTo uint64
 }
 
@@ -61,7 +62,7 @@ type recentRecord struct {
 	key  string
 	size int   // length of the record in recentRecords
 	end  int64 // when the hold or wait ended
-	old  bool  // the loaded file may already contain it
+	old  bool  // the record may be a duplicate of one that was loaded from the history file
 }
 
 // maxRecent is the number of buffered records that triggers a flush. It bounds how long Add holds
@@ -84,12 +85,13 @@ type keyLog struct {
 type group struct {
 	prefix    string
 	size      int   // in bytes
-	dropped   int64 // end time of the newest record among its evicted keys
+	dropped   int64 // end time of the newest record that was lost by evicting a key of this group
 	byRecords ranking[keyLog]
 	rank      rank // in Memory.bySize
 }
 
-// Actual memory use can reach twice the accounted size, because logs have spare capacity.
+// These constants control how the history measures and limits its size. Actual memory use can reach
+// twice the measured size, because the slices of records have spare capacity.
 const (
 	logOverhead   = 240 // bytes per log beyond its key and records, including index entries
 	groupOverhead = 400
@@ -99,7 +101,7 @@ const (
 	maxShare = 16
 
 	maxUnused = 64  // maximum number of logs kept for reuse
-	maxReused = 256 // maximum capacity of a reused log's records
+	maxReused = 256 // an evicted log is reused only if its buffer has at most this many bytes
 )
 
 // New returns an empty memory that uses about limit bytes at most. Zero selects DefaultLimit, and a
@@ -114,9 +116,11 @@ func Prefix(key string) string { return key[:strings.IndexAny(key, "/:")+1] }
 // Enabled reports whether the memory records anything.
 func (m *Memory) Enabled() bool { return m.limit > 0 }
 
-// ContinueAfter tells the history that the next Add follows the command with the given index. now
-// is the time of that command, or zero if unknown. If the history has missed any command up to that
-// index, it counts as complete only from that time on.
+// ContinueAfter tells the history to continue after the command with the given index, as is needed
+// when a snapshot is loaded. now is the time of that command, or zero if unknown.
+//
+// If the history has not recorded all commands up to that index, it has a gap. It then reports
+// itself as complete only from that command's time on.
 func (m *Memory) ContinueAfter(index uint64, now int64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -149,14 +153,14 @@ func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 		return
 	}
 	if applied <= m.applied && now <= m.file.time {
-		return // the loaded file already contains this command
+		return // the command is being replayed, and the loaded history file already has its records
 	}
 	m.applied = max(m.applied, applied)
 	if out.ClockStep < 0 {
 		m.clockSteppedBack(now)
 	}
 	if m.begun && len(out.History) == 0 && len(out.Grants) == 0 && out.Status != table.Deadlock {
-		return // the common case for a Lock command, which avoids the mutex
+		return // nothing to record, as for most Lock commands, so skip the mutex
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -189,8 +193,9 @@ func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 	}
 }
 
-// clockSteppedBack handles a wall clock that has jumped back. The times from which the history
-// counts as complete may now lie in the future, so it caps them at the current time.
+// clockSteppedBack handles a wall clock that has jumped back. The history stores several times that
+// mean "no records are missing after this point". After the jump they may lie in the future, so
+// clockSteppedBack caps them at the current time.
 func (m *Memory) clockSteppedBack(now int64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -268,7 +273,7 @@ func (m *Memory) resize(g *group, delta int) {
 func (m *Memory) add(r *recentRecord, record []byte) {
 	l := m.log(r.key)
 	if r.old && bytes.Contains(l.records, record) {
-		return // already loaded from the file
+		return // the record was already loaded from the history file
 	}
 	l.records = append(l.records, record...)
 	l.last = r.end
@@ -337,8 +342,10 @@ func (m *Memory) addDeadlock(now int64, cycle []holdfast.Link) {
 	}
 }
 
-// deadlocksSince returns the time after which the history has all deadlocks. It starts from
-// m.waits.since instead of m.since, because evicting keys advances m.since but drops no deadlocks.
+// deadlocksSince returns the time after which no deadlock is missing from the history.
+//
+// It uses m.waits.since as the time at which recording started. m.since would be too late, because
+// it also advances when keys are evicted, and evicting a key removes no deadlocks.
 func (m *Memory) deadlocksSince() int64 {
 	return max(cmp.Or(m.waits.since, m.created), m.deadlocks.dropped)
 }

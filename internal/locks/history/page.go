@@ -21,7 +21,7 @@ type Page struct {
 	until   int64
 	after   sortKey
 	found   []entry // candidates for the page; sorted only by prune
-	oldest  int64   // entries that ended earlier cannot be on the page
+	oldest  int64   // once the page is full, the end time below which entries can be skipped
 	waiting []holdfast.PastWait
 
 	deadlocksSince int64
@@ -35,10 +35,12 @@ type entry struct {
 	record
 }
 
-// sortKey orders entries across pages, in descending order. An entry has the same key on every
-// node.
+// sortKey determines the order of history entries, also from one page to the next. Entries with
+// higher sort keys come first. An entry has the same sortKey on every node.
 type sortKey struct {
-	time    int64 // end time, or the grant time plus currentOffset for a current hold
+	// time is when the entry ended. For a current hold, it is the time of the grant plus
+	// currentOffset, which puts current holds before all ended entries.
+	time    int64
 	version uint64
 	hash    uint64
 }
@@ -161,7 +163,8 @@ func (p *Page) addRecords(key string, records []byte) {
 	}
 }
 
-// addBefore sets p.before from the first record in records, if there is one.
+// addBefore decodes the first of the given records, if any, and stores it in p.before as the last
+// hold that ended before the requested period.
 func (p *Page) addBefore(key string, records []byte) {
 	if len(records) == 0 {
 		return
@@ -231,9 +234,9 @@ func (p *Page) result(since int64) holdfast.History {
 		p.found = p.found[:p.req.Limit]
 		h.Next = p.found[p.req.Limit-1].String()
 	}
-	// The same hold can appear in several entries. Collect the holds whose state is certain,
-	// because they are current or their end was observed. The maps record whether each has ended
-	// and when it began, so that the next loop can skip outdated entries.
+	// The same hold can appear in several entries, some of which are outdated. To let the next loop
+	// skip those, first collect the holds whose state is certain: current holds, and holds whose
+	// end was observed. For each of them, remember whether it has ended and when it began.
 	ended := map[holdfast.Released]bool{}
 	began := map[holdfast.Released]int64{}
 	for i := range p.found {
@@ -253,13 +256,15 @@ func (p *Page) result(since int64) holdfast.History {
 		case e.time < currentOffset && past.End == "":
 			h.Abandoned = append(h.Abandoned, pastWait(past, e.end))
 		case past.End == "" && hasEnded:
-			// Skip this current hold. It ended after the current holds were read, and has a record.
+			// Skip this entry, which lists the hold as current. The hold ended while the page was
+			// being built, and another entry describes its end.
 		case past.End == holdfast.EndUnknown && known:
-			// Skip this record. This server assumed that the hold had expired, but another server
-			// that shares the Redis had extended it.
+			// Skip this record, which has an unknown end. This server wrote it when the hold seemed
+			// to have expired, but another server that uses the same Redis had extended the hold.
 		case past.End == holdfast.EndUpgraded && known && began[idOf(past)] < e.end:
-			// Skip this record. The upgrade was revoked, and Redis restored the shared hold with
-			// its original start time.
+			// Skip this record, which says that a shared hold ended by being upgraded. The upgrade
+			// was later revoked and Redis restored the shared hold with its original start time, so
+			// another entry covers the whole hold.
 		default:
 			h.Holds = append(h.Holds, pastHold(past, e.end))
 		}

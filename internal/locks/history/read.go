@@ -6,8 +6,9 @@ import (
 	"holdfast"
 )
 
-// maxCopyBytes limits how much a reader copies per acquisition of the mutex. The last log copied
-// may exceed it.
+// maxCopyBytes limits how many bytes of records a reader copies each time that it holds the mutex.
+// A key's log is always copied whole, so the last log in a batch may take the total above the
+// limit.
 const maxCopyBytes = 64 << 10
 
 // Read adds the matching records to p and returns the finished page.
@@ -38,8 +39,9 @@ func (m *Memory) Read(p *Page) holdfast.History {
 	return p.result(max(since, m.completeSinceForPrefix(p.req.Prefix)))
 }
 
-// completeSinceForPrefix returns the time after which no key under prefix has lost records by being
-// evicted as a whole.
+// completeSinceForPrefix returns the time after which the history of the keys under prefix is
+// complete. It considers only keys that were evicted entirely. Keys that are still in the memory
+// may have lost records after that time.
 func (m *Memory) completeSinceForPrefix(prefix string) (last int64) {
 	m.lock()
 	defer m.mu.Unlock()

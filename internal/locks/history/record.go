@@ -10,21 +10,22 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// A record starts with this header, in little-endian byte order:
+// A record describes an ended hold, a wait that ended without a grant, or a deadlock. It starts
+// with this header, in little-endian byte order:
 //
 //	length    4 bytes: the size of the rest of the record
 //	end       8 bytes: when the hold or wait ended, or the deadlock was detected, in Unix ms
-//	kind      1 byte: an index into ends, kindWait or kindDeadlock, plus the flags shared and
-//	          detailed
+//	kind      1 byte: kindWait, kindDeadlock, or for a hold an index into the variable ends.
+//	          The byte also carries the flags "shared" and "detailed".
 //
 // A hold or a wait continues with:
 //
-//	details   only if the flag detailed is set; see details.go
+//	details   only if the flag "detailed" is set; see details.go
 //	varints   duration in ms, preceding wait in ms, limit, version
 //	strings   uid, note, reason and by, each with a varint length; trailing empty ones are omitted
 //
-// A deadlock continues with the uid and key of each link, as strings. Other records do not store
-// their key, because it is the key of their log.
+// A deadlock continues with the uid and key of each link, as strings. Holds and waits do not store
+// their key, because each key has its own log of records.
 
 // ends maps a record's kind to the way its hold ended. Kinds are stored in files, so new values
 // must be appended.

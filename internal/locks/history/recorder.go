@@ -19,10 +19,12 @@ type Recorder struct {
 	clock func() Timestamp
 	began int64 // Timestamp.Monotonic at creation
 
-	mu        sync.Mutex
-	applied   uint64
-	offset    int64 // Timestamp.Offset after the last clock step
-	steppedAt int64 // Unix ms of that step, by whichever clock setting is later
+	mu      sync.Mutex
+	applied uint64
+	offset  int64 // Timestamp.Offset after the last clock step
+	// steppedAt is when the wall clock last jumped, in Unix milliseconds. It is the reading just
+	// before the jump or just after it, whichever is later.
+	steppedAt int64
 	held      map[holdfast.Released]*heldLock
 	scans     uint64 // number of calls of BeginScan
 	sweepAt   int    // len(held) that triggers the next sweep
@@ -40,7 +42,7 @@ func (m Timestamp) Time() int64 { return m.Monotonic + m.Offset }
 
 // heldLock is a hold that was granted through this process and has not been seen to end.
 type heldLock struct {
-	table.HistoryRecord        // Since is a Timestamp.Monotonic
+	table.HistoryRecord        // here, its Since field is a monotonic time (Timestamp.Monotonic)
 	expires             int64  // monotonic deadline; another process may have extended it
 	lastScan            uint64 // value of Recorder.scans when the store last reported the hold
 	// missingAt is the monotonic time at which a scan found the hold gone although no end had been
@@ -51,8 +53,10 @@ type heldLock struct {
 // Ended describes a hold that has ended, for [Recorder.Ended].
 type Ended struct {
 	holdfast.Released
-	Counter uint64               // see [table.HistoryRecord]
-	Hold    *table.HistoryRecord // the store's data for a hold unknown to the Recorder; nil if not fetched
+	Counter uint64 // see [table.HistoryRecord]
+	// Hold is the store's description of the hold, which is needed if the Recorder does not know
+	// the hold. It is nil if the caller did not fetch it.
+	Hold *table.HistoryRecord
 }
 
 // earlyEnd remembers that another process released a hold that the Recorder does not know. The hold
@@ -136,8 +140,8 @@ func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, se
 		// microseconds, or a higher number if the counter is ahead of the clock.
 		began := min(now.Monotonic, int64(token.Version/1000)-now.Offset)
 		if now.Monotonic-began > time.Since(sent).Milliseconds()+grantMargin {
-			// The hold is older than this request, so another process granted it and this request
-			// only renewed it.
+			// The hold existed before this request was sent. Another process must have granted it,
+			// and this request only renewed it, so do not track it here.
 			continue
 		}
 		c.held[id] = &heldLock{expires: now.Monotonic + req.Exp.Milliseconds(), lastScan: c.scans, HistoryRecord: table.HistoryRecord{Since: began, Waited: waited, Hold: holdfast.Hold{
@@ -154,8 +158,9 @@ func (c *Recorder) Locked(req *holdfast.LockRequest, tokens []holdfast.Token, se
 	}
 }
 
-// grantMargin is how far a grant may appear to precede its request, in milliseconds, because the
-// two times come from different clocks.
+// grantMargin is a tolerance, in milliseconds, for deciding whether a request created a hold or
+// only renewed it. A hold counts as new if it began at most this long before the request was sent.
+// The tolerance is needed because the two times come from different clocks.
 const grantMargin = 100
 
 func idOfToken(uid string, token holdfast.Token) holdfast.Released {
@@ -210,10 +215,11 @@ func (c *Recorder) BeginScan() uint64 {
 
 // Read adds the matching records to p and returns the page.
 //
-// If the caller has passed every current hold that p selects to [Recorder.Observe], scan is the
-// number that BeginScan returned beforehand. Otherwise it must be zero. If the scan missed a hold
-// that the Recorder tracks, the store may have lost its data, so Read reports that hold with an
-// unknown end.
+// Read can also detect holds that have vanished from the store, for example because the store lost
+// its data. To enable this, call [Recorder.BeginScan], pass every current hold that p selects to
+// [Recorder.Observe], and pass the number from BeginScan as scan. A hold that the Recorder tracks
+// but that was not observed is then reported with an unknown end. Without such a complete scan, the
+// scan argument must be zero.
 func (c *Recorder) Read(p *Page, scan uint64) holdfast.History {
 	c.mu.Lock()
 	now := c.now()
@@ -281,8 +287,9 @@ func (c *Recorder) Ended(ended []Ended, end holdfast.End, reason, by string) {
 	c.ended(c.now(), ended, end, reason, by)
 }
 
-// EndedElsewhere records that another process has released a hold. Only holds that were granted
-// through this process get a record. The grant may be reported after this call; see earlyEnd.
+// EndedElsewhere records that another process has released a hold. It writes a record only if the
+// hold was granted through this process. If the Recorder does not know the hold, it remembers the
+// release for a while, because the grant may still be reported; see earlyEnd.
 func (c *Recorder) EndedElsewhere(ended Ended, end holdfast.End, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -344,9 +351,11 @@ func (c *Recorder) Deadlock(cycle []holdfast.Link) {
 	c.add(c.now().Time(), table.Outcome{Status: table.Deadlock, Cycle: cycle})
 }
 
-// Observe records that the store currently has the hold p, with a remaining TTL of exp. It fills in
-// p.Since and, if known, p.Waited. age is how long the hold has existed according to the store. It
-// is used to estimate p.Since if the hold was granted through another process.
+// Observe records that the hold p currently exists in the store, with a remaining TTL of exp. It
+// fills in p.Since and, if known, p.Waited.
+//
+// If another process granted the hold, the Recorder does not know when it began. It then estimates
+// p.Since from age, which is how long the hold has existed according to the store.
 func (c *Recorder) Observe(p *table.HistoryRecord, age, exp time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -360,7 +369,8 @@ func (c *Recorder) Observe(p *table.HistoryRecord, age, exp time.Duration) {
 	p.Since = now.Time() - age.Milliseconds()
 	granted := int64(p.Version / 1000)
 	if granted <= now.Time() {
-		// For an upgraded hold, age includes the time before the upgrade.
+		// An upgraded hold begins at its upgrade, but age also includes the time for which it was
+		// shared. The version gives the time of the upgrade, so use it as a lower bound.
 		p.Since = max(p.Since, granted)
 	}
 	p.TwoClocks = granted > now.Time() || p.Since < c.steppedAt

@@ -64,8 +64,9 @@ func (w *waits) add(key string, now, waited int64) {
 	h.prefixes[prefix] = &one
 }
 
-// dropShorter makes room for a new prefix whose wait has the given duration. It drops the prefix
-// with the shortest total wait if that total is shorter, and reports whether it dropped one.
+// dropShorter tries to make room for a new prefix when the hour already has the maximum number of
+// prefixes. It removes the prefix with the shortest total wait, provided that this total is less
+// than waited, the wait of the new prefix. It reports whether it removed a prefix.
 func (h *hour) dropShorter(waited int64) bool {
 	shortest := ""
 	for prefix, t := range h.prefixes {

@@ -25,12 +25,12 @@ const (
 	noteSeparator    = ": "
 )
 
-// NoteTTL is the TTL that a run uses when it writes its outcome into its note. It does that by
-// locking its key again.
+// NoteTTL is the TTL of the lock request with which a job run records its outcome. The run sends
+// this request for the key that it already holds, in order to replace the lock's note.
 //
-// Locking a held key never shortens the lease, so the short TTL normally has no effect. If the
-// run's lock has just ended, however, the request creates a new hold. This unusual TTL keeps that
-// hold from being counted as another run.
+// The short TTL normally has no effect, because locking a held key never shortens the lease. If the
+// run's lock has just ended, however, the request creates a new hold. Holds with this TTL are
+// ignored, so that the new hold is not counted as another run.
 const NoteTTL = time.Millisecond
 
 // NoteTimeout limits how long a run waits for the server to record its outcome.
@@ -112,11 +112,13 @@ func Name(key string) string {
 // runKey turns KEY/done into KEY and returns true. It returns any other key unchanged, and false.
 func runKey(key string) (run string, isMark bool) { return strings.CutSuffix(key, DoneSuffix) }
 
-// machine returns the host name in a generated uid. Such a uid has the form HOST/PID/RANDOM, or
-// HOST/RANDOM in a browser. Any other uid is returned whole. In both cases, machine first removes
-// the "/done" that some clients append to their uid when they lock KEY/done.
+// machine returns the host name from a uid that a client library generated. Such a uid has the form
+// HOST/PID/RANDOM, or HOST/RANDOM in a browser. For any other uid, it returns the uid itself.
+//
+// A trailing "/done" is removed first, because some clients append it to their uid when they lock
+// KEY/done.
 func machine(uid string) string {
-	const minRandom = 16 // the length of the shortest random segment that a client generates
+	const minRandom = 16 // a generated uid has at least this many characters in its RANDOM part
 	uid = strings.TrimSuffix(uid, DoneSuffix)
 	slash := strings.LastIndexByte(uid, '/')
 	if slash <= 0 {

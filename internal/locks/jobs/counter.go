@@ -23,8 +23,9 @@ type Stats struct {
 	lastMark uint64 // the fencing token of the KEY/done hold that set LastSuccess
 }
 
-// A Counter keeps Stats for a configured list of key prefixes. The store decides which server
-// counts a run. The zero value has no prefixes. A Counter is safe for concurrent use.
+// A Counter counts job runs by outcome, separately for each of a configured list of key prefixes.
+// If several servers see the same run, the caller must make sure that only one of them counts it.
+// The zero value has no prefixes. A Counter is safe for concurrent use.
 type Counter struct {
 	prefixes atomic.Pointer[[]*Stats] // mu guards all fields of the elements except Prefix
 	mu       sync.Mutex
@@ -99,14 +100,16 @@ func (c *Counter) Ended(hold *holdfast.Hold, end holdfast.End, markVersion func(
 		return
 	}
 	if outcome == holdfast.JobLost && markVersion(hold.Key+DoneSuffix) > hold.Version {
-		// The run locked KEY/done, so Granted has already counted it as a success.
+		// The run is not lost: it locked KEY/done before its own lock ended. Counter.Granted
+		// counted it as a success at that point.
 		return
 	}
 	c.update(hold.Key, func(stats *Stats) { stats.Runs[outcome]++ })
 }
 
-// Reload makes the next Read scan the store. A store calls it when it has gained KEY/done holds
-// without calling Granted, for example by loading a snapshot.
+// Reload makes the next Read scan the store again for successful runs, which are recorded as holds
+// on KEY/done. A store must call Reload when it has gained such holds without calling Granted, for
+// example by loading a snapshot.
 func (c *Counter) Reload() { c.loaded.Store(false) }
 
 // Read returns a copy of the Stats of each prefix.

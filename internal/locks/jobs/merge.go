@@ -72,16 +72,20 @@ func laterRun(a, b *holdfast.JobRun) *holdfast.JobRun {
 	return a
 }
 
-// isSameRun reports whether a and b, which come from two servers, describe the same run. Their
-// fencing tokens usually match. A server that saw only the KEY/done hold reports that hold's token
-// instead, and no start time. Such a success is matched by its approximate end time.
+// isSameRun reports whether a and b, which come from two servers, describe the same run. Normally
+// they do if their keys and fencing tokens are equal.
+//
+// One server may have seen only the KEY/done hold that recorded the run's success. It then reports
+// that hold's fencing token instead of the run's, and no start time. In that case the runs are
+// matched by their end times, which must be less than a second apart.
 func isSameRun(a, b *holdfast.JobRun) bool {
 	bothSucceeded := a.Outcome == holdfast.JobSucceeded && b.Outcome == holdfast.JobSucceeded
 	sameSuccess := bothSucceeded && a.From.IsZero() != b.From.IsZero() && a.Until.Sub(b.Until).Abs() < time.Second
 	return a.Key == b.Key && (a.Version == b.Version || sameSuccess)
 }
 
-// detail ranks descriptions of one run by how much they say about its result.
+// detail scores a description of a run by how much it says about the run's result. If two servers
+// describe the same run, the description with the higher score is preferred.
 func detail(run *holdfast.JobRun) int {
 	switch {
 	case run.Outcome == holdfast.JobUnknown:

@@ -6,18 +6,18 @@ import (
 	"holdfast"
 )
 
-// mayBeRun reports whether h could be the lock of a job run, judging by everything except its uid
-// and its note.
+// mayBeRun reports whether h could be the lock of a job run, judging by its key, mode, TTL and the
+// way it ended. It does not examine the uid or the note.
 func mayBeRun(h *holdfast.PastHold) bool {
 	_, isMark := runKey(h.Key)
 	return !isMark && h.Mode == holdfast.Exclusive && h.End != holdfast.EndUndelivered && h.Exp != NoteTTL
 }
 
-// ownOutcome returns the outcome of the job run h without consulting KEY/done. It returns "" if h
-// is not recognized as a run.
+// ownOutcome returns the outcome of a job run as far as the run's own lock, h, shows it. It returns
+// "" if h is not recognized as a run.
 //
-// JobFailed and JobSkipped are final. Any other result is provisional, because a hold on KEY/done
-// can still show that the run succeeded.
+// JobFailed and JobSkipped are final. Any other result is provisional, because a run records its
+// success by locking a separate key, KEY/done, which ownOutcome does not examine.
 func ownOutcome(h *holdfast.PastHold) (outcome holdfast.JobOutcome, failure string) {
 	if !mayBeRun(h) {
 		return "", ""
@@ -36,8 +36,8 @@ func ownOutcome(h *holdfast.PastHold) (outcome holdfast.JobOutcome, failure stri
 	return holdfast.JobUnknown, ""
 }
 
-// dependsOnMark reports whether KEY/done must be consulted to find the outcome of h. That is the
-// case if h could be a run and its note records no outcome.
+// dependsOnMark reports whether the outcome of h depends on the done mark, the hold on KEY/done
+// that a successful run creates. It does if h could be a run and its note records no outcome.
 func dependsOnMark(h *holdfast.PastHold) bool {
 	noted, _, _ := parseNote(h.Note)
 	return noted == "" && mayBeRun(h)
@@ -51,9 +51,9 @@ func isValidMark(mark *holdfast.PastHold) bool {
 	return mark.End != holdfast.EndUndelivered && !onlyEndKnown
 }
 
-// createdMark reports whether the run h created mark, a hold on KEY/done. It assumes so if the same
-// machine locked mark while h was held. To establish the order, it compares fencing tokens where it
-// can, because they are exact and clocks are not.
+// createdMark reports whether the job run h created mark, which is a hold on KEY/done and records a
+// success. It assumes so if mark was locked by the same machine while h was held. To tell whether h
+// was held at that moment, it prefers fencing tokens to timestamps, because clocks can be wrong.
 func createdMark(h, mark *holdfast.PastHold) bool {
 	switch {
 	case mark.Version <= h.Version:

@@ -76,12 +76,12 @@ func rank(outcome holdfast.JobOutcome) int {
 // latest holds the newest hold of each kind for one job. A field is nil if there is no such hold.
 type latest struct {
 	name    string
-	mark    *holdfast.PastHold // a hold on KEY/done
-	success *holdfast.PastHold // the run that created that hold; set by resolve
-	run     *holdfast.PastHold // any run that was not skipped
+	mark    *holdfast.PastHold // the done mark: a hold on KEY/done, which records a success
+	success *holdfast.PastHold // the run that created the done mark; set by resolve
+	run     *holdfast.PastHold // a run with any outcome except skipped
 	skipped *holdfast.PastHold
 	failed  *holdfast.PastHold
-	lost    *holdfast.PastHold // resolve clears it if the run succeeded before its lock ended
+	lost    *holdfast.PastHold // a run that looks lost; resolve clears it if the run in fact succeeded
 }
 
 // keepNewer stores a copy of h in *kept, unless *kept already has a higher fencing token.
@@ -133,9 +133,9 @@ func collect(scan Scan, match func(key string) bool) []*latest {
 	return all
 }
 
-// outcome returns the outcome of the job's last run. It can be called before resolve, because it
-// only compares fencing tokens: a run that started after the newest KEY/done hold has not
-// succeeded.
+// outcome returns the outcome of the job's last run. The last run succeeded if the newest done mark
+// (a hold on KEY/done) has a higher fencing token than the newest run. This comparison does not
+// need l.success, so outcome can be called before resolve.
 func (l *latest) outcome() holdfast.JobOutcome {
 	switch {
 	case l.mark != nil && (l.run == nil || l.mark.Version > l.run.Version):
@@ -146,11 +146,12 @@ func (l *latest) outcome() holdfast.JobOutcome {
 	return holdfast.JobSkipped
 }
 
-// resolve performs the second scan. For each job, it finds the run that created the newest KEY/done
-// hold.
+// resolve finds each job's last successful run, which is the run that created the newest hold on
+// KEY/done. It is the second of the two scans that Summarize performs.
 //
-// It also clears the lost field if that run in fact succeeded. A successful run can look lost,
-// because it lets its lock expire when the lock must be held for a minimum time.
+// It also clears a job's lost field if the run stored there in fact succeeded. A successful run can
+// look lost: if its lock must be held for a minimum time, the run lets the lock expire instead of
+// unlocking it.
 func resolve(scan Scan, all []*latest, visible func(key string) bool) {
 	byKey := make(map[string]*latest)
 	for _, job := range all {
@@ -198,8 +199,8 @@ func (l *latest) summary(now time.Time) holdfast.Job {
 	return job
 }
 
-// successfulRun describes the run that created l.mark. The run counts as ending when it locked
-// KEY/done, even if it kept its own lock for longer.
+// successfulRun describes the job's last successful run, which created the KEY/done hold in l.mark.
+// The run's end time is when it locked KEY/done, even if it kept its own lock for longer.
 func (l *latest) successfulRun() holdfast.JobRun {
 	h := cmp.Or(l.success, l.mark)
 	key, _ := runKey(l.mark.Key)

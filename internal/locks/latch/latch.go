@@ -59,8 +59,9 @@ type Guard struct {
 	acquired bool // if set, no other guard may be inserted ahead of this one
 }
 
-// Enqueue queues a guard for names without blocking. The guard is placed behind those with an
-// earlier arrival time and behind those already acquired. The caller must call Release.
+// Enqueue creates a guard and adds it to the queue of each name, without blocking. In each queue,
+// the guard goes behind the guards that arrived earlier, and behind any guard that is already
+// acquired. The caller must call Release.
 func (m *Manager) Enqueue(arrived time.Time, names ...Name) *Guard {
 	g := &Guard{manager: m, arrived: arrived}
 	g.names = append(g.inline[:0], names...)
@@ -94,8 +95,10 @@ var ErrTimeout error = &holdfast.Error{
 }
 
 // Acquire blocks until g is first in all of its queues. It returns the cause of ctx if ctx is done
-// first, or [ErrTimeout] after timeout; in both cases g stays queued until Release. A guard that
-// was released is queued again with its original arrival time.
+// first, or [ErrTimeout] after timeout. In both cases g stays queued until Release.
+//
+// Acquire may be called again after Release. It then first puts g back in the queues, with its
+// original arrival time.
 func (g *Guard) Acquire(ctx context.Context, timeout time.Duration) error {
 	m := g.manager
 	m.mu.Lock()
@@ -148,8 +151,8 @@ func (g *Guard) HasSuccessor() bool {
 	})
 }
 
-// Requeue undoes Acquire for a request that must be retried. The guard stays queued, but guards
-// that arrived earlier may now go ahead of it.
+// Requeue gives up an acquired guard but keeps it queued, so that its request can be retried.
+// Guards with an earlier arrival time that had to queue behind g can now go first.
 func (g *Guard) Requeue() {
 	m := g.manager
 	m.mu.Lock()

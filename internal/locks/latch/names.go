@@ -6,23 +6,23 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// NamesFunc returns the latch names of the holds that a request touches. It lets a store skip the
-// hashing when the request needs no ordering.
+// NamesFunc returns the latch names of the holds that a request touches. Names are passed as a
+// function so that they are computed only if the request actually needs to be ordered.
 type NamesFunc func() []Name
 
-// ForKeys names the holds of uid on keys.
+// ForKeys returns a NamesFunc for the holds of uid on the given keys.
 func ForKeys(uid string, keys []holdfast.Ask) NamesFunc {
 	return func() []Name { return lists.Map(keys, func(ask holdfast.Ask) Name { return NameOf(uid, ask.Key) }) }
 }
 
-// ForTokens names the holds of uid on the keys of tokens.
+// ForTokens returns a NamesFunc for the holds of uid on the keys in tokens.
 func ForTokens(uid string, tokens []holdfast.Token) NamesFunc {
 	return func() []Name {
 		return lists.Map(tokens, func(token holdfast.Token) Name { return NameOf(uid, token.Key) })
 	}
 }
 
-// ForUpdates names the holds that a transaction's updates compare or change.
+// ForUpdates returns a NamesFunc for the holds that a transaction compares or changes.
 func ForUpdates(updates []storeapi.Update) NamesFunc {
 	return func() []Name {
 		return lists.Map(updates, func(u storeapi.Update) Name { return NameOf(u.UID, u.Token.Key) })

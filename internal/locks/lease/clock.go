@@ -33,8 +33,9 @@ type Clock struct {
 
 	inherited func(key, uid string) *holdfast.Hold // see NewLeader; nil once every hold has a lease
 
-	// Renewals of all holds are numbered consecutively, starting after firstRenewal. renewals is
-	// the latest number; see AsOf.
+	// The clock numbers all renewals consecutively, and the numbers serve as logical timestamps;
+	// see AsOf. The firstRenewal field is the value at which the count started, and the renewals
+	// field is the number of the latest renewal.
 	firstRenewal, renewals uint64
 }
 
@@ -50,7 +51,7 @@ type lease struct {
 	renewed   int64  // time of the grant or the last renewal
 	deadline  int64  // time at which the hold expires
 	nextCheck int64  // when Expired next yields the hold: the deadline, then each retry
-	renewal   uint64 // number of the last renewal; zero if it predates this clock
+	renewal   uint64 // Clock.renewals at the last renewal; zero if that was before this clock started
 	index     int    // position in Clock.queue
 	status
 
@@ -60,15 +61,16 @@ type lease struct {
 	shared *sharedHold
 }
 
-// status is the delivery state of one version of a hold. See [status.delivered], which separates
-// the states "held" and "undelivered" of the request diagram in internal/README.md.
+// status records whether the owner has been told about one version of a hold. In terms of the
+// request diagram in internal/README.md, the hold is "held" if [status.delivered] returns true, and
+// "undelivered" otherwise.
 type status struct {
 	// deliveries counts the responses that tell the owner about this version of the hold, including
 	// those that are about to be sent.
 	deliveries int32
 
-	// reserved is set if some of those responses are being kept for a client that may never
-	// reconnect.
+	// reserved is set if one of the responses counted in deliveries is waiting for a disconnected
+	// client, which may never reconnect to receive it.
 	reserved bool
 
 	// presumedDelivered is set if an earlier leader may have delivered the hold. The clock never
@@ -126,12 +128,14 @@ func (c *Clock) Apply(now time.Time, events []holdfast.Event) {
 	}
 }
 
-// renew starts or restarts the TTL of a hold at the given time.
+// renew starts or restarts the TTL of a hold at the given time. Normally it never moves the
+// deadline earlier.
 //
-// Normally the deadline only moves later. The exception is a revoked upgrade, which restores the
-// shared hold and its lower version. The deadline is then recomputed from the shared hold's TTL,
-// because the table has forgotten the upgrade's TTL and a later leader could not honor it. If the
-// owner never received the shared hold, or has since unlocked it, the hold expires immediately.
+// The exception is when an upgrade from shared to exclusive is revoked. renew is then called with
+// the lower version of the restored shared hold, and sets the deadline from that hold's TTL alone.
+// It must not keep a later deadline from the upgrade, because the table no longer stores the
+// upgrade's TTL and a new leader could not honor it. If the owner never received the shared hold,
+// or has since unlocked it, the restored hold expires immediately.
 func (c *Clock) renew(now int64, key, uid string, version uint64, exp time.Duration) {
 	id := holdID{key, uid}
 	hash, l := c.find(id)
@@ -167,7 +171,8 @@ func (c *Clock) renew(now int64, key, uid string, version uint64, exp time.Durat
 }
 
 func (c *Clock) remove(now int64, id holdID) {
-	// Bypass c.find, which would look in the table for a hold that is no longer there.
+	// Search c.leases directly. If the lease is missing, c.find would try to load the hold from the
+	// table, which has already removed it.
 	hash, l := c.leases.find(id)
 	switch {
 	case l != nil:
@@ -217,13 +222,13 @@ func (c *Clock) Reserve(uid string, tokens []holdfast.Token) (until time.Time) {
 	return c.Deliver(uid, tokens)
 }
 
-// Undelivered undoes a call of Deliver whose response could not be sent. It returns the tokens that
-// no other response delivers, which the caller must revoke. It also returns the result to report
-// once they are revoked.
+// Undelivered records that a response announced with Deliver could not be sent. It returns the
+// tokens that the owner does not receive in any other response, which the caller must revoke. It
+// also returns the result to report once they are revoked.
 //
-// The result is RevokeUnknown if a hold stays although its owner may not know about it. That
-// happens if an earlier leader may have delivered the hold, or if a response is being kept for a
-// client that may reconnect.
+// The result is RevokeUnknown if a hold is kept although its owner may not know about it. A hold is
+// kept in this way if an earlier leader may have delivered it, or if another response with the hold
+// is waiting for the client to reconnect.
 func (c *Clock) Undelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, result storeapi.RevokeResult) {
 	result = storeapi.Revoked
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
@@ -241,18 +246,22 @@ func (c *Clock) Undelivered(uid string, tokens []holdfast.Token) (undelivered []
 	return undelivered, result
 }
 
-// HasDelivered reports whether this clock counts a delivery for any of tokens. Presumed deliveries
-// by an earlier leader do not count.
+// HasDelivered reports whether any of tokens is in a response that this leader has sent or is about
+// to send. It ignores responses that an earlier leader may have sent.
 func (c *Clock) HasDelivered(uid string, tokens []holdfast.Token) bool {
 	delivered := false
 	c.eachLease(uid, tokens, func(_ *lease, s *status) { delivered = delivered || s.deliveries > 0 })
 	return delivered
 }
 
-// Unlocked records that uid sent an unlock for tokens. This matters if a token names a shared hold
-// that has since been upgraded, because the table ignores such a token. If the upgrade is later
-// revoked, the shared hold is restored, but its owner will not unlock it again. Unlocked makes sure
-// that it then expires immediately.
+// Unlocked records that uid sent an unlock request for tokens. It exists for the following case:
+//
+//  1. An owner upgrades a shared hold to an exclusive one.
+//  2. The owner unlocks with the token of the shared hold. The table ignores that outdated token.
+//  3. The upgrade is revoked, which restores the shared hold.
+//
+// The owner will not unlock the restored hold again, so Unlocked arranges for it to expire
+// immediately.
 func (c *Clock) Unlocked(uid string, tokens []holdfast.Token) {
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
 		if s != &l.status {

@@ -29,11 +29,12 @@ func (c *Clock) Inherit(h *holdfast.Hold) { c.find(holdID{h.Key, h.UID}) }
 // AllInherited records that every hold has a lease, which turns off lazy creation.
 func (c *Clock) AllInherited() { c.inherited = nil }
 
-// find returns the lease for id, or nil. If the hold predates the clock, find creates its lease on
-// first use, with a TTL that started at c.start.
+// find returns the lease for id, or nil. A hold that was granted by an earlier leader has no lease
+// at first. find then creates one from the hold in the table, and counts its TTL from the start of
+// the clock.
 //
-// The TTL in the table may already include an extension that [Clock.renew] is about to record. That
-// is harmless, because the extension sets an even later deadline.
+// When [Clock.renew] calls find, the table may already contain the longer TTL of the renewal that
+// is being recorded. Using that TTL is harmless, because renew then sets an even later deadline.
 func (c *Clock) find(id holdID) (hash uint64, l *lease) {
 	hash, l = c.leases.find(id)
 	if l != nil || c.inherited == nil {

@@ -12,17 +12,18 @@ func (c *Clock) SinceRenewal(key, uid string) time.Duration {
 	return millis(c.roundedUp(time.Now()) - l.renewed)
 }
 
-// RenewedSince reports whether uid has locked or extended key since the given time. It infers that
-// from the deadline and from exp, the hold's full TTL. It may therefore miss a renewal for a TTL
-// shorter than exp.
+// RenewedSince reports whether uid has locked or extended key since the given moment. exp is the
+// hold's full TTL. The hold counts as renewed if its deadline is later than moment plus exp, so a
+// renewal that asked for a TTL shorter than exp may go unnoticed.
 func (c *Clock) RenewedSince(key, uid string, exp time.Duration, moment time.Time) bool {
 	_, l := c.find(holdID{key, uid})
 	switch {
 	case l == nil:
 		return false
 	case moment.Before(c.start):
-		// The time predates this clock. Every TTL restarted with the clock, so a late deadline proves
-		// nothing. Check whether this leader has sent a response for the hold instead.
+		// The moment is before this leader took over. All TTLs restarted at the takeover, so a late
+		// deadline does not prove a renewal. Check instead whether this leader has sent the owner a
+		// response for the hold.
 		return l.deliveries > 0
 	}
 	const rounding = 2 // allowance for rounded deadlines, in ms

@@ -11,7 +11,7 @@ import (
 func (c *Clock) Shorten(uid string, tokens []holdfast.Token, exp time.Duration) {
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
 		if s != &l.status {
-			return // the token names a shared hold that was upgraded
+			return // the token is outdated: its shared hold has since been upgraded
 		}
 		if end := c.roundedUp(time.Now()) + exp.Milliseconds(); end < l.deadline {
 			l.deadline, l.nextCheck = end, end

@@ -14,7 +14,7 @@ import (
 	"holdfast"
 )
 
-// Lock is the set of keys that locks some paths in a tree.
+// Lock lists the keys that an owner must acquire in order to lock some paths in a directory tree.
 type Lock struct {
 	Keys  []holdfast.Ask // the paths, followed by their ancestors
 	paths []string       // relative to the root

@@ -11,13 +11,14 @@ import "context"
 type Call[T any] struct {
 	Result T // valid only if Receive and Wait are both nil
 
-	// Receive waits for the outcome of an operation that the store has accepted. It returns
-	// promptly, and operations complete in the order in which they were accepted. For a lock
-	// request that was queued, the returned Call has Wait set.
+	// Receive waits for the store to process an operation that it has accepted. It never waits for
+	// a lock to become free: if a lock request was queued, Receive returns a Call whose Wait field
+	// is set. The store processes operations in the order in which it accepted them.
 	Receive func(ctx context.Context) (Call[T], error)
 
-	// Wait blocks until a queued lock request ends, or runs an operation that the store could not
-	// accept without blocking.
+	// Wait returns the final result, and may block for a long time. For a queued lock request, it
+	// waits until the request is granted or fails. For an operation that the store could not start
+	// without blocking, it runs the whole operation.
 	Wait func(ctx context.Context) (T, error)
 }
 

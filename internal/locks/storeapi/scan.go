@@ -83,7 +83,8 @@ func (c *Cursor) Advance(lastKey string) {
 		c.ranges[top].afterKey = lastKey
 		return
 	}
-	// Continue after the excluded prefix, but first read any allowed prefixes nested in it.
+	// lastKey is under an excluded prefix, so skip the rest of that prefix. Longer prefixes inside
+	// it may be allowed, so push those to be read first.
 	c.ranges[top].afterKey = greatestKey(rule.Prefix)
 	c.push(rule.Prefix, lastKey)
 }
@@ -92,7 +93,7 @@ func (c *Cursor) Advance(lastKey string) {
 // begins with prefix. It is valid UTF-8 of the maximum key length, so that every server accepts it
 // as [holdfast.ListRequest.After].
 func greatestKey(prefix string) string {
-	// The greatest character that a key may contain, indexed by the length of its encoding.
+	// greatest[n] is the highest character that is valid in a key and takes n bytes in UTF-8.
 	greatest := [...]string{"", "~", "\u07FF", "\uFFFF", "\U0010FFFF"}
 	room := max(0, holdfast.MaxKey-len(prefix))
 	return prefix + strings.Repeat(greatest[4], room/4) + greatest[room%4]

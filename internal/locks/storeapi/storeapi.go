@@ -47,12 +47,13 @@ type Store interface {
 	// within the given scope. Contention returns [ErrNoHistory] if the history is disabled.
 	Contention(ctx context.Context, from time.Time, limit int, visible Scope) (holdfast.Contention, error)
 
-	// Sequence records the arrival of an operation by uid on keys or tokens. Operations on the same
-	// hold then run in arrival order, even if different goroutines execute them.
+	// Sequence makes operations on the same hold run in the order of their arrival, even if
+	// different goroutines execute them. Call it when an operation by uid on keys or tokens
+	// arrives.
 	//
-	// The caller must pass the operation's context through the first returned function, and call
-	// the second when the operation has finished. Both functions are nil if the operation needs no
-	// ordering.
+	// It returns two functions. The caller must run the operation with the context that the first
+	// function returns, and call the second when the operation has finished. Both functions are nil
+	// if the operation needs no ordering.
 	Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func())
 
 	// Revoke undoes a grant that Lock has already returned, because the response did not reach the
@@ -83,11 +84,13 @@ type Store interface {
 type RevokeResult uint8
 
 const (
-	// RevokeUnknown means that the store cannot tell, for example because the leader has changed
-	// since the grant. Revoke returns it with every error.
+	// RevokeUnknown means that the store cannot tell whether the holds still exist, for example
+	// because the leader has changed since the grant. It is also the result whenever Revoke returns
+	// an error.
 	RevokeUnknown RevokeResult = iota
 
-	// StillHeld means that some holds remain because another response delivered them.
+	// StillHeld means that some holds were kept, because their owner also received them in the
+	// response to another request.
 	StillHeld
 
 	// Revoked means that none of the holds exists any more.

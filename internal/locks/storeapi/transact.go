@@ -44,17 +44,19 @@ type Transaction struct {
 	// tokens is finite, so the caller must check that Floor is plausible.
 	Floor uint64 `json:"floor,omitempty"`
 
-	// Keep means that the new holds need not be revoked if the response is lost. It is meant for
-	// holds whose only purpose is to signal the transaction's releases to others.
+	// Keep means that the holds that the transaction creates may remain if the response is lost,
+	// instead of being revoked. It is meant for marker holds, whose only purpose is to show other
+	// clients that the transaction released its locks.
 	//
-	// With Keep, the releases are applied even after a period without a leader. That does not apply
-	// if the transaction also compares a key, or changes a hold that it does not release.
+	// Keep also lets a Raft store retry the transaction's releases in the background if the request
+	// fails, for example while there is no leader. The store does so only if every Update either
+	// releases or creates a hold.
 	Keep bool `json:"keep,omitempty"`
 }
 
-// CheckSize rejects a transaction that is too large to be applied in one step. A transaction may
-// create only as many holds as a lock request, because they are revoked in the same way if the
-// response is lost.
+// CheckSize rejects a transaction that is too large to be applied in one step. It also rejects a
+// transaction that creates more holds than one lock request may, because the new holds must be
+// revocable like an ordinary grant if the response is lost.
 func (t *Transaction) CheckSize() error {
 	if len(t.Changes) > MaxChanges {
 		return holdfast.Invalid("a transaction with %d keys; at most %d are allowed", len(t.Changes), MaxChanges)
@@ -77,7 +79,7 @@ type TransactionResult struct {
 	Done   bool             `json:"done"`
 	Tokens []holdfast.Token `json:"tokens,omitempty"` // the new holds, in the order of Changes
 
-	// Queued lists keys that were free but that a queued request is due to get first. If it is not
-	// empty, Done is false.
+	// Queued lists the keys that the transaction could not lock although they were free, because a
+	// queued request is first in line for them. If Queued is not empty, Done is false.
 	Queued []string `json:"queued,omitempty"`
 }

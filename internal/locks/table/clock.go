@@ -16,8 +16,8 @@ type clock struct {
 	began   int64  // table time of the current process's first command
 }
 
-// follow advances the clock to the time of cmd. It returns by how much the leader's wall clock was
-// stepped since its previous command.
+// follow advances the clock to the time of cmd. It returns how far the leader's wall clock has
+// jumped since the leader's previous command, in milliseconds.
 func (c *clock) follow(cmd *Command) (step int64) {
 	if cmd.Process == c.process {
 		step = cmd.ClockSteps - c.steps

@@ -132,7 +132,7 @@ func (h *hold) fields(m *message) {
 		m.embedded(9, func() {
 			m.hold(&prior)
 			if m.next.number == 9 {
-				m.fail(errField) // prior holds do not nest
+				m.fail(errField) // a prior hold must not have a prior hold of its own
 			}
 		})
 		if m.reading {
@@ -172,7 +172,7 @@ func (r *request) fields(m *message) {
 // input. Writing never modifies the value, so values can be shared.
 type message struct {
 	b     []byte // writing: the output; reading: the input after next
-	clock clock  // writing: converts table times; see the method time
+	clock clock  // writing: converts the table's internal times to wall-clock times
 	err   error
 
 	reading bool

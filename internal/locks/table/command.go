@@ -50,14 +50,14 @@ type Command struct {
 	// so the caller must not modify it afterwards.
 	Keys []holdfast.Ask
 	Exp  time.Duration // Lock, Extend, Shorten: the TTL of the holds
-	Note string        // Lock
+	Note string        // Lock: the note to store with the holds
 	Wait bool          // Lock: queue the request if it cannot be granted immediately
 
 	// Within lists the outer owners of a Lock command: the owners whose locks the client holds
 	// while it sends this nested request. See [holdfast.LockRequest]. The field requires feature
 	// level 1. The table retains the slice.
 	Within []string
-	Limits Limits // Lock, Transact
+	Limits Limits // Lock, Transact: the maximum numbers of holds and waiters
 
 	// Tokens selects the holds for Unlock, Revoke, Shorten and Extend. For Extend, nil selects all
 	// holds of UID.
@@ -70,9 +70,9 @@ type Command struct {
 	// after that point, the command leaves it alone.
 	AsOf     uint64
 	Position uint64 // Cancel: the queue position
-	Key      string // Force
-	Reason   string // Force, Expire with Forced
-	By       string // Force, Expire with Forced: the operator, if known; for the history
+	Key      string // Force: the key whose holds are released
+	Reason   string // Force, or Expire with Forced set: the operator's explanation
+	By       string // Force, or Expire with Forced set: the operator's name for the history, if known
 
 	// Forced marks an Expire command as an operator's forced release. It affects only the outcome,
 	// never the table's state.
@@ -99,15 +99,16 @@ type OwnedToken struct {
 // Status is the result of a Lock or Transact command.
 type Status uint8
 
-// The results of a Lock command. A Transact command is Granted, Rejected or Limited, or Done if it
-// succeeds without creating a hold. All other commands are Done.
+// The possible statuses. A Lock command ends with any status except Done. A Transact command ends
+// with Granted if it created holds, Done if it succeeded without creating any, and Rejected or
+// Limited if it failed. All other commands end with Done.
 const (
 	Done     Status = iota
 	Granted         // the owner now holds Tokens
 	Queued          // the request waits at Position
-	Rejected        // Blockers conflict with a request that does not wait
-	Deadlock        // waiting would complete Cycle
-	Limited         // the request would exceed the limit that OverLimit names
+	Rejected        // the request is blocked and did not ask to wait; see Outcome.Blockers
+	Deadlock        // queuing the request would cause a deadlock; see Outcome.Cycle
+	Limited         // the request would exceed one of the Limits; see Outcome.OverLimit
 )
 
 // Outcome is the result of a command. Its slices belong to the table and are valid only until the
@@ -131,7 +132,7 @@ type Outcome struct {
 	// or if a Cancel command found its request in the queue. The Exp field of each blocker is zero,
 	// because the table does not track deadlines.
 	Blockers []holdfast.Blocker
-	Cycle    []holdfast.Link // Deadlock
+	Cycle    []holdfast.Link // Deadlock: the owners that would wait for each other
 
 	OverLimit string // Limited: the error message, which names the limit
 
@@ -147,12 +148,12 @@ type Outcome struct {
 	// History lists the holds that the command ended or upgraded, and the requests that it cancelled.
 	History []HistoryRecord
 
-	// WantedLevel asks the leader to raise the feature level. It is non-zero if the command ran
-	// into a known defect that is fixed at this higher level.
+	// WantedLevel is normally zero. It is set if the command was affected by a known bug whose fix
+	// requires a higher feature level, and asks the leader to raise the table to that level.
 	WantedLevel Level
 
 	LeaderSince int64 // see [Snapshot.LeaderSince]
-	ClockStep   int64 // step of the leader's wall clock since its previous command, in ms
+	ClockStep   int64 // how far the leader's wall clock has jumped since its previous command, in ms
 }
 
 // Grant describes a waiter that has been granted all of its keys.

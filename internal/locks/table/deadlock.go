@@ -7,8 +7,9 @@ import (
 	"holdfast"
 )
 
-// outerOwners returns the owners in cmd.Within that are stalled while cmd's request waits. It omits
-// an owner whose own holds block the request; the package comment explains why.
+// outerOwners returns the owners in cmd.Within that count as stalled while cmd's request waits.
+// These are the owners whose locks the client holds while it sends this nested request. An owner is
+// left out if its own holds block the request; the package comment explains why.
 func (t *Table) outerOwners(cmd *Command) []string {
 	var ignored []string
 	for i := range cmd.Keys {
@@ -44,10 +45,11 @@ type waitSearch struct {
 	t *Table
 	r *request
 
-	known map[string]bool // for each visited owner, whether it waits for a target
+	known map[string]bool // for each visited owner, whether it waits for a hold of r's owner or outer owners
 }
 
-// waitsForTarget reports whether v waits for a target. If so, v does not block r (rule 3).
+// waitsForTarget reports whether v waits, directly or transitively, for a hold of the owner of s.r
+// or of one of its outer owners. If so, s.r may overtake v (rule 3).
 func (s *waitSearch) waitsForTarget(v *waiter) bool {
 	if !s.t.blocksOthers(s.r) {
 		return false
@@ -66,7 +68,8 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 		}
 	}
 	if found {
-		// Only v is known to lead to the target, so forget the other owners on the walk.
+		// The search stopped at its first success. It proved the result for v, but did not finish
+		// checking the other owners that it visited, so remove those from the cache.
 		for _, uid := range walk {
 			delete(s.known, uid)
 		}
@@ -75,13 +78,16 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 	return found
 }
 
-// step follows the wait-for edges from w, and appends the owners that it has not seen before to
-// *walk. It reports whether w waits for a target, either directly or through an owner that is
-// already known to wait for one.
+// step performs one step of the search in waitsForTarget. It examines the owners that w waits for,
+// and appends the ones that are new to *walk.
+//
+// It returns true if w waits for a hold of the owner of s.r or of one of its outer owners, either
+// directly or through an owner that is already known to do so.
 func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 	stopUID := s.r.uid
 	if len(s.r.within) > 0 {
-		// Continue through r's owner too, because it may wait indirectly for an outer owner's hold.
+		// The search normally stops at the owner of s.r. For a nested request it must continue,
+		// because that owner may itself be waiting, indirectly, for a hold of an outer owner.
 		stopUID = ""
 	}
 	return !s.t.waitsFor(w, s.r, stopUID, func(uid string, holds bool) bool {
@@ -100,13 +106,13 @@ func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 	})
 }
 
-// waitsFor yields the owners that w would wait for if it overtook no waiter. The second argument of
-// yield is true for the owner of a conflicting hold, and false for the owner of a conflicting
+// waitsFor yields the owners that block w, assuming that w overtakes no other waiter. The second
+// argument of yield is true if the owner blocks w with a hold, and false if it does so with an
 // earlier request.
 //
-// To save time, waitsFor may skip an owner that the search will reach anyway through a yielded
-// owner. The search does not continue through the owner stopUID or the request r, so paths through
-// those two do not count.
+// To save time, waitsFor may omit an owner that a yielded owner waits for, because the caller's
+// search will find it from there. The search does not follow the request r or the owner stopUID, so
+// waitsFor does not rely on those two when it omits an owner.
 func (t *Table) waitsFor(w *waiter, r *request, stopUID string, yield func(uid string, holds bool) bool) bool {
 	for i := range w.entries {
 		e := &w.entries[i]
@@ -131,17 +137,17 @@ func (t *Table) waitsFor(w *waiter, r *request, stopUID string, yield func(uid s
 	return true
 }
 
-// nearestConflicts yields the owners of the conflicting entries ahead of e, nearest first. No
-// waiter in the queue may have a limit.
+// nearestConflicts walks from e toward the front of its queue, and yields the owner of each entry
+// that conflicts with e. It may be used only if no waiter in the queue has a limit.
 //
-// It stops at the first exclusive entry. Every entry further ahead either conflicts with that entry
-// or has the same owner, so the search reaches it from there. This keeps a walk through a queue
-// linear in the queue's length.
+// The walk ends at the first exclusive entry, which keeps the total cost of a search linear in the
+// length of the queue. No owner is missed. Every entry further ahead either blocks the exclusive
+// entry or has the same owner, so the caller's search finds it when it continues from that entry.
 //
-// It must not stop at r or at a request of stopUID, because the search does not continue from
-// those. Below feature level 3 it stops at r anyway, to agree with nodes that run an earlier
-// release. It then misses the waiters ahead of r, and r may wait needlessly until the level is
-// raised.
+// The search does not continue from the request r or from the owner stopUID, so the walk must go on
+// past their entries. Below feature level 3 it ends at r anyway, to agree with nodes that run an
+// earlier release. It then misses the waiters ahead of r, and r may wait needlessly until the level
+// is raised.
 func (t *Table) nearestConflicts(e *queueEntry, r *request, stopUID string, yield func(uid string, holds bool) bool) bool {
 	for v := e.prev; v != nil; v = v.prev {
 		exclusive := v.ask.Mode == holdfast.Exclusive
@@ -202,9 +208,12 @@ func (t *Table) findCycle(r *request) []holdfast.Link {
 	return s.shortestCycle()
 }
 
-// leadsBack is a cheap precheck for findCycle: if it returns false, there is no cycle. It reports
-// whether a chain of holders leads from r back to r's owner or to one of its outer owners. It is
-// cheap because it skips the other requests of r's owner, which may number in the thousands.
+// leadsBack is a cheap precheck for findCycle: if it returns false, queuing r creates no deadlock.
+// It follows the holders that block r, then the holders that block those owners, and so on. It
+// reports whether it reaches r's owner or one of r's outer owners.
+//
+// It is cheaper than findCycle because it skips the other requests of r's owner, which may number
+// in the thousands.
 func (t *Table) leadsBack(r *request) bool {
 	met := map[string]bool{}    // owners already seen
 	passed := map[string]bool{} // shared keys whose holders have all been seen
@@ -226,9 +235,10 @@ func (t *Table) leadsBack(r *request) bool {
 			}) {
 				return true
 			}
-			// The loop above skipped any hold of req's own owner, but other requests may wait for
-			// that hold. So the key can be skipped from now on only if that owner has already been
-			// seen or does not hold the key.
+			// Mark the key as fully examined, so that later requests can skip it. There is one
+			// exception: eachHolderConflict left out any hold of req's own owner, and a later
+			// request may wait for that hold. If that owner holds the key and has not been seen
+			// yet, the key must be examined again.
 			if shared && (met[req.uid] || t.holdOf(req.uid, key) == nil) {
 				passed[key] = true
 			}
@@ -255,51 +265,55 @@ func (t *Table) eachHolderConflict(r *request, ask *holdfast.Ask, yield func(con
 // different releases apply the same log.
 type cycleSearch struct {
 	t       *Table
-	start   searchedOwner   // represents only the new request
+	start   searchedOwner   // where the search starts; waits only for the keys of the new request
 	targets []searchedOwner // the new request's owner, then its outer owners
 	owners  map[string]*searchedOwner
-	keys    map[[2]string]*searchedKey // indexed by key and by the owner whose hold is omitted
+	keys    map[[2]string]*searchedKey // indexed by the two arguments of cycleSearch.key
 	reached []*searchedOwner           // all other owners, in the order of discovery
 }
 
-// searchedOwner is an owner that the new request waits for, directly or through other owners'
-// holds. An owner is free if all of its requests could be granted once other free owners have
-// released their holds. Otherwise it is stuck.
+// searchedOwner is a node in the graph of the deadlock search. It represents an owner that the new
+// request waits for, directly or transitively.
+//
+// The search classifies each owner as free or stuck. An owner is free if all of its requests can be
+// granted once the other free owners have released their holds. Otherwise it is stuck.
 type searchedOwner struct {
 	uid     string
 	waits   []*searchedKey // keys whose holds block its requests, in request order
 	holds   []*searchedKey
-	blocked int  // number of its asks that stuck holders block
+	blocked int  // number of requested keys that it cannot get while their holders are stuck
 	free    bool // not stuck
 
 	isTarget bool
 
 	from    *searchedOwner // predecessor on the shortest path from start
-	fromKey string         // the key for which that predecessor waits
+	fromKey string         // the key, held by this owner, that the predecessor waits for
 }
 
-// searchedKey is a key whose holds conflict with a request.
+// searchedKey is a node in the graph of the deadlock search. It represents a key whose holders
+// block at least one request.
 type searchedKey struct {
 	key     string
 	holders []*searchedOwner // ordered by uid
 	stuck   int              // number of holders that are stuck
 
-	// blocked lists the asks that the holders block. releaseAll sorts it by descending maxStuck.
+	// blocked lists the requests for this key that its holders block. releaseAll sorts the list by
+	// maxStuck, highest first, which is the order in which the requests become grantable.
 	blocked []blockedAsk
 
-	ofTarget bool // one of the holders is a target
+	ofTarget bool // the key is held by the new request's owner or by one of its outer owners
 	visited  bool // shortestCycle has visited the holders
 }
 
-// blockedAsk is a request for one key by the given owner. It can be granted when no more than
-// maxStuck of the key's holders are stuck.
+// blockedAsk records that an owner waits for a key. The owner can eventually get the key if at most
+// maxStuck of the key's holders are stuck, meaning that they can never release it.
 type blockedAsk struct {
 	owner    *searchedOwner
 	maxStuck int
 }
 
-// visitAll builds the wait-for graph. It starts from r and from the queued requests that stall the
-// owners in s.targets.
+// visitAll builds the wait-for graph. It starts from the new request r, and from the queued
+// requests that r's owner and r's outer owners are already waiting on.
 func (s *cycleSearch) visitAll(r *request) {
 	s.visit(&s.start, r)
 	for i := range s.targets {
@@ -341,10 +355,12 @@ func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 		}
 		except := ""
 		if own != nil && o.uid != r.uid {
-			// o is only an outer owner of r, and r does not wait for its own owner's hold.
+			// r does not wait for the hold of its own owner, so leave that hold out of the graph.
+			// This branch applies when o is an outer owner of r.
 			except = own.UID
 		} else if own != nil {
-			// The owner's own hold does not block it, so one more holder may be stuck.
+			// o is itself one of the key's holders. Its own hold does not block its request, so the
+			// request can tolerate one more stuck holder.
 			maxStuck++
 		}
 		k := s.key(ask.Key, except)
@@ -354,8 +370,9 @@ func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 	}
 }
 
-// key returns the graph node for a key. On first use it creates the node and adds the key's holders
-// to s.reached. If omitUID is not empty, the node leaves out that owner's hold.
+// key returns the node for a key in the wait-for graph. On first use it creates the node, and adds
+// the key's holders to s.reached so that the search visits them. If omitUID is not empty, the node
+// leaves out that owner's hold.
 func (s *cycleSearch) key(key, omitUID string) *searchedKey {
 	id := [2]string{key, omitUID}
 	k, ok := s.keys[id]

@@ -71,7 +71,8 @@ func uidThenKey(a, b *hold) bool {
 
 func (s *holdSet) recentSlot(hash uint64) **hold { return &s.recent[hash>>8%recentHolds] }
 
-// beginCommand makes the holds that the previous command removed available for reuse.
+// beginCommand recycles the memory of the holds that the previous command removed, so that alloc
+// can reuse it.
 func (s *holdSet) beginCommand() {
 	for _, h := range s.ended {
 		*h = hold{}

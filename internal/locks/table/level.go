@@ -31,7 +31,8 @@ func (t *Table) Level() Level { return t.level }
 // raiseLevel applies a RaiseLevel command.
 func (t *Table) raiseLevel(level Level) {
 	if t.level < Level3 && level >= Level3 {
-		// Level 3 lets nested requests overtake more waiters, so reevaluate those requests.
+		// Level 3 allows some queued requests to overtake more waiters than before. They may be
+		// grantable now, so schedule them for evaluation.
 		t.addWaitingHolders()
 	}
 	t.level = max(t.level, level)

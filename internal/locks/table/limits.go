@@ -9,8 +9,8 @@ import "fmt"
 // A queued request counts as if it already held all of its keys, so limits are not checked again
 // when it is granted.
 type Limits struct {
-	Holds        int // holds plus keys in queued requests, over all owners
-	HoldsOfUID   int // holds plus keys in queued requests, per owner
+	Holds        int // holds of all owners; each key in a queued request counts as one hold
+	HoldsOfUID   int // holds per owner; each key in a queued request counts as one hold
 	WaitersOfUID int // queued requests per owner
 	WaitersOfKey int // queued requests per key
 }

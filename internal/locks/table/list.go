@@ -13,9 +13,9 @@ func (t *Table) Version() uint64 { return t.version }
 // Applied returns the number of commands applied.
 func (t *Table) Applied() uint64 { return t.applied }
 
-// HoldAtVersion returns the hold that uid had on key when the version counter was at the given
-// version, provided that uid still has it. If that hold has since been upgraded from shared to
-// exclusive, the result is the original shared hold. If there is no such hold, the result is nil.
+// HoldAtVersion returns uid's current hold on key if it was granted at or before the given version.
+// If the hold is a later upgrade of a shared hold that was granted by then, it returns that shared
+// hold instead. Otherwise it returns nil.
 func (t *Table) HoldAtVersion(uid, key string, version uint64) *holdfast.Hold {
 	switch h := t.holdOf(uid, key); {
 	case h == nil:

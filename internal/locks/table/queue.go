@@ -19,7 +19,8 @@ type request struct {
 	sentIndex uint64 // Table.applied when it was queued or last retried; see Command.AsOf
 	since     int64  // table time when it was queued; zero if unknown or not queued
 
-	// within lists the outer owners that are stalled while the request waits; see outerOwners.
+	// within lists the request's outer owners: the owners whose locks the client holds while this
+	// request waits. They cannot proceed until the wait ends. See outerOwners.
 	within []string
 }
 
@@ -98,22 +99,23 @@ func (t *Table) updateOwner(o *owner) {
 	}
 }
 
-// updateOuter must be called after t.nested[uid] has changed. It calls updateOwner if uid has an
-// entry in t.owners.
+// updateOuter updates whether uid belongs in t.waitingHolders. It must be called whenever
+// t.nested[uid], the list of queued requests that name uid as an outer owner, has changed.
 func (t *Table) updateOuter(uid string) {
 	if o, ok := t.owners[uid]; ok {
 		t.updateOwner(o)
 	}
 }
 
-// addContended adjusts uid's contended-hold count by delta.
+// addContended adds delta to the number of keys that uid holds and that have waiters.
 func (t *Table) addContended(uid string, delta int) {
 	o := t.owner(uid)
 	o.contended += delta
 	t.updateOwner(o)
 }
 
-// addContendedToHolders calls addContended for every holder of key.
+// addContendedToHolders updates the contended count of every holder of key. delta is 1 when the key
+// gets its first waiter, and -1 when its last waiter leaves.
 func (t *Table) addContendedToHolders(key string, delta int) {
 	for h := range t.holdsOn(key) {
 		t.addContended(h.UID, delta)
@@ -131,8 +133,8 @@ func (t *Table) waitersOf(uid string) []*waiter {
 // hasNested reports whether a queued request names uid as an outer owner.
 func (t *Table) hasNested(uid string) bool { return len(t.nested) > 0 && len(t.nested[uid]) > 0 }
 
-// stalling returns the queued requests that stall uid: its own, and those that name it as an outer
-// owner.
+// stalling returns the queued requests that keep uid from proceeding. These are uid's own requests,
+// and the nested requests that were sent while holding uid's locks (see Command.Within).
 func (t *Table) stalling(uid string) []*waiter {
 	if !t.hasNested(uid) {
 		return t.waitersOf(uid)
@@ -225,7 +227,8 @@ func (t *Table) dequeue(w *waiter) {
 func (t *Table) findSameRequest(r *request) *waiter {
 	same := func(w *waiter) bool { return w.uid == r.uid && slices.Equal(w.asks, r.asks) }
 	waiters := t.waitersOf(r.uid)
-	// A match is also in the queue of each of its keys, so search the shortest list.
+	// An identical request would be both among the owner's requests and in the queue of every
+	// requested key. Search whichever of those lists is shortest.
 	if len(waiters) > 2 {
 		q := t.shortestQueue(r.asks)
 		if q == nil {

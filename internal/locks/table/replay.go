@@ -11,9 +11,9 @@ import (
 	"holdfast"
 )
 
-// BeginReplay prepares an empty table for replaying a log. Until EndReplay, exclusive holds are
-// kept out of the trees of [holdSet], because inserting a million holds one by one takes several
-// times as long as sorting them at the end.
+// BeginReplay prepares an empty table for replaying a log quickly. Until EndReplay, exclusive holds
+// are not inserted into the B-trees of [holdSet]. Inserting a million holds one by one takes
+// several times as long as sorting them once at the end.
 func (t *Table) BeginReplay() { t.holds.replaying = true }
 
 // EndReplay builds the trees, which takes a few tenths of a second for a million holds. A command
@@ -33,7 +33,8 @@ func (s *holdSet) replay(h *hold) (before *hold) {
 		s.n++
 		s.index.add(hash, h)
 	case (*first).Mode == holdfast.Exclusive:
-		// An exclusive hold is alone on its key, so h must have the same owner and replaces it.
+		// The key is held exclusively, so no other owner can have been granted it. h is therefore
+		// an update of the existing hold, and replaces it.
 		before, *first = *first, h
 	case h.Mode == holdfast.Exclusive:
 		before, *first = *first, h
@@ -91,8 +92,9 @@ func treeOf(holds []*hold, less func(a, b *hold) bool, sortField func(*hold) str
 	if len(holds) == 0 {
 		return tree
 	}
-	// Most strings differ within the eight bytes after their common prefix, and those bytes compare
-	// faster as an integer.
+	// To speed up the sort, skip the prefix that all sort keys share, and compare the next eight
+	// bytes as one integer. Most keys differ within those bytes, so few full string comparisons are
+	// needed.
 	common := sortField(holds[0])
 	for _, h := range holds {
 		common = common[:commonPrefix(common, sortField(h))]

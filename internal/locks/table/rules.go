@@ -4,9 +4,9 @@ import "holdfast"
 
 // conflict is a hold or an earlier waiter that blocks one key of a request.
 type conflict struct {
-	ask   *holdfast.Ask // the blocked ask
-	hold  *hold         // the blocking hold; nil if a waiter blocks the ask
-	entry *queueEntry   // the blocking waiter's entry; nil if a hold blocks the ask
+	ask   *holdfast.Ask // the requested key that is blocked, with its mode and limit
+	hold  *hold         // the hold that blocks the key; nil if a waiter blocks it
+	entry *queueEntry   // the queue entry of the waiter that blocks the key; nil if a hold blocks it
 }
 
 func (c *conflict) uid() string {
@@ -127,7 +127,8 @@ func (t *Table) updateShared(h *hold, delta int) {
 func (t *Table) conflictingWaiters(r *request, ask *holdfast.Ask, q *queue, passOver func(*waiter) bool, yield func(conflict) bool) bool {
 	e := q.first
 	if ask.Mode == holdfast.Shared && q.limited == 0 && ask.Limit == 0 {
-		// The entries ahead of the first exclusive one are shared, so they cannot conflict.
+		// Start at the first exclusive entry. All entries ahead of it are shared and have no limit,
+		// so they cannot conflict with this shared request.
 		e = q.exclusive
 	}
 	ahead := sharers{t: t, key: ask.Key, holders: -1}
@@ -147,19 +148,22 @@ func (t *Table) conflictingWaiters(r *request, ask *holdfast.Ask, q *queue, pass
 	return true
 }
 
-// sharers counts the owners that would already share a key when a request is granted. These are the
-// current holders plus the earlier waiters, which count as if they held the key.
+// sharers counts the owners that would hold a key in shared mode by the time that a given request
+// is granted. The count is used to check limits. It includes the current holders and the waiters
+// ahead of the request.
 type sharers struct {
 	t       *Table
 	key     string
 	holders int // -1 until a limit requires the count
 	waiters int
-	counted map[string]bool // owners with several requests that were already counted
+	counted map[string]bool // prevents counting an owner twice if it has several queued requests
 }
 
-// add counts the owner of e and reports whether e conflicts with a shared request that has the
-// given limit. They conflict if the request would take the last slot under e's limit, or if e takes
-// the last slot under the request's limit.
+// add counts the owner of e, a shared waiter that is ahead of the shared request being checked.
+// limit is the limit of that request, or zero if it has none. add reports whether e blocks the
+// request, which it does in two cases:
+//   - Granting the request first would leave no slot for e under e's limit.
+//   - Granting e first would leave no slot for the request under the request's limit.
 func (c *sharers) add(e *queueEntry, limit int) bool {
 	if c.holders < 0 && (e.ask.Limit > 0 || limit > 0) {
 		c.holders = c.t.countShared(c.key)

@@ -45,9 +45,11 @@ func (t *Table) addCandidate(w *waiter) {
 	}
 }
 
-// conflictRemoved adds the waiters for key to the candidates, as far as they may now be grantable.
-// It is called after a hold on key has ended or a waiter has left the key's queue. mode is Shared
-// if that was a shared hold or a shared waiter without a limit, and Exclusive otherwise.
+// conflictRemoved schedules the waiters for key that may have become grantable, so that settle
+// evaluates them. It is called after a hold on key has ended or a waiter has left the key's queue.
+//
+// The caller passes Shared as mode if it removed a shared hold or a shared waiter without a limit.
+// In every other case it passes Exclusive, which makes conflictRemoved consider more waiters.
 func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	if t.queues.Len() == 0 {
 		return
@@ -58,14 +60,15 @@ func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	}
 	first := t.firstHold(key)
 	if first != nil && first.Mode == holdfast.Exclusive {
-		return // every waiter is blocked by this hold or belongs to its owner
+		return // the key is still held exclusively, which blocks the waiters of all other owners
 	}
 	e := q.first
 	if mode == holdfast.Shared && q.limited == 0 {
 		e = q.exclusive
 	}
-	// sharing is a lower bound on the number of owners that would share the key when e is granted.
-	// It counts the holders, plus the earlier waiters whose owners have only one request.
+	// sharing is a lower bound on the number of owners that would hold the key by the time that e
+	// is granted. It counts the current holders and the waiters ahead of e. A waiter whose owner
+	// has several requests is left out, so that no owner is counted twice.
 	sharing := 0
 	if q.limited > 0 {
 		sharing = t.countShared(key)
@@ -85,8 +88,9 @@ func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	}
 }
 
-// addCandidatesAfter adds the waiters behind e in q that e does not block: other requests of the
-// same owner, and requests that may pass over e.
+// addCandidatesAfter is called for a queue entry e that blocks most waiters behind it. It schedules
+// the exceptions for evaluation by settle: the other requests of e's owner, and the requests that
+// may be allowed to overtake e.
 func (t *Table) addCandidatesAfter(e *queueEntry, q *queue) {
 	if e.next == nil {
 		return
@@ -107,65 +111,74 @@ func (t *Table) addCandidatesAfter(e *queueEntry, q *queue) {
 	}
 }
 
-// holdGained adds the waiters that may have become grantable because r was granted h.
+// holdGained is called after r has been granted the hold h. It schedules the waiters that may have
+// become grantable as a result, so that settle evaluates them.
 func (t *Table) holdGained(r *request, h *hold) {
 	q, contended := t.queues.Get(h.Key)
 	if !contended {
-		return // no request waits for the new hold
+		return // no request is waiting for this key
 	}
 	asksMore := len(t.waitersOf(h.UID)) > 0 || t.hasNested(h.UID)
 	if asksMore || q.limited > 0 {
-		// Requests that wait for h may now be waiting for more than before, which can allow others
-		// to overtake them. If the condition is false, nothing changes: each of those requests was
-		// already waiting for r or for another hold of r's owner.
+		// The requests that h blocks may now wait transitively for more owners than before, and
+		// those owners may then overtake them (rule 3). This is possible only if h's owner is still
+		// waiting for something, or if a waiter has a limit. Otherwise each of those requests was
+		// already waiting for r or for another hold of r's owner, so nothing changes.
 		t.addWaitingHolders()
 	}
-	// A waiter's limit stops applying once its owner holds the key.
+	// A queued request with a limit can block the requests behind it, but only until its owner
+	// holds the key. If this grant may have lifted such a block, reevaluate the queue.
 	if asksMore && q.limited > 0 || t.mayHaveFilledLimit(r, h, q) {
 		t.conflictRemoved(h.Key, holdfast.Exclusive)
 	}
 }
 
-// mayHaveFilledLimit reports whether r's limit may have held back other waiters in q while r was
-// queued. A later waiter must not take the last slot under an earlier waiter's limit.
+// mayHaveFilledLimit reports whether r, which has just been granted h, may have been blocking other
+// waiters in q through its limit. While a request with a limit is queued, a later request is not
+// granted if it would take the last slot that the limit allows.
 func (t *Table) mayHaveFilledLimit(r *request, h *hold, q *queue) bool {
 	if r.position == notQueued || h.Limit == 0 {
 		return false
 	}
 	sharing := t.countShared(h.Key)
 	if q.first.waiter.position < r.position {
-		sharing += q.length // an upper bound for the waiters ahead of r
+		sharing += q.length // the queue length is an upper bound on the number of waiters ahead of r
 	}
 	return sharing >= h.Limit
 }
 
-// holdLost adds candidates after uid has lost a hold or an upgrade. A queued request of uid may
-// have relied on that hold for one of its keys. Such a request now has to wait for other owners,
-// which can allow their requests to overtake more waiters.
+// holdLost is called after uid has lost a hold or an upgrade. It schedules the waiters that may
+// have become grantable as a result.
+//
+// A queued request of uid may include the lost key, and then has to wait for other owners to get it
+// back. Those owners may now overtake that request, and any request that waits for uid (rule 3).
 func (t *Table) holdLost(uid string) {
 	if len(t.waitersOf(uid)) > 0 {
 		t.addWaitingHolders()
 	}
 }
 
-// requestQueued adds candidates after w has been queued. A request that waits for w's owner, or for
-// one of its outer owners, now also waits transitively for everything that w waits for. That can
-// allow other requests to overtake it.
+// requestQueued is called after w has been queued. It schedules the waiters that may have become
+// grantable as a result.
+//
+// Any request that waits for w's owner, or for one of its outer owners, now also waits transitively
+// for the owners that block w. Those owners may therefore overtake that request (rule 3).
 func (t *Table) requestQueued(w *waiter) {
 	if o := t.owner(w.uid); len(o.waiters) > 1 || o.contended > 0 || slices.ContainsFunc(w.within, t.isWaitedFor) {
 		t.addWaitingHolders()
 	}
 }
 
-// isWaitedFor reports whether a request may be waiting for uid, which is possible if uid has a
-// contended hold or a queued request.
+// isWaitedFor reports whether another request may be waiting for uid. That is possible if uid holds
+// a key that has waiters, or if uid has a queued request.
 func (t *Table) isWaitedFor(uid string) bool {
 	_, ok := t.owners[uid]
 	return ok
 }
 
-// addWaitingHolders adds the requests that stall the owners in t.waitingHolders to the candidates.
-// Only those requests can overtake earlier waiters (rule 3).
+// addWaitingHolders schedules every request that may be allowed to overtake an earlier waiter (rule
+// 3), so that settle evaluates it. A request can overtake only if its owner, or one of its outer
+// owners, holds a key that has waiters. t.waitingHolders contains exactly those owners.
 func (t *Table) addWaitingHolders() {
 	add := func(waiters []*waiter) {
 		for _, w := range waiters {
@@ -182,13 +195,13 @@ func (t *Table) addWaitingHolders() {
 	}
 }
 
-// hasPredecessor reports whether there is an earlier waiter that w could pass over.
+// hasPredecessor reports whether another waiter is ahead of w in the queue of any of its keys.
 func (w *waiter) hasPredecessor() bool {
 	return slices.ContainsFunc(w.entries, func(e queueEntry) bool { return e.prev != nil })
 }
 
-// blockedExclusively reports whether another owner holds one of w's keys exclusively. If so, w
-// becomes a candidate anyway when that hold ends.
+// blockedExclusively reports whether another owner holds one of w's keys exclusively. If so, there
+// is no need to evaluate w now: it cannot be granted yet, and it is evaluated when that hold ends.
 func (t *Table) blockedExclusively(w *waiter) bool {
 	return slices.ContainsFunc(w.asks, func(ask holdfast.Ask) bool {
 		first := t.firstHold(ask.Key)

@@ -20,8 +20,8 @@ import (
 type Table struct {
 	Service string // the service name, if the table was read from a backup
 
-	// version is the last version granted, or the floor if that is higher. It never decreases, and
-	// no hold has a higher version (rule 5).
+	// version is the version counter: the last version granted, unless New or a RaiseVersion
+	// command has set it higher. It never decreases, and no hold has a higher version (rule 5).
 	version uint64
 	clock   clock
 
@@ -233,9 +233,12 @@ func (t *Table) extend(cmd *Command) {
 	}
 }
 
-// shorten reduces the stored TTL of holds, which applies after a restart or a leader change.
+// shorten applies a Shorten command. It reduces the TTL that the table stores for each hold, which
+// is the TTL that the hold gets after a restart or a leader change. The engine shortens the running
+// lease itself, so shorten emits no event.
+//
 // Shortening does not count as a renewal, so an Expire or Revoke command in flight still ends the
-// holds. shorten emits no event, because the engine updates the lease clock directly.
+// holds.
 func (t *Table) shorten(cmd *Command) {
 	for _, token := range cmd.Tokens {
 		h := t.exactHold(cmd.UID, token)
@@ -289,8 +292,9 @@ func (t *Table) revoke(cmd *Command) {
 		restored := &hold{Hold: *h.prior, renewedIndex: t.applied, since: t.clock.now}
 		t.putHold(restored)
 		t.emitHold(holdfast.EventGranted, restored, restored.Exp, "")
-		// The owner is back to a shared hold. Its queued requests may have to wait for other owners
-		// again, and the hold may count against those owners' limits.
+		// The hold has gone from exclusive back to shared, so reevaluate the waiters. The owner's
+		// queued requests may have to wait for other owners again, which can let those owners
+		// overtake. Other owners can also share the key again, subject to their limits.
 		t.addWaitingHolders()
 		t.conflictRemoved(restored.Key, holdfast.Exclusive)
 	}
@@ -382,10 +386,11 @@ func (t *Table) endHold(h *hold, how holdfast.EventType, reason string) {
 	t.conflictRemoved(h.Key, h.Mode)
 }
 
-// removeHold removes h. The caller must then call conflictRemoved for the key.
+// removeHold removes h, and records its end as an event and in the history. The caller must then
+// call conflictRemoved for the key.
 //
-// reason is an operator's explanation for a forced release. It goes into both the event and the
-// history record. The caller adds any details that only the history record has, such as By.
+// reason is an operator's explanation for a forced release, and goes into both the event and the
+// history record. The caller must fill in the fields that only the history record has, such as By.
 func (t *Table) removeHold(h *hold, how holdfast.EventType, reason string) {
 	t.holds.remove(h)
 	t.updateShared(h, -1)

@@ -51,7 +51,7 @@ func (t *Table) transact(cmd *Command) {
 		t.out.Status = Limited
 		return
 	}
-	asks := r.asks // r points to t.incoming, which is reused
+	asks := r.asks // save the slice, because r points to t.incoming, which is reused
 	for i := range cmd.Changes {
 		switch c := &cmd.Changes[i]; {
 		case c.UID == "":

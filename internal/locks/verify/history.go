@@ -25,8 +25,8 @@ type HistoryChecker struct {
 	queues  queues
 	partial bool
 
-	unordered        int // number of holds without Newest
-	apparentOverlaps int // holds without Newest that seem to overlap a conflicting hold
+	unordered        int // number of holds for which PastHold.Newest is unknown
+	apparentOverlaps int // those of the unordered holds whose timestamps overlap a conflicting hold
 	clocks           int // number of timestamps that contradict the versions
 	clockAt          time.Time
 }
@@ -53,8 +53,9 @@ func (p *HistoryChecker) Add(h holdfast.History) {
 
 // addKey checks the holds and the abandoned waits of one key.
 func (p *HistoryChecker) addKey(holds []holdfast.PastHold, waits []holdfast.PastWait) {
-	// A partial history comes from the Redis backend, where a server may record the ends of two
-	// holds out of order. The counter cannot be checked then.
+	// checkCounter relies on the holds being listed in the order in which they ended. A partial
+	// history does not guarantee that, because it comes from the Redis backend, where a server may
+	// record two ends out of order.
 	if !p.partial {
 		p.checkCounter(holds)
 	}

@@ -12,7 +12,7 @@ type hold struct {
 	uid      string
 	version  uint64
 	mode     holdfast.Mode
-	at       time.Time // time of its grant, or of the first event about it
+	at       time.Time // time of the grant or, if the grant was not recorded, of the hold's first event
 	disputed bool      // already reported as a violation, and ignored from then on
 	order    int       // insertion order of its owner in the holdSet
 }
@@ -20,12 +20,12 @@ type hold struct {
 type key struct {
 	name     string
 	holds    holdSet
-	complete bool // all holds are known, because an exclusive hold was seen
+	complete bool // no unknown hold can exist, because an exclusive hold on the key was seen
 	queue    queue
 
-	// grants lists the key's most recent grants, oldest first. The list survives gaps in the
-	// events. If an older, conflicting hold turns up after a gap, it must have existed during these
-	// grants, which proves a violation.
+	// grants lists the key's most recent grants, oldest first. Unlike the holds and the queue, it
+	// is kept when events are missing. If a later event reveals a hold with a lower version, that
+	// hold already existed when these grants were made, so any conflict with them is a violation.
 	grants []hold
 
 	last  time.Time // time of the last event
@@ -42,7 +42,8 @@ func (k *key) granted(h hold) {
 	k.grants = append(k.grants, h)
 }
 
-// grantedSince returns a grant that is newer than h and that h should have blocked, or nil.
+// grantedSince returns a grant to another owner that was made after h was granted and that
+// conflicts with h. It returns nil if there is none.
 func (k *key) grantedSince(h *hold) *hold {
 	for i := range k.grants {
 		if g := &k.grants[i]; g.uid != h.uid && g.version > h.version && Excludes(g.mode, h.mode) {

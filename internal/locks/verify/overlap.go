@@ -12,7 +12,7 @@ import (
 // hold. A hold exists from its Version up to and including its Newest field.
 type overlap struct {
 	version uint64               // version of the grant being checked
-	byEnd   []*holdfast.PastHold // holds that have not ended yet, sorted by Newest
+	byEnd   []*holdfast.PastHold // holds that end at or after that version, earliest end first
 	added   []*holdfast.PastHold // in the order of their versions; ended holds are removed lazily
 	total   tally                // counts the existing holds
 	byUID   map[string]tally     // an owner may have two holds: a shared one, and its upgrade
@@ -60,8 +60,8 @@ func (o *overlap) count(h *holdfast.PastHold, change int) {
 	}
 }
 
-// excluding returns the earliest existing hold of another owner that conflicts with h, or nil. It
-// takes constant time if there is none.
+// excluding returns the oldest existing hold that conflicts with h and belongs to another owner. If
+// there is none, it returns nil in constant time.
 func (o *overlap) excluding(h *holdfast.PastHold) *holdfast.PastHold {
 	if o.total.excluding(h.Mode) == o.byUID[h.UID].excluding(h.Mode) {
 		return nil

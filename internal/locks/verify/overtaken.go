@@ -9,12 +9,12 @@ import (
 	"holdfast"
 )
 
-// queues looks for overtaken requests in a history.
+// queues checks a history for requests that were overtaken in the queue.
 //
-// Overtaking is legitimate if the waiter also needs other keys, or if the overtaking owner has
-// other holds. The check therefore considers only owners with a single request. Which owners those
-// are is known only after the whole history has been read, so suspicious keys are saved and checked
-// again at the end.
+// Overtaking can be legitimate if the waiter also needs other keys, or if the overtaking owner has
+// other holds. The check therefore considers only owners that made a single request in the whole
+// history. Those owners are known only at the end, so keys that show overtaking are saved while the
+// history is read, and are checked again afterwards.
 type queues struct {
 	uncertain  bool     // the timestamps come from more than one clock
 	owners     []uint64 // hash of the owner of every request
@@ -91,12 +91,14 @@ func (past *keyHistory) overtaken(eligible func(uid string) bool) (found []Findi
 	var last time.Time
 	for i, p := range past.holds {
 		if i > 0 && p.Version == past.holds[i-1].Version {
-			// A repeated version means that a revoked upgrade restored a shared hold. The order of
-			// events is then unknown, so the key is not checked.
+			// The same version appears twice if a shared hold was upgraded and then restored
+			// because the upgrade was revoked. The order of events is then unknown, so skip this
+			// key.
 			return nil
 		}
 		if p.From.Before(last) {
-			// The times contradict the versions because of clock skew. Shift the hold to fit.
+			// This hold seems to start before a hold with a lower version, which can only be due to
+			// clock skew. Move the hold later, so that the times agree with the versions.
 			p.Until = p.Until.Add(last.Sub(p.From))
 			p.From = last
 		}
@@ -108,9 +110,11 @@ func (past *keyHistory) overtaken(eligible func(uid string) bool) (found []Findi
 		add(e, holdfast.EventGranted, p.Version, p.From)
 		switch p.End {
 		case "", holdfast.EndUpgraded:
-			// Add no end event: the hold still exists, or the grant of its upgrade replaces it.
+			// This hold needs no end event. Either it still exists, or it was upgraded and the
+			// grant event of the upgrade replaces it.
 		case holdfast.EndUnknown:
-			// The end is unknown, so assume the earliest possible one.
+			// It is not known when the hold ended, so treat it as ending at the moment of its
+			// grant.
 			add(e, holdfast.EventExpired, p.Version, p.From)
 		default:
 			add(e, holdfast.EventReleased, p.Version, p.Until)

@@ -18,7 +18,7 @@ type request struct {
 	singleKey  bool // it asks for no other key
 	aheadKnown bool // all requests ahead of it are known
 	count      int  // number of this owner's requests for the key
-	several    bool // the owner had several requests, and the fields may describe any of them
+	several    bool // the owner had several requests queued, so the other fields may describe any of them
 	overtaken  bool // already reported as overtaken
 }
 
@@ -32,18 +32,21 @@ type queue struct {
 	// tell which of those requests a later grant belongs to.
 	several map[string]bool
 
-	// witnesses lists owners whose grants suggest that no unknown request is waiting; see
-	// [queue.complete].
+	// witnesses lists the owners that were granted the key at a moment when an unknown waiter, if
+	// there were one, should have been granted it instead. See [queue.complete].
 	witnesses []string
 }
 
-// complete reports whether all waiters are known. Requests that were queued before the recording
-// started are unknown, but they would block other grants. So the queue counts as complete once
-// three different owners have received a grant that an unknown waiter would have blocked. One such
-// grant is not enough, because it may have overtaken the waiter legitimately.
+// complete reports whether the checker knows all waiters for the key.
+//
+// Requests that were queued before the recording started do not appear in it. Such a request would
+// block later ones, however, so a later grant is evidence that none remains. A single grant is not
+// proof, because overtaking is sometimes legitimate. The queue therefore counts as complete after
+// grants to three different owners.
 func (q *queue) complete() bool { return len(q.witnesses) == 3 }
 
-// addWitness records a grant to uid that an unknown waiter would have blocked.
+// addWitness records that uid was granted the key, as evidence that no request from before the
+// recording is still waiting. See [queue.complete].
 func (q *queue) addWitness(uid string) {
 	if !q.complete() && !slices.Contains(q.witnesses, uid) {
 		q.witnesses = append(q.witnesses, uid)
@@ -104,9 +107,10 @@ func (q *queue) grantedBy(e *holdfast.Event) *request {
 
 // checkOrder checks that the current grant overtakes no waiter (rule 3).
 //
-// Overtaking is allowed if the waiter waits for another hold of the new owner or of one of its
-// outer owners. Events do not show outer owners, so the checker cannot always tell. It reports a
-// violation only if the waiter had nothing else to wait for, and merely counts the other cases.
+// Overtaking is allowed if the overtaken waiter is itself waiting for a lock of the client that
+// overtakes it. Events do not show which owners belong to one client (see LockRequest.Within), so
+// the checker cannot always tell. It reports a violation only if the waiter had nothing else to
+// wait for, and counts the other cases as unchecked.
 func (s *StreamChecker) checkOrder(k *key) {
 	e := &s.current
 	own := k.queue.grantedBy(e)
@@ -115,22 +119,24 @@ func (s *StreamChecker) checkOrder(k *key) {
 	case k.queue.several[e.UID]:
 		return
 	case own == nil && !s.singleKey():
-		// The request may have been queued before the recording started, so its position is
-		// unknown.
+		// The granted request was not seen waiting, but it may have been queued before the
+		// recording started. Its place in the queue is unknown, so the order cannot be checked.
 		return
 	case own != nil || k.queue.complete():
 		s.checkPassed(k, own, free)
 	}
-	// Check whether this grant shows that no unknown waiter remains. It does if the key was free
-	// and the request either waited its turn, or arrived some time after the key's last event.
+	// Decide whether this grant is evidence that no request from before the recording is still
+	// waiting. It is if the key was free, because such a request would have been granted first. The
+	// granted request must also have been seen waiting for this key alone, or have been granted
+	// without waiting and later than the key's previous event.
 	if free && (own != nil && own.singleKey || own == nil && !k.last.IsZero() && e.Time.After(k.last)) {
 		k.queue.addWitness(e.UID)
 	}
 }
 
-// checkPassed checks the waiters that were ahead of the granted request. The own argument is that
-// request's queue entry, or nil if it did not wait. The free argument is true if no other owner
-// holds the key.
+// checkPassed examines the waiters that the current grant overtook, and reports those that should
+// have been granted first. The own argument is the queue entry of the granted request, or nil if it
+// did not wait. The free argument is true if no other owner holds the key.
 func (s *StreamChecker) checkPassed(k *key, own *request, free bool) {
 	e := &s.current
 	asked := e.Time
@@ -148,12 +154,14 @@ func (s *StreamChecker) checkPassed(k *key, own *request, free bool) {
 		}
 		sameOrLess := r.mode == holdfast.Shared && e.Mode == holdfast.Shared && (r.limit == 0 || e.Limit > 0 && r.limit >= e.Limit)
 		if !r.aheadKnown {
-			// An unknown waiter may be blocking this one, so nothing can be concluded.
+			// A request that is not in the recording may be ahead of this waiter and blocking it,
+			// so overtaking this waiter proves nothing.
 			return
 		}
 		if !free && !sameOrLess || !r.singleKey || r.several {
 			s.unchecked.doubtful++
-			// This waiter may be blocked legitimately, and may in turn block those behind it.
+			// This waiter may have had a valid reason to keep waiting. It may also be blocking the
+			// waiters behind it, so stop checking.
 			return
 		}
 		if !r.overtaken && asked.Sub(r.since) >= s.tolerance {

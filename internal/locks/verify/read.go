@@ -69,7 +69,7 @@ type reader struct {
 	begun bool  // an event or heartbeat has been seen
 	err   error // set once the file is known not to contain events
 
-	formatErr error // the error to report if no event follows the first lines
+	formatErr error // describes the first unreadable line; reported if the file has no events at its start
 	cut       int   // number of unreadable lines before the first event
 
 	headers bool // inside the HTTP headers that curl -i prints
@@ -174,8 +174,8 @@ func (r *reader) end() {
 	}
 }
 
-// maxCut is the maximum number of leftover lines in a file that starts in the middle of an event,
-// as after tail -c.
+// maxCut is the number of unreadable lines that are tolerated before the first event. They occur if
+// the file starts in the middle of an event, for example because it was cut with tail -c.
 const maxCut = 3
 
 // unreadable handles a line that is not an event. If more than maxCut such lines precede the first

@@ -37,10 +37,10 @@ const (
 	Truncated       Reason = "cut"        // a file starts in the middle of an event
 	Unreadable      Reason = "unreadable" // some lines are not events
 	Forgotten       Reason = "forgotten"  // too many keys were in use to track them all
-	Passed          Reason = "passed"     // a request passed an earlier one, possibly legitimately
+	Passed          Reason = "passed"     // a request overtook an earlier one, possibly legitimately
 	Clocks          Reason = "clocks"     // timestamps contradict the versions
-	NoOrder         Reason = "no_order"   // only a timestamp shows when a hold ended
-	ApparentOverlap Reason = "seeming"    // only timestamps suggest conflicting owners
+	NoOrder         Reason = "no_order"   // the end of a hold has a timestamp but no version to order it by
+	ApparentOverlap Reason = "seeming"    // conflicting holds overlap by their timestamps, which is not proof
 )
 
 // Unchecked describes a part of the recording that could not be checked, and counts how often its

@@ -26,15 +26,15 @@ type StreamChecker struct {
 	// that is inferred from the adjacent events.
 	isSingleKey func(*holdfast.Event) bool
 
-	onlyFirst bool // see FirstID
+	onlyFirst bool // makes Read stop after the first event; used by FirstID
 
 	report Report
 	keys   keys
 	newest hold // the grant with the highest version
 
-	// These are the event being checked and its two neighbors. The neighbors show whether the
-	// current event belongs to a request for several keys. A neighbor is empty if there is a gap on
-	// that side.
+	// current is the event being checked, and before and after are the events next to it. The
+	// events of a request for several keys are adjacent, so the neighbors show whether current is
+	// part of such a request. A neighbor is empty if events are missing on that side.
 	before, current, after holdfast.Event
 
 	lastID    uint64 // highest ID seen
@@ -59,7 +59,7 @@ type uncheckedCounts struct {
 	gaps     int // gap events
 	holes    int // jumps in the sequence of IDs
 	repeated int // events whose ID is not higher than the previous one
-	copies   int // repeated events that are identical to a checked one
+	copies   int // those of the repeated events that are exact copies of an earlier event
 	doubtful int // grants that passed a waiter, possibly legitimately
 	owners   int // distinct uids, counted up to 2
 	cut      int // files that start in the middle of an event
@@ -91,7 +91,9 @@ func (s *StreamChecker) Add(e holdfast.Event) {
 	}
 	s.lastID, s.resumed = e.ID, false
 	s.count(e)
-	if s.isSingleKey == nil { // events synthesized from a history have no duplicates
+	// Remember a hash of the event, to recognize a later duplicate. This is unnecessary if
+	// isSingleKey is set: the events were then generated from a history and have no duplicates.
+	if s.isSingleKey == nil {
 		if s.sums == nil {
 			s.sums = make([]uint64, maxSums)
 		}
@@ -150,7 +152,7 @@ func (s *StreamChecker) singleKey() bool {
 	other := func(e *holdfast.Event) bool {
 		switch e.Type {
 		case "":
-			return false // the neighbor is unknown
+			return false // the adjacent event is missing, and may belong to the same request
 		case holdfast.EventWaiting:
 			return !waits || e.UID != s.current.UID || e.Key == s.current.Key
 		case holdfast.EventGranted, holdfast.EventExtended:
@@ -177,7 +179,9 @@ func (s *StreamChecker) check() {
 			k.complete = k.complete || e.Mode == holdfast.Exclusive
 		}
 		if r := k.queue.of(e.UID); r != nil && covers(e.Mode, r.mode) {
-			k.queue.leave(e.UID) // granting a request may just renew an existing hold
+			// A queued request for a key that its owner already holds is granted by renewing the
+			// hold, so this event can also end a wait.
+			k.queue.leave(e.UID)
 		}
 	case holdfast.EventReleased, holdfast.EventExpired, holdfast.EventForced:
 		s.checkExisting(k)
@@ -240,9 +244,11 @@ func (s *StreamChecker) checkVersion(h hold) {
 	s.newest = h
 }
 
-// checkExisting checks an event about a hold that was granted earlier, and returns the hold. If the
-// recording does not contain that grant, the hold must be older than all recorded grants, and must
-// not conflict with any of them.
+// checkExisting checks an event that renews or ends a hold, and returns that hold.
+//
+// If the hold's grant is not in the recording, the hold must have existed unseen until now.
+// checkExisting then reports a violation if a conflicting owner holds the key, or was granted it in
+// the meantime.
 func (s *StreamChecker) checkExisting(k *key) *hold {
 	e := &s.current
 	if own := k.holds.of(e.UID); own != nil && own.version == e.Version {
