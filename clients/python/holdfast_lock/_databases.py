@@ -29,8 +29,9 @@ class RolledBack(Error):
     code = "rolled_back"
 
 
-# Changes no row if the version is older than the stored one. Otherwise it
-# locks the row until the transaction ends, even if the version is unchanged.
+# This statement stores a key's version unless a newer one is stored, in which
+# case it changes no row. When it succeeds, it locks the row until the
+# transaction ends, even if the stored version was the same.
 _UPSERT = """INSERT INTO holdfast_fence (key, version) VALUES ({0}, {0})
 ON CONFLICT (key) DO UPDATE SET version = excluded.version
 WHERE holdfast_fence.version <= excluded.version"""
@@ -55,8 +56,9 @@ class Database:
         raise NotImplementedError
 
     def store_version(self, token: Token) -> bool:
-        """Stores the token's version and returns True, unless a newer version
-        is stored. Later owners then wait until the transaction ends."""
+        """Stores the token's version and returns True, or returns False if a
+        newer version is already stored. After a success, the transactions of
+        later owners block until this one ends."""
         with contextlib.closing(self.db.cursor()) as cursor:
             values = token.key, token.version
             cursor.execute(_UPSERT.format(self._placeholder), values)
@@ -108,7 +110,8 @@ class SQLite(Database):
         """Takes the write lock before anything is read, because upgrading a
         read lock later could fail."""
         self._reject_autocommit(getattr(self.db, "autocommit", None))
-        if not self.busy:  # SQLAlchemy may have started it already
+        # SQLAlchemy may already have started the transaction.
+        if not self.busy:
             self.db.execute("BEGIN IMMEDIATE")
 
     def before_commit(self) -> None:

@@ -87,7 +87,8 @@ def _candidates(
             continue
         bound.apply_defaults()
         fitting.append(candidate)
-        # A name that both functions use should mean the same value in both.
+        # Prefer the candidates in which a parameter name that the key function
+        # shares with the decorated function gets the same value in both.
         if all(bound.arguments[name] is values[name] for name in names):
             consistent.append(candidate)
     return consistent or fitting or [given]

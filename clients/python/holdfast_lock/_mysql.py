@@ -7,7 +7,8 @@ from typing import Any
 from ._databases import Database, RolledBack, ended
 from ._types import Token
 
-# Keeps the newest version, and locks the row until the transaction ends.
+# This statement stores a key's version unless a newer one is stored. It also
+# locks the row until the transaction ends.
 _UPSERT = """INSERT INTO holdfast_fence (`key`, version) VALUES (%s, %s)
 ON DUPLICATE KEY UPDATE version = GREATEST(version, VALUES(version))"""
 
@@ -25,7 +26,8 @@ class MySQL(Database):
     @property
     def busy(self) -> bool:
         try:
-            # This fails inside a transaction, and is harmless outside one.
+            # MySQL rejects this statement inside a transaction, which reveals
+            # that one is open. Outside a transaction it is harmless.
             self._execute("SET TRANSACTION READ WRITE")
             return False
         except Exception as error:
@@ -34,8 +36,11 @@ class MySQL(Database):
             return True
 
     def begin(self, idle: float) -> None:
-        """Sets the idle timeout for the whole session, because these servers
-        have none per transaction. `restore` resets it."""
+        """Starts a transaction with an idle timeout of `idle` seconds.
+
+        MySQL and MariaDB have no idle timeout per transaction, so this sets
+        the timeout for the whole session, and `restore` resets it.
+        """
         self._reject_autocommit(bool(self.db.get_autocommit()))
         self._execute(
             "SET @holdfast_wait = @@SESSION.wait_timeout, "

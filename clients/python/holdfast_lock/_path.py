@@ -7,7 +7,9 @@ from pathlib import PurePath
 from ._arguments import text as read_text
 from ._types import Key
 
-_MAX_NAMED = 256  # characters of paths in a note; the first is always shown
+# A lock's note lists paths up to about this many characters. The first path is
+# always listed, however long it is.
+_MAX_NAMED = 256
 
 
 class Path:

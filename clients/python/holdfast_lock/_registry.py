@@ -1,4 +1,5 @@
-"""The services of this process, and their cleanup at a fork and at exit."""
+"""Tracks this process's `Service` objects, and cleans them up after a fork and
+at exit."""
 
 import atexit
 import os
@@ -17,11 +18,14 @@ from ._types import json_tokens
 # creates a client per request.
 _services: weakref.WeakValueDictionary[Settings, Service]
 _services = weakref.WeakValueDictionary()
-_inherited: list[Service] = []  # kept, so that their destructors do not run
+# The services that this process inherited from its parent. They stay
+# referenced so that their destructors do not run.
+_inherited: list[Service] = []
 
 
 def service_of(settings: Settings) -> Service:
-    """Returns this process's service for `settings`, creating it if needed."""
+    """Returns the `Service` that all clients with these `settings` share in
+    this process, creating it if needed."""
     service: Service | None = settings.__dict__.get("service")
     if service is None or service.pid != os.getpid():
         close_inherited()
@@ -50,8 +54,8 @@ def close_inherited() -> None:
 
 
 if hasattr(os, "register_at_fork"):
-    # This only closes the inherited connections sooner. Without it, they are
-    # closed before the child's first call.
+    # Close the parent's connections in the child right after a fork. This hook
+    # is optional: without it, they are closed before the child's first call.
     os.register_at_fork(after_in_child=close_inherited)
 
 
@@ -73,12 +77,16 @@ def _release_at_exit() -> None:
             try:
                 Threads(service, priority=True).run(flow)
             except Error:
-                break  # the next unlock would time out too
+                # Skip this service's remaining locks, because unlocking them
+                # would time out too.
+                break
         service.close_links()
 
 
 def _release(service: Service, lease: Lease) -> Flow[None]:
-    """Unlocks a hold at exit, after recording the success of its job."""
+    """Unlocks a lease while the interpreter exits. If the lease belongs to a
+    `once` job whose success has not been recorded yet, it records the success
+    first."""
     server = service.server
     if lease.success and lease.success.pending:
         body = lease.success.body()

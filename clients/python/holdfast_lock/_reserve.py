@@ -21,7 +21,9 @@ class Reserve:
 
     def __init__(self) -> None:
         self._spares: list[socket.socket] = []
-        self._in_use = False  # from `fill` until `close`
+        # Whether the reserve should be kept full. `fill` sets this, and
+        # `close` clears it.
+        self._in_use = False
 
     @property
     def is_short(self) -> bool:
@@ -61,7 +63,9 @@ class Reserve:
                 # Wrap the descriptor in a new object, because a gevent socket
                 # works only in the thread that created it.
                 return socket.socket(family, fileno=spare.detach())
-            spare.close()  # frees a descriptor for the next attempt
+            # The spare socket has the wrong address family. Closing it frees a
+            # file descriptor for the next attempt.
+            spare.close()
 
     def close(self) -> None:
         self._in_use = False

@@ -59,7 +59,8 @@ class Grant:
         __aenter__ = __enter__
 
         def __exit__(self, *_):
-            """Never called, but `with` looks it up before __enter__."""
+            """Exists only so that a `with` statement reaches __enter__, which
+            raises a helpful error. It is never called."""
 
         __aexit__ = __exit__
 

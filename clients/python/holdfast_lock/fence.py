@@ -46,7 +46,8 @@ MYSQL_SCHEMA = """CREATE TABLE IF NOT EXISTS holdfast_fence (
 
 _VERSION_END = 1 << 53  # greater than every version
 
-# The default `idle` for bare tokens. It equals the default TTL.
+# The default for the `idle` argument of `transaction` when the caller passes
+# only tokens, which carry no TTL. It equals the default TTL of a lock.
 _IDLE = 10.0
 
 

@@ -30,7 +30,7 @@ var errOutcomeUnknown error = &holdfast.Error{Code: holdfast.CodeUnavailable, Me
 // httpCaller sends plain HTTP requests, and withdraws abandoned ones with POST /withdraw on any
 // server.
 type httpCaller struct {
-	holdfast.Service // nil; stands in for the unused methods
+	holdfast.Service // always nil; embedded to supply the interface methods that are never called
 	servers          []string
 	calls            int
 }
@@ -100,7 +100,7 @@ func postTo[T any](ctx context.Context, url, id string, body []byte, decode func
 // streamCaller sends requests on a stream. It abandons a request either by cancelling it on the
 // stream, or by closing the stream and withdrawing the request on another server.
 type streamCaller struct {
-	holdfast.Service // nil; stands in for the unused methods
+	holdfast.Service // always nil; embedded to supply the interface methods that are never called
 	servers          []string
 	socket           *websocket.Conn
 	named            bool        // the server supports withdrawal IDs
@@ -150,7 +150,7 @@ func (c *streamCaller) connect(ctx context.Context) error {
 			if err != nil {
 				return
 			}
-			responses <- text // one request is in flight at a time
+			responses <- text // the buffer of one is enough, because only one request is in flight at a time
 		}
 	}()
 	return nil

@@ -104,7 +104,8 @@ func (r *round) whole() []any {
 	return []any{r.d}
 }
 
-// wholeOnDisk is like whole, but also requires every process to have a data directory.
+// wholeOnDisk returns the deployment as a fault target if all its processes may be restarted and
+// each of them has a data directory.
 func (r *round) wholeOnDisk() []any {
 	if slices.ContainsFunc(r.d.Processes, func(p *Process) bool { return p.Data == "" }) {
 		return nil
@@ -234,7 +235,7 @@ func backup(r *round, target any, _ *rand.Rand) (func() error, error) {
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return nothing, nil // may fail because of other faults
+		return nothing, nil // a failed backup is not an error, because another fault may have caused it
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)

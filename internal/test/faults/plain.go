@@ -13,7 +13,7 @@ import (
 
 // plainClient sends each call as a single HTTP request, as curl would.
 type plainClient struct {
-	holdfast.Service // nil; stands in for the unused methods
+	holdfast.Service // always nil; embedded to supply the interface methods that are never called
 	connection
 }
 

@@ -70,8 +70,9 @@ func (p *Process) launch() error {
 		command.SysProcAttr = &syscall.SysProcAttr{}
 	}
 	command.SysProcAttr.Pdeathsig = syscall.SIGKILL
-	// The kernel sends the parent-death signal when the starting thread exits, so the goroutine
-	// stays locked to its thread until the child has exited.
+	// The kernel sends Pdeathsig when the thread that started the child exits, even if this process
+	// keeps running. The goroutine below therefore stays locked to its thread, which keeps the
+	// thread alive until the child has exited.
 	started := make(chan error)
 	exited := make(chan struct{})
 	go func() {

@@ -60,13 +60,15 @@ func (p *program) session(ctx context.Context, uid string) {
 	var inner *claim
 	if p.rng.IntN(3) == 0 { // a nested lock on another key, with its own uid
 		inner = p.hold(outer.held.Context(), uid+"-nested", holdfast.Ask{Key: p.CurrentKey(p.record, n+1+p.rng.IntN(2))}, p.ms(0, 500), uid)
-	} else { // the same key again, possibly as an upgrade
+	} else { // request the same key again, which is an upgrade if the outer hold is shared
 		inner = p.hold(ctx, uid, holdfast.Ask{Key: ask.Key}, p.ms(0, 100))
 	}
 	pauseFor(ctx, p.ms(0, 200))
 	if inner != nil {
 		if inner.held.UID() == uid {
-			outer.stop() // the owner's first unlock releases the key for both holds
+			// Both holds have the same owner, so unlocking the inner one releases the key. Stop
+			// recording the outer hold as held before that happens.
+			outer.stop()
 		}
 		p.unlock(inner)
 	}
@@ -76,7 +78,7 @@ func (p *program) session(ctx context.Context, uid string) {
 // claim is a hold that the client has returned to the program.
 type claim struct {
 	held *client.Held
-	stop func() // stops recording that the client reports it as held
+	stop func() // stops recording in the history that the client reports the hold as held
 }
 
 // hold acquires a key and records the call. It returns nil if the call fails or times out.
@@ -86,7 +88,8 @@ func (p *program) hold(ctx context.Context, uid string, ask holdfast.Ask, timeou
 	p.record.Call(lincheck.Op{Client: p.name, Kind: lincheck.Lock, UID: uid, Asks: asks, Wait: max(1, timeout.Milliseconds()), Within: within}, func() (result func(*lincheck.Op), err error) {
 		attempt, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		defer cancel()
-		// The hold must outlive the attempt, so it needs a separate context.
+		// The hold ends when its context does, so it cannot use the context attempt, which times
+		// out. Give it a context that the timeout cancels only while Hold is still waiting.
 		work, end := context.WithCancelCause(ctx)
 		stop := context.AfterFunc(attempt, func() { end(context.Cause(attempt)) })
 		defer stop()

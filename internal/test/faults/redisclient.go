@@ -14,7 +14,7 @@ import (
 // redisClient acquires locks over the Redis protocol, as Redis lock libraries do. It uses a
 // request's uid as the lock's value, and its tokens have no version.
 type redisClient struct {
-	holdfast.Service // nil; stands in for the unused methods
+	holdfast.Service // always nil; embedded to supply the interface methods that are never called
 	connection
 	rng *rand.Rand
 }

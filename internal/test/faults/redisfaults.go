@@ -16,7 +16,8 @@ import (
 )
 
 // The faults in this file affect the Redis backend without losing any writes. Most of them also
-// check a property that the history cannot show.
+// make checks of their own, for properties that cannot be verified from the clients' recorded
+// calls.
 
 // overRedis returns the deployment as a target if it uses the Redis backend.
 func (r *round) overRedis() []any {
@@ -196,9 +197,10 @@ func flushScripts(r *round, target any, _ *rand.Rand) (func() error, error) {
 	return func() error { return d.awaitService(r.ctx) }, nil
 }
 
-// longOutage makes Redis unavailable for several seconds, and restarts some or all servers in the
-// meantime, so that they cannot know how long the outage lasted. Afterwards, the lease clock must
-// catch up with the clock of Redis, or all holds would expire late by the length of the outage.
+// longOutage makes Redis unavailable for several seconds. It restarts some or all servers in the
+// meantime, so that they cannot know how long the outage lasted. Afterwards it checks that the
+// lease clock, by which the Redis backend expires holds, catches up with the system clock of Redis.
+// Otherwise all holds would expire late by the length of the outage.
 func longOutage(r *round, target any, rng *rand.Rand) (func() error, error) {
 	d := target.(*Deployment)
 	via := d.Client()
@@ -265,8 +267,8 @@ func (r *round) excuseLostWrites(op *lincheck.Op) {
 
 // excuseRelock allows an abandoned lock request to leave a hold behind in one special case: its
 // owner had earlier abandoned an unlock of the same key, and both calls overlapped a Redis outage.
-// The server retries the unlock after the outage, but keeps the hold because the owner has
-// requested it again.
+// When the server retries that unlock after the outage, it does not release the hold, because the
+// owner has requested the key again since.
 func (r *round) excuseRelock(history []lincheck.Op, op *lincheck.Op) {
 	if op.Kind != lincheck.Lock || op.Outcome != lincheck.Open || !during(op, r.withoutRedis, redisTimeout) {
 		return
@@ -304,8 +306,8 @@ func (d *Deployment) stopRedis() (restore func(context.Context) error) {
 // servers returns the processes of the Holdfast servers.
 func (d *Deployment) servers() []*Process { return d.Processes[len(d.Processes)-len(d.Servers):] }
 
-// checkLeaseClock returns an error if the lease clock lags the clock of Redis by half a second or
-// more.
+// checkLeaseClock returns an error if the lease clock, by which the Redis backend expires holds, is
+// half a second or more behind the system clock of Redis.
 func (d *Deployment) checkLeaseClock() error {
 	for _, port := range d.redisPorts {
 		state, _ := redisCLI(port, "GET", "{holdfast}:lease") // fails on the other nodes of a Redis Cluster

@@ -28,7 +28,7 @@ type replayRound struct {
 	via   []*client.Client
 }
 
-// scenario is one staged situation. Its key names begin with its name.
+// scenario is one test of a [Replay] round. The keys that it locks begin with its name.
 type scenario struct {
 	name string
 	run  func(key string) error
@@ -64,7 +64,8 @@ func (d *Deployment) ReplayScenarios(ctx context.Context, plan Plan) error {
 		{"foreign scripts", r.foreignScriptsAreHarmless},
 	}
 	r.rng.Shuffle(len(scenarios), func(i, j int) { scenarios[i], scenarios[j] = scenarios[j], scenarios[i] })
-	// The third server stays idle until the empty restart, and is restarted only after that.
+	// The order of the last two scenarios is fixed. "empty restart" needs the third server to have
+	// stayed idle until then, and "new server" restarts that server.
 	scenarios = append(scenarios, scenario{"empty restart", afterEmptyRestart}, scenario{"new server", r.newServerIsAwaited})
 	var problems []error
 	for _, s := range scenarios {
@@ -212,7 +213,8 @@ func (r *replayRound) valuesDoNotRollBack(name string) error {
 	return nil
 }
 
-// shortenedTTLSurvives shortens the TTL of a lock from an hour to two minutes.
+// shortenedTTLSurvives shortens the TTL of a lock from an hour to two minutes, loses that change in
+// a Redis failover, and checks that the servers restore the shorter TTL.
 func (r *replayRound) shortenedTTLSurvives(key string) error {
 	if _, err := r.command(0, "EVAL", obtainScript, "1", key, "first", "3600000"); err != nil {
 		return err
@@ -234,9 +236,10 @@ func (r *replayRound) shortenedTTLSurvives(key string) error {
 	return err
 }
 
-// replayIsAwaited checks that no lock is granted while a server is still replaying its changes. The
-// first server has to replay thousands of grants over a slow link, which takes longer than the time
-// allowed for a server that does not respond at all.
+// replayIsAwaited checks that no lock is granted after a Redis failover while a server is still
+// replaying the changes that the failover lost. It makes the first server replay thousands of
+// grants over a slow link. That takes longer than the other servers would wait for a server that
+// does not respond at all.
 func (r *replayRound) replayIsAwaited(name string) error {
 	link := r.d.Links[0] // from the first server to Redis
 	defer link.Set(linkState{})
@@ -266,9 +269,9 @@ const takeTwo = `redis.call("set", KEYS[1], "first", "PX", 3600000)
 redis.call("set", KEYS[2], "first", "PX", 3600000)
 return 1`
 
-// versionIsNotReused checks that the version of a transaction that a failover lost is not granted
-// again. It first moves the version counter ahead of the clock, as after a migration from a
-// restored backup.
+// versionIsNotReused checks that a version is not granted a second time after a Redis failover has
+// lost the transaction that first took it. It starts by moving the version counter ahead of the
+// wall clock, which is where the counter is after a migration from a restored backup.
 func (r *replayRound) versionIsNotReused(key string) error {
 	if err := r.redis.findPrimary(r.ctx); err != nil {
 		return err
@@ -317,7 +320,7 @@ func (r *replayRound) foreignScriptsAreHarmless(string) error {
 			return err
 		}
 	}
-	pauseFor(r.ctx, 2*time.Second) // for a heartbeat of each server
+	pauseFor(r.ctx, 2*time.Second) // give each server time to send a heartbeat to Redis
 	after, err := redisCLI(r.primary(), "HGET", "{holdfast}:term", "name")
 	if err == nil && after != before {
 		err = errors.New("the servers have begun a new term, although there was no failover")
@@ -360,9 +363,10 @@ func (r *replayRound) releaseLock(released string) (func(key string) error, erro
 	}, nil
 }
 
-// newServerIsAwaited checks that the other servers wait for the replay of a server that the replica
-// has never heard of. The new server grants a lock, and then reaches the new primary half a second
-// after the others.
+// newServerIsAwaited checks that, after a Redis failover, the servers wait for the replay of a
+// server that started so recently that the promoted replica has no record of it. The new server
+// grants a lock that the failover loses, and then reaches the new primary half a second after the
+// other servers.
 func (r *replayRound) newServerIsAwaited(key string) error {
 	newcomer := r.d.servers()[2]
 	if err := newcomer.Terminate(); err != nil {
@@ -371,8 +375,8 @@ func (r *replayRound) newServerIsAwaited(key string) error {
 	if err := r.redis.findPrimary(r.ctx); err != nil {
 		return err
 	}
-	// Clear the list of live servers, so that the replica has no record of the stopped process
-	// either. The other servers add themselves again with their next heartbeats.
+	// Delete the list of live servers from Redis, so that the replica does not know the server from
+	// its previous run either. The other servers add themselves again with their next heartbeats.
 	if _, err := redisCLI(r.primary(), "DEL", "{holdfast}:present"); err != nil {
 		return err
 	}

@@ -221,8 +221,9 @@ func redisCluster(s Site) (*Deployment, error) {
 		}
 		r.ports = append(r.ports, port)
 	}
-	// Create the cluster when its last node is up, so that it is complete before the servers start.
-	// This takes longer than the context passed to Ready allows.
+	// Create the Redis Cluster as part of its last node's readiness check, so that it is complete
+	// before the Holdfast servers start. createCluster does not use the check's context, whose
+	// timeout is too short for it.
 	last := r.d.Processes[len(r.d.Processes)-1]
 	listens, create := last.Ready, sync.OnceValue(r.createCluster)
 	last.Ready = func(ctx context.Context) error {

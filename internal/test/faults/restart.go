@@ -12,13 +12,13 @@ import (
 	"holdfast/client"
 )
 
-// Restart is the fault kind that restarts the only server while several machines start the same
-// jobs with Once. Each outage lasts longer than the shorter TTLs, but the server keeps those holds.
-// The jobs ignore the cancellation of their context.
+// Restart is the fault kind that restarts the only server while several clients start the same jobs
+// with Client.Once. Half of the jobs have a TTL that is shorter than the outage, and the restarted
+// server must still keep their holds. The jobs keep running even if their context is cancelled.
 const Restart = "restart under jobs"
 
 const (
-	restartExp = 3 * time.Second // TTL for every second job; the others use the default
+	restartExp = 3 * time.Second // the TTL of half of the jobs; the others use the default TTL
 	restartFor = 4 * time.Second
 	machines   = 3
 )

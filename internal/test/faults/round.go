@@ -143,7 +143,7 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error
 		r.note(err)
 		stopWatching()
 		watch.Wait()
-		r.excuseAll(history) // the last fault may have caused more leader changes since
+		r.excuseAll(history) // run again, because the last fault may have caused more leader changes since the first run
 		history = append(history, left...)
 	}
 	r.note(r.checkBackup(history))
@@ -184,7 +184,7 @@ func (r *round) injectFaults() {
 		return
 	}
 	atOnce := 1 + random.IntN(3)
-	if random.IntN(3) == 0 { // only one kind
+	if random.IntN(3) == 0 { // one round in three injects only a single kind of fault
 		possible = possible[random.IntN(len(possible)):][:1]
 		atOnce = 1
 	}

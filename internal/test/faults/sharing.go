@@ -26,7 +26,8 @@ func (w *work) share(ctx context.Context, record *lincheck.Recorder) error {
 		}
 		groups = append(groups, group)
 	}
-	// Each caller sends its requests to one server, and may withdraw them on another.
+	// servers returns two URLs for caller i. The caller sends its requests to the first, and may
+	// withdraw them through the second.
 	servers := func(i int) []string {
 		return []string{w.Direct[(w.Part+i)%len(w.Direct)], w.Direct[(w.Part+i+1)%len(w.Direct)]}
 	}
@@ -57,7 +58,8 @@ func (c *sharingClient) Lock(ctx context.Context, req holdfast.LockRequest) (hol
 	if rand.IntN(2) == 0 {
 		return c.Client.Lock(ctx, req)
 	}
-	// The hold must outlive the call, so it needs a separate context.
+	// The hold ends when its context does, and it must outlive this call. Give it a context that
+	// ctx cancels only until this call returns.
 	work, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
 	held, err := c.Hold(work, req.Keys, client.UID(req.UID), client.Exp(req.Exp), client.Wait(req.Wait))
@@ -78,7 +80,7 @@ func (c *sharingClient) Unlock(ctx context.Context, req holdfast.UnlockRequest) 
 	c.mu.Unlock()
 	keys, err := c.Client.Unlock(ctx, req)
 	for _, h := range held {
-		h.Unlock(ctx) // already released, but this stops the renewals
+		h.Unlock(ctx) // the keys are already released, but this stops the client from renewing them
 	}
 	return keys, err
 }

@@ -83,9 +83,10 @@ func (w *work) runShortTimeoutOwners(ctx context.Context, record *lincheck.Recor
 // apart maps each protocol to the value of [lincheck.Op.Apart]: if a client sends two requests at
 // least this far apart, the server must apply them in order.
 //
-// The Redis and curl clients close their connection before they send the next request, and the
-// server then preserves the order for any gap, even across a pause. The values are therefore as
-// small as possible without being zero, which identifies the Go client.
+// The Redis and curl clients close their connection before they send the next request. The server
+// then preserves the order however small the gap is, even if it is paused in between. Their values
+// are therefore the smallest possible, but not zero, because the checks take zero to mean the Go
+// client.
 var apart = map[string]time.Duration{"redis": time.Millisecond, "curl": time.Millisecond}
 
 // settleTime is how long a server may take to finish a request after its client has disconnected,
@@ -112,7 +113,9 @@ const redisTimeout = 2 * time.Second
 //   - ExtraMillis allows a hold or a queue position to last longer.
 func (r *round) excuse(op *lincheck.Op) {
 	if op.Redis && op.Kind == lincheck.Extend && len(r.leaderChanges) > 0 && r.leaderChanges[len(r.leaderChanges)-1] >= op.Call {
-		op.Server = "" // a leader change can lose a shortened TTL if a node was down when it was set
+		// A Redis client can use an extension to shorten a TTL. A later leader change can lose the
+		// shorter TTL if a node was down when it was set, so do not rely on it.
+		op.Server = ""
 	}
 	if op.Outcome == lincheck.Done {
 		op.ExtraMillis = r.extraMillis(op.Return, time.Duration(op.Exp)*time.Millisecond)
@@ -128,21 +131,28 @@ func (r *round) excuse(op *lincheck.Op) {
 		return (op.Server == "" || d.process(op.Server) == p) && p.EndedBetween(op.Call, until)
 	})
 	if ended {
-		// The request may have been lost with its server, and no server knows whether the client
-		// received a grant.
+		// The server exited, so the request may have been lost with it, and no other server knows
+		// whether the client received a grant. Allow an abandoned unlock to have had no effect, and
+		// an abandoned lock request to leave a hold.
 		op.Unanswered, op.GaveUp = false, false
 	}
 	if op.Server == "" && op.Return+int64(withdrawTime) > r.clientsEnd {
 		op.GaveUp = false
 	}
 	if during(op, r.betweenNodes, 0) {
-		op.GaveUp = false // the leader's response may have been lost between the nodes
+		// A link between nodes was faulty, so the leader's response may have been lost on its way
+		// to the follower. Allow the request to leave a hold.
+		op.GaveUp = false
 	}
 	if during(op, r.withoutRedis, redisTimeout) {
-		op.Unanswered = false // the server does not retry an unlock that got no reply from Redis
+		// The server does not retry an unlock that got no reply from Redis, so allow the unlock to
+		// have had no effect.
+		op.Unanswered = false
 	}
 	if r.leaderEndedAfter(op) {
-		op.GaveUp = false // only the leader that has made a grant knows whether it is safe to revoke
+		// Only the leader that made a grant knows whether revoking it is safe, and that leader has
+		// exited. Allow the request to leave a hold.
+		op.GaveUp = false
 	}
 	changes := 0
 	for _, at := range r.leaderChanges {

@@ -22,8 +22,9 @@ import (
 // same round.
 const WriteBack = "write-back fails"
 
-// writeBackErrors lists the errors that a write-back can fail with. Some of them normally mean that
-// a system call is unsupported or was interrupted.
+// writeBackErrors lists the errors with which the test makes a write-back fail. It includes errors
+// that are easy to mistake for harmless, because they normally mean that a system call is
+// unsupported or was interrupted.
 var writeBackErrors = []syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EPERM, syscall.EINVAL, syscall.EOPNOTSUPP, syscall.EINTR, syscall.ENOSYS}
 
 // disk is a process that mirrors a directory as a FUSE file system with a kernel write-back cache.

@@ -31,7 +31,7 @@ func fill(v reflect.Value) {
 		v.SetUint(1)
 	case reflect.Int, reflect.Int64:
 		v.SetInt(int64(time.Millisecond)) // valid as both a duration and a plain integer
-	case reflect.Pointer: // an output parameter; leave it nil
+	case reflect.Pointer: // a pointer field is an output parameter, so it stays nil
 	default:
 		panic(v.Type())
 	}

@@ -44,19 +44,21 @@ func (c *Clock) change(from time.Time, ahead time.Duration, process bool) {
 	c.changes = append(c.changes, change{from, time.Now(), ahead, process})
 }
 
-// span describes one possible effect of the leader's clock on the recorded start and end of a hold.
+// span is one possibility for how far the start and end times in a hold's history entry differ from
+// the test's clock. They differ because the leader's clock, which provides them, may be shifted.
 type span struct {
 	begin, end time.Duration // offsets of the recorded start and end
-	late       time.Duration // how much later the recorded start may additionally be
+	late       time.Duration // the recorded start may be up to this much later than the offset begin implies
 	twoClocks  bool
 }
 
-// spans returns every possible span for a hold. The hold started in the interval [sent, granted],
-// and ended in the interval [ending, ended].
+// spans returns all possible offsets of a hold's recorded start and end from the test's clock. The
+// hold started in the interval [sent, granted], and ended in the interval [ending, ended].
 //
-// Normally, all timestamps of a hold are expressed in the clock that was current when it ended. The
-// exception is a new leader whose clock is ahead of its predecessor's. That difference could be
-// real elapsed time, so the start keeps the earlier leader's offset.
+// Normally the server converts all timestamps of a hold to the clock that was current when the hold
+// ended. The exception is a new leader whose clock is ahead of its predecessor's. The server cannot
+// tell that difference from time that really passed, so the start keeps the earlier leader's
+// offset.
 func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -68,7 +70,7 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 			continue
 		}
 		s := span{begin: c.changes[i].ahead}
-		waited := i > 0 && c.changes[i].process && c.during(i-1, sent, granted) // possibly queued at the previous leader
+		waited := i > 0 && c.changes[i].process && c.during(i-1, sent, granted) // whether the request may have been queued under the previous leader
 		for j := i; j < len(c.changes); j++ {
 			if j > i {
 				s.count(&c.changes[j-1], &c.changes[j])
@@ -87,11 +89,13 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 	return spans
 }
 
-// idleLeader is how long a process may still appear to be the leader after its last log entry. The
-// recorded duration of a hold omits this time, just as it omits the time without any leader.
+// idleLeader is how long a process may still appear to be the leader after it has written its last
+// log entry. After a leader change, the recorded duration of a hold can be too short by this much,
+// in addition to the time without any leader.
 const idleLeader = time.Second
 
-// count updates s for the transition from the previous state of the clock to the current one.
+// count updates s for a hold that lasted across the clock change current. previous is the change
+// before it.
 func (s *span) count(previous, current *change) {
 	s.twoClocks = s.twoClocks || current.process
 	if by := current.ahead - previous.ahead; !current.process || by < 0 {

@@ -176,8 +176,9 @@ func (r *Record) Check(t testing.TB, services ...Service) {
 			case r.lost[p.UID]:
 				continue
 			case h == nil && (p.End == holdfast.EndExpired || p.End == holdfast.EndUndelivered) && r.grantedAgain(id):
-				// No client saw this hold, because it expired before delivery or the leader
-				// changed. The owner's retry received another hold.
+				// It is valid that no client saw this hold. The grant was never delivered, because
+				// the hold expired first or the leader changed, and the owner's retry then received
+				// another hold.
 				continue
 			case h == nil:
 				t.Errorf("service %d has a hold that no client had: %+v", i, p)
@@ -259,8 +260,9 @@ func holdersAt(past []holdfast.PastHold, at time.Time) map[name]bool {
 	return holders
 }
 
-// checkVerify checks that holdfast verify reports no violations in the real history, and that it
-// detects planted ones. It returns the number of planted violations.
+// checkVerify checks that the command "holdfast verify" finds no violations in the history of s,
+// and that it does find the violations that checkPlanted adds. It returns the number of added
+// violations.
 func checkVerify(t testing.TB, i int, s Service) (planted int) {
 	t.Helper()
 	var pages []holdfast.History

@@ -9,9 +9,10 @@ import (
 	"holdfast/internal/locks/verify"
 )
 
-// secondOwners lists the violations in which a key has too many owners. Each function receives one
-// hold and the earlier holds on its key, oldest first. It returns the earlier holds that had to end
-// before that hold could be granted, or nil if the violation does not apply.
+// secondOwners lists the kinds of violations that checkPlanted creates, in each of which a key has
+// too many owners. Each function receives a hold (later) and the holds that preceded it on its key
+// (before), oldest first. It returns the preceding holds that would cause the violation if they had
+// lasted until later was granted, or nil if there are none.
 var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold{
 	"an exclusive owner and an exclusive one": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
 		return last(before, holdfast.Exclusive, 1, later.Mode == holdfast.Exclusive)
@@ -30,8 +31,8 @@ var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.
 	},
 }
 
-// last returns the last n elements of holds. It returns nil if the applies argument is false, if
-// there are fewer than n holds, or if one of the n has a different mode.
+// last returns the last n elements of holds, provided that applies is true, that there are at least
+// n holds, and that the last n all have the given mode. Otherwise it returns nil.
 func last(holds []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) []*holdfast.PastHold {
 	if !applies || len(holds) < n {
 		return nil
@@ -43,11 +44,12 @@ func last(holds []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) [
 	return holds
 }
 
-// checkPlanted plants violations in the history, by extending holds past the grant of a conflicting
-// one, and checks that holdfast verify finds each of them. It returns the number planted.
+// checkPlanted checks that the command "holdfast verify" detects violations. It creates (plants)
+// each violation by editing the history so that a hold lasts past the grant of a conflicting hold.
+// It returns the number of violations that it planted.
 func checkPlanted(t testing.TB, i int, pages []holdfast.History) (planted int) {
 	t.Helper()
-	keys := map[string]*holdfast.History{} // the holds suffice to identify the owners
+	keys := map[string]*holdfast.History{} // the history of each key; only the holds are copied, which suffice to identify the owners
 	for _, page := range pages {
 		for _, h := range page.Holds {
 			if keys[h.Key] == nil {

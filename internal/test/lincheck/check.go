@@ -96,8 +96,8 @@ func SaveHistory(name string, history []Op) error {
 	return errors.Join(buffered.Flush(), file.Close())
 }
 
-// attemptsEnd is a synthetic step after which no earlier attempt of a retried request can be
-// granted.
+// attemptsEnd is the outcome of a synthetic operation that the checker adds for a retried lock
+// request. It marks the point after which the request's earlier attempts can no longer be granted.
 const attemptsEnd Outcome = "attempts end"
 
 // group holds the calls on a set of related keys. Two keys are related if they appear in the same
@@ -138,7 +138,7 @@ func groups(history []Op) []group {
 			}
 		}
 	}
-	unseen := map[string]bool{} // groups with unrecorded requests or without versions
+	unseen := map[string]bool{} // groups that cannot be linearized, because some of their requests are unrecorded or have no versions
 	for i := range history {
 		if op := &history[i]; op.Kind == Holding || op.Redis || op.Outcome == Withdrawn || op.locksShortTimeoutKey() {
 			unseen[of.root(namesOf(op)[0])] = true
@@ -148,7 +148,7 @@ func groups(history []Op) []group {
 		op := &history[i]
 		shows := op.Outcome != NoEffect && op.Kind != Write && !op.isAboutJob() && !unseen[of.root(namesOf(op)[0])]
 		if op.Outcome == Open && op.Kind != Lock && op.Kind != Unlock {
-			shows = false // an extension with unknown outcome can only prolong holds
+			shows = false // omit reads and extensions with an unknown outcome, which at most prolong a hold
 		}
 		if !shows {
 			continue
@@ -158,8 +158,9 @@ func groups(history []Op) []group {
 			byRoot[root] = &group{}
 		}
 		if op.Retried && op.Outcome != Open {
-			// An earlier attempt may have been granted at any time before the final response, but
-			// not after it.
+			// op was retried, so an earlier attempt may have been granted at any time before the
+			// final response. Model that attempt as a call with an unknown outcome, and add a
+			// marker after which it can no longer be granted.
 			attempt, end := *op, *op
 			attempt.Outcome = Open
 			end.Outcome, end.Call = attemptsEnd, op.Return
@@ -168,7 +169,7 @@ func groups(history []Op) []group {
 				byRoot[root].ops = append(byRoot[root].ops, &end)
 			}
 		}
-		if op.Outcome != Locked || len(op.Blockers) > 0 { // a rejection without blockers fits anywhere in the order
+		if op.Outcome != Locked || len(op.Blockers) > 0 { // omit a rejection that names no blockers, because it is valid in any order of calls
 			byRoot[root].ops = append(byRoot[root].ops, op)
 		}
 	}

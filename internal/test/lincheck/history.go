@@ -15,9 +15,9 @@ import (
 // Kind is the kind of a call.
 type Kind string
 
-// The kinds of calls. Write goes to the register, and the other calls go to the service. Holding is
-// not a call: it records that a client library reported the tokens as held throughout the interval
-// from Call to Return.
+// The kinds of calls. A Write goes to the fenced resource (see [Register]), and the other calls go
+// to the lock service. Holding is not a call: it records that a client library reported the tokens
+// as held throughout the interval from Op.Call to Op.Return.
 const (
 	Lock      Kind = "lock"
 	Unlock    Kind = "unlock"
@@ -53,14 +53,14 @@ type Op struct {
 	Kind   Kind   `json:"kind"`
 
 	UID         string           `json:"uid,omitempty"`
-	Asks        []holdfast.Ask   `json:"asks,omitempty"`   // lock
-	Tokens      []holdfast.Token `json:"tokens,omitempty"` // unlock, extend, write
-	All         bool             `json:"all,omitempty"`    // extend: all holds of uid
-	Keys        []string         `json:"keys,omitempty"`   // check, get
-	Exp         int64            `json:"exp,omitempty"`    // lock, extend
-	ExtraMillis int64            `json:"longer,omitempty"` // extra lifetime of the hold or queue position, from timers restarted by a new leader
-	Wait        int64            `json:"wait,omitempty"`   // lock
-	Within      []string         `json:"within,omitempty"` // lock: the outer owners, which also wait
+	Asks        []holdfast.Ask   `json:"asks,omitempty"`   // the keys that a Lock requests, with their modes
+	Tokens      []holdfast.Token `json:"tokens,omitempty"` // the tokens that an Unlock, Extend or Write sends
+	All         bool             `json:"all,omitempty"`    // whether an Extend applies to all holds of UID
+	Keys        []string         `json:"keys,omitempty"`   // the keys that a CheckKeys or Get reads
+	Exp         int64            `json:"exp,omitempty"`    // the TTL that a Lock or Extend requests
+	ExtraMillis int64            `json:"longer,omitempty"` // how much longer the hold or queue position may last because a new leader restarted its timer
+	Wait        int64            `json:"wait,omitempty"`   // how long a Lock may wait in the queue
+	Within      []string         `json:"within,omitempty"` // the owners of the holds that a Lock is nested inside; they count as waiting too
 
 	// Retried indicates that the request may have reached the store more than once. A lock request
 	// is retried if its server stops, or if its hold expires before the grant is delivered.
@@ -75,8 +75,9 @@ type Op struct {
 	// therefore leave the queue and still get the key, if the key is free by then.
 	GaveUp bool `json:"gave_up,omitempty"`
 
-	// Server is the server that the request was sent to. It is set only if nothing in between can
-	// delay requests. The request is then ordered after all requests that the same client sent to
+	// Server and Apart tell the checker in which order a server must apply requests. Server is the
+	// server that the request was sent to, and is set only if no proxy or faulty link can delay
+	// requests to it. The request then takes effect after all requests that the same client sent to
 	// that server at least Apart milliseconds earlier. As an exception, an extension over HTTP may
 	// overtake an unlock on another connection.
 	Server string `json:"server,omitempty"`
@@ -94,14 +95,14 @@ type Op struct {
 	Return int64 `json:"return,omitempty"` // when the response arrived or the caller timed out
 
 	Outcome  Outcome            `json:"outcome"`
-	Held     []holdfast.Token   `json:"held,omitempty"` // granted, unlocked or extended
-	Lost     []holdfast.Token   `json:"lost,omitempty"` // extend
-	AnyHeld  bool               `json:"is,omitempty"`   // check: one of the keys is held
+	Held     []holdfast.Token   `json:"held,omitempty"` // the tokens that the call was granted, unlocked or extended
+	Lost     []holdfast.Token   `json:"lost,omitempty"` // the tokens that an Extend reported as no longer held
+	AnyHeld  bool               `json:"is,omitempty"`   // whether a CheckKeys found one of its keys held
 	Blockers []holdfast.Blocker `json:"blockers,omitempty"`
 	Cycle    []holdfast.Link    `json:"cycle,omitempty"`
-	Holders  []holdfast.Holder  `json:"holders,omitempty"`  // get
-	Waiters  []holdfast.Waiter  `json:"waiters,omitempty"`  // get
-	Sequence int64              `json:"sequence,omitempty"` // write: position among the accepted writes
+	Holders  []holdfast.Holder  `json:"holders,omitempty"`  // the holders that a Get returned
+	Waiters  []holdfast.Waiter  `json:"waiters,omitempty"`  // the waiters that a Get returned
+	Sequence int64              `json:"sequence,omitempty"` // the position of a Write among those that the register accepted
 	Error    string             `json:"error,omitempty"`
 
 	floor uint64 // the highest version returned before the call started

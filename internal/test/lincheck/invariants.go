@@ -61,7 +61,7 @@ func newInvariantChecker(history []Op) *invariantChecker {
 type invariantChecker struct {
 	ops      []Op               // sorted by start time
 	asked    map[ownerKey][]*Op // all lock calls
-	waits    map[ownerKey][]*Op // lock calls that make an owner, or an outer owner, wait for a key
+	waits    map[ownerKey][]*Op // lock calls, under their own owner and under each owner in Op.Within
 	byOwner  map[ownerKey][]*Op // lock calls that may have had an effect
 	byToken  map[holdID]*holdOps
 	byHolder map[ownerKey][]*confirmed
@@ -126,7 +126,9 @@ func (d *invariantChecker) wellFormed(op *Op) {
 	}
 }
 
-// full reports whether the blockers of op include enough shared holders to reach the limit of ask.
+// full reports whether the rejection of op shows that the semaphore that ask requests was full,
+// which means that op.Blockers lists at least ask.Limit holders of the key. A list of the maximum
+// length may be truncated, and so also counts as full.
 func (op *Op) full(ask holdfast.Ask) bool {
 	sharing := 0
 	for _, b := range op.Blockers {
@@ -137,8 +139,8 @@ func (op *Op) full(ask holdfast.Ask) bool {
 	return ask.Limit > 0 && (sharing >= ask.Limit || len(op.Blockers) >= holdfast.MaxBlockers)
 }
 
-// isOf reports whether uid has to wait for the lock call op. That is the case if uid made the call,
-// or if the call is nested inside a hold of uid.
+// isOf reports whether the owner uid is blocked for as long as the lock call op waits. That is the
+// case if uid made the call, or if the call is nested inside a hold of uid.
 func (op *Op) isOf(uid string) bool { return op.UID == uid || slices.Contains(op.Within, uid) }
 
 func (op *Op) asks(key string) bool {
@@ -168,7 +170,7 @@ func (d *invariantChecker) unique(op *Op) {
 	}
 }
 
-// seen is the highest version returned up to a moment.
+// seen records the highest version that any grant had returned by a given time.
 type seen struct {
 	at      int64
 	version uint64
@@ -191,8 +193,8 @@ func newest(ops []Op) []seen {
 	return all
 }
 
-// versionsGrow checks rule 5 in real time across all keys: a request that starts after a grant has
-// returned must get a higher version.
+// versionsGrow checks that versions increase over time, across all keys (rule 5). A request that
+// starts after a grant has returned must get a higher version than that grant.
 func (d *invariantChecker) versionsGrow() {
 	newest := newest(d.ops)
 	for i := range d.ops {
@@ -205,11 +207,11 @@ func (d *invariantChecker) versionsGrow() {
 			if n == len(newest) || newest[n].at >= op.Call {
 				continue
 			}
-			// A higher version had been returned before op started. This is valid only if op
-			// returned an existing hold, which an earlier request of the same owner created. Even a
-			// rejected request qualifies if it was retried: its first attempt may have been granted
-			// without the client knowing, and the retry rejected after another key of that grant
-			// had expired.
+			// op received a lower version than one that was granted before op started. That is
+			// valid only if op returned an existing hold, so look for an earlier request of the
+			// same owner that may have created it. Even a rejected request may have done so if it
+			// was retried: its first attempt was granted without the client knowing, another key of
+			// that grant expired, and the retry was rejected because of that key.
 			if !slices.ContainsFunc(d.byOwner[ownerKey{op.UID, token.Key}], func(o *Op) bool {
 				return o.Call <= newest[n].at && (d.endsAreLost || o.mayHaveCreatedHold(op) || o.Retried && o.Outcome == Locked || o.Outcome == Done && slices.Contains(o.Held, token))
 			}) {
@@ -235,8 +237,8 @@ func (d *invariantChecker) noOverlap() {
 	}
 }
 
-// limits checks the holder limits of rule 2: a shared request with the limit n is granted only
-// while fewer than n other owners share the key.
+// limits checks that no semaphore admits too many holders (rule 2). A shared request with the limit
+// n may be granted only while fewer than n other owners share the key.
 func (d *invariantChecker) limits() {
 	for i := range d.ops {
 		op := &d.ops[i]

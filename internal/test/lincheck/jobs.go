@@ -11,13 +11,13 @@ import (
 
 // These kinds record the behavior of an application, not calls to the service.
 const (
-	// Job is one execution of a job. At Call, the client held the job's key and had not yet checked
-	// whether the job was complete. If the outcome is Done, the job's completion had been stored by
-	// Return.
+	// Job is one execution of a job. At the time Op.Call, the client held the job's key and had not
+	// yet checked whether the job was complete. If the outcome is Done, the client had stored the
+	// job's completion by the time Op.Return.
 	Job Kind = "job"
 
-	// Await is a client waiting for a job to be completed by any client. The outcome is NoEffect if
-	// it gave up.
+	// Await is a period in which a client waits until some client has completed a job. The outcome
+	// is NoEffect if the waiting client gave up.
 	Await Kind = "await"
 )
 

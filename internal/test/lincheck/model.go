@@ -9,7 +9,7 @@ import (
 
 // state is an immutable state of the model. The package comment explains how it represents time.
 type state struct {
-	now   int64     // earliest possible time of the last step
+	now   int64     // the earliest time at which the most recently applied call can have taken effect
 	last  uint64    // highest version returned so far
 	holds []hold    // ordered by key and uid
 	open  []request // lock calls with an unknown outcome, in start order
@@ -22,9 +22,9 @@ type hold struct {
 	mode     holdfast.Mode
 	end      int64
 
-	// If either flag is set, the hold may have ended early or never have existed. unconfirmed means
-	// that no response has confirmed the hold to its owner. unlocking means that an unlock of it
-	// has an unknown outcome.
+	// unconfirmed is set if no response has told the owner that it has this hold. unlocking is set
+	// if an unlock of this hold has an unknown outcome. In either case, the hold may have ended
+	// early or never have existed.
 	unconfirmed, unlocking bool
 }
 
@@ -126,15 +126,17 @@ func (t *step) put(h hold) {
 	t.last = max(t.last, h.version)
 }
 
-// end removes the hold of uid on key. If only expiry can explain its removal, the step is delayed
-// until the hold's deadline.
+// end removes the hold of uid on key from the model. If the hold can have ended only by expiring,
+// the current call cannot take effect before the hold's deadline, so end moves the step's time
+// forward to that deadline.
 func (t *step) end(key, uid string) {
 	i, ok := t.find(key, uid)
 	if !ok {
 		return
 	}
 	h := &t.holds[i]
-	// An open upgrade may have replaced the hold.
+	// A shared hold can end before its deadline if its owner has an upgrade request with an unknown
+	// outcome, because the upgrade may have replaced it.
 	upgraded := h.mode == holdfast.Shared && t.mayBeGranted(uid, holdfast.Ask{Key: key}, holdfast.VersionEnd)
 	if !h.uncertain() && !upgraded {
 		t.delay(h.end, "the hold of "+h.uid+" on "+h.key+" cannot have ended by then")
@@ -142,8 +144,9 @@ func (t *step) end(key, uid string) {
 	t.holds = slices.Delete(t.holds, i, i+1)
 }
 
-// delay moves the step forward to the given time, unless the step is already later. If the call had
-// returned by then, the step is impossible, and fails with the given reason.
+// delay records that the current call cannot take effect before the time until. If the call had
+// already returned by then, this order of calls is impossible, and the step fails with why as the
+// reason.
 func (t *step) delay(until int64, why string) {
 	t.now = max(t.now, until)
 	if t.now > t.until {
@@ -164,9 +167,10 @@ func (t *step) mayBeGranted(uid string, ask holdfast.Ask, version uint64) bool {
 	})
 }
 
-// endConflicts removes all holds that conflict with granting ask to uid (rule 2). If the grant
-// creates a new hold (isNew) and ask has a limit, endConflicts also delays the step until enough of
-// the other shared holds can have expired.
+// endConflicts makes room for granting ask to uid, by removing all holds that conflict with it
+// (rule 2). If the grant creates a new hold (isNew) on a semaphore, the semaphore must also have
+// room. endConflicts then moves the step's time forward until enough of the other shared holds can
+// have expired.
 func (t *step) endConflicts(uid string, ask holdfast.Ask, isNew bool) {
 	var excluded []string
 	var sharing []int64
@@ -244,7 +248,8 @@ func (t *step) confirm(uid string, token holdfast.Token, exp int64) {
 	}
 }
 
-// exists asserts that uid has the hold named by token, which an open request may have created.
+// exists fails the step unless uid can have the hold that token names. If the model does not
+// contain that hold, a lock request with an unknown outcome must be able to have created it.
 func (t *step) exists(uid string, token holdfast.Token, mode holdfast.Mode) {
 	own := t.hold(token.Key, uid)
 	if own != nil && own.version == token.Version {

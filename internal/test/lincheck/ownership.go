@@ -21,7 +21,7 @@ type holdID struct {
 // holdOps lists the calls that concern one hold, in start order.
 type holdOps struct {
 	mode     holdfast.Mode
-	confirms []*Op // calls whose response confirmed the hold to its owner
+	confirms []*Op // calls whose response told the owner that it has the hold
 	ends     []*Op // calls that may have released the hold or shortened its TTL
 }
 
@@ -69,7 +69,7 @@ func (d *invariantChecker) opsOf(uid string, token holdfast.Token) *holdOps {
 func (d *invariantChecker) findConfirmed() {
 	for id, a := range d.byToken {
 		ends := a.ends
-		if a.mode == holdfast.Shared { // an upgrade may have replaced it
+		if a.mode == holdfast.Shared { // an exclusive request by the same owner can end a shared hold by upgrading it
 			for _, op := range d.byOwner[ownerKey{id.uid, id.Key}] {
 				if slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return ask.Key == id.Key && ask.Mode == holdfast.Exclusive }) {
 					ends = append(slices.Clip(ends), op)
@@ -99,7 +99,7 @@ type span struct{ from, to int64 }
 // them.
 func certain(confirms, ends []*Op, versioned bool) []span {
 	var spans []span
-	last := int64(0) // start of the last confirmation that counted
+	last := int64(0) // when the most recent call in confirms that was not ignored started
 	for _, op := range confirms {
 		if op.Kind == Holding {
 			spans = append(spans, span{op.Call, op.Return})
@@ -132,16 +132,19 @@ func certain(confirms, ends []*Op, versioned bool) []span {
 	return spans
 }
 
-// settledBefore reports whether op can no longer end a hold that laterOp is granted. That is the
-// case if op completed before laterOp started. It is also the case if the client abandoned op, and
-// sent laterOp to the same server at least laterOp.Apart milliseconds after op.
+// settledBefore reports whether op is certain to take effect before laterOp, if at all, so that op
+// cannot end a hold that laterOp obtains. That is true in two cases:
+//
+//   - op completed before laterOp started.
+//   - The client abandoned op, and sent laterOp to the same server at least laterOp.Apart
+//     milliseconds after op.
 func (op *Op) settledBefore(laterOp *Op) bool {
 	if op.Kind == Lock || op.Return == 0 || op.Return > laterOp.Call {
 		return false
 	}
 	if op.Outcome != Done && op.Kind == Unlock && laterOp.Kind == Extend && !laterOp.Redis && laterOp.Apart > 0 {
-		// Over HTTP, an extension may overtake an unlock on another connection. Only lock requests
-		// wait for such unlocks.
+		// Over HTTP, an extension may overtake an abandoned unlock on another connection. The
+		// server holds back only lock requests until such an unlock has been applied.
 		return false
 	}
 	return op.Outcome == Done || op.Server != "" && op.Server == laterOp.Server && laterOp.Call-op.Call >= laterOp.Apart*1e6
@@ -177,9 +180,12 @@ func (d *invariantChecker) holdsAreNotLost() {
 	}
 }
 
-// orphanTime is how long a hold may outlive its abandoned request without any client knowing of it.
-// It allows for three delays: a server notices that another server has died, the dead server's
-// queue positions stay reserved for a while, and the client tries to withdraw the request.
+// orphanTime is how long a hold that was granted to an abandoned request may exist before it must
+// have been released. It allows for three delays:
+//
+//   - A server notices that another server has died.
+//   - The queue positions of the dead server's clients stay reserved for a while.
+//   - The client tries to withdraw the request.
 const orphanTime = 3 * positionReserved
 
 // noOrphanedHolds checks rule 9 against the result of each Get. Every hold must have been delivered
@@ -215,10 +221,10 @@ func (d *invariantChecker) askedSince(uid, key string, moment int64) bool {
 // considers only the requests that ended before cutoff.
 func (d *invariantChecker) leftover(h holdfast.Holder, key string, cutoff int64) string {
 	if d.askedSince(h.UID, key, cutoff) {
-		return "" // the client may still withdraw its request
+		return "" // the owner requested the key so recently that its client may still withdraw the request
 	}
 	if slices.ContainsFunc(d.asked[ownerKey{h.UID, key}], func(op *Op) bool { return op.Outcome == Open && !op.GaveUp }) {
-		return "" // the client knows that the outcome is unknown, and must retry
+		return "" // the client was told that a request has an unknown outcome, so it is the client's job to retry
 	}
 	a := d.byToken[holdID{h.UID, holdfast.Token{Key: key, Version: h.Version}}]
 	if a == nil || len(a.confirms) == 0 {

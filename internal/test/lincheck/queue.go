@@ -63,7 +63,7 @@ func (d *invariantChecker) waitersHaveRequests() {
 func (d *invariantChecker) mayWait(uid, key string, op *Op) bool {
 	return slices.ContainsFunc(d.waits[ownerKey{uid, key}], func(o *Op) bool {
 		return o.Wait > 0 && o.Call <= op.Return && (o.Outcome == Open || o.MayRemainQueued || o.Return >= op.Call ||
-			o.locksShortTimeoutKey() && o.Return+int64(orphanTime) >= op.Call) // an attempt stays queued for a while if its server dies
+			o.locksShortTimeoutKey() && o.Return+int64(orphanTime) >= op.Call) // if its server dies, a request stays queued for a while after the call has returned
 	})
 }
 

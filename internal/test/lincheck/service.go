@@ -17,9 +17,9 @@ type Service struct {
 	Record *Recorder
 	Client string // name of the caller, for debugging
 
-	Server string        // see Op.Server
-	Apart  time.Duration // see Op.Apart
-	Redis  bool          // see Op.Redis
+	Server string        // the server that receives the calls; see Op.Server
+	Apart  time.Duration // the minimum gap at which the server keeps two calls in order; see Op.Apart
+	Redis  bool          // whether To is a Redis client; see Op.Redis
 
 	// ConfirmsWithdrawal indicates that the wrapped service waits for the server to report the
 	// outcome of an abandoned lock request. If it is false, an abandoned request must leave no
@@ -64,7 +64,7 @@ func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 	s.Record.end(id, func(op *Op) {
 		op.setOutcome(err)
 		if _, repeats := s.To.(goClient); repeats && op.Outcome == NoEffect {
-			op.Outcome = Open // the client retries in the background
+			op.Outcome = Open // the Go client retries a failed unlock in the background, so it may still take effect
 		}
 		if len(*req.Returned) > 0 && op.Outcome == Done {
 			// The server reports that some tokens had already been released. Either this call or an

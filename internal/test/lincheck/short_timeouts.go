@@ -62,7 +62,7 @@ func (w *Workload) CurrentKey(record *Recorder, n int) string {
 // out.
 func (o *owner) shortTimeoutCycle(ctx context.Context, w *Workload) {
 	if !o.oneIn(3) {
-		o.number++ // otherwise reuse the previous uid
+		o.number++ // switch to a new uid; in one cycle out of three, the previous uid is reused
 	}
 	first := o.rng.IntN(3)
 	lease, held := o.lockWithShortTimeout(ctx, w.CurrentKey(o.Record, first))
@@ -180,7 +180,9 @@ func (w *Workload) Leftovers(ctx context.Context, record *Recorder, service hold
 			get := Op{Client: "in the end", Kind: Get, Keys: []string{l.Key}, Call: call, Return: record.clock(), Outcome: Done, Waiters: l.Waiters}
 			for _, h := range l.Holders {
 				if strings.Contains(h.UID, "redis-client/") {
-					h.UID, h.Version = h.Note, 0 // match how calls of Redis clients are recorded
+					// The history identifies a Redis client by its lock value and has no versions
+					// for it. The server reports that value in the note.
+					h.UID, h.Version = h.Note, 0
 				}
 				get.Holders = append(get.Holders, h)
 			}

@@ -16,7 +16,7 @@ import (
 type Workload struct {
 	Seed   uint64
 	Name   string // prefix of all keys and owners
-	Groups int    // even groups use three keys in combination; odd groups queue for one key
+	Groups int    // number of owner groups; an even-numbered group locks combinations of three keys, an odd-numbered one queues for one key
 	Owners int    // owners per group
 
 	// Part and Parts divide the owners among several processes. This process runs part number Part
@@ -189,7 +189,7 @@ func (o *owner) lock(ctx context.Context) {
 		}
 	}
 	if o.oneIn(2) {
-		o.number++ // continue as another owner
+		o.number++ // continue under a new uid, abandoning any holds of the old one
 		o.held = nil
 	}
 }
@@ -293,7 +293,7 @@ func (o *owner) queueRepeatedly(ctx context.Context) {
 		if req.Keys[0].Mode != holdfast.Shared { // shared holders do not write; see owner.use
 			o.write(call, o.register, req.UID, grant.Tokens)
 		}
-		if !o.oneIn(6) { // otherwise the hold expires
+		if !o.oneIn(6) { // one time in six, skip the unlock and let the hold expire
 			o.Unlock(call, holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens})
 		}
 		cancel()

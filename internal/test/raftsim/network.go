@@ -233,7 +233,7 @@ func (p *Port) Crash(heardAfter time.Duration) {
 	p.conns = nil
 	p.mu.Unlock()
 	p.network.mu.Lock()
-	if l := p.network.listeners[p.address]; l != nil && l.port == p { // a new process may already listen there
+	if l := p.network.listeners[p.address]; l != nil && l.port == p { // remove only this process's listener; a new process may already use the address
 		delete(p.network.listeners, p.address)
 	}
 	p.network.mu.Unlock()

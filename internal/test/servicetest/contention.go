@@ -348,7 +348,7 @@ func randomRequests(c *fixture) {
 		uid := fmt.Sprint("a", i)
 		for range rounds {
 			var asks []string
-			var exclusive []int // keys
+			var exclusive []int // the numbers of the keys that are requested in exclusive mode
 			for _, k := range random.Perm(keys)[:1+random.IntN(3)] {
 				switch random.IntN(4) {
 				case 0:

@@ -188,7 +188,8 @@ func deadlockResolved(c *fixture) {
 	c.lock("b", "y")
 	a := c.waits("a", "y")
 	c.deadlock("b", "x").cycle("b x", "a y")
-	// When b has released what a waits for, b may wait for a.
+	// Once b releases y, a is no longer waiting, so b can wait for a's hold on x without a
+	// deadlock.
 	c.unlock("b", "y")
 	a.granted()
 	b := c.waits("b", "x")

@@ -2,9 +2,10 @@ package servicetest
 
 import "fmt"
 
-// Rule 3. A request is granted only if it conflicts with no holder, and would still conflict with
-// none if all earlier queued requests for its keys were granted. The queue order therefore decides,
-// and no request starves. A release wakes exactly the requests that it unblocks.
+// Rule 3. A request is granted only if it conflicts with no holder, and with no request that was
+// queued earlier for its keys, counting those requests as if they were already granted. Conflicting
+// requests are therefore served in arrival order, and none starves. A release wakes exactly the
+// requests that it unblocks.
 var fair = []testCase{
 	{"waiters are granted in the order of their arrival", arrivalOrder},
 	{"no request overtakes a waiter, even without a wait", noBarging},
@@ -112,7 +113,7 @@ func largeNotStarved(c *fixture) {
 		after = append(after, c.waits("later "+key, key))
 		c.unlock("small "+key, key)
 		if key != keys[len(keys)-1] {
-			c.heldBy(key) // free, but reserved for the large request
+			c.heldBy(key) // the key has no holder: it is reserved for the large request
 		}
 	}
 	large.granted()
@@ -147,9 +148,9 @@ func noConflictPasses(c *fixture) {
 	w := c.waits("w", "x", "s shared")
 	v := c.waits("v", "y")
 
-	c.lock("c", "z")        // another key
-	c.lock("d", "s shared") // the same key, in a mode that is compatible with w's
-	c.unlock("b", "y")      // v is queued behind w, and is granted first
+	c.lock("c", "z")        // granted, because no waiter asks for z
+	c.lock("d", "s shared") // granted, because the waiter w also asks for s in shared mode
+	c.unlock("b", "y")      // v arrived after w, but does not conflict with it and is granted first
 	v.granted()
 	w.stillWaits()
 	c.heldBy("y", "v")
@@ -213,14 +214,14 @@ func laterDoesNotFill(c *fixture) {
 	c.lock("z", "y")
 	c.lock("a", "x shared")
 	w := c.waits("w", "x shared 2", "y")
-	// If r were granted, a and r would fill w's limit of 2, and w would have to wait for one of
-	// them.
+	// Owner r is rejected because of the waiter w, which accepts at most 2 holders of x. If r were
+	// granted, a and r would be those two, and w would have to wait for one of them.
 	c.rejected("r", "x shared").by("x w shared waiting")
 	v := c.waits("v", "p shared 3", "y")
-	c.lock("r", "p shared") // v's limit of 3 still leaves room for v
+	c.lock("r", "p shared") // granted, because the waiter v accepts 3 holders of p, so r does not block it
 	c.unlock("z", "y")
 	w.granted()
-	c.lock("r", "x shared") // a limit applies only at the time of the grant
+	c.lock("r", "x shared") // granted, because w's limit of 2 applied only at the time of w's own grant
 	v.stillWaits()
 }
 

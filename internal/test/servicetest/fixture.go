@@ -20,8 +20,8 @@ const (
 	// timeout bounds every wait for an expected event. It is reached only if something is broken.
 	timeout = time.Minute
 
-	// lateness is how late a timed event may be on a busy machine. Each store has its own tests for
-	// the tighter bounds on an idle one.
+	// lateness is how late a timed event, such as an expiry, may be. It is generous so that the
+	// suite passes on a busy machine. Each store checks tighter bounds in its own tests.
 	lateness = 5 * time.Second
 )
 
@@ -36,7 +36,8 @@ type fixture struct {
 	request holdfast.LockRequest // template for lock requests: Exp, Wait, Note and Within
 }
 
-// fixtureState is shared by the copies of a fixture that exp, wait, note and within return.
+// fixtureState is the part of a fixture that its copies share. The methods exp, wait, note and
+// within return such copies.
 type fixtureState struct {
 	t      *testing.T
 	suite  *suite

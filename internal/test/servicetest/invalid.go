@@ -48,8 +48,9 @@ func (c *fixture) nothingChanges(do func()) {
 		}
 		for _, lock := range page.Locks {
 			for i := range lock.Holders {
-				// Ignore the fields that change as time passes. Keep a TTL above the fixture's
-				// default of one minute, because it shows that a request has extended the hold.
+				// Clear the fields that change as time passes, so that two snapshots can be
+				// compared. Do not clear a remaining TTL of more than one minute, the fixture's
+				// default: it shows that a request has extended the hold.
 				if lock.Holders[i].Exp <= time.Minute {
 					lock.Holders[i].Exp = 0
 				}

@@ -47,7 +47,7 @@ func nestedCycleOfThree(c *fixture) {
 func nestedPlaces(c *fixture) {
 	c.lock("a", "s shared 2")
 	c.lock("b", "s shared 2")
-	a := c.within("a").waits("a2", "s shared 2") // b can release its hold
+	a := c.within("a").waits("a2", "s shared 2") // not a deadlock: the other holder, b, can still release s
 	c.within("b").deadlock("b2", "s shared 2").cycle("b s", "a s")
 	c.unlock("b", "s")
 	a.granted()
@@ -81,7 +81,8 @@ func passesAfterOuterGrant(c *fixture) {
 	c.lock("d", "x")
 	outer := c.waits("a", "x")
 	v := c.waits("v", "x", "y")
-	// a does not hold x yet, so v is not waiting for a, and a2 has to queue behind v.
+	// The nested request of a2 may skip only waiters that wait for a hold of its outer owner, a.
+	// But a does not hold x yet, so a2 has to queue behind v.
 	a := c.within("a").waits("a2", "y")
 	c.unlock("d", "x")
 	outer.granted()
@@ -96,8 +97,8 @@ func passesAfterNestedRequest(c *fixture) {
 	c.lock("a", "x")
 	c.lock("b", "y")
 	v := c.waits("v", "x", "z")
-	b := c.within("b").waits("b2", "z") // behind v, which waits for a
-	a := c.within("a").waits("a2", "y") // now a waits for b
+	b := c.within("b").waits("b2", "z") // b2 queues behind v, which waits for a's hold on x
+	a := c.within("a").waits("a2", "y") // a now waits for b, so v does too, and b2 may skip v
 	b.granted()
 	c.unlock("b2", "z")
 	c.unlock("b", "y")
@@ -106,9 +107,11 @@ func passesAfterNestedRequest(c *fixture) {
 	v.granted()
 }
 
-// passesAlongPathThroughOwnPosition builds this chain of owners: v waits for x, x is queued behind
-// inner and y, and y waits for outer. Both v and y therefore wait for outer, so the nested request
-// of inner may skip them.
+// passesAlongPathThroughOwnPosition checks that a nested request may skip a waiter that waits for
+// the outer hold only through a chain of other owners. The owner "inner" is nested inside "outer",
+// and is queued behind the owners v and y. Owner y waits for outer's hold directly. Owner v waits
+// for a hold of owner x, and x is queued behind both y and inner itself. So v also waits for outer,
+// and inner may skip both v and y.
 func passesAlongPathThroughOwnPosition(c *fixture) {
 	c.lock("outer", "o")
 	c.lock("x", "x")
@@ -122,9 +125,10 @@ func passesAlongPathThroughOwnPosition(c *fixture) {
 	v.stillWaits()
 }
 
-// letsItselfIn sends a request that conflicts with earlier ones on arrival. Once it is queued,
-// another request of the same owner may skip those earlier ones (rule 3) and be granted, which
-// resolves the conflict.
+// letsItselfIn checks that a request is granted if queuing it removes its own conflict. The upgrade
+// request of owner d conflicts with earlier waiters when it arrives. Once it is queued, d's other
+// waiting request may skip those waiters (the exception to rule 3) and is granted, which in turn
+// unblocks the upgrade.
 func letsItselfIn(c *fixture) {
 	c.lock("b", "x shared 2")
 	c.waits("d", "x")
@@ -139,8 +143,8 @@ func letsItselfIn(c *fixture) {
 
 func waitsForOuterHold(c *fixture) {
 	c.lock("a", "x")
-	// Waiting for the outer hold is not a deadlock. The request may come from a background process
-	// of a, in which case a can still unlock.
+	// A nested request that waits for its own outer hold is not rejected as a deadlock. It may come
+	// from a background process that owner a has started, in which case a can still unlock.
 	a := c.within("a").waits("a2", "x")
 	c.unlock("a", "x")
 	a.granted()

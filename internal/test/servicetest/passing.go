@@ -40,7 +40,7 @@ func passesThroughHolder(c *fixture) {
 func passesThroughQueue(c *fixture) {
 	c.lock("a", "x")
 	m := c.waits("m", "x", "z")
-	b := c.waits("b", "z", "y") // z is free, but m is ahead
+	b := c.waits("b", "z", "y") // z is free, but b has to wait because m is ahead in its queue
 	c.heldBy("z")
 	c.lock("a", "y")
 	c.unlock("a", "x", "y")
@@ -54,9 +54,9 @@ func passesThroughMany(c *fixture) {
 	c.lock("a", "x")
 	c.lock("m", "k1")
 	m := c.waits("m", "x")
-	n := c.waits("n", "k1", "k2") // n waits for m's hold
-	o := c.waits("o", "k2", "k3") // behind n in the queue
-	p := c.waits("p", "k3", "y")  // behind o in the queue
+	n := c.waits("n", "k1", "k2") // n waits for m's hold on k1
+	o := c.waits("o", "k2", "k3") // o is queued behind n for k2
+	p := c.waits("p", "k3", "y")  // p is queued behind o for k3
 	c.lock("a", "y")
 	c.unlock("a", "x", "y")
 	m.granted()
@@ -85,8 +85,8 @@ func queuedBehindBlocks(c *fixture) {
 	c.lock("z", "p")
 	c.lock("a", "h")
 	w := c.waits("w", "h")      // waits for a hold of a
-	a := c.waits("a", "p", "q") // queued for other keys
-	b := c.waits("b", "q", "y") // only queued behind a
+	a := c.waits("a", "p", "q") // a waits for p, and so is also first in the queue for q
+	b := c.waits("b", "q", "y") // b is queued behind a for q, but waits for no hold of a
 	c.rejected("a", "y").by("y b waiting")
 	c.unlock("z", "p")
 	a.granted()

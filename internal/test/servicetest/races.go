@@ -28,8 +28,8 @@ var races = []testCase{
 
 const (
 	raceTime = 400 * time.Millisecond // how long each case repeats its race
-	minRaces = 40                     // on a slow target
-	maxRaces = 2000                   // on a fast one
+	minRaces = 40                     // each race runs at least this many times, even if that exceeds raceTime
+	maxRaces = 2000                   // each race runs at most this many times, even if raceTime has not passed
 )
 
 // race repeatedly runs two functions concurrently. After each run, it adjusts the head start of the
@@ -37,7 +37,7 @@ const (
 type race struct {
 	count int
 	begin time.Time
-	ahead time.Duration // head start of the first function
+	ahead time.Duration // how much earlier the first function starts than the second; may be negative
 	step  time.Duration
 	won   bool // the first function took effect first in the last run
 }

@@ -112,7 +112,9 @@ func transactWakes(c *fixture) {
 
 func transactRaisesVersions(c *fixture) {
 	c.exp(time.Hour).lock("a", "x")
-	floor := c.token("a", "x").Version + 1<<16 // a larger jump would distort hold ages on Redis
+	// Raise the version counter only slightly, because a larger jump would distort the ages that
+	// the Redis backend reports for holds.
+	floor := c.token("a", "x").Version + 1<<16
 	ctx, cancel := c.callContext()
 	defer cancel()
 	done, err := c.store().Transact(ctx, storeapi.Transaction{Owner: c.name("new"), Floor: floor, Changes: []storeapi.Update{c.change("a", "x", "", storeapi.Update{Exp: time.Minute})}})

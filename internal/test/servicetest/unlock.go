@@ -156,7 +156,7 @@ func unlockRepeated(c *fixture) {
 		repeat("a", []holdfast.Token{x}, nil, x)
 		repeat("a", append(lost[:2:2], x, y, p), []string{"y", "p"}, x)
 		repeat("a", append(lost[:2:2], p, x, y), nil, p, x, y)
-		repeat("b", []holdfast.Token{x, y, p}, nil) // another owner
+		repeat("b", []holdfast.Token{x, y, p}, nil) // b sends a's tokens, which are neither unlocked nor reported as released earlier
 		c.lock("a", "x")
 		repeat("a", []holdfast.Token{x}, nil, x)
 		c.heldBy("x", "a")

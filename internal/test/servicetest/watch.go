@@ -226,8 +226,8 @@ func watchGap(c *fixture) {
 		event = w.next()
 	}
 	if event.Type != holdfast.EventGranted || event.Key != c.name("x") {
-		// Events may be missing only after a gap, and a gap must not leave out events
-		// that are still kept.
+		// The watcher asked to resume after event 1. It may get a gap for events that the service
+		// has dropped, but the grant of x is recent and must still be delivered.
 		c.t.Fatalf("after event 1, the first event is %+v", event)
 	}
 }

@@ -51,9 +51,9 @@ func (n *Network) Stall(client net.Conn) (resume func()) {
 	return resume
 }
 
-// AwaitWaiter blocks until a request is waiting for earlier input on another connection. It also
-// returns if the answered channel is closed, which means that the request completed without
-// waiting.
+// AwaitWaiter blocks until the server is holding back a request because data that arrived earlier
+// on another connection has not been handled yet. It also returns if the channel answered is
+// closed, which means that the request completed without being held back.
 func (n *Network) AwaitWaiter(answered <-chan struct{}) {
 	n.t.Helper()
 	timeout := time.After(time.Minute)
@@ -68,8 +68,8 @@ func (n *Network) AwaitWaiter(answered <-chan struct{}) {
 	}
 }
 
-// Cancelled returns how many times a request stopped waiting because the earlier input was not
-// handled in time.
+// Cancelled returns how many times the server stopped holding back a request because the data that
+// arrived earlier on another connection was not handled in time.
 func (n *Network) Cancelled() int { return n.tracker.Cancelled() }
 
 type listener struct {

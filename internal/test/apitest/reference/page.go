@@ -228,8 +228,8 @@ func (p *page) typeSections(schemas node) {
 				section := &page{types: p.types}
 				section.block("### %s", name)
 				section.block("%s", schema.text("description"))
-				// Ask is the only type that never appears in a response, so only its table is
-				// formatted as a request.
+				// Ask is the only type that appears in requests but never in a response. Its table
+				// therefore has the request format, with defaults and limits.
 				section.fieldTable(fieldsOf(schema, ""), name == "Ask")
 				sections[name] = section.String()
 				p.problems = append(p.problems, section.problems...)
