@@ -14,7 +14,8 @@ import (
 // encode serializes the commands of b as the data of one log entry.
 func (s *Store) encode(b *pendingEntry) []byte {
 	entry := disk.NewEntry(s.disk.Process, b.number, len(b.proposals))
-	// The time and the clock steps are stored only in the entry's first command.
+	// To save space, only the entry's first command stores the wall clock time and the total of
+	// that clock's jumps (Time and ClockSteps in table.Command).
 	at, set := b.startedAt.UnixMilli(), b.clockSet
 	if b.floor != 0 {
 		entry.Add(&table.Command{Op: table.RaiseVersion, Floor: b.floor, Time: at, ClockSteps: set})

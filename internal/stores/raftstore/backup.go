@@ -109,8 +109,8 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	if floor >= engine.LastVersion {
 		return errors.New("the backup cannot be used: its versions are used up; start with an empty data directory")
 	}
-	// Raise the fencing token before writing anything, so that a crash cannot leave a directory
-	// that would reissue tokens.
+	// Raise the fencing token counter in memory before writing anything to disk. Otherwise a crash
+	// could leave a directory with the backup's old counter, which would reissue tokens.
 	t.Apply(&table.Command{Op: table.RaiseVersion, Floor: floor})
 	var raised bytes.Buffer
 	if _, err := t.Snapshot().WriteTo(&raised); err != nil {
@@ -136,16 +136,17 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	return nil
 }
 
-// restoredVersion returns the value at which the version counter continues when a backup is
-// restored at the time now. lastVersion is the highest fencing token in the backup.
+// restoredVersion returns the value from which fencing tokens continue when a backup is restored at
+// the time now. lastVersion is the highest fencing token in the backup.
 //
 // The result is at least lastVersion plus restoreVersionGap, and at least the wall clock in
-// microseconds. It also grows by half of the time that has passed since the backup, so that
-// restoring the same backup again does not reissue the tokens of the first restore.
+// microseconds. It also includes half of the microseconds that have passed since the backup. A
+// later restore of the same backup therefore starts higher, and does not reissue the tokens of the
+// first restore.
 //
-// Growing at the full rate would keep the counter ahead of the wall clock even for old backups.
-// Raising the counter to the wall clock (see versions.go) would then have no effect, and would not
-// protect against a later rollback of the disk.
+// Only half of the elapsed time is added, so that the wall clock eventually overtakes the result
+// for an old backup. The leader protects against a rollback of the disk by raising the counter to
+// the wall clock (see versions.go), which has no effect while the counter is ahead of the clock.
 func restoredVersion(lastVersion uint64, now time.Time) uint64 {
 	floor := lastVersion + restoreVersionGap
 	clock := now.UnixMicro()
@@ -163,6 +164,7 @@ func IsEmpty(dir string) (bool, error) { return disk.IsEmpty(dir) }
 // [Node.Join].
 func IsNode(dir string) bool {
 	identity, err := disk.ReadIdentity(dir)
-	// An unreadable identity counts as a node, so that Open runs and reports the error.
+	// If the identity file exists but cannot be read, return true. The caller then goes on to call
+	// Open, which reports the error.
 	return identity != nil || err != nil
 }

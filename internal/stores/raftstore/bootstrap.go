@@ -19,11 +19,13 @@ import (
 // case the new cluster shuts down, provided that it still has only one member.
 
 const (
-	// bootstrapTimeouts is the listening period in election timeouts. A cluster that has just lost
-	// its leader connects within three timeouts, and a cluster with a leader within half of one.
+	// bootstrapTimeouts is how long a new node listens for an existing cluster before it creates
+	// its own, measured in election timeouts. An existing cluster contacts its members within half
+	// a timeout if it has a leader, and within three timeouts if it has just lost its leader.
 	bootstrapTimeouts = 5
 
-	// minBootstrapWait is the shortest listening period. Other nodes reconnect once per second.
+	// minBootstrapWait is the minimum time that a new node listens for an existing cluster. It must
+	// be longer than a second, because the nodes of a cluster try to reconnect once per second.
 	minBootstrapWait = 2 * time.Second
 )
 
@@ -48,9 +50,9 @@ func (m *membership) bootstrap(ctx context.Context) (*disk.Identity, error) {
 	return identity, identity.Write(m.store.options.Dir)
 }
 
-// resumeBootstrap handles the restart of the node that bootstrapped its cluster. If the log is
-// empty, or another cluster has claimed the node as a member in the past, the node listens for an
-// existing cluster again, as on the first start.
+// resumeBootstrap is called when the node that created its cluster restarts. As on the first start,
+// the node listens for an existing cluster before it continues, but only if its log is empty or
+// another cluster has contacted it as one of its members (Identity.ClaimedBy).
 func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) (*disk.Identity, error) {
 	if m.store.disk.Last > 0 && found.ClaimedBy == "" {
 		return found, nil
@@ -67,10 +69,10 @@ func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) 
 
 // checkNoCluster listens for an existing cluster and returns an error if one connects.
 //
-// If the data directory is empty and the cluster addresses this node by its ID, checkNoCluster also
-// writes an identity that assigns the directory to that cluster. Without the identity, a later
-// start could bootstrap after all, because the cluster stops connecting once it has removed the
-// node.
+// If the data directory is empty and that cluster addresses this node by its ID, the node is a
+// member that has lost its disk. checkNoCluster then also writes an identity file that assigns the
+// directory to that cluster. The file keeps a later start from creating a second cluster: once the
+// existing cluster has removed the node, it stops connecting, so listening would not detect it.
 func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 	node, dir := m.store.options.Node, m.store.options.Dir
 	m.store.options.Logger.Info("listening for an existing cluster before creating a new one", "node", node.ID, "for", node.bootstrapWait().String())
@@ -108,18 +110,18 @@ func errTwoClusters(handshake *peers.Handshake, dir string) error {
 		"and start it with --join and an empty data directory", handshake.To, handshake.From, handshake.Cluster, dir)
 }
 
-// handleOtherCluster is called when a node of a different cluster connects. It fails the store if
-// all of the following are true (see yieldsTo):
+// handleOtherCluster is called when a node of a different cluster connects. Usually it does
+// nothing: both clusters keep running and reject each other's connections.
+//
+// The exception is a node that belonged to the other cluster, lost its disk, and created a new
+// cluster only because the other one did not connect in time. Such a node must shut down, so
+// handleOtherCluster reports a fatal error through Store.Failed. It also records the other cluster
+// in the identity file, so that the next start listens for that cluster again. The node is
+// recognized by three conditions, which yieldsTo checks:
 //
 //   - The handshake is addressed to this node's ID, so the other cluster counts it as a member.
 //   - This node bootstrapped its own cluster from an empty disk.
 //   - This node is still the only member of its own cluster.
-//
-// Together they mean that this node belonged to the other cluster and lost its disk. It
-// bootstrapped only because the other cluster did not connect during the listening period. The
-// claim is recorded in the identity, so that the next start listens for that cluster again.
-//
-// In every other case, both clusters keep running and reject each other's connections.
 func (m *membership) handleOtherCluster(handshake *peers.Handshake) {
 	if !m.yieldsTo(handshake, m.identity) {
 		return

@@ -61,9 +61,10 @@ func roleOf(member raft.Server, leader raft.ServerID) holdfast.Role {
 	return holdfast.RoleJoining
 }
 
-// StepDown transfers leadership to another node. If the outcome is unknown but the leader has
-// changed, StepDown succeeds: followers disconnect from a former leader quickly, so its response is
-// often lost.
+// StepDown asks the leader to transfer leadership to another node.
+//
+// The leader's response is often lost, because followers quickly disconnect from a former leader.
+// StepDown therefore also succeeds if the outcome is unknown but the leader has changed.
 func (s *Store) StepDown(ctx context.Context) error {
 	_, before := s.raft.LeaderWithID()
 	err := callLeaderOnce(ctx, s, func(l leader) error { return l.StepDown(ctx) })
@@ -110,8 +111,9 @@ func (s *Store) handlePeerRequest(q peers.Request) peers.Response {
 		return s.members.isMember(q.ID)
 	case peers.OpTerm:
 		if !s.members.logHasAdmission() {
-			// This node's term proves nothing yet: it may have seen a later term before it lost its
-			// disk.
+			// The leader wants this node's term as evidence that no newer leader exists. A node
+			// that is still joining cannot give that evidence: it may have seen a later term before
+			// it lost its disk.
 			return peers.Response{Error: raftfix.ErrNotAdmitted.Error(), Retry: true}
 		}
 		return peers.Response{Term: s.raft.CurrentTerm()}

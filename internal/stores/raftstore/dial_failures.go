@@ -14,10 +14,11 @@ import (
 
 const (
 	dialProbeInterval = 5 * time.Second // how often a follower tests a new connection to the leader
-	dialRetryInterval = time.Second     // the interval after a failed test
+	dialRetryInterval = time.Second     // how soon the follower tries again if that connection fails
 
-	// dialFailuresUntilNotReady is the number of consecutive failed tests after which the node is
-	// not ready. Fewer failures may only mean that the leader has just exited.
+	// dialFailuresUntilNotReady is how many times in a row a follower must fail to open a test
+	// connection to the leader before it reports itself as not ready. Fewer failures may only mean
+	// that the leader has just exited.
 	dialFailuresUntilNotReady = 3
 )
 
@@ -53,7 +54,8 @@ func (s *Store) probeLeaderDials() {
 		leader, id := s.raft.LeaderWithID()
 		if string(id) == s.members.identity.ID {
 			failures = 0
-			// The leader does not probe. It detects failures in recordDialFailures.
+			// This node is the leader, so it has no leader to connect to. A leader learns of
+			// failing connections from its requests to the voters; see recordDialFailures.
 			continue
 		}
 		var err error

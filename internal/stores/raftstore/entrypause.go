@@ -6,19 +6,20 @@ import (
 )
 
 const (
-	// slowWrite is the lowest write latency at which an entryPause pays off. The pause lasts half
-	// as long as a write, so on a faster disk it would end before the clients' next requests
-	// arrive.
+	// slowWrite is the write latency at or above which a log entry pauses to collect more commands
+	// (see entryPause). The pause lasts half as long as a write, so on a faster disk it would end
+	// before the clients' next requests arrive.
 	slowWrite = time.Millisecond
 
-	// stalledWrite is the longest time that the next entry waits for the previous one on a slow
-	// disk.
+	// stalledWrite limits how long a new log entry is held back, on a slow disk, while the previous
+	// entry is still being written.
 	stalledWrite = 100 * time.Millisecond
 
 	// maxPause limits the wait for clients, even after a very slow write.
 	maxPause = 20 * time.Millisecond
 
-	// maxMisses caps entryPause.misses, so that at most 64 entries skip the pause in a row.
+	// maxMisses limits the backoff after pauses that collected too few commands. After such a
+	// pause, the next 2^misses entries are written without pausing, so at most 64 entries.
 	maxMisses = 6
 )
 
@@ -31,19 +32,21 @@ const (
 type entryPause struct {
 	lastWrite atomic.Int64 // latency of the previous entry, in nanoseconds
 
-	expected int // number of commands if every client of the previous entry sends another
+	// expected is the number of commands that the current entry waits for. It assumes that every
+	// client of the previous entry sends another command.
+	expected int
 	timeout  *time.Timer
 	initial  int // number of commands when the pause started
 
-	misses int // unsuccessful pauses minus successful ones, from 0 to maxMisses
+	misses int // backoff exponent: a failed pause adds 1, a successful one subtracts 1
 	skip   int // number of upcoming entries that will not pause
 }
 
 // recordWrite records the time from the creation of an entry to the completion of its proposals.
 func (p *entryPause) recordWrite(took time.Duration) { p.lastWrite.Store(int64(took)) }
 
-// slow reports whether the disk is slow enough for pausing. If so, the next entry should not start
-// until the previous one has completed.
+// slow reports whether the disk is so slow that entries should pause to collect more commands. If
+// it is, the caller should not start the next entry until the previous one has completed.
 func (p *entryPause) slow() bool { return time.Duration(p.lastWrite.Load()) >= slowWrite }
 
 // begin starts a new entry. The expected argument is the number of commands that the entry should
@@ -79,8 +82,9 @@ func (p *entryPause) next(queue <-chan *proposal, count int) *proposal {
 	return nil
 }
 
-// end finishes a pause that left the entry with count commands. The pause was successful if at
-// least half of the missing commands arrived.
+// end finishes a pause and updates the backoff. count is the number of commands that the entry has
+// now. The pause counts as successful if at least half of the commands that it was waiting for have
+// arrived.
 func (p *entryPause) end(count int) {
 	p.timeout.Stop()
 	p.timeout = nil

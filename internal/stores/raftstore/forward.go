@@ -68,21 +68,23 @@ func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, firstAtte
 // retryState is the state of one request across its attempts.
 type retryState struct {
 	sequencer
-	unknown bool      // an attempt has failed with an unknown outcome
-	since   time.Time // start of the retry timeout: the arrival, or the end of a long attempt
+	unknown bool // an attempt has failed with an unknown outcome
+	// since is the time from which Options.Timeout is measured for retries. It starts as the
+	// request's arrival time, and is reset after each attempt that took longer than the timeout.
+	since time.Time
 }
 
-// shouldRetry reports whether to retry a request. The last attempt was sent to l, and returned err
-// after the time elapsed. If the request must not be retried, shouldRetry also returns the error
-// for the caller.
+// shouldRetry decides whether to retry a request after an attempt. The attempt was sent to the
+// leader l, took the duration elapsed, and returned err. If the request must not be retried,
+// shouldRetry also returns the error to report to the caller.
 func (a *retryState) shouldRetry(ctx context.Context, l leader, elapsed time.Duration, err error) (retry bool, _ error) {
 	timeout := a.s.options.Timeout
 	apiErr, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || apiErr.Code != holdfast.CodeUnavailable {
-		// A response from the leader settles the outcome of earlier attempts. However, err may only
-		// be the cause of ctx, which can also be a *holdfast.Error. An unknown outcome then stays
-		// unknown. The exception is an attempt that lasted at least the timeout, which is long
-		// enough to have reached a leader.
+		// The result is final. Normally it is the leader's response, which also settles any earlier
+		// attempt whose outcome was unknown. If err only says that ctx was canceled, however, the
+		// leader has not responded, and the earlier outcome is still unknown. The exception is an
+		// attempt that ran for at least the timeout: we assume that it reached a leader.
 		gaveUp := err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx))
 		return false, markUnknownIf(err, a.unknown && gaveUp && elapsed < timeout)
 	}
@@ -131,8 +133,9 @@ func (s *Store) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Gr
 	return s.resumeLock(ctx, req, time.Now(), nil)
 }
 
-// resumeLock sends a lock request to the leader; see resumeLeaderCall for firstAttempt. Each
-// attempt waits only for the part of req.Wait that has not elapsed since startTime.
+// resumeLock sends a lock request to the leader and retries it if necessary. The request arrived at
+// startTime, and each attempt waits only for what remains of req.Wait. If firstAttempt is not nil,
+// the first attempt is already in flight, and firstAttempt waits for its result.
 func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, startTime time.Time, firstAttempt func() (holdfast.Grant, error)) (holdfast.Grant, error) {
 	wait := req.Wait
 	r := request{arrived: startTime, idempotent: true, wait: wait, holds: latch.ForKeys(req.UID, req.Keys)}
@@ -185,7 +188,8 @@ func (s *Store) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (stor
 	}
 	var turn *latch.Guard
 	if s.peers != nil {
-		// In a cluster, a release always takes its latch; sequencer.needed explains why.
+		// Make later requests for these holds wait until this unlock has finished. Otherwise, if
+		// this node loses leadership, they could reach the next leader before the unlock does.
 		turn = s.latches.Enqueue(began, holds()...)
 	}
 	return storeapi.Call[[]string]{Receive: func(ctx context.Context) (unlock storeapi.Call[[]string], err error) {
@@ -276,8 +280,10 @@ func (s *Store) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2
 				yield(holdfast.Event{}, failed)
 				return
 			}
+			// If no event was received before the stream broke, the new stream has no event ID to
+			// resume from and may have skipped events. Report a gap to the caller.
 			if req.After == 0 && !yield(holdfast.Event{Type: holdfast.EventGap}, nil) {
-				return // no event was received, so there is no ID to resume from
+				return
 			}
 		}
 	}, nil

@@ -8,13 +8,16 @@ import (
 	"holdfast/internal/wire"
 )
 
-// A nodeClient sends requests on behalf of the owners whose requests this node forwards. An
-// ordinary client withdraws a failed lock request in the background, or releases its keys. A
-// nodeClient must not, because the owner may have retried through another node and may now hold
-// those keys. Instead it tells the store which outcomes are unknown. The leader cleans up an
+// When a lock request fails, an ordinary client cleans up in the background: it withdraws the
+// request or releases the keys. A nodeClient, which forwards requests on behalf of other owners,
+// must not do that. The owner may have retried through another node and may now hold those keys.
+//
+// Instead, a nodeClient marks the errors whose outcome is unknown. The leader cleans up an
 // abandoned request when it notices the closed connection, or else the hold expires.
 
-// forwardingTransport is the transport of a nodeClient. It disables the client's own cleanup.
+// forwardingTransport is the HTTP transport of a nodeClient. Its type tells the client library that
+// the requests are forwarded for other owners, so the library does not withdraw or release a failed
+// lock request in the background.
 type forwardingTransport struct{ *http.Transport }
 
 var _ wire.ForwardingTransport = forwardingTransport{}
@@ -42,10 +45,11 @@ func (l *nodeClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (ho
 	return extension, cancellationError(ctx, err, true)
 }
 
-// cancellationError returns the error to report for a forwarded call that returned err. If the call
-// failed and ctx was canceled with a *holdfast.Error as its cause, the result is that cause. If
-// outcomeUnknown is also true, the result is a copy of the cause that is marked as an unknown
-// outcome. In every other case the result is err.
+// cancellationError returns the error to report for a forwarded call that returned err. Its purpose
+// is to report why ctx was canceled, instead of the error that the cancellation produced.
+//
+// If err is nil, or the cause of ctx is not a *holdfast.Error, it returns err unchanged. Otherwise
+// it returns the cause of ctx, marked as an unknown outcome if outcomeUnknown is true.
 func cancellationError(ctx context.Context, err error, outcomeUnknown bool) error {
 	cause, ok := context.Cause(ctx).(*holdfast.Error)
 	switch {

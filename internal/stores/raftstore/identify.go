@@ -20,7 +20,8 @@ func (m *membership) identify(ctx context.Context, found *disk.Identity) (*disk.
 	case found != nil && found.Removed:
 		return nil, errRemoved(found)
 	case found != nil && node.Join != nil && found.ID != node.ID && !found.Bootstrapped && !found.Admitted && m.store.disk.Last == 0:
-		// The node never became a member under its previous ID, so it may change the ID.
+		// The directory was set up to join under a different node ID, but that join never
+		// completed. It is therefore safe to start over with the new ID.
 		return m.beginJoin(ctx)
 	case found != nil && found.ID != node.ID:
 		return nil, fmt.Errorf("the data directory %s belongs to node %s, not to %s", dir, found.ID, node.ID)

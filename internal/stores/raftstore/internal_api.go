@@ -48,9 +48,9 @@ func (l LocalLeader) update(ctx context.Context, updates []storeapi.Update) (boo
 	return t.Done, err
 }
 
-// leaderHandler adapts the function call to an HTTP handler that only the leader serves. The
-// request body is decoded from JSON into a Q, and the resulting A is sent as JSON. Decoding errors
-// are prefixed with name.
+// leaderHandler returns an HTTP handler that serves a request by running call, and fails if this
+// node is not the leader. The handler decodes the JSON request body into call's argument, and sends
+// call's result as JSON. Decoding errors are prefixed with name.
 func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Context, Q) (A, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var request Q
@@ -68,7 +68,8 @@ func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Conte
 			writeError(w, err)
 			return
 		}
-		// An Encoder would append a newline, which other nodes do not expect after a bool.
+		// Use json.Marshal instead of a json.Encoder, which would append a newline. Other nodes
+		// expect a boolean response to be exactly "true" or "false".
 		text, _ := json.Marshal(response)
 		w.Write(text)
 	}
@@ -99,9 +100,9 @@ func (l *nodeClient) post(ctx context.Context, path string, body any) (data []by
 	return data, response.StatusCode, nil
 }
 
-// errNoTransactions means that a leader running release 6b439c89 has rejected a transaction. That
-// release must raise the table's level before its first transaction, and can raise it only when
-// every node is reachable.
+// errNoTransactions means that the leader runs the older release 6b439c89 and has rejected a
+// transaction. That release accepts transactions only after it has raised the table's feature
+// level, which it can do only while every node is reachable.
 var errNoTransactions = errors.New("the leader does not accept transactions yet")
 
 // postJSON calls post and decodes the JSON response into result.

@@ -27,7 +27,7 @@ const (
 
 	joinInterval    = 200 * time.Millisecond // delay between join requests
 	removalInterval = time.Second            // delay between checks for this node's removal
-	noLeaderWarning = 5 * time.Second        // when a joining node warns that no leader has contacted it
+	noLeaderWarning = 5 * time.Second        // a joining node warns after this long without a leader
 )
 
 // admission reports whether this node has been admitted, and the log index from which it is a
@@ -53,14 +53,16 @@ func (m *membership) recordAdmission(sinceIndex uint64) error {
 	return nil
 }
 
-// A newly admitted node receives the log from the beginning. In those early entries, a previous
-// node with the same ID may be a voter, perhaps the only one. Raft would treat that configuration
-// as current and let this node elect itself as soon as the leader is silent. Elections are
-// therefore disabled until the log reaches the entry that admitted this node.
+// A newly admitted node neither starts elections nor votes until its log reaches the entry that
+// admitted it. The reason is that it receives the log from the beginning, and the early entries may
+// list a previous node with the same ID as a voter.
 //
-// The node does not vote before then either. A candidate that is unaware of the previous node's
-// removal would take the vote for the previous node's. The candidate could then win without entries
-// that the previous node acknowledged, because this node may not have them yet.
+// If it could start elections, Raft would treat such an early configuration as current. If the
+// previous node was the only voter, this node would elect itself as soon as the leader is silent.
+//
+// If it could vote, a candidate that is unaware of the previous node's removal would count the vote
+// as coming from the previous node. The candidate could then win without entries that the previous
+// node acknowledged, because this node may not have them yet.
 
 // disabledElectionTimeout is an election timeout so long that it never expires in practice.
 const disabledElectionTimeout = 1000 * time.Hour
@@ -149,8 +151,9 @@ func (m *membership) isVoter() bool {
 // joinTargets returns where to send a join request: the leader if it is known, and otherwise all
 // other members. If there is no target, the error explains why.
 func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
-	// While elections are disabled, Raft does not notice that its leader has stopped, so prefer to
-	// look up the leader through --join.
+	// Use the leader that Raft knows, unless this node's elections are still disabled. In that
+	// state Raft does not notice when its leader stops, so ask the servers in --join instead, if
+	// there are any.
 	if leader, _ := m.store.raft.LeaderWithID(); leader != "" && (m.enableElections() || m.store.options.Node.Join == nil) {
 		return []raft.ServerAddress{leader}, nil
 	}
@@ -180,9 +183,12 @@ func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
 	return others, err
 }
 
-// watchMembership monitors this node's membership and fails the store if the node is removed. It
-// returns true if the node must join again, which happens when its promotion to voter reached only
-// a minority and was overwritten.
+// watchMembership periodically checks that this node is still a voting member. If the node has been
+// removed, watchMembership reports a fatal error through Store.Failed and returns false.
+//
+// It returns true if the node is a member but no longer a voter, and must therefore join again.
+// That happens when the log entry that promoted the node reached only a minority and was
+// overwritten by a later leader.
 func (m *membership) watchMembership() (again bool) {
 	for timing.Sleep(m.store.ctx, removalInterval) {
 		if _, in := m.member(m.identity.ID); in && !m.isVoter() {

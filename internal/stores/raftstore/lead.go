@@ -28,8 +28,9 @@ func (s *Store) watchLeadership() {
 			}
 		case <-dataDirLost:
 			dataDirLost = nil
-			// Restart the leader's duties, so that takeOver drops the queued requests before they
-			// can be granted.
+			// The data directory is gone, so waiting lock requests must not be granted. Stop
+			// serving as the leader and start again: takeOver drops all waiters when the directory
+			// is lost.
 			if s.leading.Load() {
 				stop()
 				stop = s.takeOver()
@@ -45,10 +46,11 @@ func (s *Store) takeOver() (stop func()) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var done sync.WaitGroup
 	done.Go(func() {
-		defer s.leading.Store(false) // in case stop ran before leading was set
-		// Every change that an earlier leader acknowledged is in the log, and it is in the table
-		// once the barrier has been applied. Each term needs its own barrier, because another node
-		// may have led since this node's previous term.
+		defer s.leading.Store(false) // the stop function may have cleared it before it was set below
+		// Before serving, bring the table up to date by waiting for a Raft barrier. Every change
+		// that an earlier leader acknowledged is in the log, so it is in the table once the barrier
+		// has been applied. Each term needs its own barrier, because another node may have led
+		// since this node's previous term.
 		term, began := s.raft.CurrentTerm(), time.Now()
 		for {
 			err := s.barrier(ctx)
@@ -73,7 +75,7 @@ func (s *Store) takeOver() (stop func()) {
 		s.updateRoute()
 		grace := s.options.GracePeriod
 		if s.dataDirLost.Load() {
-			grace = 10 * time.Millisecond // drop reserved queue positions before they can be granted
+			grace = 10 * time.Millisecond // drop the waiters quickly, before any is granted a lock
 		}
 		done.Go(func() { cancelUnclaimed(ctx, replicatedLog{s}, grace) })
 		s.engine.RunClock(ctx, replicatedLog{s})
@@ -202,8 +204,8 @@ func (s *Store) campaignIfLeaderExited(ctx context.Context, peerID string) {
 	if _, leader := s.raft.LeaderWithID(); string(leader) != peerID || !s.members.isVoter() {
 		return
 	}
-	// The wait is longer than the heartbeat interval, so a leader that is still alive sends a
-	// heartbeat in the meantime.
+	// Wait before starting the election. Even the shortest wait is longer than the heartbeat
+	// interval, so a leader that is still alive has time to send a heartbeat.
 	stagger := s.options.Node.electionTimeout() / 4
 	began, wait := time.Now(), stagger
 	for _, other := range otherVoters(s.members.servers(), s.members.identity.ID) {

@@ -15,7 +15,8 @@ import (
 // The leader raises it only after every member has reported support for the new level, so an
 // unreachable member delays the change. Afterward, older releases can no longer join.
 
-// knownLevel returns the highest level that this node supports, as reported to its peers.
+// knownLevel returns the highest feature level (see [table.Level]) that this node supports. The
+// node reports this level to its peers.
 func (s *Store) knownLevel() table.Level {
 	if s.options.reportLevel0 {
 		return 0
@@ -23,8 +24,9 @@ func (s *Store) knownLevel() table.Level {
 	return table.KnownLevel
 }
 
-// minClusterLevel returns the level that every member, reachable or not, can be assumed to support.
-// It is the level of release 6b439c89, the oldest that may share a cluster with this one.
+// minClusterLevel returns the feature level that every member can be assumed to support, even if it
+// is unreachable. That is the level of release 6b439c89, the oldest release that may run in the
+// same cluster as this one.
 func (s *Store) minClusterLevel() table.Level {
 	if s.options.allowLevel0Peers {
 		return 0

@@ -37,7 +37,8 @@ func (s *Store) Stats() stats.Locks { return s.local.Stats() }
 // CountPrefixes sets the key prefixes for which Stats reports waiting times.
 func (s *Store) CountPrefixes(prefixes []string) { s.local.CountPrefixes(prefixes) }
 
-// JobCounter returns this node's counter of job runs, for setting its prefixes.
+// JobCounter returns the counter behind this node's job metrics. Call [jobs.Counter.SetPrefixes] on
+// it to choose the key prefixes for which job runs are counted.
 func (s *Store) JobCounter() *jobs.Counter { return s.local.JobCounter() }
 
 // JobStats returns this node's metrics of job runs.

@@ -157,7 +157,7 @@ func (m *membership) checkMajorityWithout(ctx context.Context, id string) error 
 	voters := otherVoters(m.servers(), m.identity.ID)
 	replies := m.queryStates(ctx, voters)
 	majority := func(without string) bool {
-		all, reachable := 1, 1 // this node
+		all, reachable := 1, 1 // both counts start at 1 to include this node
 		for i, member := range voters {
 			if string(member.ID) == without {
 				continue
@@ -286,9 +286,10 @@ func (m *membership) lock() (free func()) {
 	return free
 }
 
-// change runs a membership change and waits for the result. In hashicorp/raft v1.7.3, a change that
-// cannot be written to the log still takes effect in memory until the next restart, so that error
-// fails the store.
+// change calls ask to start a membership change, and waits for the result.
+//
+// If the change cannot be written to the log, change reports a fatal error through Store.Failed.
+// hashicorp/raft v1.7.3 would otherwise keep using the unwritten membership until the next restart.
 func (m *membership) change(ask func() raft.IndexFuture) error {
 	err := awaitFuture(m.store.ctx, ask)
 	if err != nil && strings.HasPrefix(err.Error(), "unable to store logs") {

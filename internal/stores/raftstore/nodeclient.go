@@ -28,7 +28,7 @@ type nodeClient struct {
 // forwardingConn is a connection that removes itself from nodeClient.conns when it is closed.
 type forwardingConn struct {
 	net.Conn
-	open *sync.Map // nodeClient.conns
+	open *sync.Map // points to the conns field of the nodeClient that opened the connection
 }
 
 // newNodeClient returns a client for node. It connects lazily, on the first request.
@@ -49,9 +49,9 @@ func newNodeClient(p *peers.Port, node raft.ServerAddress) *nodeClient {
 			resetOnClose(c)
 			added := &forwardingConn{c, &l.conns}
 			l.conns.Store(added, nil)
-			if l.closing.Err() != nil { // close may have missed this connection
+			if l.closing.Err() != nil { // l.close may have run before this connection was added
 				added.Close()
-				// The operation "dial" tells the caller that no request was sent.
+				// Report a "dial" error, from which the caller can tell that no request was sent.
 				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: net.ErrClosed}
 			}
 			return added, nil
@@ -60,8 +60,8 @@ func newNodeClient(p *peers.Port, node raft.ServerAddress) *nodeClient {
 		MaxIdleConnsPerHost: 256,
 		IdleConnTimeout:     time.Minute,
 	}
-	// The host name is a placeholder, since DialContext picks the node. Every server accepts
-	// "localhost".
+	// The host in the URL below is only a placeholder, because DialContext always connects to node.
+	// It is "localhost" because every server accepts that name in the Host header.
 	l.transport = transport
 	l.Client, _ = client.Options{Patience: -1, Transport: forwardingTransport{transport}}.New("http://localhost")
 	return l

@@ -18,8 +18,12 @@ import (
 //  - A request that is forwarded, or that waits for a leader, takes a latch on its holds. It is
 //    not sent until earlier requests for those holds have completed; see sequencer.
 
-// pendingReleases counts the commands in flight that may end or shorten each hold. Holds are hashed
-// to a fixed set of counters. A collision only sends an extension through the log unnecessarily.
+// pendingReleases counts, for each hold, the commands in flight that may end or shorten it. While a
+// hold's count is not zero, its extensions must go through the log, so that they cannot overtake
+// those commands.
+//
+// Holds are hashed to a fixed set of counters. A collision is harmless: it only sends an extension
+// through the log unnecessarily.
 type pendingReleases [1 << 14]atomic.Int32
 
 func (e *pendingReleases) counter(uid, key string) *atomic.Int32 {
@@ -57,19 +61,22 @@ type request struct {
 	// holds returns the holds that the request may change. It is nil if ordering does not matter.
 	holds latch.NamesFunc
 
-	// releases returns copies of the request's unlocks, to be retried in the background if the
-	// request fails. It is nil unless the request does nothing but release holds.
+	// releases returns copies of the unlocks that the request consists of. If the request fails,
+	// they are retried in the background. The field is nil for a request that does anything other
+	// than release holds.
 	releases func() []lateRelease
 }
 
-// mustWait reports whether an earlier request has the latch of any of the given holds. A new
-// request for them must then wait, even if this node is the leader.
+// mustWait reports whether an earlier request for any of the given holds is still registered in
+// s.latches. If so, a new request for those holds must wait for it, even if this node is the
+// leader.
 func (s *Store) mustWait(holds latch.NamesFunc) bool {
 	return s.latches.AnyInUse() && s.latches.InUse(holds()...)
 }
 
 // canSkipRouting reports whether a request for the given holds can go straight to the local
-// service. It can if this is a single node and no earlier request has latched any of them.
+// service. It can if the store is a single node and the request need not wait for an earlier
+// request for the same holds.
 func (s *Store) canSkipRouting(holds latch.NamesFunc) bool {
 	return s.peers == nil && !s.mustWait(holds)
 }
@@ -88,19 +95,20 @@ type sequencer struct {
 	s         *Store
 	r         *request
 	guard     *latch.Guard // the request's latch; nil until it is taken
-	ownsGuard bool         // guard was taken here, not passed in by the caller
+	ownsGuard bool         // the sequencer created guard itself, and must release it
 
 	queued *time.Timer // releases the latch after queuedAfter; nil until begin sets it
 }
 
-// needed reports whether the request must take its latch before it is sent to the leader l.
+// needed reports whether the request must take a latch before it is sent to the leader l. The latch
+// makes requests for the same holds run one at a time, in arrival order.
 //
-// A forwarded request always needs the latch. If this node is the leader, its log preserves the
-// order, so the latch is needed in only two cases:
+// A request that is forwarded to another node always needs the latch. If this node is the leader,
+// its log preserves the order, so the latch is needed in only two cases:
 //
 //   - Earlier requests hold latches and have not reached the log yet.
-//   - The request is a release in a cluster. If this node loses leadership, later requests must
-//     not reach the next leader before the release does.
+//   - The request is an unlock, and this node belongs to a cluster. If the node loses leadership,
+//     later requests must not reach the next leader before the unlock does.
 func (t *sequencer) needed(l leader) bool {
 	if t.r.holds == nil {
 		return false
@@ -124,7 +132,8 @@ func (t *sequencer) take() {
 	t.guard, t.ownsGuard = t.s.latches.Enqueue(t.r.arrived, t.r.holds()...), true
 }
 
-// yield lets earlier requests go first before this one is retried, and makes later ones wait.
+// yield is called before the request is retried. It puts the request in line with the other
+// requests for the same holds: those that arrived earlier go first, and later ones wait for it.
 func (t *sequencer) yield() {
 	if t.queued != nil {
 		t.queued.Stop()
@@ -138,8 +147,12 @@ func (t *sequencer) yield() {
 	}
 }
 
-// end releases the latch and returns the error for the caller. If a release has failed, end first
-// hands it to a background goroutine, which keeps its place in the order.
+// end finishes a request whose last attempt returned err. It releases the request's latch and
+// returns the error to report to the caller.
+//
+// If the request is an unlock that failed because the leader was unavailable or ctx is done, end
+// starts a goroutine that keeps retrying it. Later requests for the same holds wait for that
+// goroutine.
 func (t *sequencer) end(ctx context.Context, err error) error {
 	unavailable := holdfast.ErrorCode(err) == holdfast.CodeUnavailable
 	failed := unavailable || err != nil && ctx.Err() != nil

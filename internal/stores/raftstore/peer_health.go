@@ -21,8 +21,9 @@ import (
 const (
 	pingInterval = time.Second
 
-	// reconnectPause is the delay before reconnecting after a connection closes. When a process
-	// exits, the operating system may close its connections slightly before its listener.
+	// reconnectPause is the delay before reconnecting to a peer that has closed its connection.
+	// When a process exits, the operating system may close its connections slightly before its
+	// listener, so an immediate reconnect could succeed even though the process is gone.
 	reconnectPause = 10 * time.Millisecond
 
 	// unreachableAfter is how long a voter may fail to respond before it counts as unreachable.
@@ -32,7 +33,8 @@ const (
 	// more failure would lose the quorum. They may have been decommissioned without being removed.
 	quorumWarningDelay = time.Minute
 
-	// quorumWarningInterval is the time between two such warnings.
+	// quorumWarningInterval is how often the leader repeats its warning that one more failure would
+	// lose the quorum.
 	quorumWarningInterval = time.Hour
 )
 
@@ -40,7 +42,7 @@ const (
 type peerHealth struct {
 	mu     sync.Mutex
 	nodes  byMember[*voterHealth]
-	others []*voterHealth // the values of nodes
+	others []*voterHealth // the values of the nodes map, as a slice
 	voters int            // number of voters, including this node if it is one
 }
 
@@ -50,7 +52,7 @@ type voterHealth struct {
 	lastResponse     time.Time // initially the time of the first ping
 	err              error     // result of the last ping
 	unreachable      bool
-	unreachableSince time.Time // value of lastResponse when it became unreachable
+	unreachableSince time.Time // time of the voter's last response before it became unreachable
 }
 
 // unreachable returns the unreachable voters, sorted by ID, and the total number of voters.
@@ -86,7 +88,8 @@ func (m *membership) watchPeerHealth() {
 	var warned, looked time.Time
 	for {
 		m.pingVoters()
-		// Skip the update after a pause of this process, during which no ping could complete.
+		// If this iteration is late, the process was probably paused and no ping could complete.
+		// Skip the update in that case, or healthy voters would be marked as unreachable.
 		if time.Since(looked) < 2*pingInterval {
 			m.updateReachability()
 		}

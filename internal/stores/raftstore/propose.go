@@ -25,11 +25,13 @@ const (
 	// because the log cannot read entries over 64 MiB.
 	maxEntryKeys = 4096
 
-	// manyCommands is the number of commands from which an entry counts as large. Completing that
-	// many costs more than starting a goroutine to do it.
+	// manyCommands is the smallest number of commands that makes a log entry "large". The results
+	// of a large entry are delivered in a separate goroutine, because delivering them takes longer
+	// than starting the goroutine.
 	manyCommands = 16
 
-	// maxPendingEntries lets one entry be written while another is being completed or gathered.
+	// maxPendingEntries limits the log entries in progress. With two, one entry can be written to
+	// disk while another is collecting commands or delivering its results.
 	maxPendingEntries = 2
 )
 
@@ -47,7 +49,9 @@ type proposal struct {
 	done    chan outcome // buffered; receives exactly one outcome
 	applied outcome      // the state machine's result, set by applyOwn
 	tracked bool         // counted in Store.inFlight and Store.pendingReleases
-	late    bool         // timeOut may still refer to it, so it must not be reused
+	// late is set if the proposal's entry took so long that Store.timeOut may be accessing the
+	// proposal concurrently. A late proposal must not be returned to the pool.
+	late bool
 }
 
 // keys returns the number of keys in the command, as an estimate of its size.
@@ -72,9 +76,9 @@ type pendingEntry struct {
 	number    uint64
 	startedAt time.Time
 	floor     uint64 // if not zero, the entry first raises fencing tokens to this value
-	clockSet  int64  // see table.Command
+	clockSet  int64  // stored in the entry as table.Command.ClockSteps
 	proposals []*proposal
-	claimed   atomic.Bool   // some goroutine has undertaken to complete the proposals
+	claimed   atomic.Bool   // set by the one goroutine that will deliver the results; see claim
 	done      chan struct{} // closed when claimed is set
 	onDone    func()        // called after the proposals have been completed
 }
@@ -83,7 +87,8 @@ func newPendingEntry(number uint64, proposals []*proposal, onDone func()) *pendi
 	return &pendingEntry{number: number, startedAt: time.Now(), proposals: proposals, done: make(chan struct{}), onDone: onDone}
 }
 
-// claim returns true to exactly one caller, which must then complete the proposals.
+// claim decides which goroutine delivers the outcomes of the entry's proposals. It returns true to
+// the first caller, which must then deliver them, and false to all later callers.
 func (b *pendingEntry) claim() bool {
 	first := b.claimed.CompareAndSwap(false, true)
 	if first {
@@ -92,13 +97,13 @@ func (b *pendingEntry) claim() bool {
 	return first
 }
 
-// Propose applies cmd and returns its result. Two kinds of commands bypass the log and only confirm
-// leadership:
+// Propose applies cmd and returns its result. Most commands are written to the log. For two kinds
+// of commands, the leader only confirms that it is still the leader and writes nothing:
 //
 //   - A command that only renews holds with the same or a shorter TTL. The leader moves the
-//     deadlines in its lease clock. A later leader restarts the full TTL, so it never expires
-//     these holds earlier.
-//   - A Lock that does not wait and is rejected.
+//     deadlines in memory. The next leader does not need to know about the renewal, because it
+//     gives every hold a full TTL when it takes over.
+//   - A Lock that does not wait and is rejected, which changes nothing.
 func (l replicatedLog) Propose(ctx context.Context, cmd table.Command) (engine.Result, error) {
 	if !l.s.leading.Load() {
 		return engine.Result{}, errNoLeader()
@@ -137,8 +142,8 @@ func (l replicatedLog) Propose(ctx context.Context, cmd table.Command) (engine.R
 // rejectLocally reports whether a Lock command can be rejected from the current table, without a
 // log entry. It returns false while any command in flight might change the outcome.
 func (s *Store) rejectLocally(cmd *table.Command) (engine.Result, bool) {
-	// Read inFlight before the table, or a command could be applied between the two reads and be
-	// missed by both.
+	// Check for commands in flight before reading the table. In the opposite order, a command
+	// applied between the two reads would appear in neither the table nor the count.
 	if s.inFlight.Load() > 0 {
 		return engine.Result{}, false
 	}
@@ -196,9 +201,10 @@ func (s *Store) newProposal(cmd table.Command) *proposal {
 	}
 	p.cmd = cmd
 	p.state.Store(pending)
-	// A Lock that does not wait frees no key, so it cannot turn a rejection by rejectLocally into a
-	// grant and need not be tracked. Tracking it would disable rejectLocally while it is in flight,
-	// so polling clients would force each other's rejections into the log.
+	// Track every command except a Lock that does not wait. While any tracked command is in flight,
+	// rejectLocally is disabled, because that command might free a key. A Lock that does not wait
+	// never frees a key. If it were tracked, clients that poll for a held key would keep
+	// rejectLocally disabled, and each of their rejections would cost a log write.
 	p.tracked = cmd.Op != table.Lock || cmd.Wait
 	if p.tracked {
 		s.inFlight.Add(1)
@@ -216,9 +222,11 @@ func (p *proposal) untrack() {
 	}
 }
 
-// propose writes cmd to the log and returns the result of applying it. Once the command is queued,
-// propose ignores ctx and waits for up to Options.Timeout. A caller whose client has left thus
-// still learns about the grant, and can revoke it before it requests another key.
+// propose writes cmd to the log and returns the result of applying it.
+//
+// Once the command is queued, propose ignores ctx and waits for up to Options.Timeout. If the
+// client has disconnected and the command grants it a lock, the caller therefore still sees the
+// grant, and can revoke it before requesting another key.
 func (s *Store) propose(ctx context.Context, cmd table.Command) (engine.Result, error) {
 	p := s.newProposal(cmd)
 	select {
@@ -272,9 +280,10 @@ func (s *Store) respond(p *proposal, out outcome) {
 	}
 }
 
-// watchWrites enforces Options.Timeout. When an entry exceeds it, the entry's commands fail with an
-// unknown outcome and the queued commands are rejected. If a leader's disk write takes twice the
-// timeout, the store fails, because Raft itself would not notice the stall.
+// watchWrites detects log writes that take too long. If an entry has not been applied within
+// Options.Timeout, its commands fail with an unknown outcome, and the commands queued behind it are
+// rejected. If a disk write on the leader takes twice that long, watchWrites reports a fatal error
+// through Store.Failed, because Raft itself would not notice the stall.
 func (s *Store) watchWrites() {
 	every := s.options.Timeout / 8
 	var watched, uncommitted disk.Stall
@@ -343,10 +352,12 @@ func (s *Store) writeEntries() {
 	earlier.claim()
 	var pause entryPause
 	for {
-		// On a single node, Raft would write the next entry before it applies the previous one.
-		// Wait until Raft starts applying the previous entry in two cases. If that entry is large,
-		// applying it then overlaps with the next write. If the disk is slow, that entry's clients
-		// get the chance to join the next entry.
+		// On a single node, Raft would write the next entry before it applies the previous one. In
+		// two cases it is faster to hold the next entry back until Raft starts applying the
+		// previous one:
+		//  - The previous entry is large. Applying it then overlaps with writing the next entry.
+		//  - The disk is slow. The clients of the previous entry then have time to get their next
+		//    requests into the next entry.
 		expected := 0
 		if many := len(earlier.proposals) >= manyCommands; s.peers == nil && (many || pause.slow()) {
 			var stalled <-chan time.Time
@@ -408,10 +419,12 @@ func (s *Store) awaitEntries(slots chan struct{}) {
 	}
 }
 
-// gather collects a batch of queued proposals, starting with first. It keeps yielding the processor
-// as long as more arrive, because clients that have just received a response are about to send
-// their next request, and a large entry costs no more to sync than a small one. On a slow disk it
-// also waits for those clients; see entryPause.
+// gather collects the queued proposals for one log entry, starting with first.
+//
+// It tries to make the batch large, because a large entry costs no more to sync than a small one.
+// Clients that have just received a response are about to send their next request, so gather keeps
+// yielding the processor as long as more proposals arrive. On a slow disk it also waits briefly for
+// those clients; see entryPause.
 func (s *Store) gather(first *proposal, pause *entryPause) []*proposal {
 	gathered := []*proposal{first}
 	keys := first.keys()

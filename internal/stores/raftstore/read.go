@@ -83,9 +83,10 @@ func (s *Store) checkLatest() error {
 // majority (Ongaro's dissertation, section 6.4). VerifyLeader in hashicorp/raft is not sufficient,
 // because it counts responses to messages that were sent earlier.
 
-// These RPCs use their own connections. If the peers refuse new connections, for example because a
-// certificate has expired, they still follow the leader over Raft's existing connections. The
-// leader then commits a barrier entry instead, which proves the same thing.
+// The requests for the voters' terms do not use Raft's connections, so they can fail while Raft
+// still works. That happens when the peers refuse new connections, for example because a
+// certificate has expired. The leader then commits a barrier entry over Raft's existing connections
+// instead, which also proves that it is still the leader.
 
 // confirmations tracks the other voters' responses to rounds of term requests.
 type confirmations struct {
@@ -94,12 +95,14 @@ type confirmations struct {
 	nodes   byMember[*confirmer]
 	changed chan struct{} // closed when the next response or failure is recorded
 
-	// byEntry is set if the last round had no quorum. The next confirmation then commits a barrier
-	// entry without waiting for the round. Only confirmLeadership uses the field.
+	// byEntry is set if too few voters responded to the last round of term requests. While it is
+	// set, confirmLeadership does not wait for their responses, and proves leadership by committing
+	// a barrier entry to the log instead. Only confirmLeadership uses the field.
 	byEntry bool
 }
 
-// confirmer is the state of one other voter, which a pollTerm goroutine keeps up to date.
+// confirmer records how one other voter has responded to the leader's requests for its term. A
+// pollTerm goroutine keeps it up to date.
 type confirmer struct {
 	id   string
 	wake chan struct{} // signals a new round; buffered
@@ -107,7 +110,7 @@ type confirmer struct {
 	confirmedRound uint64 // last round in which the voter reported its term
 	term           uint64
 	failedRound    uint64 // last round in which the request failed
-	err            error  // error of that failure; nil if the voter rejected the request
+	err            error  // why the request in failedRound failed; nil if the voter rejected it
 }
 
 // stateInterval is the polling interval for changes of Raft's state, such as stepping down.
@@ -203,9 +206,11 @@ func otherVoters(members []raft.Server, self string) []raft.Server {
 	return slices.DeleteFunc(slices.Clone(members), func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == self })
 }
 
-// count tallies the responses of the other voters. confirmed is the number of voters that have
-// reported term in the given round or a later one. possible also includes the voters whose response
-// is still outstanding. The channel changed is closed when the counts may have changed.
+// count tallies how many of the other voters confirm that term is still current. It returns:
+//
+//   - confirmed, the number of voters that have reported term in the given round or a later one;
+//   - possible, which is confirmed plus the number of voters whose response is still outstanding;
+//   - changed, a channel that is closed when these numbers may have changed.
 func (c *confirmations) count(others []*confirmer, round, term uint64) (confirmed, possible int, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -235,8 +240,10 @@ func (s *Store) pollTerm(ctx context.Context, other *confirmer, node raft.Server
 		case <-ctx.Done():
 			return
 		}
+		// Read the round before sending the request. A response must not count for a round that
+		// started after the request was sent.
 		c.mu.Lock()
-		round := c.round // must be read before the request is sent
+		round := c.round
 		c.mu.Unlock()
 		next, r, err := s.peers.CallOver(ctx, conn, node, peers.Request{Op: peers.OpTerm})
 		conn = next

@@ -12,9 +12,9 @@ import (
 // Ready returns nil if this node is ready for traffic. Otherwise the error says why clients should
 // use other nodes and a rolling update should wait.
 //
-// A follower that has just started can forward requests, but is not ready until it has caught up.
-// If it were, a rolling update would stop the next node, and the cluster could not grant locks
-// until this node had received the whole log.
+// A follower that has just started can forward requests, but is not ready until it has caught up
+// with the leader's log. If it reported ready earlier, a rolling update would stop the next node,
+// and the cluster could not grant locks until this node had received the whole log.
 func (s *Store) Ready(ctx context.Context) error {
 	if s.dataDirLost.Load() {
 		return errDataDirLost()

@@ -13,10 +13,11 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// A release that has reached this node is retried until it takes effect, even if the leader dies, a
-// single node's disk is temporarily full, or the client disconnects. Retrying is safe because no
-// later hold has the same fencing token. A hold that has ended after an attempt with an unknown
-// outcome counts as released.
+// An unlock that has reached this node is retried until it takes effect, even if the leader dies, a
+// single node's disk is temporarily full, or the client disconnects. A retry cannot release a newer
+// hold by mistake, because the unlock names a fencing token and no later hold has the same one. If
+// an attempt had an unknown outcome and the retry finds that the hold has ended, the unlock counts
+// as successful.
 
 // backgroundReleaseTimeout is how long a release is retried after its request has failed.
 const backgroundReleaseTimeout = 30 * time.Second
@@ -34,8 +35,10 @@ func isUnknown(err error) bool {
 	return ok && apiErr.OutcomeUnknown
 }
 
-// release sends an unlock to the leader and retries until it gets a response. Holds released by an
-// attempt whose response was lost are added to req.Returned. See resumeLeaderCall for firstAttempt.
+// release sends an unlock to the leader and retries until it gets a response. If an earlier attempt
+// released some holds but its response was lost, their tokens are reported in req.Returned. If
+// firstAttempt is not nil, the first attempt is already in flight, and firstAttempt waits for its
+// result.
 func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began time.Time, firstAttempt func() ([]string, error)) ([]string, error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -84,9 +87,12 @@ func lateReleases(updates []storeapi.Update) []lateRelease {
 	return late
 }
 
-// releaseLater retries req for up to backgroundReleaseTimeout. Later requests at this node for the
-// same holds wait behind its latch. arrivedAt is when the original request reached this node. A
-// hold is not released if its owner has renewed it through another node since then.
+// releaseLater keeps retrying an unlock whose original request has failed, for up to
+// backgroundReleaseTimeout. turn is the unlock's latch, which makes later requests for the same
+// holds at this node wait.
+//
+// arrivedAt is when the original request reached this node. A hold is not released if its owner has
+// renewed it through another node since then.
 func (s *Store) releaseLater(req lateRelease, arrivedAt time.Time, turn *latch.Guard) {
 	ctx, cancel := context.WithTimeout(s.ctx, backgroundReleaseTimeout)
 	defer cancel()
@@ -139,7 +145,9 @@ func (s *Store) releaseUnlessRenewed(ctx context.Context, req lateRelease, age t
 		return errNoLeader()
 	}
 	unlock := table.Command{Op: table.Unlock, UID: req.UID, Tokens: req.Tokens}
-	s.pendingReleases.add(&unlock, 1) // route extensions through the log, behind this release
+	// While the release is in flight, make extensions of these holds go through the log, so that
+	// they cannot overtake it.
+	s.pendingReleases.add(&unlock, 1)
 	defer s.pendingReleases.add(&unlock, -1)
 	req.Tokens = s.engine.NotRenewedSince(req.UID, req.Tokens, time.Now().Add(-age))
 	if len(req.Tokens) == 0 {

@@ -32,11 +32,13 @@ var (
 	_ storeapi.Store = LocalLeader{}
 )
 
-// remoteLeader forwards requests to the leader on another node. It omits the reasons given for
-// administrative actions, because the node that received the request writes the audit log.
+// remoteLeader forwards requests to the leader on another node.
+//
+// RemoveNode, StepDown and Backup do not forward the reason that the operator gave. The reason is
+// needed only for the audit log, which the node that received the request writes.
 type remoteLeader struct {
 	*nodeClient
-	gracePeriod time.Duration // see Lock
+	gracePeriod time.Duration // how long Lock keeps a request queued for a client that may reconnect
 }
 
 // Lock forwards a lock request.
@@ -84,8 +86,9 @@ func (r remoteLeader) Backup(ctx context.Context, w io.Writer) error {
 	return r.Client.Backup(ctx, w, "")
 }
 
-// Force forwards req. It sets MaxVersion, because the client would otherwise look up the current
-// fencing token and narrow the request.
+// Force forwards req to the leader. If req.MaxVersion is zero, Force sets it to "no limit".
+// Otherwise the client library would replace the zero with the key's current fencing token, and the
+// leader would release only the holds up to that token.
 func (r remoteLeader) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	req.MaxVersion = cmp.Or(req.MaxVersion, holdfast.VersionEnd)
 	return r.Client.Force(ctx, req)
@@ -108,7 +111,8 @@ type LocalLeader struct {
 // asLeader returns the service that handles requests on this node while it is the leader.
 func (s *Store) asLeader() LocalLeader { return LocalLeader{s.local, s} }
 
-// StartLock returns a lazy Call, because writing to the log may block.
+// StartLock returns a Call that does nothing until its Wait function runs. It does not start the
+// request right away, because writing to the log may block.
 func (l LocalLeader) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
 	return storeapi.Lazy(l.Lock, req), nil
 }

@@ -14,9 +14,13 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// Revoke implements [storeapi.Store]. Only the leader that issued a grant knows whether another
-// response has delivered it since. After a leader change the holds therefore remain until they
-// expire, unless this node is the former leader that issued the grant.
+// Revoke implements [storeapi.Store]: it takes back a grant whose response did not reach the
+// client.
+//
+// A hold must not be revoked if the client has learned of it from another response, and only the
+// leader that issued the grant knows whether that has happened. After a leader change, Revoke
+// therefore works only on the node that issued the grant. On other nodes, it leaves the holds to
+// expire.
 func (s *Store) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	if s.peers == nil {
 		return s.local.Revoke(ctx, uid, tokens)
@@ -65,9 +69,10 @@ func (r remoteLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.
 	return storeapi.RevokeUnknown, err
 }
 
-// A client may disconnect just as the leader steps down. The former leader knows that the grant was
-// undelivered but can no longer write the revocation, and the new leader would assume that the
-// owner knows about the hold. The former leader therefore hands the revocation to the new one.
+// A client may disconnect just as the leader steps down. The former leader knows that the client
+// never received its grant, but can no longer write the revocation to the log. The new leader can
+// write it, but assumes that the client knows about the hold. The former leader therefore asks the
+// new leader to revoke the grant.
 
 const (
 	stepDownTimeout   = 2 * time.Second // how long to wait for this node to stop leading
@@ -77,10 +82,12 @@ const (
 // Term returns the most recent term in which this node served as the leader.
 func (l replicatedLog) Term() uint64 { return l.s.term.Load() }
 
-// RevokeAtNextLeader asks the next leader to revoke an undelivered grant that this node made as the
-// leader of term. It calls the function unconfirmed to get the holds to revoke. If this node still
-// leads that term after stepDownTimeout, nothing is sent, and the local engine retries the
-// revocation instead.
+// RevokeAtNextLeader asks the next leader to revoke a grant that never reached its client. This
+// node made the grant as the leader of term.
+//
+// It waits in the background until this node no longer leads that term, and then calls unconfirmed
+// to get the holds to revoke. If this node still leads the term after stepDownTimeout, nothing is
+// sent, and the local engine retries the revocation itself.
 func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token) {
 	s := l.s
 	if s.peers == nil || s.ctx.Err() != nil {
@@ -98,19 +105,20 @@ func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed f
 	})
 }
 
-// revokeUnclaimed revokes the grants of an entry that this node appended as the leader of term but
-// applied only after losing leadership. Their clients received no response, or an unknown outcome.
-// As after a server crash, they have the grace period to retry at any node.
+// revokeUnclaimed cleans up grants that no client was told about because this node lost leadership.
+// The grants come from a log entry that this node appended as the leader of term, but applied only
+// after stepping down. Their clients received either no response or an unknown outcome. As after a
+// server crash, the clients have the grace period to retry at any node. After that, revokeUnclaimed
+// asks the next leader to revoke the grants.
 //
-// A hold is never revoked once its owner knows about it, whatever the order of events:
+// A hold is never revoked once its owner knows about it, whichever node told the owner:
 //
-//   - This node delivered none of the holds while it was the leader. The only exception is a
-//     last-moment extension of all of an owner's holds. The lease clock records such an
-//     extension, and those holds are not revoked.
-//   - The next leader keeps a hold once any of its responses has delivered the hold, including a
-//     response to a forwarded request. If the owner asks only after the revocation, it gets a
+//   - This node can have reported such a hold only in a last-moment extension of all of an
+//     owner's holds. It keeps a record of such extensions, and does not revoke those holds.
+//   - The next leader keeps a hold once any of its responses has reported the hold, including a
+//     response to a forwarded request. If the owner retries only after the revocation, it gets a
 //     different fencing token or none.
-//   - Subsequent leaders never revoke the hold, because a predecessor may have delivered it;
+//   - Subsequent leaders never revoke the hold, because a predecessor may have reported it;
 //     see directlyFollowsTerm.
 func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
 	if len(grants) == 0 || s.ctx.Err() != nil {
@@ -120,10 +128,11 @@ func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
 		grants, settled := s.engine.Undelivered(grants)
 		for began := time.Now(); !settled; grants, settled = s.engine.Undelivered(grants) {
 			if time.Since(began) > stepDownTimeout || !timing.Sleep(s.ctx, stateInterval) {
-				return // this node is the leader again
+				return // give up: the store is closing, or this node is the leader again
 			}
 		}
-		// Wait for a leader, because the grace period starts only when clients can reach one.
+		// Give the clients the grace period to retry before revoking their grants. Start that
+		// period only once there is a leader, because no retry can succeed until then.
 		for {
 			if leader, _ := s.raft.LeaderWithID(); leader != "" {
 				break
@@ -159,11 +168,15 @@ func (s *Store) revokeInherited(q peers.Request) peers.Response {
 	if !s.leading.Load() {
 		return again
 	}
+	// Revoke nothing if another node led between the sender and this node. That leader may have
+	// told the owner about the holds.
 	if !s.directlyFollowsTerm(q.Term) {
-		return peers.Response{} // an intermediate leader may have delivered the holds
+		return peers.Response{}
 	}
 	ending := table.Command{Op: table.Unlock, UID: q.UID, Tokens: q.Tokens}
-	s.pendingReleases.add(&ending, 1) // route extensions through the log, behind the revocation
+	// While the revocation is in flight, make extensions of these holds go through the log, so that
+	// they cannot overtake it.
+	s.pendingReleases.add(&ending, 1)
 	defer s.pendingReleases.add(&ending, -1)
 	if undo := s.engine.InheritedRevocation(q.UID, q.Tokens); undo != nil {
 		if _, err := (replicatedLog{s}).Propose(s.ctx, *undo); err != nil {

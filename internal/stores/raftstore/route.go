@@ -15,8 +15,9 @@ type leaderRoute struct {
 	closed  bool          // forwarding has been shut down
 }
 
-// close stops all forwarding. It resets the connections, which tells the leader to reserve the
-// queue positions of the forwarded requests.
+// close stops all forwarding. It closes the connections to the leader with a TCP reset. The leader
+// takes a reset to mean that the clients may reconnect through another node, so it keeps the queue
+// positions of their waiting lock requests.
 func (r *leaderRoute) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -65,8 +65,8 @@ func (s *Store) reconfigure(change func(*raft.ReloadableConfig)) error {
 
 // Snapshot captures the table without blocking; see [table.Snapshot]. Persist does the writing.
 func (m stateMachine) Snapshot() (raft.FSMSnapshot, error) {
-	// If the data directory is lost, Raft would write and prune files in whatever directory is now
-	// at its path.
+	// Take no snapshot if the data directory has been removed or replaced. Raft would write and
+	// delete snapshot files in whatever directory is now at that path.
 	if m.s.disk.IsLost() {
 		return nil, errDataDirLost()
 	}
@@ -76,10 +76,11 @@ func (m stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 // snapshot implements [raft.FSMSnapshot].
 type snapshot struct {
 	*table.Snapshot
-	onDisk func(size int64) // must be called once the snapshot is durable
+	onDisk func(size int64) // records the snapshot's size; call it once the snapshot is durable
 
-	// writeHistory must be called before the sink is closed. After that, Raft may compact log
-	// entries that the history still needs.
+	// writeHistory saves the lock history to its file. Persist must call it before closing the
+	// snapshot's sink, because Raft may then delete the log entries from which unsaved history
+	// would be rebuilt.
 	writeHistory func()
 }
 
@@ -107,7 +108,7 @@ func (s snapshot) Release() {}
 type halfSpeedWriter struct {
 	io.Writer
 	began        time.Time // when the caller started producing the next piece
-	throttleDisk bool      // also count the duration of the write, to halve the disk load
+	throttleDisk bool      // if true, also sleep for as long as the write took, halving the disk load
 }
 
 func (u *halfSpeedWriter) Write(piece []byte) (int, error) {

@@ -65,7 +65,9 @@ func (s *Store) startSingleNode() error {
 // electNow makes the node at address start an election as soon as it is running, instead of waiting
 // for a heartbeat timeout.
 func electNow(address raft.ServerAddress, transport *raft.InmemTransport) {
-	_, caller := raft.NewInmemTransportWithTimeout("", singleNodeTimeout/10) // TimeoutNow waits ten times this timeout
+	// The transport allows a TimeoutNow call ten times its own timeout, so dividing by ten limits
+	// the call to singleNodeTimeout.
+	_, caller := raft.NewInmemTransportWithTimeout("", singleNodeTimeout/10)
 	caller.Connect(address, transport)
 	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	_ = caller.TimeoutNow(singleNodeID, address, request, new(raft.TimeoutNowResponse)) // a failure only delays the election
@@ -77,8 +79,9 @@ func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 	if err := node.Valid(); err != nil {
 		return err
 	}
-	// Listen first. Writing the identity assigns the directory to this node permanently, so it must
-	// not happen if the port cannot be opened.
+	// Open the peer port before calling identify. identify writes the identity file, which assigns
+	// the directory to this node permanently, and that must not happen if the port cannot be
+	// opened.
 	s.peers = peers.New(peers.Options{
 		Address: node.PeerAddr, Listen: cmp.Or(node.PeerListen, node.PeerAddr), Logger: s.options.Logger,
 		Network: cmp.Or[peers.Network](node.network, peers.TCP{TLS: node.TLS}),
@@ -100,7 +103,9 @@ func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 	timeout := node.electionTimeout()
 	config.LeaderLeaseTimeout = timeout
 	s.members.admitted.Store(identity.Bootstrapped || identity.Admitted || len(s.disk.Members) > 0)
-	mayCampaign := s.members.admitted.Load() && s.disk.Last >= identity.Since // the condition of logHasAdmission
+	// The node may start elections only if it has been admitted and its log has reached the entry
+	// that admitted it. logHasAdmission checks the same condition once Raft is running.
+	mayCampaign := s.members.admitted.Load() && s.disk.Last >= identity.Since
 	if !mayCampaign {
 		timeout = disabledElectionTimeout
 	}
@@ -255,7 +260,8 @@ func (s *Store) replaceTable(t *table.Table) {
 // single node becomes a cluster node, or when the only member changes its address. If the process
 // exits partway through, the next start repeats the change.
 func (s *Store) renameMember(config *raft.Config, transport raft.Transport, self raft.Server) error {
-	// RecoverCluster replays the log to take a snapshot, so give it a throwaway table.
+	// RecoverCluster replays the whole log into the state machine in order to take a snapshot. Give
+	// it a temporary store, so that the replay does not change the real table.
 	temporary := &Store{options: s.options, engine: engine.New(0), disk: s.disk}
 	temporary.options.HistoryBytes = -1
 	err := raft.RecoverCluster(config, stateMachine{temporary}, s.disk.Log, s.disk.Terms, s.disk.Snapshots, transport,

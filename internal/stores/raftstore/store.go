@@ -118,11 +118,11 @@ type Options struct {
 	// Node configures the store as a cluster node. Nil means a single node.
 	Node *Node
 
-	reportLevel0     bool // for tests: report level 0, like releases that predate levels
-	allowLevel0Peers bool // for tests: accept peers that report level 0
+	reportLevel0     bool // for tests: report feature level 0, as the oldest releases do
+	allowLevel0Peers bool // for tests: accept peers that report feature level 0
 
 	restoring   bool   // Restore is creating the directory from a backup
-	serviceName string // the service name in that backup, if any
+	serviceName string // the service name stored in the backup being restored, if any
 
 	neverPause  bool                                     // for benchmarks: disables entryPause
 	openStorage func(disk.Options) (disk.Storage, error) // for tests; nil means disk.OpenStorage
@@ -222,10 +222,10 @@ type Store struct {
 
 	versions        versions
 	failed          chan error      // see Failed
-	inFlight        atomic.Int64    // number of commands in flight, except locks that do not wait
+	inFlight        atomic.Int64    // commands in flight, not counting Lock commands that do not wait
 	pendingReleases pendingReleases // commands in flight that may end holds
 	latches         latch.Manager   // orders requests that are not in the log yet, by owner and key
-	leading         atomic.Bool     // serving as the leader: the table is current and the lease clock runs
+	leading         atomic.Bool     // true while serving as the leader, with an up-to-date table
 	term            atomic.Uint64   // the most recent term in which leading was true
 	caughtUp        atomic.Bool     // see catchUp
 
@@ -355,9 +355,10 @@ func (s *Store) Close() error {
 	return err
 }
 
-// Stop transfers leadership, so that the other nodes need not wait for an election timeout, and
-// then ends all waiting requests and watches. The requests' queue positions stay reserved for the
-// grace period.
+// Stop prepares the store for shutdown. If this node is the leader, Stop first transfers
+// leadership, so that the other nodes need not wait for an election timeout. It then ends all
+// watches and all waiting lock requests. Each waiter's position in the queue stays reserved for
+// Options.GracePeriod, so that its client can reconnect.
 func (s *Store) Stop() {
 	s.stopOnce.Do(func() {
 		if s.peers != nil && s.leading.Load() && len(s.members.servers()) > 1 {

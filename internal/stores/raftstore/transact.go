@@ -42,8 +42,8 @@ func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.
 	return callLeader(ctx, s, r, call)
 }
 
-// isRetryable reports whether a retry could tell from the current holds whether an earlier attempt
-// succeeded.
+// isRetryable reports whether a transaction with these changes may be retried after an attempt with
+// an unknown outcome. It may if the current holds will show whether that attempt succeeded.
 //
 // A transaction never takes effect twice, because it changes the values that it compares. However,
 // a changed note does not show who changed it: two clients may both increment a counter from 1 to
@@ -54,10 +54,12 @@ func isRetryable(changes []storeapi.Update) bool {
 	return slices.ContainsFunc(changes, storeapi.Update.CreatesHold) || !slices.ContainsFunc(changes, replaces)
 }
 
-// independentReleases returns the releases in t that may be retried in the background after the
-// outcome of t has been reported as unknown. That is allowed only if t does nothing except release
-// holds and create the marker holds that record those releases. Releases that depend on another
-// key, or that accompany a change to another hold, must not take effect on their own.
+// independentReleases returns the releases in t that are safe to retry in the background, without
+// the rest of t, after t has failed with an unknown outcome.
+//
+// It returns nil unless t only releases holds and creates holds that signal those releases to other
+// clients (see Transaction.Keep). If t also compares another key or changes another hold, its
+// releases must not take effect on their own.
 func independentReleases(t *storeapi.Transaction) []storeapi.Update {
 	if !t.Keep {
 		return nil
@@ -96,8 +98,8 @@ func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transactio
 			return taken && h.UID == t.Owner || h.UID == u.UID && h.Version == u.Token.Version && (u.Release || h.Note == cmp.Or(u.NewNote, u.Note))
 		})
 		switch {
-		// There is nothing to check: t only required this key to be free, and it may have been
-		// locked since.
+		// This change only required the key to be free. The key's current state says nothing about
+		// the earlier attempt, because another client may have locked the key since.
 		case u.UID == "" && !taken:
 		case (held >= 0) == u.Release:
 			return storeapi.TransactionResult{}, errEarlierAttempt()
@@ -108,7 +110,8 @@ func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transactio
 	if done.Tokens == nil {
 		return done, nil
 	}
-	// The extension marks the new holds as delivered, so that they are not revoked later.
+	// The earlier attempt created holds, but its response was lost, so the leader may revoke them
+	// as undelivered. Extend them, which tells the leader that their owner knows about them.
 	extension, err := l.Extend(ctx, holdfast.ExtendRequest{UID: t.Owner, Tokens: done.Tokens, Exp: time.Millisecond})
 	if err == nil && len(extension.Lost) > 0 {
 		err = errEarlierAttempt()
@@ -133,11 +136,12 @@ func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (sto
 	return result, err
 }
 
-// transactAsUpdate is the fallback for errNoTransactions: it sends t to updatePath instead. A
-// leader running release 6b439c89 accepts updates of existing holds even when it rejects
-// transactions. Redis clients can therefore renew and release their locks while one node is down
-// during a rolling upgrade. That leader does not apply several updates atomically, so t must
-// contain exactly one change.
+// transactAsUpdate sends t to the leader as a plain update (updatePath). It is the fallback when
+// the leader runs the older release 6b439c89 and has rejected t with errNoTransactions.
+//
+// Such a leader still accepts updates of existing holds. Redis clients can therefore renew and
+// release their locks while one node is down during a rolling upgrade. It does not apply several
+// updates atomically, so t must contain exactly one change.
 func (r remoteLeader) transactAsUpdate(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	if len(t.Changes) != 1 || t.Changes[0].UID == "" || t.Floor > 0 {
 		return storeapi.TransactionResult{}, holdfast.Unavailable(nil,

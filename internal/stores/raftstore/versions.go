@@ -20,25 +20,28 @@ import (
 // entry that is being written anyway, so it precedes every grant and costs no extra write.
 
 const (
-	// raiseInterval is the minimum time between two raises of the counter within a term. One raise
-	// per term is not enough: a virtual machine that is restored together with its memory continues
-	// in the same term, and only its wall clock shows that time has passed.
+	// raiseInterval is how often, at most, the leader raises the fencing token counter to its wall
+	// clock within one term. Raising it once per term would not be enough: a virtual machine that
+	// is rolled back together with its memory continues in the same term, and only its wall clock
+	// shows that time has passed.
 	raiseInterval = time.Second
 
-	// maxClockLead is how far the wall clock may be ahead of the last entry and still be trusted.
-	// The counter can never be lowered again, so a clock that may be wrong is ignored.
+	// maxClockLead is how far the wall clock may be ahead of the last log entry's time and still be
+	// trusted. The fencing token counter is not raised to a clock that is further ahead, because
+	// that clock may be wrong and the counter can never be lowered again.
 	maxClockLead = 365 * 24 * time.Hour
 )
 
-// firstRelease is a lower bound for valid entry times, in Unix milliseconds. Machines without a
-// clock battery boot in 1970 or 2000.
+// firstRelease is the earliest time, in Unix milliseconds, that a log entry can really have been
+// written. An earlier timestamp comes from a wrong clock: machines without a clock battery boot in
+// 1970 or 2000.
 var firstRelease = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 
 // versions holds the state that decides when to raise the fencing token counter.
 type versions struct {
 	lastRaise        atomic.Pointer[versionRaise] // last RaiseVersion applied by this process
 	latest           atomic.Int64                 // latest plausible entry time in Unix milliseconds; zero if unknown
-	clockImplausible bool                         // the warning has been logged; owned by writeEntries
+	clockImplausible bool                         // floorAt has warned about the clock; used only by writeEntries
 }
 
 // versionRaise records a RaiseVersion command that has been applied.
@@ -47,8 +50,9 @@ type versionRaise struct {
 	floor uint64
 }
 
-// applied records the time at which entry was appended. If floor is not zero, it also records that
-// the entry raised the counter to floor.
+// applied is called for each log entry that is applied. It remembers when the entry was appended,
+// so that later clock readings can be checked for plausibility. If floor is not zero, applied also
+// records that the entry raised the fencing token counter to floor.
 func (v *versions) applied(entry *raft.Log, floor uint64) {
 	if floor != 0 {
 		v.lastRaise.Store(&versionRaise{entry.Term, floor})

@@ -35,14 +35,14 @@ type Disk struct {
 	Last    uint64         // index of the last entry at the time of Open
 
 	checked *table.Table // the newest snapshot's table, cached for ReadSnapshot
-	newest  string       // ID of that snapshot
+	newest  string       // ID of the snapshot from which checked was read
 }
 
 // Options configure [Open].
 type Options struct {
 	Dir           string
 	Logger        *slog.Logger
-	SnapshotBytes int64 // passed to NewLog as its limit
+	SnapshotBytes int64 // maximum growth of the log between snapshots, in bytes
 	Restoring     bool  // open the directory even if a restore is unfinished
 
 	OpenStorage func(Options) (Storage, error) // for tests; nil means OpenStorage

@@ -68,7 +68,8 @@ func isSyncUnsupported(err error) bool {
 
 // BootstrapError wraps a failure to write the first log entry, and adds advice if the disk is full.
 func BootstrapError(err error) error {
-	// Raft flattens the cause into text, so errors.Is is not enough.
+	// Raft includes only the text of the underlying error, so errors.Is may not detect a full disk.
+	// Search the message as well.
 	full := isFull(err) || strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), errQuota.Error())
 	err = fmt.Errorf("the data directory cannot be written: %w", err)
 	if full {

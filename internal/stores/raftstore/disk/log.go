@@ -13,9 +13,10 @@ import (
 // snapshot is due.
 //
 // Raft triggers snapshots by entry count, regardless of size. A busy store writes entries of about
-// 40 KB, so 65,536 of them would fill 2 GiB and take minutes to replay. A snapshot is therefore
-// also due when the log has grown by the size of the previous snapshot. Startup then reads about as
-// much log as snapshot, and snapshots take about 2% of the time spent writing entries.
+// 40 KB, so the default of 65,536 entries would fill 2 GiB and take minutes to replay. Log
+// therefore also signals a snapshot when the log has grown by the size of the previous snapshot.
+// With that rule, a restart reads about equal amounts of log and snapshot data, and snapshots take
+// about 2% as much time as writing entries.
 type Log struct {
 	raft.LogStore
 	WriteBegan atomic.Int64     // start of the current write in Unix nanoseconds; zero if idle
@@ -42,7 +43,7 @@ func NewLog(logs raft.LogStore, limit int64) *Log {
 	return &Log{LogStore: logs, WriteTime: stats.NewHistogram(stats.Latencies), Jitter: 1, limit: limit, Due: make(chan struct{}, 1)}
 }
 
-// Limit returns the value of Grown at which a snapshot is due.
+// Limit returns the number of bytes by which the log may grow before the next snapshot is due.
 func (l *Log) Limit() int64 {
 	return int64(l.Jitter * float64(min(l.limit, max(minSnapshotGrowth, l.snapshot.Load()))))
 }
@@ -103,9 +104,9 @@ type Stall struct {
 	seen    time.Duration
 }
 
-// Observe takes a sample and returns how long the running operation has been observed so far. It
-// must be called about once per interval. operationID identifies the running operation, and is zero
-// if there is none.
+// Observe returns for how long the current operation has been running, as far as the calls of
+// Observe have seen it. It must be called about once per interval, with the current time.
+// operationID identifies the running operation, and is zero if there is none.
 func (s *Stall) Observe(operationID int64, now time.Time, interval time.Duration) time.Duration {
 	if operationID == 0 || operationID != s.current {
 		s.current, s.seen = operationID, 0

@@ -17,15 +17,18 @@ import (
 // IsLost reports whether the data directory's path no longer leads to the files that are open.
 func (d *Disk) IsLost() bool { return d.Lost != nil && d.Lost() }
 
-// newLostCheck returns the function for Storage.Lost. The function watches the log's metadata file,
-// which bbolt keeps open and locked while the directory is in use. Errors other than a missing file
-// do not count as a loss.
+// newLostCheck returns a function, for use as Storage.Lost, that reports whether the data directory
+// dir has been removed or replaced. The function checks that the log's metadata file is still the
+// same file. It uses that file because bbolt keeps it open and locked while the directory is in
+// use. Errors other than a missing file do not count as a loss.
 //
-// newLostCheck returns nil if the absolute path is inaccessible, or if the file has no stable
-// identity, as on some network file systems.
+// newLostCheck returns nil if such a check is impossible: the file's absolute path is inaccessible,
+// or the file has no stable identity, as on some network file systems.
 func newLostCheck(dir string) func() bool {
 	path := filepath.Join(dir, "log", metadb.FileName)
-	if absolute, err := filepath.Abs(path); err == nil { // the working directory might be moved as well
+	// Use an absolute path, because a relative one would still lead to the file after the working
+	// directory had been moved together with the data directory.
+	if absolute, err := filepath.Abs(path); err == nil {
 		path = absolute
 	}
 	opened, err := os.Stat(path)

@@ -19,7 +19,8 @@ func IsReadOnly(err error) bool {
 // The copy is needed because opening the log and the snapshots writes to them. The caller must
 // delete it.
 func CopyReadOnly(dir string) (to string, err error) {
-	// A server may still be running on a disk that has become read-only.
+	// Fail if another process has locked the directory. A server may still be running in it, even
+	// though the disk has become read-only.
 	lock, err := os.Open(filepath.Join(dir, "LOCK"))
 	if err == nil {
 		defer lock.Close()

@@ -12,11 +12,14 @@ import (
 // services. The name survives restarts, restores, and the conversion of a single server to a
 // cluster:
 //
-//  - A single server stores it in the stable store, next to Raft's keys. Backups include it.
-//  - A cluster that starts from a named state is called NAME.RANDOM, so every node can derive the
-//    service name from its identity. The random suffix distinguishes clusters that started from
-//    the same state, such as a cluster and one restored from its backup.
-//  - Any other cluster has a name without a dot, which is also its service name.
+//  - A single server stores the service name in the stable store, next to Raft's keys. Backups
+//    include it.
+//  - If a cluster is created from data that already has a service name, the cluster is named
+//    SERVICE.RANDOM, so every node can derive the service name from the cluster name. The random
+//    suffix distinguishes clusters that were created from the same data, such as a cluster and one
+//    restored from its backup.
+//  - If a cluster is created from data without a service name, the cluster name has no dot and
+//    also serves as the service name.
 
 // keyService is the stable store's key for the service name.
 var keyService = []byte("Service")

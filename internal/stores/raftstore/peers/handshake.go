@@ -16,9 +16,10 @@ import (
 //
 //	holdfast/1 PURPOSE CLUSTER FROM TO
 //
-// The response is the line "ok", or "no" followed by a reason. The handshake ensures that a node
-// never handles a message meant for another cluster or for a previous node at its address. FROM is
-// used only in messages.
+// FROM and TO are the IDs of the sending and the receiving node. The response is the line "ok", or
+// "no" followed by a reason. The handshake ensures that a node never handles a message meant for
+// another cluster or for a previous node at its address. FROM is not checked; it only appears in
+// log and error messages.
 type Handshake struct{ Purpose, Cluster, From, To string }
 
 // Values of Handshake.Purpose.
@@ -94,7 +95,8 @@ func (p *Port) Dial(ctx context.Context, purpose string, node raft.ServerAddress
 		return conn, nil
 	}
 	conn.Close()
-	// A dial error tells the client that no request was sent.
+	// Report the failure as a "dial" error, from which an HTTP client can tell that no request was
+	// sent.
 	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 }
 

@@ -25,14 +25,14 @@ type Port struct {
 	options     Options
 	cluster, id string // this node's cluster and ID; see Identify
 
-	raft           *listener // receives the ForRaft connections; api receives ForAPI
+	raft           *listener // yields the connections whose purpose is ForRaft
 	api            *listener
 	handler        func(Request) Response
 	rpcCtx         context.Context  // RPCs are served until it is done
 	onOtherCluster func(*Handshake) // called when a node of another cluster connects; may be nil
 	socket         net.Listener
 	accepted       chan net.Conn // connections that are waiting for their handshake to be read
-	moved          sync.Map      // node ID → current host:port, which may be newer than the log's
+	moved          sync.Map      // node ID → host:port found by FindMoved; may be newer than Raft's
 	rejectionLog   logs.Throttle // rate-limits log lines about rejected connections
 
 	running sync.WaitGroup

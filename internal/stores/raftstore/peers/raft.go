@@ -12,7 +12,8 @@ import (
 // Address returns a node's Raft address, which has the form id@host:port.
 func Address(id, address string) raft.ServerAddress { return raft.ServerAddress(id + "@" + address) }
 
-// SplitAddress is the inverse of Address. For a single node, address is empty.
+// SplitAddress splits a Raft address of the form id@host:port into the node ID and host:port. A
+// server that is not part of a cluster has no host:port, so address is empty.
 func SplitAddress(node raft.ServerAddress) (id, address string) {
 	id, address, _ = strings.Cut(string(node), "@")
 	return id, address

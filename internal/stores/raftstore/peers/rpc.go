@@ -32,7 +32,7 @@ type Request struct {
 
 	UID    string           `json:"uid,omitempty"`    // release, revoke: the owner
 	Tokens []holdfast.Token `json:"tokens,omitempty"` // release, revoke: the owner's holds
-	Age    time.Duration    `json:"exp,omitempty"`    // release: time since the unlock arrived
+	Age    time.Duration    `json:"exp,omitempty"`    // release: how long ago the sender received the unlock
 	Note   string           `json:"note,omitempty"`   // release: if set, the note that the hold must have
 
 	Term uint64 `json:"term,omitempty"` // revoke: the sender's last term as leader
@@ -48,7 +48,7 @@ const (
 	OpTerm   = "term"   // report this node's current term
 
 	OpRevoke  = "revoke"  // to the leader: revoke a former leader's undelivered grant
-	OpRelease = "release" // to the leader: release holds not renewed within Age
+	OpRelease = "release" // to the leader: release holds, except those renewed in the last Request.Age
 )
 
 // NewReleaseRequest returns an OpRelease request for req. age is the time since the unlock arrived

@@ -3,16 +3,18 @@ package raftfix
 import "github.com/hashicorp/raft"
 
 // withoutCompacted returns req without the entries that this node has already compacted into a
-// snapshot. It also applies capCommitIndex.
+// snapshot. It also limits the commit index of req; see capCommitIndex.
 //
 // When a follower's responses are lost, the leader resends entries that the follower may have
 // compacted in the meantime. hashicorp/raft v1.7.3 then responds that it lacks the preceding entry.
 // The leader backs up further and further, and finally resends its first entry forever.
 //
-// Skipping the consistency check is safe, because entries in a snapshot are committed, and every
-// leader that Raft still accepts has the same ones.
+// To prevent that, the returned request makes Raft skip its check of the preceding entry. This is
+// safe because entries in a snapshot are committed, so every leader that Raft still accepts has the
+// same entries.
 //
-// Raft may compact the log concurrently and reject the message after all. The leader then retries.
+// Raft may compact more of the log concurrently and reject the request after all. The leader then
+// retries.
 func (t *Transport) withoutCompacted(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	first, err := t.options.Log.FirstIndex()
 	if err != nil || first > 0 && req.PrevLogEntry >= first {
@@ -29,10 +31,11 @@ func (t *Transport) withoutCompacted(req *raft.AppendEntriesRequest) *raft.Appen
 	if n := len(rest.Entries); n > 0 {
 		known = rest.Entries[n-1].Index
 	}
-	// Cap the commit index as capCommitIndex does. The snapshot is committed, and Raft checks the
-	// remaining entries.
+	// Let the follower commit only entries that are known to match the leader's log; see
+	// capCommitIndex. All entries up to the index known do match: those in the snapshot are
+	// committed, and Raft compares the remaining ones with the message.
 	rest.LeaderCommitIndex = min(req.LeaderCommitIndex, known)
-	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0 // disables the consistency check
+	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0 // makes Raft skip its check of the preceding entry
 	return &rest
 }
 

@@ -11,9 +11,12 @@ import (
 // and may be committed. The transport therefore passes a snapshot to Raft only if the node needs
 // it.
 
-// awaitRaft waits until Raft has handled all earlier messages, by sending it an empty message and
-// ignoring the resulting error. Without this barrier, Raft could append the snapshot's entries and
-// newer ones just after hasSnapshot has inspected the log.
+// awaitRaft waits until Raft has handled all earlier messages. It does so by sending Raft an empty
+// message and waiting for the error response.
+//
+// It must be called before hasSnapshot. Otherwise hasSnapshot could find that the log lacks the
+// entries of an offered snapshot just before Raft appends them, and installing the snapshot would
+// then discard those entries and any newer ones.
 func (t *Transport) awaitRaft() {
 	resp := make(chan raft.RPCResponse, 1)
 	select {
@@ -27,10 +30,10 @@ func (t *Transport) awaitRaft() {
 	}
 }
 
-// hasSnapshot reports whether this node already has the contents of the offered snapshot. It does
-// if it has applied an equal or newer snapshot, or if its log contains the snapshot's last entry
-// and hence all earlier ones. If hasSnapshot returns an error, Raft must not install the snapshot
-// either.
+// hasSnapshot reports whether this node already has the contents of the snapshot that the leader
+// offers in req. That is the case if the node has applied an equal or newer snapshot, or if its log
+// contains the snapshot's last entry and hence all earlier ones. The caller must pass the snapshot
+// to Raft only if hasSnapshot returns false and no error.
 func (t *Transport) hasSnapshot(req *raft.InstallSnapshotRequest) (bool, error) {
 	term, err := t.options.Terms.GetUint64(KeyCurrentTerm)
 	if err != nil || req.Term < term {
@@ -41,8 +44,8 @@ func (t *Transport) hasSnapshot(req *raft.InstallSnapshotRequest) (bool, error) 
 	if missing == nil && entry.Term == req.LastLogTerm {
 		return true, nil
 	}
-	// Check the snapshots after the log, because Raft may compact entries into a snapshot at any
-	// time.
+	// Look at the local snapshots only after looking at the log. Raft may move entries from the log
+	// into a snapshot at any time, so the opposite order could miss the entry in both places.
 	if newest, err := t.newestApplied(); err == nil && newest != nil && newest.Index >= req.LastLogIndex {
 		return true, nil
 	}
@@ -81,9 +84,10 @@ func (t *Transport) newestApplied() (*raft.SnapshotMeta, error) {
 	return nil, nil
 }
 
-// acceptSnapshot sends the response that Raft would send after installing the snapshot. If this
-// node has not seen the leader's term yet, the response is a failure, and the leader retries after
-// a heartbeat has announced the term.
+// acceptSnapshot responds to the leader as if its snapshot had been installed, without installing
+// it. It is used when this node already has the snapshot's contents. If this node has not seen the
+// leader's term yet, the response is a failure, and the leader retries after a heartbeat has
+// announced the term.
 func (t *Transport) acceptSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	respond(rpc, func() (any, error) {
 		term, err := t.options.Terms.GetUint64(KeyCurrentTerm)

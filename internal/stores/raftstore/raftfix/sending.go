@@ -15,14 +15,18 @@ var errDeposed = errors.New("this node no longer leads in that term")
 // errLaterTerm is the response to a message whose entries have a later term than its sender.
 var errLaterTerm = errors.New("the message has entries of a later term than its leader's")
 
-// In hashicorp/raft v1.7.3, the leader runs a replication goroutine for each follower. It reads
-// entries one by one without a lock, and can outlive the leadership by up to 15 s. If the next
-// leader replaces the tail of this node's log in that time, a message can mix entries from both
-// logs. A follower that has not seen the new term accepts it. Later leaders check only the last
-// entry, which matches, so they never repair the entries before it.
+// A deposed leader must stop sending entries, or it can corrupt a follower's log.
 //
-// A message is therefore sent only while its term is still the term on disk. Raft persists a new
-// term before it changes the log for the next leader, so such a message was read from the old log.
+// In hashicorp/raft v1.7.3, the leader runs a replication goroutine for each follower. The
+// goroutine reads entries one by one without a lock, and can outlive the leadership by up to 15 s.
+// If the next leader replaces the tail of this node's log in that time, one message can mix old and
+// new entries. A follower that has not seen the new term accepts that message. Later leaders
+// compare only the follower's last entry, which matches, so they never repair the wrong entries
+// before it.
+//
+// The transport therefore sends a message only if the message's term is still the term on disk.
+// Raft persists a new term before it changes the log for the next leader, so an unchanged term
+// proves that the whole message was read from the old log.
 
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if err := t.maySend(req.Term); err != nil {
@@ -41,14 +45,15 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 
 var errCommitStalled = errors.New("this leader's entries have not reached a quorum for too long; stepping down")
 
-// maySend returns an error if this node must not send messages as the leader of term.
+// maySend returns an error if this node must not send messages as the leader of term. There are
+// three such cases:
 //
-// It must not send after stepping down, even if no later term has started. The heartbeat goroutines
-// also outlive the leadership, and every heartbeat delays the next election.
-//
-// It must not send while its entries fail to commit. A wrong MTU or a firewall can drop large
-// messages and let small ones through. In hashicorp/raft v1.7.3, successful heartbeats would keep
-// such a leader in office while every lock request fails.
+//   - The node has stepped down, even if no later term has started. Raft's heartbeat goroutines
+//     keep running after that, and each heartbeat would delay the next election.
+//   - The node has lost its data directory.
+//   - The node's entries fail to commit. A wrong MTU or a firewall can drop large messages and let
+//     small ones through. In hashicorp/raft v1.7.3, successful heartbeats would keep such a node
+//     the leader while every lock request fails.
 func (t *Transport) maySend(term uint64) error {
 	r := t.raft.Load()
 	switch {

@@ -35,7 +35,8 @@ func NewStable(closing context.Context, logger *slog.Logger, store raft.StableSt
 	return &stableStore{StableStore: store, closing: closing, logger: logger}
 }
 
-// Set durably stores value. After a vote's candidate, it also writes the buffered vote term.
+// Set durably stores value under key. If key is KeyVoteCandidate, Set then also writes the term of
+// that vote, which SetUint64 has held back.
 func (s *stableStore) Set(key, value []byte) error {
 	err := s.StableStore.Set(key, value)
 	if err == nil && bytes.Equal(key, KeyVoteCandidate) {
@@ -44,7 +45,8 @@ func (s *stableStore) Set(key, value []byte) error {
 	return err
 }
 
-// SetUint64 durably stores value, except that it only buffers a vote's term for Set to write.
+// SetUint64 durably stores value under key. The exception is the term of a vote (KeyVoteTerm): it
+// is only kept in memory, and Set writes it after the vote's candidate.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	if bytes.Equal(key, KeyVoteTerm) {
 		s.voteTerm = value

@@ -48,8 +48,8 @@ func (t *Terms) SetUint64(key []byte, value uint64) error {
 		return t.StableStore.SetUint64(key, value)
 	}
 	if value == t.term.Load() {
-		// Return without locking. The heartbeat handler rewrites the current term from within
-		// withTerm, which already holds the lock.
+		// The term is unchanged, so there is nothing to write. Taking the lock here could deadlock:
+		// Raft's heartbeat handler stores the unchanged term while withTerm holds the lock.
 		return nil
 	}
 	t.lock <- struct{}{}

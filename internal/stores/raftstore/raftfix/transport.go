@@ -42,9 +42,9 @@ type Options struct {
 	// log has reached index since.
 	Admission func() (since uint64, admitted bool)
 
-	// Conflict is called when the tail of the log turns out never to have been committed. Its
-	// arguments are the index of the last log entry and the index of the leader's snapshot, at
-	// which the tail starts. Raft cannot continue without a restart.
+	// Conflict is called when a snapshot from the leader shows that the last entries of this node's
+	// log were never committed. The uncommitted entries run from the index snapshot to the index
+	// last. Raft cannot continue without a restart.
 	Conflict func(last, snapshot uint64)
 
 	// CommitStalled reports whether this leader has been unable to commit for too long. It may be
@@ -68,7 +68,8 @@ func NewTransport(network Network, options Options) *Transport {
 	return t
 }
 
-// Started gives the transport access to r, which can only be created after the transport.
+// Started must be called with the Raft instance that uses this transport. NewTransport cannot take
+// r as an argument, because creating r requires the transport.
 func (t *Transport) Started(r *raft.Raft) { t.raft.Store(r) }
 
 func (t *Transport) Consumer() <-chan raft.RPC { return t.received }
@@ -126,7 +127,8 @@ func (t *Transport) receive() {
 	}
 }
 
-// A node that has lost its data directory must not campaign, so both kinds of vote request fail.
+// A node that has lost its data directory must not become the leader, so RequestVote and
+// RequestPreVote both fail on such a node.
 
 func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if t.options.dataDirLost() {
@@ -151,8 +153,9 @@ func (t *Transport) Campaign() {
 	}
 }
 
-// respond sends the result of resp for a message that is not passed to Raft. If the message has a
-// data stream, respond first drains it in a new goroutine, because the sender may stall.
+// respond replies to rpc in place of Raft, with the response that the function resp returns. If rpc
+// carries snapshot data, respond first reads and discards the data. It does that in a new
+// goroutine, because the sender may stall.
 func respond(rpc raft.RPC, resp func() (any, error)) {
 	if rpc.Reader == nil {
 		rpc.Respond(resp())

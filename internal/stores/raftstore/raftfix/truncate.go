@@ -39,8 +39,9 @@ func (l *truncatedLog) IsMonotonic() bool {
 	return ok && inner.IsMonotonic()
 }
 
-// DeleteRange deletes entries. It retries only when clearing the whole log, because Raft handles
-// the other errors correctly.
+// DeleteRange deletes the entries from first to last. If the range covers the whole log, a failed
+// deletion is retried until it succeeds, because Raft would carry on as if the log were empty. For
+// any other range, DeleteRange returns the error, which Raft handles correctly.
 func (l *truncatedLog) DeleteRange(first, last uint64) error {
 	drop := func() error { return l.LogStore.DeleteRange(first, last) }
 	begin, err := l.FirstIndex()

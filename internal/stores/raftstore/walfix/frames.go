@@ -71,9 +71,12 @@ func readCompleteWrites(file io.Reader) (complete writes, err error) {
 	return complete, err
 }
 
-// readWrite reads the next write from r. Offsets in w are relative to the start of the write. w.end
-// is zero if the write is invalid, and err is io.EOF if it is cut off. sum must already include any
-// data that the checksum covers before the first frame, namely the file header.
+// readWrite parses the next write from r. A write is a sequence of frames that ends with a commit
+// frame. The offsets in the result w are relative to the start of the write. If the write is
+// invalid, w.end is zero. If it is cut off, err is io.EOF.
+//
+// sum accumulates the write's checksum. The checksum of a segment's first write also covers the
+// file header, so for that write the caller must add the header to sum beforehand.
 func readWrite(r *bufio.Reader, sum hash.Hash32) (w writes, err error) {
 	for at := 0; ; {
 		header, err := r.Peek(frameHeader)
@@ -127,9 +130,10 @@ func readData(file io.Reader) (data []byte, err error) {
 	}
 }
 
-// hasCompleteWrite reports whether rest, which starts with an incomplete write, contains a complete
-// write further on. A write starts only after the previous one is durable, so in that case the
-// incomplete write is corruption and not the result of a crash.
+// hasCompleteWrite distinguishes corruption from a write that a crash interrupted. rest is segment
+// data that starts with an incomplete write, and hasCompleteWrite reports whether a complete write
+// follows it. If one does, the data is corrupt: a write starts only after the previous one is
+// durable, so a crash can interrupt only the last write.
 func hasCompleteWrite(rest []byte) bool {
 	r := bufio.NewReader(nil)
 	for at := frameHeader; at+frameHeader <= len(rest); at += frameHeader {

@@ -65,14 +65,14 @@ func (m *metaStore) sealsTail(state types.PersistentState) bool {
 func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
-		if recover() != nil { // bbolt v1.3.6 follows the offsets in a corrupt file unchecked
+		if recover() != nil { // bbolt v1.3.6 can panic when it reads a corrupt file
 			err = fmt.Errorf("%s is damaged", metadb.FileName)
 		}
 	}()
 	state, err = m.BoltMetaDB.Load(dir)
 	if !durable.SyncsDirs && errors.Is(err, fs.ErrPermission) {
-		// On Windows, the first call created the file and failed only to sync the directory. The
-		// second call finds the file.
+		// On Windows, Load creates a missing metadata file and then fails, because directories
+		// cannot be synced there. Call it again: this time the file exists, so no sync is needed.
 		state, err = m.BoltMetaDB.Load(dir)
 	}
 	if err != nil || len(state.Segments) == 0 {
@@ -103,8 +103,9 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	if complete.index == 0 {
 		return state, nil
 	}
-	// The segment is sealed, but a crash prevented recording that. raft-wal would neither append to
-	// it nor start a new one, so complete the rotation here.
+	// The last segment's file is sealed (closed to further entries), but a crash kept that from
+	// being recorded in the metadata. raft-wal would neither append to the segment nor start a new
+	// one, so record the seal and add the next segment here.
 	newest.SealTime, newest.IndexStart, newest.MaxIndex = time.Now(), uint64(complete.index), newest.BaseIndex+uint64(complete.entries)-1
 	state.Segments = append(state.Segments, types.SegmentInfo{
 		ID: state.NextSegmentID, BaseIndex: newest.MaxIndex + 1, MinIndex: newest.MaxIndex + 1,
@@ -115,8 +116,9 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	return state, m.BoltMetaDB.CommitState(state)
 }
 
-// zeroRange durably overwrites length bytes at offset with zeros. A torn write must be erased
-// because raft-wal treats a segment as sealed if it finds part of the sealing write.
+// zeroRange durably overwrites length bytes at offset in the named file with zeros. It is used to
+// erase a write that a crash left incomplete. If that write was sealing the segment, raft-wal would
+// otherwise take its remains for a complete seal.
 func zeroRange(name string, offset, length int) error {
 	file, err := os.OpenFile(name, os.O_WRONLY, 0)
 	if err != nil {

@@ -24,7 +24,7 @@ type segmentFiler struct {
 
 func (s segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	tail := &tailSegment{filer: s, info: info}
-	tail.writer() // on failure, the first append tries again
+	tail.writer() // try to create the file now; if that fails, the first append tries again
 	return tail, nil
 }
 
@@ -67,10 +67,11 @@ func (s segmentFiler) Delete(base, id uint64) error {
 	return err
 }
 
-// tailSegment is the segment to which entries are appended. If its file could not be created yet,
-// it behaves like an empty segment.
+// tailSegment is the last file of the log, to which entries are appended. If the file could not be
+// created yet, it behaves like an empty segment.
 //
-// It also recovers from a failed seal. raft-wal seals the segment before truncating its tail, and
+// tailSegment also recovers from a failure to seal the segment, that is, to write the index that
+// closes it. raft-wal seals the segment before it deletes entries from the end of the log, and
 // v0.4.2 treats a failed seal as written. The segment would then reject all entries, a second seal
 // would succeed without writing anything, and the next start would find a corrupt log. After a
 // failed seal, the next write therefore erases the partial seal and reopens the file.
