@@ -1,7 +1,8 @@
 #!/bin/sh
 # Compares the TypeScript and Python clients with Redis lock libraries (redlock with ioredis, and the
 # redis-py lock), in alternating runs. It prints the medians of the lock+unlock pairs per second, and
-# of the client's CPU time per pair in µs.
+# of the client's CPU time per pair in µs. ioredis is measured with and without enableAutoPipelining,
+# and each row reports the faster setting.
 #
 #	script/bench-languages.sh [DURATION] [ROUNDS]
 #
@@ -31,7 +32,7 @@ turn() {
 	at=$(cat "$dir/$2.at")
 	case $1 in
 	typescript) node internal/bench/languages/pairs.mjs holdfast "$dir/modules" "$at" "$3" "$duration" ;;
-	redlock) node internal/bench/languages/pairs.mjs redlock "$dir/modules" "$at" "$3" "$duration" ;;
+	redlock*) node internal/bench/languages/pairs.mjs "$1" "$dir/modules" "$at" "$3" "$duration" ;;
 	*) /usr/bin/python3 internal/bench/languages/pairs.py "$1" "$at" "$3" "$duration" ;;
 	esac >>"$dir/$1.figures"
 }
@@ -39,23 +40,25 @@ turn() {
 # median CLIENT COLUMN
 median() { cut -d ' ' -f "$2" "$dir/$1.figures" | sort -n | sed -n "$(((rounds + 1) / 2))p"; }
 
-# row TITLE CLIENT OTHER CALLERS: measure both clients alternately, and print the medians.
+# row TITLE CLIENT OTHERS CALLERS: measure a Holdfast client and the Redis clients in the list OTHERS
+# alternately. Print the medians of CLIENT and of the fastest Redis client.
 row() {
 	rm -f "$dir"/*.figures
 	round=0
 	while [ $round -lt "$rounds" ]; do
 		turn "$2" memory "$4"
-		turn "$3" redis "$4"
+		for other in $3; do turn "$other" redis "$4"; done
 		round=$((round + 1))
 	done
-	echo "$(median "$2" 1) $(median "$3" 1) $(median "$2" 2) $(median "$3" 2)" | awk -v title="$1" '
+	fastest=$(for other in $3; do echo "$(median "$other" 1) $other"; done | sort -n | sed -n '$s/.* //p')
+	echo "$(median "$2" 1) $(median "$fastest" 1) $(median "$2" 2) $(median "$fastest" 2)" | awk -v title="$1" '
 		function ratio(a, b) { return b ? a / b : 0 } # a short measurement may have no pairs
 		{ printf "%-24s %9d %9d %6.2f %9d %9d %6.2f\n", title, $1, $2, ratio($1, $2), $3, $4, ratio($4, $3) }'
 }
 
 printf '%-24s %9s %9s %6s %9s %9s %6s\n' clients pairs/s Redis ratio cpu-µs Redis ratio
-row 'TypeScript, 1' typescript redlock 1
-row 'TypeScript, 64' typescript redlock 64
+row 'TypeScript, 1' typescript 'redlock redlock-pipelined' 1
+row 'TypeScript, 64' typescript 'redlock redlock-pipelined' 64
 row 'Python, 1 thread' holdfast redis 1
 row 'Python, 64 threads' holdfast redis 64
 row 'Python, 64 coroutines' holdfast-async redis-async 64

@@ -1,17 +1,21 @@
 #!/bin/sh
-# Compares in-memory Holdfast with Redis, and durable Holdfast with a Redis that syncs every write.
-# Redis is measured with go-redis. The script starts the servers on free ports and measures them in
-# alternating runs. It prints the median lock+unlock pairs per second and, in parentheses, the
-# throughput of the slowest client as a fraction of the mean.
+# Compares in-memory Holdfast with Redis, and Holdfast on disk with a Redis that syncs every write.
+# The script starts the servers on free ports and measures them in alternating runs. It prints the
+# median lock+unlock pairs per second and, in parentheses, the throughput of the slowest client as a
+# fraction of the mean.
 #
-#	script/bench.sh [--apart] [--go-redis | --floor] [DURATION] [ROUNDS] [WARMUP]
+# Redis is measured with two client libraries, and the ratio compares Holdfast with the faster one.
+# rueidis uses as many connections as Holdfast's client. go-redis does not pipeline concurrent
+# commands, so it always gets one connection per caller.
+#
+#	script/bench.sh [--apart] [--redis-port | --floor] [DURATION] [ROUNDS] [WARMUP]
 #
 # DURATION is the length of each measurement (default 2s), and ROUNDS defaults to 3.
 #
-#	--apart     pin servers and clients to separate halves of the CPUs, as if on separate machines
-#	--go-redis  use go-redis as the client for all servers, and print a single row
-#	--floor     print only an upper bound for one client: raw messages of the same size between two
-#	            processes, synced to disk for the durable column
+#	--apart       pin servers and clients to separate halves of the CPUs, as if on separate machines
+#	--redis-port  compare Holdfast's Redis port with Redis, using the same client library for both
+#	--floor       compare one caller with an upper bound: raw messages of the same size between two
+#	              processes, which are synced to a file in the row for the disk
 set -eu
 
 on_servers=
@@ -23,10 +27,10 @@ if [ "${1:-}" = --apart ]; then
 	on_servers="taskset -c 0-$((half - 1))"
 	on_clients="taskset -c $half-$((2 * half - 1))"
 fi
-only=
+mode=libraries
 case ${1:-} in
---go-redis | --floor)
-	only=${1#--}
+--redis-port | --floor)
+	mode=${1#--}
 	shift
 	;;
 esac
@@ -36,85 +40,118 @@ warmup=${3:-500ms}
 cd "$(dirname "$0")/.."
 . script/servers.sh
 go build -o "$dir" ./cmd/holdfast ./internal/bench/floor
-go build -C internal/bench/redis -o "$dir" ./goredis
+go build -C internal/bench/redis -o "$dir" ./pairs
 
+# Each server is named after its storage, with a prefix for anything but Holdfast's own API.
 serve memory -N --redis-listen 127.0.0.1:0
-serve durable --data-dir "$dir/data" --redis-listen 127.0.0.1:0
-for name in memory durable; do
-	sed -n 's/.*"listening for Redis clients","address":"\([^"]*\)".*/\1/p' "$dir/$name.log" >"$dir/$name.redis"
+serve disk --data-dir "$dir/data" --redis-listen 127.0.0.1:0
+for storage in memory disk; do
+	sed -n 's/.*"listening for Redis clients","address":"\([^"]*\)".*/\1/p' "$dir/$storage.log" >"$dir/port-$storage.at"
 done
-redis redis
-redis always --appendonly yes --appendfsync always
+redis redis-memory
+redis redis-disk --appendonly yes --appendfsync always
 
-# turn NAME ARGS...: measure once, and add a line to NAME.pairs and NAME.fair.
-turn() {
-	name=$1
+# other SERVER PROGRAM...: measure the server with a program other than holdfast bench, and print the
+# result as JSON.
+other() {
+	at=$(cat "$dir/$1.at")
 	shift
-	address=$dir/$name.at
-	[ "$calls" != go-redis ] || [ ! -e "$dir/$name.redis" ] || address=$dir/$name.redis
-	case $name-$calls in
-	floor*) result=$($on_clients "$dir/floor" run --addr "$(cat "$address")" --json --duration "$duration" --warmup "$warmup" "$@") ;;
-	memory-go-redis | durable-go-redis | redis-* | always-*)
-		result=$($on_clients "$dir/goredis" --addr "$(cat "$address")" --json --duration "$duration" --warmup "$warmup" "$@") ;;
-	*) result=$(bench "$name" $calls "$@") ;;
-	esac
-	echo "$result" | pairs >>"$dir/$name.pairs"
+	$on_clients "$@" --addr "$at" --json --duration "$duration" --warmup "$warmup"
+}
+
+# record COLUMN COMMAND...: run one measurement, and add its results to COLUMN.pairs and COLUMN.share.
+record() {
+	column=$1
+	shift
+	result=$("$@")
+	echo "$result" | pairs >>"$dir/$column.pairs"
 	echo "$result" | sed 's/.*"smallest":\([0-9]*\),"mean":\([0-9.]*\).*/\1 \2/' |
-		awk '{ printf "%.2f\n", $2 ? $1 / $2 : 0 }' >>"$dir/$name.fair"
+		awk '{ printf "%.2f\n", $2 ? $1 / $2 : 0 }' >>"$dir/$column.share"
 }
 
 # median FILE
 median() { sort -n "$1" | sed -n "$(((rounds + 1) / 2))p"; }
 
-# row TITLE CALLS ARGS...: measure all servers alternately, and print the medians. CALLS is either
-# extra arguments for holdfast bench, or "go-redis" to use that client for Holdfast too.
+# row TITLE ROUND ARGS...: call the function ROUND with ARGS once per round. Print the medians of the
+# columns that it records, and the ratio of the first column to the best of the others.
 row() {
 	title=$1
-	calls=$2
-	shift 2
-	rm -f "$dir"/*.pairs "$dir"/*.fair
-	round=0
-	while [ $round -lt "$rounds" ]; do
-		for name in memory redis durable always; do turn $name "$@"; done
-		round=$((round + 1))
-	done
-	for name in memory redis durable always; do
-		echo "$(median "$dir/$name.pairs") $(median "$dir/$name.fair")"
+	shift
+	rm -f "$dir"/*.pairs "$dir"/*.share
+	for round in $(seq "$rounds"); do "$@"; done
+	for file in "$dir"/*.pairs; do
+		echo "$(median "$file") $(median "${file%.pairs}.share")"
 	done | awk -v title="$title" '
-		function ratio(a, b) { return b ? a / b : 0 } # a short measurement may have no pairs
-		{ pairs[NR] = $1; fair[NR] = " (" $2 ")" }
-		END {
-			printf "%-32s %14s %14s %6.2f %14s %14s %6.2f\n", title,
-				pairs[1] fair[1], pairs[2] fair[2], ratio(pairs[1], pairs[2]),
-				pairs[3] fair[3], pairs[4] fair[4], ratio(pairs[3], pairs[4])
-		}'
+		{ cells = cells sprintf(" %14s", $1 " (" $2 ")") }
+		NR == 1 { own = $1 }
+		NR > 1 && $1 > best { best = $1 }
+		END { printf "%-28s%s %6.2f\n", title, cells, best ? own / best : 0 }' # a short run may have no pairs
 }
 
-printf '%-32s %14s %14s %6s %14s %14s %6s\n' clients memory Redis ratio durable 'Redis, synced' ratio
-if [ "$only" = go-redis ]; then
-	row '64, go-redis for all' go-redis --clients 64
-	exit
-fi
-if [ "$only" = floor ]; then
-	for name in floor floor-synced; do
-		set --
-		[ $name = floor ] || set -- --file "$dir/floor.data"
-		$on_servers "$dir/floor" serve "$@" >"$dir/$name.at" &
-		pids="$pids $!"
-		until [ -s "$dir/$name.at" ]; do sleep 0.1; done
+# heading TITLE COLUMN...
+heading() {
+	printf '%-28s' "$1"
+	shift
+	printf ' %14s' "$@"
+	printf ' %6s\n' ratio
+}
+
+# libraries CONNECTIONS FLAG LOAD...: one round of Holdfast, go-redis and rueidis. FLAG is an extra
+# flag for holdfast bench, and may be empty.
+libraries() {
+	conns=$1
+	flag=$2
+	shift 2
+	record 1 bench "$storage" $flag "$@"
+	record 2 other "redis-$storage" "$dir/pairs" --library go-redis "$@"
+	record 3 other "redis-$storage" "$dir/pairs" --library rueidis --conns "$conns" "$@"
+}
+
+# redis_port ARGS...: one round of Holdfast's Redis port and Redis.
+redis_port() {
+	record 1 other "port-$storage" "$dir/pairs" "$@"
+	record 2 other "redis-$storage" "$dir/pairs" "$@"
+}
+
+# floor: one round of Holdfast and raw messages.
+floor() {
+	record 1 bench "$storage" --clients 1
+	record 2 other "floor-$storage" "$dir/floor" run --clients 1
+}
+
+# serve_floor NAME ARGS...: start a server for raw messages, and write its address to NAME.at.
+serve_floor() {
+	name=$1
+	shift
+	$on_servers "$dir/floor" serve "$@" >"$dir/$name.at" &
+	pids="$pids $!"
+	logged "$dir/$name.at" : $!
+}
+
+case $mode in
+libraries)
+	for storage in memory disk; do
+		heading "callers ($storage)" Holdfast go-redis rueidis
+		row '1' libraries 1 '' --clients 1
+		row '64, one connection' libraries 1 '' --clients 64
+		row '256, one connection' libraries 1 '' --clients 256
+		row '64, a connection each' libraries 64 --conns=64 --clients 64
+		row '64, plain HTTP' libraries 64 --http --clients 64
+		row '64, one key' libraries 1 '' --clients 64 --keys shared
+		row '64, one key, held for 2 ms' libraries 1 '' --clients 64 --keys shared --hold 2ms
 	done
-	calls=
-	for round in $(seq "$rounds"); do
-		turn floor --clients 1
-		turn floor-synced --clients 1
+	;;
+redis-port)
+	heading '64 callers' Holdfast Redis
+	for storage in memory disk; do
+		row "go-redis ($storage)" redis_port --clients 64 --library go-redis
+		row "rueidis ($storage)" redis_port --clients 64 --library rueidis --conns 1
 	done
-	printf '%-32s %14s %36s\n' '1, messages alone' "$(median "$dir/floor.pairs") (1.00)" "$(median "$dir/floor-synced.pairs") (1.00)"
-	exit
-fi
-row '1' '' --clients 1
-row '64' '' --clients 64
-row '256' '' --clients 256
-row '64, a stream each' '--conns 64' --clients 64
-row '64, plain HTTP' --http --clients 64
-row '64, one key' '' --clients 64 --keys shared
-row '64, one key, each held for 2 ms' '' --clients 64 --keys shared --hold 2ms
+	;;
+floor)
+	serve_floor floor-memory
+	serve_floor floor-disk --file "$dir/floor.data"
+	heading '1 caller' Holdfast 'raw messages'
+	for storage in memory disk; do row "$storage" floor; done
+	;;
+esac

@@ -1,13 +1,21 @@
-// Locks and unlocks keys in a loop, with the client of Holdfast or with redlock over ioredis:
+// Locks and unlocks keys in a loop, using either Holdfast's client or redlock with ioredis:
 //
 //	pairs.mjs CLIENT MODULES ADDRESS CALLERS SECONDS
 //
-// MODULES is the directory of the packages. Each of the callers has a key of its own. It prints the pairs per second, and
-// the processor time for a pair in µs.
+// CLIENT is holdfast, redlock or redlock-pipelined, which enables auto-pipelining in ioredis. MODULES is the directory that
+// contains node_modules. Each caller has its own key. The program prints the pairs per second and the CPU time per pair in µs.
 import { createRequire } from "node:module";
 
 const [client, modules, address, callers, seconds] = process.argv.slice(2);
 const load = createRequire(`${modules}/`);
+
+function redlock(enableAutoPipelining) {
+  const { Redis } = load("ioredis");
+  const { default: Redlock } = load("redlock");
+  const [host, port] = address.split(":");
+  const locks = new Redlock([new Redis({ host, port, enableAutoPipelining })], { retryCount: 0 });
+  return async (key) => (await locks.acquire([key], 30_000)).release();
+}
 
 const clients = {
   holdfast() {
@@ -15,13 +23,8 @@ const clients = {
     const locks = new Holdfast(address);
     return async (key) => locks.unlock(await locks.lock(key, { exp: 30_000 }));
   },
-  redlock() {
-    const { Redis } = load("ioredis");
-    const { default: Redlock } = load("redlock");
-    const [host, port] = address.split(":");
-    const locks = new Redlock([new Redis({ host, port })], { retryCount: 0 });
-    return async (key) => (await locks.acquire([key], 30_000)).release();
-  },
+  redlock: () => redlock(false),
+  "redlock-pipelined": () => redlock(true),
 };
 const pair = clients[client]();
 

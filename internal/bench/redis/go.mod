@@ -8,6 +8,7 @@ replace holdfast => ../../..
 require (
 	github.com/alecthomas/kong v1.17.0
 	github.com/redis/go-redis/v9 v9.23.0
+	github.com/redis/rueidis v1.0.79
 	holdfast v0.0.0-00010101000000-000000000000
 )
 

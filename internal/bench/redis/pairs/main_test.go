@@ -6,18 +6,25 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"holdfast/internal/bench"
 	"holdfast/internal/test/redistest"
 )
 
 func TestOnlyOneHoldsAKeyAndOnlyItUnlocks(t *testing.T) {
+	for name := range libraries {
+		t.Run(name, func(t *testing.T) { testOwners(t, name) })
+	}
+}
+
+func testOwners(t *testing.T, library string) {
 	server := redistest.Start(t)
-	db := redis.NewClient(&redis.Options{Addr: server.Addr()})
-	defer db.Close()
+	db, err := libraries[library](t.Context(), server.Addr(), 2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.close()
 	c := &command{Exp: time.Hour, Poll: time.Millisecond}
-	a, b := &owner{c, db, "a"}, &owner{c, db, "b"}
+	a, b := &owner{c, db, 0, "a"}, &owner{c, db, 1, "b"}
 	ctx := t.Context()
 	if err := a.Lock(ctx, "x"); err != nil {
 		t.Fatal(err)
