@@ -1,15 +1,16 @@
 #!/bin/sh
-# Measures lock+unlock pairs per second on this machine for five setups, one after the other: a
-# three-node cluster through its leader and through a follower, a single durable server, and the
-# etcd mutex with three members and with one.
+# Compares a three-node cluster with the etcd mutex on three members, in alternating runs. It prints
+# the median lock+unlock pairs per second through the leader, through a follower and with etcd, and
+# the ratio of the leader to etcd. The last column is that ratio for one node and one etcd member.
 #
-#	script/bench-cluster.sh [DURATION] [WARMUP]
+#	script/bench-cluster.sh [DURATION] [ROUNDS] [WARMUP]
 #
-# DURATION is the length of each measurement (default 3s).
+# DURATION is the length of each measurement (default 2s), and ROUNDS defaults to 3.
 set -eu
 
-duration=${1:-3s}
-warmup=${2:-500ms}
+duration=${1:-2s}
+rounds=${2:-3}
+warmup=${3:-500ms}
 cd "$(dirname "$0")/.."
 . script/servers.sh
 go build -o "$dir" ./cmd/holdfast
@@ -73,22 +74,25 @@ turn() {
 	esac | pairs
 }
 
-# row TITLE ARGS...: measure every setup, and print one row of the table.
+# row TITLE ARGS...: measure the setups alternately, and print one row of the table.
 row() {
 	title=$1
 	shift
-	for name in leader follower etcd-three alone etcd-alone; do
-		turn $name "$@"
-	done | awk -v title="$title" '
+	setups='leader follower etcd-three alone etcd-alone'
+	rm -f "$dir"/*.pairs
+	for round in $(seq "$rounds"); do
+		for setup in $setups; do turn "$setup" "$@" >>"$dir/$setup.pairs"; done
+	done
+	for setup in $setups; do median "$dir/$setup.pairs"; done | awk -v title="$title" '
 		function ratio(a, b) { return b ? a / b : 0 } # a short measurement may have no pairs
 		{ pairs[NR] = $1 }
 		END {
-			printf "%-12s %10s %10s %12s %6.2f %10s %12s %6.2f\n", title,
-				pairs[1], pairs[2], pairs[3], ratio(pairs[1], pairs[3]), pairs[4], pairs[5], ratio(pairs[4], pairs[5])
+			printf "%-12s %10s %10s %10s %8.2f %20.2f\n", title,
+				pairs[1], pairs[2], pairs[3], ratio(pairs[1], pairs[3]), ratio(pairs[4], pairs[5])
 		}'
 }
 
-printf '%-12s %10s %10s %12s %6s %10s %12s %6s\n' clients leader follower 'etcd, three' ratio alone 'etcd, alone' ratio
+printf '%-12s %10s %10s %10s %8s %20s\n' callers leader follower etcd ratio 'single-node ratio'
 row '1' --clients 1
 row '64' --clients 64
 row '256' --clients 256

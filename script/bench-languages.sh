@@ -37,8 +37,8 @@ turn() {
 	esac >>"$dir/$1.figures"
 }
 
-# median CLIENT COLUMN
-median() { cut -d ' ' -f "$2" "$dir/$1.figures" | sort -n | sed -n "$(((rounds + 1) / 2))p"; }
+# result CLIENT COLUMN: print the median of a column of CLIENT.figures.
+result() { cut -d ' ' -f "$2" "$dir/$1.figures" | median; }
 
 # row TITLE CLIENT OTHERS CALLERS: measure a Holdfast client and the Redis clients in the list OTHERS
 # alternately. Print the medians of CLIENT and of the fastest Redis client.
@@ -50,13 +50,13 @@ row() {
 		for other in $3; do turn "$other" redis "$4"; done
 		round=$((round + 1))
 	done
-	fastest=$(for other in $3; do echo "$(median "$other" 1) $other"; done | sort -n | sed -n '$s/.* //p')
-	echo "$(median "$2" 1) $(median "$fastest" 1) $(median "$2" 2) $(median "$fastest" 2)" | awk -v title="$1" '
+	fastest=$(for other in $3; do echo "$(result "$other" 1) $other"; done | sort -n | sed -n '$s/.* //p')
+	echo "$(result "$2" 1) $(result "$fastest" 1) $(result "$2" 2) $(result "$fastest" 2)" | awk -v title="$1" '
 		function ratio(a, b) { return b ? a / b : 0 } # a short measurement may have no pairs
 		{ printf "%-24s %9d %9d %6.2f %9d %9d %6.2f\n", title, $1, $2, ratio($1, $2), $3, $4, ratio($4, $3) }'
 }
 
-printf '%-24s %9s %9s %6s %9s %9s %6s\n' clients pairs/s Redis ratio cpu-µs Redis ratio
+printf '%-24s %9s %9s %6s %9s %9s %6s\n' callers pairs/s Redis ratio cpu-µs Redis ratio
 row 'TypeScript, 1' typescript 'redlock redlock-pipelined' 1
 row 'TypeScript, 64' typescript 'redlock redlock-pipelined' 64
 row 'Python, 1 thread' holdfast redis 1

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Compares a server that busy-polls its only active connection with one that does not, in alternating
-# runs. It prints the medians of the lock+unlock pairs per second, and of the server's CPU time per
-# pair in µs.
+# runs. It prints two ratios of medians, polling divided by not polling: the lock+unlock pairs per
+# second, and the server's CPU time per pair.
 #
 #	script/bench-polling.sh [DURATION] [ROUNDS]
 set -eu
@@ -18,10 +18,7 @@ serve sleeps -N --busy-poll 0
 # used NAME: print the CPU time that a server has used, in seconds.
 used() { curl -s "$(cat "$dir/$1.at")/metrics" | awk '$1 == "process_cpu_seconds_total" { print $2 }'; }
 
-# median FILE
-median() { sort -n "$dir/$1" | sed -n "$(((rounds + 1) / 2))p"; }
-
-printf '%-8s %14s %14s %6s %12s %12s\n' clients 'polls, pairs' 'sleeps, pairs' ratio 'polls, µs' 'sleeps, µs'
+printf '%-8s %12s %12s\n' callers throughput 'CPU per pair'
 for clients in 1 8 64 256; do
 	rm -f "$dir"/*.pairs "$dir"/*.cpu
 	round=0
@@ -35,6 +32,6 @@ for clients in 1 8 64 256; do
 		done
 		round=$((round + 1))
 	done
-	echo "$clients $(median polls.pairs) $(median sleeps.pairs) $(median polls.cpu) $(median sleeps.cpu)" |
-		awk '{ printf "%-8s %14s %14s %6.2f %11s %11s\n", $1, $2, $3, $3 ? $2 / $3 : 0, $4, $5 }'
+	for file in polls.pairs sleeps.pairs polls.cpu sleeps.cpu; do median "$dir/$file"; done | xargs |
+		awk -v clients="$clients" '{ printf "%-8s %12.2f %12.2f\n", clients, $2 ? $1 / $2 : 0, $4 ? $3 / $4 : 0 }'
 done

@@ -31,8 +31,6 @@ while [ $round -lt "$rounds" ]; do
 	round=$((round + 1))
 done
 
-# median: print the median of the input lines.
-median() { sort -n | sed -n "$(((rounds + 1) / 2))p"; }
 p99() { sed 's/.*"lock_us":{[^}]*"p99":\([0-9]*\).*/\1/'; }
 echo "clients      pairs/s  p99-µs"
 for name in alone verify; do

@@ -69,9 +69,6 @@ record() {
 		awk '{ printf "%.2f\n", $2 ? $1 / $2 : 0 }' >>"$dir/$column.share"
 }
 
-# median FILE
-median() { sort -n "$1" | sed -n "$(((rounds + 1) / 2))p"; }
-
 # row TITLE ROUND ARGS...: call the function ROUND with ARGS once per round. Print the medians of the
 # columns that it records, and the ratio of the first column to the best of the others.
 row() {

@@ -57,3 +57,6 @@ bench() {
 
 # pairs: extract the pairs per second from the output of bench.
 pairs() { sed 's/.*"pairs_per_second":\([0-9]*\).*/\1/'; }
+
+# median [FILE]: print the median of the input, which has one number for each of $rounds rounds.
+median() { sort -n "$@" | sed -n "$(((rounds + 1) / 2))p"; }
