@@ -29,6 +29,7 @@ import (
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/platform/busypoll"
 	"holdfast/internal/platform/listen"
+	"holdfast/internal/platform/maxprocs"
 	"holdfast/internal/redis/redisapi"
 	"holdfast/internal/stores/raftstore"
 	"holdfast/internal/stores/redisstore"
@@ -166,6 +167,9 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
+	if store.kind == "raft" { // a request passes through more goroutines than with the other stores
+		go maxprocs.Adapt(ctx)
+	}
 	log.Info("listening", "url", c.scheme()+listener.Addr().String(), "store", store.name, "version", string(version), c.sources.LogAttr(line))
 	c.warnIfUnprotected(log, listener.Addr())
 	go warnLoopbackNames(log, c.listenHosts(), lookupWithTimeout)
