@@ -16,6 +16,8 @@
 #	--redis-port  compare Holdfast's Redis port with Redis, using the same client library for both
 #	--floor       compare one caller with an upper bound: raw messages of the same size between two
 #	              processes, which are synced to a file in the row for the disk
+#
+# With --redis-port or --floor, the script prints only the ratios.
 set -eu
 
 on_servers=
@@ -70,7 +72,8 @@ record() {
 }
 
 # row TITLE ROUND ARGS...: call the function ROUND with ARGS once per round. Print the medians of the
-# columns that it records, and the ratio of the first column to the best of the others.
+# columns that it records, and the ratio of the first column to the best of the others. The secondary
+# modes print only the ratio.
 row() {
 	title=$1
 	shift
@@ -78,18 +81,18 @@ row() {
 	for round in $(seq "$rounds"); do "$@"; done
 	for file in "$dir"/*.pairs; do
 		echo "$(median "$file") $(median "${file%.pairs}.share")"
-	done | awk -v title="$title" '
-		{ cells = cells sprintf(" %14s", $1 " (" $2 ")") }
+	done | awk -v title="$title" -v mode="$mode" '
+		mode == "libraries" { cells = cells sprintf(" %14s", $1 " (" $2 ")") }
 		NR == 1 { own = $1 }
 		NR > 1 && $1 > best { best = $1 }
 		END { printf "%-28s%s %6.2f\n", title, cells, best ? own / best : 0 }' # a short run may have no pairs
 }
 
-# heading TITLE COLUMN...
+# heading TITLE [COLUMN...]
 heading() {
 	printf '%-28s' "$1"
 	shift
-	printf ' %14s' "$@"
+	for column; do printf ' %14s' "$column"; done
 	printf ' %6s\n' ratio
 }
 
@@ -139,7 +142,7 @@ libraries)
 	done
 	;;
 redis-port)
-	heading '64 callers' Holdfast Redis
+	heading '64 callers'
 	for storage in memory disk; do
 		row "go-redis ($storage)" redis_port --clients 64 --library go-redis
 		row "rueidis ($storage)" redis_port --clients 64 --library rueidis --conns 1
@@ -148,7 +151,7 @@ redis-port)
 floor)
 	serve_floor floor-memory
 	serve_floor floor-disk --file "$dir/floor.data"
-	heading '1 caller' Holdfast 'raw messages'
+	heading '1 caller'
 	for storage in memory disk; do row "$storage" floor; done
 	;;
 esac
