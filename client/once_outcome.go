@@ -65,7 +65,7 @@ func (c *Client) recordOutcome(ctx context.Context, held *Held, note string) {
 	})
 	switch {
 	case !rpc.Responded(ctx, err) && !pastDeadline:
-		c.recordOutage(sent) // subtracts the time spent here from the next unlock's timeout
+		c.recordOutage(sent) // so that the time spent here counts against the unlock's timeout
 	case err == nil && !slices.Equal(grant.Tokens, tokens):
 		// The job's lock had been force-released, so the request created a new hold instead of
 		// updating the note. Release that hold.

@@ -45,8 +45,8 @@ def services() -> list[Service]:
 
 def close_inherited() -> None:
     """Closes the connections that a child process inherited from its parent.
-    It only closes the file descriptors, because anything that it sent would
-    appear to come from the parent."""
+    Nothing is sent on them first, because the server would think that it came
+    from the parent."""
     for settings, service in list(_services.items()):
         if service.pid != os.getpid():
             _inherited.append(_services.pop(settings))

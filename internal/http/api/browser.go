@@ -16,8 +16,9 @@ import (
 // The checks in this file reject them.
 
 // checkOrigin rejects cross-origin requests from browsers. This includes read-only requests,
-// because a page must not be able to open streams or learn anything from response times. Only safe
-// methods on public routes are exempt.
+// because a page must not be able to open streams or learn anything from response times. Safe
+// methods on public routes are exempt, as are requests with neither an Origin nor a Sec-Fetch-Site
+// header.
 func (h *Handler) checkOrigin(r *http.Request, required access) error {
 	if r.Header["Origin"] == nil && r.Header["Sec-Fetch-Site"] == nil {
 		// Browsers normally send at least one of these two headers, so allow a request without

@@ -18,9 +18,9 @@ type detachedContext struct {
 
 func (l detachedContext) Value(key any) any {
 	if value := l.Context.Value(key); value != nil {
-		// Values of the embedded server context take precedence. The context package calls Value to
-		// find the parent whose cancellation a derived context must follow. That parent must be the
-		// server context, or a disconnect would cancel the derived context.
+		// Check the server context first. context.WithCancel calls Value to find the parent to
+		// follow. If it found the request context, a client disconnect would cancel the new
+		// context.
 		return value
 	}
 	return l.request.Value(key)

@@ -375,8 +375,8 @@ func (s *Store) Stop() {
 func (s *Store) ServiceName() string { return s.serviceName }
 
 // Failed returns a channel that receives an error when the store cannot continue and the process
-// should exit. For example, the cluster has removed this node, or the leader's disk hangs, which
-// would otherwise keep the other nodes from electing a new leader.
+// should exit. This happens, for example, if the cluster removes this node, or if this node is the
+// leader and its disk hangs. Such a leader must exit so that the other nodes can elect a new one.
 func (s *Store) Failed() <-chan error { return s.failed }
 
 // awaitReady waits until there is a leader. On a single node, that implies that the log has been

@@ -18,10 +18,11 @@ import (
 
 // Rollback is the fault kind that replaces a data directory with an earlier copy, as when an
 // operator restores a volume snapshot. This breaks the durability that Raft assumes, so
-// acknowledged changes may be lost and only versions are checked; see [lincheck.CheckVersions].
+// acknowledged changes may be lost. The round therefore checks only that versions are unique and
+// increasing; see [lincheck.CheckVersions].
 //
-// No other fault occurs in the same round. In particular, wall clocks stay correct, because
-// versions depend on them.
+// No other fault occurs in the same round. Versions depend on the wall clock, so a clock fault
+// could break that check.
 const Rollback = "a directory is set back"
 
 // rollBack rolls back the data directory of one node to an earlier copy.

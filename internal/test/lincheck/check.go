@@ -119,7 +119,8 @@ func setFloors(history []Op) {
 }
 
 // groups partitions history into groups of keys that are requested together or by the same owner.
-// It omits calls that neither change nor observe any state.
+// It omits calls with no effect, writes, job calls, and calls with an unknown outcome other than
+// locks and unlocks. It also omits whole groups that cannot be linearized; see unseen.
 func groups(history []Op) []group {
 	of := unionFind{}
 	for i := range history {
