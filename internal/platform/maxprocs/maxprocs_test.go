@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/bubble"
 )
 
 // phase is a period during which the simulated server would keep load CPUs busy.
@@ -40,7 +42,7 @@ func (s *server) used() time.Duration {
 // changes returns the times at which a server under the given load switches, alternately to a
 // single CPU and back to all CPUs.
 func changes(t *testing.T, limits loadLimits, phases ...phase) (at []time.Duration) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		start := time.Now()
 		ctx, stop := context.WithCancel(t.Context())
 		s := &server{last: start}
