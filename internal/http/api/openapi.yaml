@@ -1658,7 +1658,7 @@ components:
           minimum: 2
         as_of:
           description: |
-            An opaque value that identifies when the holders were read. Pass it to `DELETE /locks`. Absent for a free
+            An opaque timestamp of this read. Pass it to `DELETE /locks` to spare locks renewed since. Absent for a free
             key.
           type: integer
           format: int64
@@ -1765,7 +1765,7 @@ components:
           description: The time from which `deadlocks` is complete. Deadlocks are stored separately from the other entries.
           $ref: "#/components/schemas/Time"
         all_keys:
-          description: Whether the caller may list all of the requested keys. If not, the other keys are omitted.
+          description: Whether the caller may list all of the requested keys. If false, the response omits the keys that the caller may not list.
           type: boolean
         holds:
           type: array
@@ -1879,7 +1879,7 @@ components:
           $ref: "#/components/schemas/Time"
         all_keys:
           type: boolean
-          description: Whether the caller may list every key under the prefix. If not, the other keys are omitted.
+          description: Whether the caller may list every key under the prefix. If false, the response omits the keys that the caller may not list.
         total:
           type: integer
           description: The number of jobs, including those beyond `limit`.
