@@ -200,7 +200,9 @@ func TestManyExpiriesLetOthersThrough(t *testing.T) {
 	needs.Long(t)
 	const n = 100_000
 	s := open(t)
-	lockMany(t, s, n, time.Now().Add(10*time.Second))
+	// All holds must exist before they expire, and creating them can take more than 10 seconds under
+	// the race detector on a busy machine.
+	lockMany(t, s, n, time.Now().Add(40*time.Second))
 	events, err := s.Watch(t.Context(), holdfast.WatchRequest{})
 	if err != nil {
 		t.Fatal(err)
