@@ -77,9 +77,9 @@ info:
     is safe to retry only if it sets `max_version`.
 
     Any route can fail with 405, 417, 429, 431, 501 or 505, because the server checks for these before it runs the
-    route. Two of these failures have no JSON body. First, if a TLS connection exceeds the connection limit, the server
-    closes it without a response. Second, if an HTTP/2 request has oversized headers, the server responds with a line of
-    HTML or closes the connection.
+    route. In two cases, the client receives no JSON error. First, if a TLS connection exceeds the connection limit, the
+    server closes it without a response. Second, if an HTTP/2 request has oversized headers, the server responds with a
+    line of HTML or closes the connection.
 servers:
   - url: /
 security:
@@ -263,10 +263,11 @@ paths:
 
         - If it is waiting, it leaves the queue.
         - If it was granted within the last minute, the grant is undone. Newly acquired locks are released, and a lock
-          that was upgraded to exclusive becomes shared again. If the owner has locked or renewed a key since the grant,
-          that lock is kept. A very busy server remembers grants for less than a minute.
-        - If it has not reached the server yet, the server remembers the withdrawal for a minute. A lock request with
-          this ID that arrives during that minute fails with status 499.
+          that was upgraded to exclusive becomes shared again. However, the owner keeps any key that it has locked again
+          or renewed since the grant. A very busy server forgets a grant in less than a minute, and can then no longer
+          undo it.
+        - If the lock request has not reached the server yet, the server remembers the withdrawal for a minute. A lock
+          request with this ID that arrives during that minute fails with status 499.
 
         Older servers respond with 404.
       requestBody:
@@ -397,10 +398,11 @@ paths:
         keys that the caller is not allowed to list.
 
         The cost of a request depends on its query parameters, which are described below. Keys that are outside `prefix`
-        or hidden from the caller cost nothing, because the server skips them. If you set `search`, or sort by anything
-        but `key`, the server reads every key that it has not skipped. The server runs only one search at a time. On the
-        Redis backend, asking only for keys that have waiters (`waited=true`) can also be slow. If more than 1,000
-        requests are waiting, the server might read every key under the prefix.
+        or hidden from the caller cost nothing, because the server skips them. The server must read all of the remaining
+        keys if you set `search` or sort by anything but `key`. It runs only one search at a time.
+
+        On the Redis backend, `waited=true` (only keys that have waiters) can also be slow. When more than 1,000
+        requests are waiting, the server might have to read every key under the prefix.
       parameters:
         - name: key
           in: query
@@ -442,8 +444,9 @@ paths:
           description: |
             The maximum number of waiters to return for each key, starting at the front of the queue. Default: all.
 
-            With `uid` or `search`, up to half of the list is reserved for matching waiters, wherever they are in the
-            queue. If this leaves gaps in the list, each waiter has a `position`.
+            If you filter by `uid` or `search`, the waiters that match might be far back in the queue. The server
+            reserves up to half of the list for them, and fills the rest from the front of the queue. If the list skips
+            any waiters as a result, each entry has a `position` field.
           schema: {type: integer, minimum: 1, maximum: 1000}
         - name: limit
           in: query
@@ -477,7 +480,7 @@ paths:
 
         **Always set `max_version`.** Without it, the request releases every lock that exists when it arrives. Browsers,
         proxies such as nginx, and HTTP libraries such as urllib3 automatically retry a DELETE after a broken
-        connection, and the retry would release the next owner's lock.
+        connection. By then, another owner might hold the key, and the retry would release that owner's lock.
       parameters:
         - name: key
           in: query
@@ -613,9 +616,10 @@ paths:
         Each server keeps as much history as `--max-history` allows. When the history is full, the server first drops
         entries of the keys that are locked most often. What the history covers depends on the store:
 
-        - With the disk store, it survives restarts, crashes and leader changes, but it is not included in backups. Each
-          node has its own history, which starts over if the node has to copy the entire state from the leader.
-        - With the memory store, it is lost when the server stops.
+        - With the disk store, the history survives restarts, crashes and leader changes, but is not included in
+          backups. Each node has its own history. A node that has to copy the entire state from the leader starts again
+          with an empty history.
+        - With the memory store, the history is lost when the server stops.
         - With the Redis backend, each server records the locks that clients acquired through that server, as well as
           all locks that expired. A server loses its history when it stops. The response has `"partial":true`, because
           other servers may know more.
@@ -666,8 +670,8 @@ paths:
         the locks that slow your programs down. Requires the `list` permission, and includes a prefix only if the caller
         may list every key under it. Older servers respond with 404.
 
-        A key's prefix runs up to and including its first slash or colon. A key that contains neither forms its own
-        group. A request that waits for several keys is counted once for each key.
+        A key's prefix is its text up to and including the first slash or colon. A key that contains neither forms its
+        own group. A request that waits for several keys is counted once for each key.
       parameters:
         - name: from
           in: query
@@ -839,8 +843,8 @@ paths:
         To resume after a disconnect, send the last `id` in the `Last-Event-ID` header. The server sends the events that
         you missed, or a `gap` event if it no longer has them.
 
-        The server sends comments to keep an idle stream open. When hundreds of clients are following a busy stream, it
-        sends events in batches, which delays them by up to 0.1 seconds.
+        The server sends comments to keep an idle stream open. When hundreds of clients are following a busy stream, the
+        server sends events in batches. Batching delays an event by up to 0.1 seconds.
       parameters:
         - name: prefix
           in: query
@@ -893,9 +897,9 @@ paths:
         - If a request's `id` is unreadable or already in use, the response has `"id":0`.
         - `{"id":1,"op":"cancel"}` cancels request 1. That request still gets exactly one response: its result if it
           finished first, or else `cancelled` with status 499.
-        - `"bind":true` in a `lock` or `extend` request binds the locks to the connection. When the connection closes, a
-          grace period starts, and the server releases the locks at its end. Locking or renewing the keys during the
-          grace period prevents the release. The response's `grace` field gives the period in milliseconds.
+        - `"bind":true` in a `lock` or `extend` request binds the locks to the connection. When the connection closes,
+          the server waits for a grace period and then releases the locks. Locking or renewing the keys during the grace
+          period prevents the release. The response's `grace` field gives the period in milliseconds.
         - A `lock` request may have a `request` field with an ID for `POST /withdraw`, and any request may have a W3C
           `traceparent` field. Older servers reject both fields, so send a field only if the `Holdfast-Fields` response
           header lists it.
@@ -1051,8 +1055,8 @@ paths:
         Responds with 200 if the server can serve lock requests, and with 503 otherwise. A cluster node becomes ready
         once it is a voting member and has applied all changes that the cluster made before the node started.
 
-        No access token is required. The 503 response explains why the server is not ready, but if access control is
-        enabled, only callers with a valid access token see the reason.
+        No access token is required. The 503 response explains why the server is not ready. If access control is
+        enabled, only callers with a valid access token see the explanation.
       x-example: |
         $ curl localhost:3000/readyz
         {"status":"ready"}
@@ -1289,10 +1293,11 @@ components:
         Fencing tokens come from one increasing counter for the whole service, so no two grants have the same token.
 
         Fencing tokens have 16 digits, and some JSON libraries round numbers of that size. Requests may therefore send a
-        fencing token as a string of digits. Responses always contain numbers. If a request contains a number that looks
-        rounded, such as `1.7979136968323e+15`, the server compares it with the fencing token of the owner's lock. If
-        the two are equal, the request proceeds. A retried unlock also proceeds if the number equals the token that it
-        already released. Any other request with such a number fails with `invalid`.
+        fencing token as a string of digits. Responses always contain numbers.
+
+        A number such as `1.7979136968323e+15` looks rounded, but could be a genuine fencing token. The server accepts
+        such a number if it equals the fencing token of the owner's current lock. It also accepts a retried unlock whose
+        first attempt released a lock with that token. Any other request with such a number fails with `invalid`.
       format: int64
       minimum: 0
       maximum: 9007199254740991
@@ -1365,7 +1370,7 @@ components:
             The maximum number of owners, including this one, that may share a key. Use it for semaphores. Default:
             unlimited.
 
-            It applies to the shared keys that do not set their own limit.
+            The limit applies to each shared key that has no limit of its own.
           anyOf: [{$ref: "#/components/schemas/Limit"}, {type: "null"}]
         wait:
           type: [integer, "null"]
@@ -1381,8 +1386,8 @@ components:
         within:
           type: [array, "null"]
           description: |
-            If the caller already holds other locks, their uids (up to 16). The server uses them to detect deadlocks
-            between nested locks.
+            The uids of up to 16 locks that the caller already holds. The server uses them to detect deadlocks between
+            nested locks.
 
             While the request waits, deadlock detection treats the locks of these uids as the caller's own. The server
             ignores any uid that the access token is not allowed to use.
@@ -1561,9 +1566,9 @@ components:
           description: |
             The lock tokens in the request that the same uid had already released.
 
-            A proxy or an HTTP library might send your request twice. The second response then lists the locks here, so
-            you know that they were released and did not expire. Servers remember roughly the last 10,000 released
-            tokens.
+            A proxy or an HTTP library might send your request twice. The first copy releases the locks, so the response
+            to the second copy omits them from `unlocked`. It lists them in `returned`, which shows that they were
+            released and did not expire. Servers remember roughly the last 10,000 released tokens.
           items: {$ref: "#/components/schemas/Token"}
     Checked:
       type: object
@@ -1602,18 +1607,18 @@ components:
           $ref: "#/components/schemas/Left"
         restricted:
           description: |
-            Present if the request omits `tokens` to renew all locks, but the caller has the `lock` permission on only
-            some keys.
+            Present if the request asks to renew all locks (it omits `tokens`), but the caller has the `lock` permission
+            on only some keys.
 
-            Only locks on permitted keys were renewed. The field is present even if the uid holds no locks on other
-            keys.
+            The server renews only the locks on keys for which the caller has that permission. The field is present even
+            if the uid holds no locks on other keys.
           type: boolean
           const: true
         skipped:
           type: array
           description: |
-            The locks that were not renewed because the caller lacks the `lock` permission on their keys. Includes only
-            keys that the caller may list.
+            The locks that were not renewed because the caller lacks the `lock` permission on their keys. Omits keys for
+            which the caller also lacks `list`.
           items: {$ref: "#/components/schemas/Token"}
     Page:
       type: object
@@ -1658,8 +1663,8 @@ components:
           minimum: 2
         as_of:
           description: |
-            An opaque timestamp of this read. Pass it to `DELETE /locks` to spare locks renewed since. Absent for a free
-            key.
+            An opaque timestamp of this read. Pass it to `DELETE /locks` to skip locks that were renewed after this
+            read. Absent for a free key.
           type: integer
           format: int64
           minimum: 1
@@ -1685,8 +1690,8 @@ components:
           type: integer
           format: int64
           description: |
-            Milliseconds since the grant, according to the servers' clocks. Present only if the leader has changed or
-            restarted since the grant, which resets `held`.
+            Milliseconds since the grant, according to the servers' clocks. Present only if a restart or a leader change
+            has reset `held` since the grant.
           minimum: 0
         heard:
           type: integer
@@ -1748,8 +1753,8 @@ components:
     History:
       type: object
       description: |
-        Each list is sorted newest first. Pages are divided by time. A lock is placed by the time of its grant, and a
-        request by the time when it left the queue or was rejected.
+        Each list is sorted newest first. Each page covers a period of time. A lock appears on the page that covers its
+        grant. A request appears on the page that covers the moment when it left the queue or was rejected.
       required: [since, holds, abandoned, deadlocks]
       properties:
         since:
@@ -1765,7 +1770,9 @@ components:
           description: The time from which `deadlocks` is complete. Deadlocks are stored separately from the other entries.
           $ref: "#/components/schemas/Time"
         all_keys:
-          description: Whether the caller may list all of the requested keys. If false, the response omits the keys that the caller may not list.
+          description: |
+            Whether the caller may list all of the requested keys. If false, the response omits the keys for which the
+            caller lacks the `list` permission.
           type: boolean
         holds:
           type: array
@@ -1790,8 +1797,8 @@ components:
           description: |
             The last lock that ended before `from`, if one is known.
 
-            The field appears only on the first page. The request must specify a key and `from`, and must not use `uid`
-            or `search`.
+            The field appears only on the first page, and only if the request sets a key and `from` but neither `uid`
+            nor `search`.
           $ref: "#/components/schemas/PastHold"
         next:
           description: The value to pass as `after` to get the next page. Absent on the last page.
@@ -1799,8 +1806,9 @@ components:
     PastHold:
       type: object
       description: |
-        A lock in the history. A lock that is still held has neither `until` nor `end`. `from` is calculated backward
-        from the end of the lock, so the duration stays correct if the system clock changes.
+        A lock in the history. A lock that is still held has neither `until` nor `end`. The server calculates `from` by
+        subtracting the lock's duration from its end time. The time between `from` and `until` is therefore correct even
+        if the system clock was changed.
       required: [key, uid, mode, version, waited, from]
       properties:
         key: {$ref: "#/components/schemas/Key"}
@@ -1850,16 +1858,16 @@ components:
           minimum: 1
         newest:
           description: |
-            The highest fencing token issued by the time the lock ended (for a current lock, so far). All later grants
-            have higher tokens. Absent if unknown.
+            The highest fencing token issued before the lock ended. For a current lock, the highest issued so far. All
+            later grants have higher tokens. Absent if unknown.
           $ref: "#/components/schemas/Version"
         two_clocks:
           description: |
             Present if `from` and `until` come from different clocks, so that the duration between them may be inexact.
 
             The clocks differ if one of these events occurred after the request was queued: a server restart, a leader
-            change, or an adjustment of the Redis clock. A lock that was carried over from an older server version may
-            have started before `from`.
+            change, or an adjustment of the Redis clock. If the lock was granted by an older server version, before an
+            upgrade, its real start may be earlier than `from`.
           type: boolean
           const: true
         outcome:
@@ -1879,7 +1887,9 @@ components:
           $ref: "#/components/schemas/Time"
         all_keys:
           type: boolean
-          description: Whether the caller may list every key under the prefix. If false, the response omits the keys that the caller may not list.
+          description: |
+            Whether the caller may list every key under the prefix. If false, the response omits the keys for which the
+            caller lacks the `list` permission.
         total:
           type: integer
           description: The number of jobs, including those beyond `limit`.
@@ -1901,7 +1911,8 @@ components:
       properties:
         name:
           description: |
-            The job's name, which is the part of a run's key before the last slash. A key without a slash is used whole.
+            The job's name, which is the part of a run's key before the last slash. If the key has no slash, the name is
+            the whole key.
           $ref: "#/components/schemas/Key"
         last:
           description: |
@@ -1929,8 +1940,8 @@ components:
             The host name, taken from the uid. If the uid was not generated automatically, this is the whole uid.
         version:
           description: |
-            The fencing token of the run's lock. If the server knows only the run's `KEY/done` lock, this is the fencing
-            token of `KEY/done`.
+            The fencing token of the run's lock. If the server knows of the run only through its `KEY/done` lock, the
+            token comes from that lock.
           $ref: "#/components/schemas/Version"
         note:
           description: The user's note, without the recorded outcome.
@@ -2051,8 +2062,8 @@ components:
                 type: integer
                 format: int64
                 description: |
-                  The total waiting time in milliseconds. If the server restarted or the leader changed during a wait,
-                  only the time after that is counted.
+                  The total waiting time in milliseconds. For a wait that spans a restart or a leader change, only the
+                  part after that event is counted.
                 minimum: 0
               longest:
                 type: integer
