@@ -75,11 +75,12 @@ type Restore struct {
 }
 
 func (Restore) Help() string {
-	return `Creates the data directory for a single server. Every lock in the backup is held
-again, with its full TTL. Changes made after the backup are lost. New fencing tokens
-are higher than those of the original service, so protected resources still reject
-stale owners. Take a new backup immediately afterwards, because restoring an older
-backup later can repeat fencing tokens.
+	return `Creates the data directory for a single server. Every lock in the backup is held again,
+with its full TTL. Changes made after the backup are lost. New fencing tokens are higher
+than those of the original service, so protected resources still reject stale owners.
+
+Take a new backup immediately after the restore. If you later restore a backup from
+before this restore, the server can issue the same fencing tokens again.
 
 The file must contain exactly one complete backup, and the directory must be empty except
 for "lost+found". If a restore is interrupted, the server refuses to start with that

@@ -46,8 +46,8 @@ The command reads the host and port from the same environment variables as
 "holdfast serve". If you run it in a server's environment, it checks that server.
 
 The local server's certificate is not verified. With --server, the certificate is
-verified against HOLDFAST_CA or the system's trusted CAs. No client certificate is
-sent, so use --live for a server that requires one.
+verified against HOLDFAST_CA or the system's trusted CAs. The command sends no
+client certificate. If the server requires client certificates, use --live.
 
 Examples:
 

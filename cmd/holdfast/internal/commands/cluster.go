@@ -36,8 +36,9 @@ func (clusterShowCommand) Help() string {
 peer address and client URL. The role is "leader", "follower", "joining" or "away". A
 node that is "away" is unreachable.
 
-The output is the view of the server that responds, so it is available even without a
-leader. In that case, stderr reports which nodes are unreachable and since when.
+The server that responds reports its own view of the cluster, so the command
+works even if there is no leader. Without a leader, the command also prints to
+stderr which nodes are unreachable and since when.
 
 Examples:
 

@@ -37,16 +37,19 @@ func (c *Force) Validate() error {
 func (Force) Help() string {
 	return `Releases every lock on the key and prints the former owners. The next waiter then gets
 the key. A former owner might still be using the resource, and is stopped only if the
-resource checks fencing tokens. If the key is not locked, a message on stderr says so and
-the exit status is still 0. Another owner might acquire the key while this command runs.
-If your access token has the "list" permission on the key, the command leaves that new
-lock alone.
+resource checks fencing tokens. If the key is not locked, the command reports this on
+stderr and exits with status 0.
 
-With --uid-prefix, releases all locks of a dead process. The locks are first listed on
-stderr, and on a terminal you are asked to confirm. A lock that is renewed after it was
-listed is not released. Other owners keep their shared locks on the same keys. End the
-prefix with a slash, because web-1/4 also matches web-1/47/. Automatically generated uids
-start with the host name and the process ID.
+A new owner might acquire the key while this command runs. The command leaves the new
+owner's lock alone only if your access token has the "list" permission on the key.
+
+Use --uid-prefix to release all locks of a dead process. Automatically generated uids
+start with the host name and the process ID, as in web-1/47/. End the prefix with a
+slash. Otherwise, web-1/4 would match process 47 as well as process 4.
+
+With --uid-prefix, the command first lists the matching locks on stderr. On a
+terminal, it then asks you to confirm. The command does not release a lock that is
+renewed after it was listed. Other owners keep their shared locks on the same keys.
 
 Examples:
 

@@ -30,11 +30,11 @@ type History struct {
 }
 
 func (History) Help() string {
-	return `Prints one line per lock: its owner, when it was held, and how it ended. Requests
-that waited are listed too, as are requests that were rejected to prevent a
-deadlock. Entries are normally listed newest first. With --at or --to, locks are
-listed before requests, and each group starts with its oldest entry. Times are
-local, and a time without a date means its most recent occurrence.
+	return `Prints one line per lock: its owner, when it was held, and how it ended. The
+output also lists requests that waited, and requests that were rejected to
+prevent a deadlock. Entries are normally listed newest first. With --at or --to,
+locks are listed before requests, and each group starts with its oldest entry.
+Times are local, and a time without a date means its most recent occurrence.
 
 If stdout is not a terminal, columns are separated by tabs, and times are in
 RFC 3339 format. The columns are then: key, state ("held", "skipped", "waited",

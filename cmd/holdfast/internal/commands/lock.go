@@ -45,8 +45,8 @@ The lock is not renewed automatically: it expires after its TTL unless you run "
 extend". To hold a lock for as long as a command runs, use "holdfast run" instead.
 
 Without --uid, a unique uid is generated and printed to stderr, on a line that starts
-with "uid". Without --exp, the TTL is printed to stderr too. If writing the lock tokens
-to stdout fails, a lock with a generated uid is released again.
+with "uid". Without --exp, the TTL is printed to stderr too. If the command generated
+the uid and cannot write the lock tokens to stdout, it releases the lock.
 
 Examples:
 

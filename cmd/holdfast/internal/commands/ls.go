@@ -37,11 +37,12 @@ Examples:
 }
 
 // tableHelp describes the output of printLocks.
-const tableHelp = `Prints one line per holder and per waiting request. RENEWED is the time since the owner
-last acquired or renewed the lock. DUE is the time until the next renewal is expected.
-It assumes that the owner renews automatically, as "holdfast run" and the client
-libraries do. If a renewal is late, the owner has probably crashed or is disconnected.
-The state "done" marks a completed job; see "holdfast run --done".
+const tableHelp = `Prints one line per holder and per waiting request. The RENEWED column shows the time
+since the owner last acquired or renewed the lock. The DUE column shows the time until
+the next expected renewal. DUE assumes that the owner renews automatically, as
+"holdfast run" and the client libraries do. If a renewal is late, the owner has
+probably crashed or is disconnected. The state "done" marks a completed job; see
+"holdfast run --done".
 
 If stdout is not a terminal, there is no heading, columns are separated by tabs, and
 durations are in milliseconds. The columns are then: key, state ("held" or "waits"),

@@ -24,8 +24,8 @@ type Status struct{ connect.JSONFlags }
 
 func (Status) Help() string {
 	return `Prints the server's version and readiness, the numbers of locks and waiting requests,
-the request that has waited longest, and the cluster's nodes. Details that the access
-token does not permit are omitted.
+the request that has waited longest, and the cluster's nodes. The output omits any
+details that your access token has no permission to read.
 
 Each server is tried once, and the exit status is 69 if none is ready. If several servers
 are given, the output also shows which of them are ready, and warns if they do not share

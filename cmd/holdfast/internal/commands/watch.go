@@ -32,8 +32,9 @@ the key, for a waiting request), the uid, and details. The types are "granted",
 line is the data of one event from GET /events, together with its ID.
 
 After a lost connection, the stream resumes where it stopped, on the next server if
-necessary. A "gap" line marks missed events. The command runs until it is interrupted. If
-no server is available for the duration of --patience, it exits with status 69.
+necessary. A "gap" line marks missed events. The command runs until it is interrupted.
+If no server is available for the duration of --patience, the command exits with status
+69.
 
 Examples:
 

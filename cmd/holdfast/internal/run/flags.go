@@ -29,8 +29,8 @@ type Command struct {
 	ConflictExitCode settings.ExitCode    `short:"E" default:"75" placeholder:"CODE" help:"Exit status to use if the lock is not acquired, from 0 to 255. If you change it, skipped runs also exit with this status instead of 77. (default ${default})"`
 	Command          []string             `arg:"" passthrough:"partial" help:"Command to run, with its arguments. Put -- before it."`
 
-	Done      settings.TTL  `group:"job" placeholder:"DURATION" help:"Skip the job if it has already succeeded within this period, from 1ms to 24h. After a success, KEY/done stays locked for this long, and later runs with --done exit with status 77. With this flag, --exp defaults to 5m and --patience defaults to 10m."`
-	Collapse  bool          `group:"job" help:"Coalesce concurrent runs: one runs, one waits, and all others exit with status 77. The waiting run starts later, so it does the work of the skipped runs."`
+	Done      settings.TTL  `group:"job" placeholder:"DURATION" help:"Skip the job if it has already succeeded within this period, from 1ms to 24h. A successful run locks KEY/done for the given period. While that key is locked, runs with --done exit with status 77. With this flag, --exp defaults to 5m and --patience defaults to 10m."`
+	Collapse  bool          `group:"job" help:"Coalesce concurrent runs: one runs, one waits, and all others exit with status 77. The waiting run starts after the others were skipped, so it does their work."`
 	AtLeast   time.Duration `group:"job" placeholder:"DURATION" help:"Minimum time to hold the lock, up to 24h. If the command exits earlier, the keys stay locked for the rest of this time."`
 	KeepGoing bool          `group:"job" help:"Start or continue the command without the lock while no server is reachable. Another owner may hold the lock during that time."`
 	KillAfter time.Duration `group:"job" placeholder:"DURATION" help:"How long the command and its descendants may keep running after SIGTERM before they get SIGKILL. (default: no limit)"`
@@ -51,11 +51,12 @@ server is available, 75 if the lock was not acquired, 76 if the lock was lost, a
 if the run was skipped because of --done or --collapse. If the lock is lost, holdfast
 terminates the command and its descendants.
 
-A command counts as interrupted if it is signaled, exits with status 124 (timeout), or
-exits with a status above 128. In that case, holdfast also signals the command's
-descendants and keeps the lock until they have exited. After any other exit, the
-descendants keep running, so the command can start a daemon. On systems other than
-Linux, holdfast tracks only the descendants in the command's process group.
+If the command is interrupted, holdfast also signals its descendants and keeps the
+lock until they have exited. A command counts as interrupted if it is signaled, or
+if its exit status is 124 (timeout) or above 128. If the command exits without
+being interrupted, its descendants keep running, so it can start a daemon. On
+systems other than Linux, holdfast tracks only the descendants in the command's
+process group.
 
 The command receives these environment variables:
 
@@ -83,9 +84,10 @@ type Fence struct {
 
 func (Fence) Help() string {
 	return `Protects a file with fencing tokens. An owner that has not noticed that its lock expired
-might try to write after another owner has taken over. This command prevents that: if a
-higher fencing token has already been used with the file, it exits with status 76 and
-does not run the command. Otherwise the exit status is the command's own.
+might try to write after another owner has taken over. To prevent such a write,
+"holdfast fence" compares the caller's fencing token with the highest token that has
+been used with the file. If the caller's token is lower, the command is not run and the
+exit status is 76. Otherwise the exit status is the command's own.
 
 Commands for the same file run one at a time, and no server is contacted. For a
 read-modify-write cycle, run the read through "holdfast fence" too. The command that you

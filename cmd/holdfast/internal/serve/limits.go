@@ -35,8 +35,8 @@ type limitSettings struct {
 	MaxConnectionsPerAddress settings.Count `group:"limits" placeholder:"N" variable:"MAX_CONNECTIONS_PER_ADDRESS" help:"Maximum number of connections per IPv4 address or IPv6 /64 network."`
 	MaxStreamsPerAddress     settings.Count `group:"limits" placeholder:"N" variable:"MAX_STREAMS_PER_ADDRESS" help:"Maximum number of /stream and /events connections per IPv4 address or IPv6 /64 network."`
 	MaxStreamRate            settings.Count `group:"limits" placeholder:"N" variable:"MAX_STREAM_RATE" help:"Maximum number of requests per second on one /stream connection."`
-	MaxUnderWay              settings.Count `group:"limits" placeholder:"N" variable:"MAX_UNDER_WAY" help:"Maximum number of in-flight requests, including waiting ones. At 75% of this number, the server rejects lock requests that may queue. Renewals and unlocks are rejected last."`
-	MaxWait                  time.Duration  `group:"limits" placeholder:"DURATION" variable:"MAX_WAIT" help:"Maximum time that one plain HTTP lock request waits, from 1s to 24h. Set it below your proxy's timeout. A longer wait ends with status 409, and the queue position is reserved briefly for a retry."`
+	MaxUnderWay              settings.Count `group:"limits" placeholder:"N" variable:"MAX_UNDER_WAY" help:"Maximum number of in-flight requests, including waiting ones. At 75% of this number, the server rejects lock requests that ask to wait. Renewals and unlocks are rejected last."`
+	MaxWait                  time.Duration  `group:"limits" placeholder:"DURATION" variable:"MAX_WAIT" help:"Maximum time that one plain HTTP lock request waits, from 1s to 24h. Set it below your proxy's timeout. A request that reaches this limit gets status 409, but briefly keeps its queue position so that the client can retry."`
 	BusyPoll                 time.Duration  `group:"limits" default:"300us" placeholder:"DURATION" variable:"BUSY_POLL" help:"While only one connection is active, how long to poll it for the next message before sleeping. Polling trades CPU time for lower latency; 0 disables it. (default ${default})"`
 }
 
