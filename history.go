@@ -37,8 +37,8 @@ type History struct {
 	Waiting []PastWait
 
 	// Before is the last hold that ended before HistoryRequest.From, or nil if the server knows of
-	// none. It is set only on the first page, and only if the request sets Key and From but neither
-	// UID nor Search.
+	// none. It is set only on the first page. The request must set Key and From, and must leave UID
+	// and Search empty.
 	Before *PastHold
 }
 
@@ -60,9 +60,10 @@ type PastHold struct {
 	// Exp is the hold's most recent TTL, or zero if the server does not know it.
 	Exp time.Duration
 
-	// Newest is the highest fencing token that had been issued for any key when the hold ended. For
-	// an active hold, it is the highest at the time of the response. Every later grant has a higher
-	// fencing token. Newest is zero if the server does not know it.
+	// Newest is the highest fencing token that the service had issued, on any key, when this hold
+	// ended. Any hold that was granted afterwards has a higher fencing token. If the hold is still
+	// active, Newest is the highest fencing token at the time of the response. It is zero if the
+	// server does not know it.
 	Newest uint64
 
 	// TwoClocks reports that the hold's times (From, Until and the start of the wait) were not all

@@ -109,10 +109,12 @@ type Hold struct {
 	Note    string
 }
 
-// Covers reports whether the hold is at least as strong as mode: an exclusive hold covers both
-// modes, and a shared hold covers only Shared. If the owner requests a mode that its hold covers,
-// the request only renews the hold (rule 4 in internal/README.md). Covers ignores Limit, which is
-// checked only at the time of the grant.
+// Covers reports whether the hold is at least as strong as mode. An exclusive hold covers both
+// modes, and a shared hold covers only Shared. Covers ignores Limit, which is checked only at the
+// time of the grant.
+//
+// When an owner locks a key that it already holds, Covers decides what happens. If the hold covers
+// the requested mode, the request only renews the hold (rule 4 in internal/README.md).
 func (h *Hold) Covers(mode Mode) bool { return h.Mode == Exclusive || mode == Shared }
 
 // LockRequest requests all of Keys atomically. Durations are rounded up to whole milliseconds.
@@ -142,10 +144,11 @@ type UnlockRequest struct {
 	UID    string
 	Tokens []Token
 
-	// If Returned is not nil, Unlock stores in it the requested tokens that this uid had already
-	// unlocked earlier. The caller can then tell a duplicate request, which a proxy or an HTTP
-	// library may send, from a request for holds that have expired. A service remembers only
-	// recently unlocked tokens.
+	// Returned, if not nil, receives the requested tokens that this uid had already unlocked. A
+	// service remembers only recently unlocked tokens.
+	//
+	// A proxy or an HTTP library may send an unlock twice. The second copy releases nothing, just
+	// as if the holds had expired. Returned lets the caller tell these two cases apart.
 	Returned *[]Token
 }
 
@@ -161,9 +164,10 @@ type ExtendRequest struct {
 // requested tokens that match no hold of the uid, for example because the hold has expired. Exp is
 // the time until the first renewed hold expires, or zero if none was renewed.
 //
-// Restricted is set if the request had no tokens and the caller has permission to lock only some
-// keys. In that case only holds on those keys were renewed, and Skipped lists the remaining holds
-// that the caller has permission to see.
+// Restricted and Skipped concern access control. A request without tokens normally renews all holds
+// of the uid. If the caller has permission to lock only some keys, only the holds on those keys are
+// renewed, and Restricted is set. Skipped then lists the holds that were not renewed, as far as the
+// caller has permission to see them.
 type Extension struct {
 	Tokens     []Token
 	Lost       []Token

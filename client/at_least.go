@@ -39,9 +39,12 @@ func (h *Held) retainFor(retention time.Duration) {
 	}
 }
 
-// retain is called instead of an unlock if the hold's AtLeast period is not over. It renews the
-// hold one last time, for the rest of that period. A renewal never shortens a TTL, so the hold may
-// outlast the period. retain therefore also schedules an unlock for the end of the period.
+// retain keeps the keys locked until the end of the hold's AtLeast period. It replaces the unlock
+// if that period is not over yet.
+//
+// It renews the hold one last time, for the rest of the period. That alone could keep the keys
+// locked for too long, because a renewal never shortens a TTL. retain therefore also schedules an
+// unlock for the end of the period.
 func (h *Held) retain(ctx context.Context, tokens []holdfast.Token) error {
 	if h.retained == nil {
 		h.retained = &retainedHold{Held: h, tokens: tokens}
@@ -73,10 +76,12 @@ func (h *Held) extendForRetention(ctx context.Context, tokens []holdfast.Token) 
 	}, wire.ReadExtension)
 }
 
-// retainedHold is a hold that was unlocked by the program before the end of its AtLeast period. The
-// client delays the real unlock until the period is over. If the same owner requests one of the
-// keys in the meantime, the server grants it the same token, and the new hold takes that token
-// over.
+// retainedHold is a hold that the program unlocked before the end of its AtLeast period. The client
+// delays the real unlock until the period is over.
+//
+// The same owner may lock one of the keys again in the meantime. The server then returns the
+// existing token for that key. The token belongs to the new hold from then on, and the delayed
+// unlock leaves it out.
 type retainedHold struct {
 	*Held
 	tokens  []holdfast.Token // tokens that no later hold has taken over; guarded by owners.mu
@@ -98,11 +103,13 @@ func (c *Client) scheduleUnlock(retained *retainedHold) {
 	})
 }
 
-// unlockRetained unlocks uid's retained holds (see retainedHold) whose AtLeast period is over. It
-// skips a hold if a lock request in flight may be granted one of the hold's keys.
+// unlockRetained sends the delayed unlocks (see retainedHold) for those holds of uid whose AtLeast
+// period is over. It postpones an unlock while uid has a lock request in flight for one of the
+// hold's keys, because that request may be granted the same token.
 //
-// The caller must hold owners.mu, so that no lock request can start before the unlock is listed in
-// c.unanswered. A later lock request then finds the unlock there, and completes it before locking.
+// The caller must hold owners.mu. This keeps new lock requests from starting until the unlock is
+// listed in c.unanswered. A later lock request finds the unlock in that list and completes it
+// first.
 func (c *Client) unlockRetained(uid string) {
 	owner := c.owners.byUID[uid]
 	if owner == nil {

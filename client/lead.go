@@ -55,8 +55,8 @@ func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, toke
 	}
 }
 
-// Lead logs a warning if its work function returns nil too quickly (in under briefWork) briefTerms
-// times in a row.
+// Lead logs a warning if its work function keeps returning immediately. That means returning nil in
+// less than briefWork, briefTerms times in a row.
 const (
 	briefWork  = 100 * time.Millisecond
 	briefTerms = 3

@@ -20,9 +20,11 @@ func outerHold(ctx context.Context) *Held {
 	return held
 }
 
-// checkNested returns CodeDeadlock if req would wait for a key that an enclosing hold has locked,
-// that is, a hold from whose context ctx is derived. Such a wait can never succeed: the key becomes
-// free only when that hold ends, which also cancels ctx.
+// checkNested detects work that would wait for its own lock. It returns CodeDeadlock if req would
+// wait for a key of an enclosing hold (see outerHolds).
+//
+// Such a wait can never succeed. The key becomes free only when the enclosing hold ends, and the
+// end of that hold also cancels ctx.
 func (c *Client) checkNested(ctx context.Context, req *holdfast.LockRequest) error {
 	if req.Wait == 0 {
 		return nil // a request that does not wait cannot deadlock; the server reports any conflict
@@ -41,8 +43,9 @@ func (c *Client) checkNested(ctx context.Context, req *holdfast.LockRequest) err
 	return nil
 }
 
-// annotateSelfBlock adds a hint to a CodeLocked error if the calling work itself holds one of the
-// keys. checkNested misses this case when ctx was detached from the hold's cancellation.
+// annotateSelfBlock adds a hint to a CodeLocked error if the request was blocked by the calling
+// work's own lock. checkNested normally catches that mistake before a request waits. It cannot do
+// so if ctx was detached from the hold's context, for example with context.WithoutCancel.
 func (c *Client) annotateSelfBlock(ctx context.Context, err error) error {
 	rejection, ok := err.(*holdfast.Error)
 	if !ok || rejection.Code != holdfast.CodeLocked {
@@ -60,8 +63,9 @@ func (c *Client) annotateSelfBlock(ctx context.Context, err error) error {
 	return err
 }
 
-// outerHolds yields the valid holds on the same servers that enclose a request made with ctx,
-// innermost first. A hold encloses the request if the end of the hold would cancel ctx.
+// outerHolds yields the holds that enclose a request made with ctx, innermost first. A hold
+// encloses the request if ctx is derived from the hold's context and is canceled when the hold
+// ends. Holds on other servers are skipped, and the sequence stops at a hold that has ended.
 func (c *Client) outerHolds(ctx context.Context) iter.Seq[*Held] {
 	return func(yield func(*Held) bool) {
 		for {
@@ -93,11 +97,13 @@ func (c *Client) outerOwners(ctx context.Context, uid string, explicitOwners []s
 	return owners
 }
 
-// endsWith reports whether canceling ancestor cancels ctx, which is true unless there is a
-// context.WithoutCancel between them. The Context interface does not expose a context's parent, so
-// endsWith uses reflection to follow the embedded Context fields. Some types, such as a web
-// framework's context, have no such field. They still match if they return the ancestor's Done
-// channel.
+// endsWith reports whether canceling ancestor also cancels ctx. That is true unless there is a
+// context.WithoutCancel between the two.
+//
+// endsWith walks from ctx up through its parents, and looks for a context with the same Done
+// channel as ancestor. The Context interface does not expose a parent, so the walk uses reflection
+// to read the embedded Context field. Some types, such as a web framework's context, have no such
+// field. The walk ends there, after comparing that context's Done channel.
 //
 // TestWorkThatWaitsForItselfIsToldSo fails if package context stops embedding parents.
 func endsWith(ctx context.Context, ancestor *heldContext) bool {

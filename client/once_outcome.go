@@ -13,8 +13,9 @@ import (
 	"holdfast/internal/platform/monotonic"
 )
 
-// runJob calls work. If work returns an error or panics, runJob records the failure in the note of
-// the job's lock, held. The note argument is the user's own note, which is kept in the new one.
+// runJob calls work. If work returns an error or panics, runJob records the failure by changing the
+// note of held, the job's lock. The new note includes the user's original note, which is passed as
+// the note argument.
 func (c *Client) runJob(ctx context.Context, held *Held, note string, work func() error) error {
 	failure := "panic" // overwritten below unless work panics
 	defer func() {

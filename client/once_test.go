@@ -40,7 +40,8 @@ func wantOnce(t *testing.T, what string, ran, wantRan bool, err, wantErr error) 
 	}
 }
 
-// doneFor returns the time to live of the key that records the success; 0 if it is free.
+// doneFor returns the remaining TTL of the key x/done, which records the job's success. It returns
+// 0 if that key is free.
 func (w *world) doneFor() time.Duration {
 	w.t.Helper()
 	state, err := w.store.Get(w.t.Context(), "x/done")
@@ -189,7 +190,8 @@ func TestSuccessIsRecordedAfterAnOutage(t *testing.T) {
 	})
 }
 
-// unrecording refuses to lock the key that records a success.
+// unrecording is a store that rejects lock requests for KEY/done, so a job cannot record its
+// success.
 type unrecording struct {
 	storeapi.Store
 	refusal error

@@ -9,9 +9,11 @@ import (
 	"holdfast"
 )
 
-// owners tracks lock requests and holds by uid. It is needed when the program chooses the uid:
-// several holds can then have the same owner, and the first Unlock releases a key for all of them.
-// A hold whose uid the client generated is tracked only while [AtLeast] delays its release; see
+// owners tracks lock requests and holds by uid. It is needed when the program chooses the uid,
+// because several holds can then have the same owner. Unlocking one of those holds releases its
+// keys for all of them, so the client must be able to find the others.
+//
+// If the client generated the uid, a hold is tracked only while [AtLeast] delays its release; see
 // retainedHold.
 type owners struct {
 	retainedCount atomic.Int64 // number of retained holds; lets Lock skip mu when there are none
@@ -32,7 +34,7 @@ type owner struct {
 type pendingLock struct {
 	keys     []holdfast.Ask
 	unlocks  int              // value of owner.unlocks when the request started
-	unlocked []holdfast.Token // tokens of these keys that the owner began to unlock during the request
+	unlocked []holdfast.Token // tokens for the requested keys that the owner began to unlock during the request
 }
 
 // of returns the owner for uid, creating it if necessary. The caller must hold mu.
@@ -55,9 +57,8 @@ func (o *owners) beginLock(uid string, keys []holdfast.Ask) *pendingLock {
 	return request
 }
 
-// endLock unregisters a lock request that has finished. The request may have been delaying the
-// unlock of holds whose [AtLeast] period is over (see unlockRetained), so endLock unlocks those
-// now.
+// endLock unregisters a lock request that has finished. It also sends any delayed unlocks that
+// unlockRetained postponed while the request was in flight.
 func (c *Client) endLock(uid string, request *pendingLock) {
 	c.owners.mu.Lock()
 	defer c.owners.mu.Unlock()
@@ -86,8 +87,9 @@ func (o *owners) unlockedDuring(request *pendingLock, granted []holdfast.Token) 
 	return slices.ContainsFunc(granted, func(t holdfast.Token) bool { return slices.Contains(request.unlocked, t) })
 }
 
-// add registers h, the hold that was granted to request. It reports whether h may already have
-// ended because another hold of the same owner was unlocked while the request was in flight.
+// add registers h, the hold that was granted to request. It returns true if the same owner started
+// any unlock while the request was in flight. That unlock may have released h's keys, so h may
+// already have ended.
 func (o *owners) add(h *Held, request *pendingLock) (mayHaveEnded bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -97,9 +99,12 @@ func (o *owners) add(h *Held, request *pendingLock) (mayHaveEnded bool) {
 	return owner.unlocks != request.unlocks
 }
 
-// takeRetained cancels the delayed unlock (see retainedHold) of tokens, because a new request was
-// granted the same tokens and is now responsible for them. It returns the longest [AtLeast] period
-// that remains on any of the affected holds. The caller must hold owners.mu.
+// takeRetained removes tokens from the owner's delayed unlocks (see retainedHold). It is called
+// when a new request has been granted these tokens, because a delayed unlock would release the new
+// hold.
+//
+// It returns the longest time that is left of the [AtLeast] periods of the affected holds. The
+// caller must hold owners.mu.
 func (o *owner) takeRetained(tokens []holdfast.Token) (retention time.Duration) {
 	for _, retained := range o.retained {
 		others := slices.DeleteFunc(slices.Clone(retained.tokens), func(t holdfast.Token) bool { return slices.Contains(tokens, t) })
@@ -145,9 +150,12 @@ func (o *owners) removeIfUnused(uid string) {
 	}
 }
 
-// unlocking records that uid is about to unlock tokens, and returns the holds that the unlock ends.
-// The unlock ends a hold if one of tokens has the same key and the same or a newer version. The
-// version is newer if the owner has since upgraded a shared lock to an exclusive one.
+// unlocking records that uid is about to unlock tokens, and returns the holds that this unlock
+// ends.
+//
+// A hold ends if one of its tokens is unlocked. It also ends if a newer token for one of its keys
+// is unlocked. The owner has such a newer token if it has upgraded a shared lock to an exclusive
+// one.
 func (o *owners) unlocking(uid string, tokens []holdfast.Token) (holds []*Held) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

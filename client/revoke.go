@@ -9,16 +9,18 @@ import (
 	"holdfast/internal/wire"
 )
 
-// revoke releases any keys that were granted to a lock request that its caller has abandoned. The
-// grant argument lists the granted tokens, or is nil if the request's outcome is unknown. revoke
-// blocks only briefly, and then continues in the background until a server responds.
+// revoke cleans up after a lock request that the caller has abandoned, by releasing any keys that
+// the request was granted. The grant argument lists the granted tokens, or is nil if the request's
+// outcome is unknown. revoke blocks only briefly, and then continues in the background until a
+// server responds.
 //
-// If the program chose the uid, revoke withdraws the request by its ID instead of unlocking the
-// keys. Another request with that uid may have been granted the same keys, and only the servers
-// know whether it was. If the servers cannot confirm the withdrawal, the hold is left to expire.
+// If the client generated the uid, no other request uses it. revoke can then safely unlock
+// everything that the uid holds.
 //
-// If the client generated the uid, no other request uses it, so revoke can safely unlock everything
-// that the uid holds.
+// If the program chose the uid, another request with that uid may be using the same keys, and an
+// unlock would take them away. Only the servers know whether there is such a request. revoke
+// therefore asks them to withdraw the abandoned request by its ID. If they cannot confirm the
+// withdrawal, the hold is left to expire.
 func (c *Client) revoke(ctx context.Context, req holdRequest, grant []holdfast.Token) {
 	known := req.uniqueUID && len(grant) > 0
 	c.caller.CleanUp(ctx, func(ctx context.Context) (done bool) {

@@ -27,10 +27,13 @@ import (
 // which is 1 s unless configured otherwise. A retried request waits only for the remainder of
 // req.Wait.
 //
-// If ctx is done first, the client withdraws the request. Keys stay locked only if another call
-// with the same uid was granted them. A grant that arrives at the last moment is still returned, so
-// check the error before checking ctx. If the server does not respond, Lock returns 0.1 s after a
-// deadline or 2 s after a cancellation, and withdraws the request in the background.
+// If ctx is done before the keys are granted, the client withdraws the request, so that it leaves
+// no keys locked. This does not release keys that another call with the same uid was granted. If
+// the server does not respond, Lock returns 0.1 s after a deadline or 2 s after a cancellation, and
+// withdraws the request in the background.
+//
+// A grant that arrives at the last moment is still returned. Lock can therefore succeed although
+// ctx is done, so check the error before checking ctx.
 func (c *Client) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	named := holdRequest{LockRequest: req, requestID: c.caller.NewRequestID()}
 	var began clock.Instant
@@ -88,10 +91,12 @@ func (c *Client) lock(ctx context.Context, req holdRequest) (holdfast.Grant, rpc
 // and the request is retried, the result omits the keys that the first attempt released. Unlock
 // retries after CodeLimit as well as after CodeUnavailable.
 //
-// Like [Held.Unlock], it keeps trying for up to 5 s after ctx is canceled, and for 0.1 s after its
-// deadline. It then returns the cause of ctx, together with the keys if a server responded. If no
-// server responds by then, or within [Options.Patience], the client keeps retrying in the
-// background.
+// Like [Held.Unlock], it keeps trying for up to 5 s after ctx is canceled, and for 0.1 s after the
+// deadline of ctx. If ctx is done, Unlock returns the cause of ctx even if the unlock succeeded.
+// The released keys are returned along with that error.
+//
+// If no server responds in that time, or within [Options.Patience], the client keeps retrying in
+// the background.
 func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	limit := noLimit
 	if c.caller.InOutage.Load() {
@@ -104,9 +109,9 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 	if usual {
 		keys, _, err = c.unlock(ctx, req, true)
 	}
-	// If ctx is done or the servers are known to be down, send the unlock with a detached context,
-	// which outlives ctx for a limited time. The usual case above avoids creating that context,
-	// because it makes an unlock about 20% more expensive.
+	// If ctx is done, the unlock must still be sent. If the servers are known to be down, it must
+	// not block for long. Both cases need a detached context with its own time limit. The usual
+	// case above does without one, because creating it makes an unlock about 20% more expensive.
 	if !usual || ctx.Err() != nil && !rpc.Responded(ctx, err) {
 		detachedCtx, cancel := c.unlockContext(ctx, limit)
 		defer cancel()
@@ -156,11 +161,12 @@ func callAndDecode[A any](ctx context.Context, c *Client, call *rpc.Call, read f
 	return read(body)
 }
 
-// unlock sends an unlock request, trying only until ctx is done. The firstAttempt result reports
-// that the request succeeded without a retry.
+// unlock sends an unlock request, and retries it only until ctx is done. The firstAttempt result is
+// true if the request succeeded without a retry.
 //
-// If no server responds, unlock queues a background retry. The exception is when ctx is done and
-// callerRetries is true, which means that the caller will retry with a new context.
+// If no server responds, unlock queues a background retry. A caller can set callerRetries to
+// promise that it will handle a done ctx by retrying with a new context. No background retry is
+// queued in that case.
 func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, callerRetries bool) (_ []string, firstAttempt bool, err error) {
 	req, err = req.Normal()
 	if err != nil {
@@ -251,13 +257,15 @@ func (c *Client) GetLimited(ctx context.Context, key string, limit int) (holdfas
 	}, wire.Read[holdfast.Lock])
 }
 
-// Force releases the holds on a key whose versions are at most req.MaxVersion. If req.MaxVersion is
-// zero, Force first looks up the newest version, so that a request duplicated by a proxy cannot
-// release the next owner's hold.
+// Force releases the holds on a key whose versions are at most req.MaxVersion. It does not retry if
+// an earlier attempt may have succeeded.
 //
-// If the caller lacks permission to list the key, or req.MaxVersion is [holdfast.VersionEnd], the
-// request releases whatever is held when it arrives. Force does not retry if an earlier attempt may
-// have succeeded.
+// If req.MaxVersion is zero, Force first looks up the newest version among the key's holders and
+// uses that. This protects the next owner: if a proxy duplicates the request, the duplicate cannot
+// release a hold that was granted in between.
+//
+// There is no such protection if the caller lacks permission to list the key, or if req.MaxVersion
+// is [holdfast.VersionEnd]. The request then releases whatever is held when it arrives.
 func (c *Client) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	requested := req.MaxVersion
 	req, err := req.Normal()

@@ -15,11 +15,15 @@ import (
 	"holdfast/internal/wire"
 )
 
-// unansweredUnlocks lists the unlocks that got no response. Such an unlock may still reach a server
-// later. If the owner locked the same keys again in the meantime, it would be granted its existing
-// hold, and the late unlock would then release that hold. The client therefore completes these
-// unlocks before it sends a new request for the keys. The new grant then has a higher version,
-// which the late unlock does not match.
+// unansweredUnlocks lists the unlocks that got no response. The client must remember them to
+// prevent this race:
+//  1. An unlock is delayed in the network, and the client gives up on it.
+//  2. The same owner locks the same keys again. The old hold still exists, so the server returns
+//     the same token.
+//  3. The delayed unlock arrives and releases the hold that the program is now using.
+//
+// The client therefore completes these unlocks before it sends a new request for the keys. The new
+// grant then has a higher version, which the delayed unlock does not match.
 type unansweredUnlocks struct {
 	count atomic.Int64 // len(all); lets a lock request skip mu when there are none
 
@@ -78,9 +82,11 @@ func (u *unansweredUnlocks) of(uid string, match func(holdfast.Token) bool) (fou
 }
 
 // finishUnlocks completes uid's outstanding unlocks, so that none of them can release a later
-// grant. It considers only the unlocks that contain a token for which match returns true. It waits
-// for those in flight, and retries those that got no response. It fails if no server is available
-// within timeout, which is interpreted like rpc.Call.Timeout.
+// grant. It waits for the unlocks that are in flight, and retries those that got no response. An
+// unlock is included only if match returns true for at least one of its tokens.
+//
+// finishUnlocks fails if no server is available within timeout, which has the same meaning as
+// rpc.Call.Timeout.
 func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Duration, match func(holdfast.Token) bool) error {
 	if err := c.inFlight.await(ctx, uid, match); err != nil {
 		return err
@@ -93,8 +99,9 @@ func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Dur
 		if !rpc.Responded(ctx, err) {
 			if rejection, rejected := errors.AsType[*holdfast.Error](err); rejected {
 				before := *rejection
-				// The caller will report this error for its own lock request or renewal. That call
-				// has not been sent yet, so it cannot have taken effect.
+				// OutcomeUnknown describes the unlock here, but the caller will return this error
+				// as the result of its lock request or renewal. That call has not been sent yet, so
+				// it cannot have taken effect.
 				before.OutcomeUnknown = false
 				err = &before
 			}
@@ -105,9 +112,9 @@ func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Dur
 	return nil
 }
 
-// outage records a period during which the servers did not respond to the calls that end a hold,
-// such as unlocks. unlockTime uses it to shorten later unlocks. It is meaningful only while
-// caller.InOutage is set.
+// outage records how long the servers have been failing to respond. It counts only the calls that
+// end a hold, such as unlocks. unlockTime subtracts the length of the outage from the timeouts of
+// later unlocks. The fields are meaningful only while caller.InOutage is set.
 type outage struct {
 	mu    sync.Mutex
 	began time.Time // when the first failed call started

@@ -48,8 +48,13 @@ func (c *Client) longestUnlock() time.Duration {
 	return c.patience
 }
 
-// unlockContext returns the context for an unlock. It times out after limit, and outlives ctx by
-// unlockGrace after a cancellation or by deadlineGrace after a deadline.
+// unlockContext returns the context for an unlock, which must get a chance to finish even if ctx is
+// done. The returned context ends at the earliest of these times:
+//   - after limit;
+//   - unlockGrace after ctx is canceled;
+//   - deadlineGrace after the deadline of ctx.
+//
+// During an outage, it may end sooner; see unlockTime.
 func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (detachedCtx context.Context, cancel context.CancelFunc) {
 	cause := errNoResponse
 	until := func(d time.Duration) {
@@ -73,8 +78,8 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (detach
 	if ctx.Err() != nil {
 		return detachedCtx, cancel
 	}
-	// The closures below need their own copy of cancel. It is a named result, so the return
-	// statement overwrites it.
+	// Copy cancel for the closures below. cancel is a named result, so the return statement
+	// replaces it with the last closure, which would then call itself.
 	end := cancel
 	stop := context.AfterFunc(ctx, func() {
 		if ctx.Err() == context.Canceled {
@@ -84,8 +89,9 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (detach
 	return detachedCtx, func() { stop(); end() }
 }
 
-// withContextCause adds the error and the cause of ctx to err if the unlock failed because ctx was
-// done. The unlock ran with a detached context, whose error does not include them.
+// withContextCause makes an unlock's error wrap ctx.Err() and the cause of ctx, if the unlock
+// failed because ctx was done. err does not wrap them yet, because the unlock ran with a detached
+// context (see unlockContext).
 func withContextCause(ctx context.Context, err error) error {
 	if ctx.Err() == nil || !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
 		return err
@@ -99,10 +105,12 @@ func withContextCause(ctx context.Context, err error) error {
 	return err
 }
 
-// unlockTime returns how long an unlock may block. This is limit minus the time for which the
-// servers have already been unreachable. A program that shuts down during an outage unlocks its
-// holds one after another, and the subtraction makes it wait for limit once in total instead of
-// once per hold. The result is always positive, so that each unlock is still sent.
+// unlockTime returns how long an unlock may block: limit, minus the time for which the servers have
+// already been unreachable. The result is always positive, so that each unlock is still sent.
+//
+// The subtraction helps a program that shuts down during an outage and unlocks its holds one after
+// another. Without it, the program would wait for the full limit once per hold, instead of once in
+// total.
 func (c *Client) unlockTime(limit time.Duration) time.Duration {
 	first, last := c.outageAges()
 	if last < deadlineGrace && first > 0 {
@@ -178,9 +186,11 @@ func (h *Held) sendUnlock(ctx context.Context) (sent bool, err error) {
 	return true, err
 }
 
-// ownTokens returns the tokens that unlocking h should release. It leaves out the tokens that h
-// shares with an enclosing hold of the same owner, which must stay locked. That enclosing hold also
-// inherits h's remaining AtLeast period.
+// ownTokens returns the tokens that unlocking h should release.
+//
+// If h is nested inside another hold of the same owner, the two may share keys. Those keys must
+// stay locked for the outer hold, so their tokens are left out. The outer hold also takes over what
+// is left of h's AtLeast period.
 func (h *Held) ownTokens() []holdfast.Token {
 	tokens := h.tokens
 	for outer := outerHold(h.outer); outer != nil; outer = outerHold(outer.outer) {
@@ -195,10 +205,11 @@ func (h *Held) ownTokens() []holdfast.Token {
 	return tokens
 }
 
-// checkReleased decides whether the hold was released by force. It is called when a server reports
-// during Unlock that some of the hold's keys were no longer held; heldKeys lists the keys that
-// still were. If it is too early for the missing keys to have expired, they must have been released
-// by force, and checkReleased sets the hold's error to ErrEnded.
+// checkReleased detects a forced release during Unlock. It is called when a server reports that
+// some of the hold's keys were no longer held. heldKeys lists the keys that were still held.
+//
+// The missing keys have either expired or been released by force. If the hold still has time left,
+// they cannot have expired, and checkReleased sets the hold's error to ErrEnded.
 func (h *Held) checkReleased(heldKeys []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -10,10 +10,12 @@ import (
 	"holdfast/client/internal/rpc"
 )
 
-// unlocksInFlight tracks the unlock calls that have not returned yet. A lock request that overtook
-// one of them on another connection would be granted the hold that the unlock is about to release.
-// A request of the same owner for the same key therefore waits until the unlock has a response or
-// is listed in unansweredUnlocks.
+// unlocksInFlight tracks the unlock calls that have not returned yet.
+//
+// A lock request can overtake an earlier unlock if the two use different connections. If they have
+// the same owner and key, the server grants the request the old hold, and the unlock then releases
+// that hold. To prevent this, the lock request waits until the unlock has a response or is listed
+// in unansweredUnlocks.
 type unlocksInFlight struct {
 	count atomic.Int64 // number of unlocks; lets a lock request skip mu when there are none
 
@@ -27,9 +29,10 @@ type unlockInFlight struct {
 	ended  chan struct{} // closed by endUnlock; nil until a request waits. unlocksInFlight.mu guards it.
 }
 
-// beginUnlock registers an unlock call, and returns the argument for endUnlock. If a server uses
-// this client to forward requests, beginUnlock registers nothing, because the server orders those
-// requests itself.
+// beginUnlock registers an unlock call. The caller must pass the result to endUnlock.
+//
+// It registers nothing if this client belongs to a server that forwards requests. Such a server
+// keeps the locks and unlocks in order itself.
 func (c *Client) beginUnlock(uid string, tokens []holdfast.Token) *unlockInFlight {
 	if c.caller.Forwards() {
 		return nil
@@ -62,8 +65,8 @@ func (c *Client) endUnlock(unlock *unlockInFlight) {
 	}
 }
 
-// await waits for the unlocks by uid that are in flight now and in which at least one token
-// satisfies match. It fails only if ctx is done first.
+// await waits for uid's unlocks that are in flight now. It considers an unlock only if match
+// returns true for at least one of its tokens. It fails only if ctx is done first.
 func (u *unlocksInFlight) await(ctx context.Context, uid string, match func(holdfast.Token) bool) error {
 	if u.count.Load() == 0 {
 		return nil

@@ -12,9 +12,11 @@ import (
 )
 
 var (
-	// ErrRolledBack is returned by [DoTx] if fn succeeded but nothing was written. This happens if
-	// ctx is done, if the database aborted the transaction or rejected the commit, or if fn ignored
-	// a failed statement, after which PostgreSQL discards the transaction.
+	// ErrRolledBack is returned by [DoTx] if fn succeeded but nothing was written. This happens in
+	// three cases:
+	//   - ctx is done.
+	//   - The database aborted the transaction or rejected the commit.
+	//   - fn ignored a failed statement. PostgreSQL discards the transaction after such a failure.
 	ErrRolledBack = errors.New("the transaction was rolled back")
 
 	// ErrInDoubt is returned by [DoTx] if the response to the commit was lost, so the transaction
@@ -35,9 +37,9 @@ const Schema = `CREATE TABLE IF NOT EXISTS holdfast_fence (
 	version bigint NOT NULL
 )`
 
-// updateVersion changes no row if the version is older than the stored one. Otherwise it writes the
-// row, even if the version is unchanged. The write locks the row, so other transactions for the key
-// wait until this one ends.
+// updateVersion stores a key's version. If a newer version is already stored, it changes no row. If
+// the same version is stored, it still writes the row. The write matters because it locks the row,
+// so that other transactions for the key wait until this one ends.
 const updateVersion = `INSERT INTO holdfast_fence (key, version) VALUES ($1, $2)
 ON CONFLICT (key) DO UPDATE SET version = excluded.version
 WHERE holdfast_fence.version <= excluded.version`
@@ -132,9 +134,11 @@ func commit(ctx context.Context, tx *sql.Tx, isPostgres bool) error {
 	}
 }
 
-// isCommitRejected reports whether err is a definite response from PostgreSQL that it did not
-// commit. After a lost connection the outcome is unknown whatever the driver says: pgx reports such
-// a commit as safe to retry, although the server may have committed before it closed the session.
+// isCommitRejected reports whether err proves that PostgreSQL did not commit.
+//
+// A lost connection proves nothing, because the server may have committed before it closed the
+// session. pgx reports such a commit as safe to retry, so the driver's own judgment is not used
+// here.
 func isCommitRejected(err error) bool {
 	if refusal, ok := errors.AsType[interface {
 		error
@@ -148,8 +152,9 @@ func isCommitRejected(err error) bool {
 }
 
 // isDisconnectState reports whether state is a SQLSTATE that PostgreSQL sends when it closes a
-// connection. Such an error does not prove that a commit failed: the server may have committed the
-// transaction locally, and been waiting for a synchronous replica to confirm it.
+// connection. Such an error does not prove that a commit failed. For example, the server may have
+// committed the transaction locally, and then closed the connection while it was waiting for a
+// synchronous replica.
 func isDisconnectState(state string) bool {
 	return slices.ContainsFunc([]string{"08", "40003", "57P", "58", "XX"}, func(class string) bool { return strings.HasPrefix(state, class) })
 }

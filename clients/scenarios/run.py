@@ -102,7 +102,8 @@ COMMANDS = {
     "text",
 }
 
-# Server flags for each setup. With ONE_STREAM, the runner occupies the stream.
+# Server flags for each setup. ONE_STREAM allows a single stream, which the
+# runner's own client takes. The driver then has to use plain HTTP.
 DISK = ["--data-dir", "data"]
 ONE_STREAM = ["--max-streams-per-address", "1"]
 BUSY = ["--max-under-way", "4", "--keep-places", "1ms"]
@@ -244,7 +245,8 @@ class Scenario:
 
     def enqueue(self, key):
         """Sends a lock request that waits, and returns whether it was queued.
-        A busy server may reject it while the driver retries its own."""
+        A busy server may reject it, because the driver's retries compete with
+        it for the server's capacity."""
         uid = f"other-{len(self.connections)}"
         body = {"uid": uid, "keys": key, "wait": 600_000, "exp": 600_000}
         connection = self.request("POST", "/lock", body)

@@ -6,10 +6,13 @@ import (
 	"holdfast"
 )
 
-// The most frequent requests and responses have a fast path that bypasses the JSON parser when the
-// input has exactly the layout that this package writes. Anything else, such as an escaped string
-// or an out-of-range number, falls back to the slow path, which also produces all error messages.
-// The fast path must either handle a new field or set cursor.failed when it sees one.
+// The most frequent requests and responses have a fast path that bypasses the JSON parser. It
+// applies when the input has exactly the layout that this package writes. Anything else, such as an
+// escaped string or an out-of-range number, falls back to the slow path. Only the slow path
+// produces error messages.
+//
+// When you add a field, make sure that the fast path does not drop it. The fast path must either
+// decode the field or set cursor.failed.
 
 // cursor scans JSON with a known layout. At the first mismatch it sets its failed field, after
 // which the results of its methods are meaningless.

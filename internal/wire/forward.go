@@ -2,10 +2,12 @@ package wire
 
 import "net/http"
 
-// ForwardingTransport marks the HTTP transport with which a server forwards requests to another
-// server, using the Go client. With such a transport, the Go client does not withdraw or unlock
-// anything after a failed call. Doing so could release a valid lock, because the request's original
-// sender may have retried through another server and now hold the keys.
+// ForwardingTransport marks an HTTP transport that a server uses to forward requests to another
+// server through the Go client.
+//
+// The Go client normally cleans up after a failed call, by withdrawing the request or unlocking its
+// keys. With a ForwardingTransport, it does not. The request's original sender may have retried
+// through another server and may now hold the keys. A cleanup would release that valid lock.
 type ForwardingTransport interface {
 	http.RoundTripper
 

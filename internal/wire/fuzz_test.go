@@ -52,7 +52,7 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		for _, ask := range req.Keys {
-			// A service refuses this, so AppendLock cannot write it.
+			// An exclusive key with a limit is invalid, and AppendLock cannot encode it.
 			if ask.Mode == holdfast.Exclusive && ask.Limit != 0 {
 				return
 			}

@@ -31,9 +31,9 @@ func parseInteger(text string) (n uint64, ok bool) {
 	if exponent != "" {
 		var err error
 		if shift, err = strconv.Atoi(exponent); err != nil {
-			// The exponent does not fit in an int. The number must then be too large or a fraction,
-			// because no request is long enough to contain the zeros that would make up for such an
-			// exponent.
+			// The exponent does not fit in an int, so the number is either huge or a tiny fraction.
+			// Zeros in the mantissa cannot make up for such an exponent, because no request is that
+			// long.
 			return 0, false
 		}
 	}

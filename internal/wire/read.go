@@ -49,8 +49,9 @@ func (d *reader) path() string { return cmp.Or(pathOf(d.tokens.StackPointer()), 
 // read the value or reject the name. The want argument describes the expected value in error
 // messages.
 //
-// Null fields are skipped, because serializers write null for unset fields. This includes fields
-// that belong to other operations, since some programs use one class for several request types.
+// A known field whose value is null is skipped, because serializers write null for unset fields. It
+// is skipped even if it belongs to a different operation. Some programs use one class for several
+// request types, and so send all of its fields in every request.
 func (d *reader) object(want string, member func(name []byte) error) error {
 	if err := d.open(jsontext.KindBeginObject, want); err != nil {
 		return err

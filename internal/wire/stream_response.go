@@ -49,10 +49,11 @@ func readHead(raw []byte) (Head, error) {
 	return Head{ID: head.ID, Status: head.Status, RetryAfter: head.RetryAfter, Grace: head.Grace.Duration()}, err
 }
 
-// fastResponses is the fast path of ReadResponses, for responses in which only "id" and "status"
-// precede the fields of the body. To avoid copying, it modifies message: the comma after the status
-// is overwritten with "{", so that the rest of the response becomes a JSON object that Body can
-// point to.
+// fastResponses is the fast path of ReadResponses. It handles responses that start with "id" and
+// "status", followed directly by the fields of the body.
+//
+// It modifies message to avoid copying the bodies. It overwrites the comma after each status with
+// "{". The rest of the response is then a complete JSON object, and Body points to it.
 func fastResponses(message []byte, responses []Response) ([]Response, bool) {
 	c := cursor{input: message}
 	several := c.accept("[")

@@ -9,11 +9,13 @@ import (
 	"holdfast"
 )
 
-// Some JSON libraries keep only 14 or 15 significant digits: Lua's cjson writes the version
-// 1797913696832281 as 1.7979136968323e+15. Such a token matches no hold, so an unlock would
-// silently do nothing. The decoder therefore lists suspicious versions in Request.Rounded, and
-// package calls rejects those that match no hold. Clients can avoid rounding by sending the version
-// as a string of digits.
+// Some JSON libraries keep only 14 or 15 significant digits. For example, Lua's cjson writes the
+// version 1797913696832281 as 1.7979136968323e+15. A token with a rounded version matches no hold,
+// so an unlock would silently do nothing.
+//
+// To report this mistake, the decoder lists suspicious versions in Request.Rounded. Package
+// internal/http/calls rejects the request if one of those versions matches no hold. Clients can
+// avoid rounding by sending the version as a string of digits.
 
 // RoundedVersion describes a token whose version may have lost digits.
 type RoundedVersion struct {

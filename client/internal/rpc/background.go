@@ -23,9 +23,11 @@ type backgroundRunner interface{ RunInBackground(tasks func()) }
 func (c *Caller) Forwards() bool { return c.forwards }
 
 // CleanUp runs a task that cleans up after an abandoned call. The task returns false if it must be
-// retried. If ctx is done, the process may be about to exit, so CleanUp first tries the task
-// synchronously for a short grace period. Otherwise, or if that attempt fails, it queues the task
-// with Background.
+// retried.
+//
+// Normally CleanUp just queues the task with Background. If ctx is done, however, the process may
+// exit before a background task can run. CleanUp then first runs the task synchronously for a short
+// grace period, and queues it only if that attempt fails.
 func (c *Caller) CleanUp(ctx context.Context, run func(ctx context.Context) (done bool)) {
 	if c.forwards {
 		return
@@ -41,8 +43,8 @@ func (c *Caller) CleanUp(ctx context.Context, run func(ctx context.Context) (don
 }
 
 // Background queues a task, and retries it until it returns true or expires. One goroutine runs all
-// tasks in order, so a failing task delays the others. Little is lost by that: a task fails when no
-// server is reachable, and the other tasks need a server too.
+// tasks in order, so a failing task delays the tasks behind it. This delay is harmless: a task
+// fails when no server is reachable, and the tasks behind it would fail too.
 func (c *Caller) Background(run func(ctx context.Context) (done bool)) {
 	since := clock.Now()
 	expired := func() bool {

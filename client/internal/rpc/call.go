@@ -75,8 +75,8 @@ type Outcome struct {
 	Abandoned bool
 }
 
-// isLock reports whether the call is a lock request. Canceling such a call must not leave an
-// undelivered grant behind.
+// isLock reports whether the call is a lock request. Such a call needs cleanup when it is canceled,
+// because the server may grant keys that the caller never learns about.
 func (c *Call) isLock() bool { return c.Op == wire.OpLock }
 
 // isRenewal reports whether the call renews holds. Renewals and unlocks are urgent, so they bypass

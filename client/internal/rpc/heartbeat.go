@@ -13,16 +13,18 @@ const (
 	// nothing, for example because it has stalled, the calls fail over after 6 to 8 s.
 	watchEvery = 2 * time.Second
 
-	// maxQuiet is how many consecutive heartbeat checks may find that the server has sent nothing.
-	// Each of these checks pings the server. If the next check also finds nothing, it closes the
-	// stream.
+	// maxQuiet is how many heartbeat checks in a row may find that nothing was received from the
+	// server. Each of them pings the server. One more such check closes the stream. A stream
+	// without calls in flight is closed one check sooner.
 	maxQuiet = 2
 
-	// aliveBeats and pongTime detect a connection that died while this process or its machine was
-	// paused. A running client pings the server after one heartbeat interval without data, so a gap
-	// of more than aliveBeats intervals indicates a pause. A router may have silently dropped the
-	// connection in that time. The next call therefore pings the server first, and waits up to
-	// pongTime for the pong.
+	// While this process or its machine is paused, a router may silently drop the connection.
+	// aliveBeats and pongTime let the client detect that before it sends the next call.
+	//
+	// A running client pings the server after one heartbeat interval without data, so it receives
+	// something regularly. If nothing was received for more than aliveBeats intervals, the process
+	// must have been paused. The next call then pings the server first, and waits up to pongTime
+	// for the pong.
 	aliveBeats = 3
 	pongTime   = 500 * time.Millisecond
 
@@ -97,9 +99,9 @@ func (s *stream) beat() {
 	}
 	h := &s.heartbeat
 	if received := s.received.Load(); received != h.received {
-		// A message has arrived since the previous check. Set h.alive to the time of that check,
-		// the earliest time at which the message can have arrived. The current time could be much
-		// too late if the process was paused after the message arrived.
+		// A message arrived at some point since the previous check. Assume the earliest possible
+		// time, which is the time of that check. The process may have been paused since the message
+		// arrived, and using the current time would hide that pause.
 		h.quiet, h.received, h.alive = 0, received, h.checked
 	} else {
 		h.quiet++

@@ -61,9 +61,11 @@ func isName(server *url.URL) bool {
 	return err != nil && !strings.EqualFold(name, "localhost")
 }
 
-// proxyOf returns the proxy that transport uses for server, or nil if there is none. It must not be
-// called before the first request: net/http reads the proxy variables only once, and the program
-// may not have set them yet.
+// proxyOf returns the proxy that transport uses for server, or nil if there is none.
+//
+// Do not call it before the first request. net/http reads HTTP_PROXY and the related variables on
+// first use and caches them. An earlier call would make it miss values that the program sets after
+// creating the client.
 func proxyOf(transport http.RoundTripper, server *url.URL) *url.URL {
 	if t, ok := transport.(*http.Transport); ok && t.Proxy != nil {
 		if proxy, err := t.Proxy(&http.Request{URL: server}); proxy != nil || err != nil {

@@ -65,10 +65,10 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 			if err == nil {
 				body, failed := s.await(ctx, call, pending)
 				if failed != nil && websocket.IsCloseError(failed.Cause, websocket.CloseMessageTooBig) && ctx.Err() == nil {
-					// A proxy closed the stream because a message exceeded its size limit, which is
-					// lower than the server's. The client cannot tell which call was too large, so
-					// each one is resent as an HTTP request. Record the failure, because this call
-					// may already have been executed.
+					// A proxy closed the stream because a message exceeded the proxy's size limit.
+					// The client cannot tell which call was too large, so every call that was in
+					// flight falls back to an HTTP request. The server may already have executed
+					// this call, so set LastError to show that the HTTP request is a retry.
 					call.LastError = failed.Error
 					return nil, nil, true
 				}
@@ -110,14 +110,16 @@ func (l *lazyStream) overflowStream() *lazyStream {
 	return l.overflow
 }
 
-// open opens a stream to replace oldStream, which is closed or nil, unless another call has already
-// done so. It returns an error if the server is unreachable, and false if no stream is available
-// for now.
+// open opens a stream to replace oldStream, which is closed or nil. If another call has already
+// replaced oldStream, open returns true immediately. It returns false if no stream is available for
+// now, and an error if the server is unreachable.
 //
-// After a failed upgrade, only lock requests wait for the next upgrade. Other calls use HTTP in the
-// meantime, because a proxy may leave the upgrade hanging for longer than a hold's TTL. A lock
-// request may wait in the queue for a long time, so it first needs to know that the server itself
-// is responsive.
+// If the previous WebSocket upgrade failed, whether open waits for the new upgrade depends on the
+// call:
+//   - A lock request waits. It may spend a long time in the queue, so the client first needs to
+//     know that the server is responsive.
+//   - Any other call uses HTTP while the upgrade runs in the background. A proxy may leave the
+//     upgrade hanging, and a hold could expire while its renewal waited.
 func (l *lazyStream) open(ctx context.Context, oldStream *stream, call *Call) (bool, error) {
 	l.mu.Lock()
 	if l.current.Load() != oldStream {
@@ -194,10 +196,10 @@ func (l *lazyStream) dial(ctx context.Context, o *dialAttempt) {
 	}
 	l.refusedAt, l.retryIn = clock.Now(), min(max(minStreamRetry, 2*l.retryIn), maxStreamRetry)
 	if l.silent.Load() {
-		// The WebSocket upgrade timed out. The cause may be a proxy that hangs on upgrades, but is
-		// more likely an unresponsive server. A lock request that fell back to HTTP on such a
-		// server would block for its entire wait, so fail this attempt instead. In case the proxy
-		// was the cause, the next call to this server does use HTTP.
+		// The WebSocket upgrade timed out, most likely because the server is unresponsive. Fail
+		// this attempt instead of falling back to HTTP, where a lock request would hang on that
+		// server for its entire wait. The cause could also be a proxy that hangs on upgrades, so
+		// the next call to this server does use HTTP.
 		o.err = errSilent
 	}
 }

@@ -4,8 +4,9 @@ package rpc
 const maxKeptBuffer = 256 << 10
 
 // batchBytes limits the size of a message that combines several requests. Larger batches would gain
-// little. The limit is below most servers' maximum message size, and also keeps a batch below their
-// maximum number of requests. A larger request is sent as a message of its own.
+// little. A batch of this size stays below most servers' limits on the size of a message and on the
+// number of requests in it. A request that is larger than batchBytes is sent as a message of its
+// own.
 const batchBytes = 64 << 10
 
 // callOverhead is an upper bound on the size of a request in a message, excluding its body.

@@ -12,9 +12,11 @@ import (
 )
 
 // diagnose checks whether cause points to a misconfigured client or server. If so, it returns a
-// description with a suggested fix; otherwise it returns "". The transient result reports that the
-// problem may go away by itself. An expired certificate is such a problem: it may be renewed soon,
-// or it may only appear expired because a machine has just booted and its clock is not set yet.
+// description with a suggested fix; otherwise it returns "".
+//
+// The transient result is true if the problem may go away by itself, as with an expired
+// certificate. The certificate may be renewed soon. It may also just appear expired to a machine
+// that has booted recently and not set its clock yet.
 func diagnose(cause error) (text string, transient bool) {
 	text = cause.Error()
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](cause); ok && invalid.Reason == x509.Expired {

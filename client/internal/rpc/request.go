@@ -47,9 +47,11 @@ func (c *Caller) send(ctx context.Context, e *endpoint, call *Call) ([]byte, *fa
 			return body, failed
 		}
 	}
-	// Ping the server before sending it a lock request in two cases: if it may be unresponsive, and
-	// if it is not yet known to belong to the same lock service as the earlier servers. A different
-	// service would grant the lock, but the client would discard that response and never unlock it.
+	// Ping the server before sending it a lock request in two cases:
+	//   - The last WebSocket upgrade timed out, so the server may be unresponsive.
+	//   - The server has not yet shown that it belongs to the same lock service as the earlier
+	//     servers. A different service would grant the lock. The client would then discard that
+	//     response, and the keys would stay locked there.
 	if call.isLock() && (e.stream.silent.Load() || c.service.isNew(e.url.Host)) {
 		if _, _, failed := e.ping(ctx); failed != nil {
 			return nil, failed

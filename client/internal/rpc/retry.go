@@ -25,23 +25,24 @@ const (
 	minBackoff = 25 * time.Millisecond
 	MaxBackoff = 2 * time.Second
 
-	// minHalved is the threshold for splitting an unlock's remaining time. attemptContext reserves
-	// half of that time for a retry only if more than minHalved is left.
+	// minHalved is the shortest time that is worth splitting between two unlock attempts; see
+	// attemptContext.
 	minHalved = time.Second
 
-	// maxSilence is an upper bound on how long an attempt can take if it does not wait in a queue.
-	// On an unresponsive server, such an attempt uses up responseTimeout twice: once to open the
-	// stream and once for the call.
+	// maxSilence is an upper bound on how long an attempt can take without waiting in a queue. The
+	// slowest such attempt is one on an unresponsive server. It can use up responseTimeout twice:
+	// once to open the stream, and once for the call.
 	maxSilence = 3 * responseTimeout
 )
 
 // Do sends call until a server responds, and returns the response body. It starts with the server
-// that responded last, fails over to the next one after each failure, and backs off after each
-// round over all servers.
+// that responded last, and fails over to the next server after each failure. It backs off each time
+// that it has tried all servers.
 //
-// An error response ends the call, with three exceptions that are retried: CodeUnavailable;
-// CodeLimit, if the server is busy or the call is an unlock; and a rejection of the client's
-// credentials or scheme, which other servers may accept.
+// An error response normally ends the call. These error responses are retried instead:
+//   - CodeUnavailable.
+//   - CodeLimit, if the server is busy or the call is an unlock.
+//   - A rejection of the client's credentials or URL scheme, which other servers may accept.
 func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 	if ctx.Err() != nil {
 		return nil, ContextError(ctx)
@@ -163,9 +164,10 @@ var errHalfTime = errors.New("half of the time is over")
 
 // attemptContext returns the context for one attempt, which is usually ctx itself.
 //
-// The exception is an unlock with no more than responseTimeout left, as is common during shutdown.
-// A single unresponsive server could use up all of that time, and the key would stay locked after
-// the process exits. The attempt therefore gets only half of the remaining time.
+// The exception is an unlock whose deadline is at most responseTimeout away, as is common during
+// shutdown. If the first server is unresponsive, one attempt could use up all the time. The process
+// would then exit with the keys still locked. The attempt therefore gets only half of the remaining
+// time, and the other half is left for a retry.
 func attemptContext(ctx context.Context, call *Call, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if deadline, limited := ctx.Deadline(); limited && call.isUnlock() && timeout > 0 {
 		if left := time.Until(deadline); left > minHalved && left <= responseTimeout {
@@ -177,9 +179,9 @@ func attemptContext(ctx context.Context, call *Call, timeout time.Duration) (con
 
 // add records a failed attempt. The began argument is when the attempt started.
 func (r *retries) add(failed *failure, began time.Time) {
-	// The retry timeout counts from the first failure. Restart it if this attempt took very long:
-	// the request must have been waiting in the queue of a working server, so this failure is the
-	// start of a new outage.
+	// The retry timeout counts from the start of an outage, which is normally the first failure. A
+	// very long attempt also marks a new outage. The request must have been waiting in a queue, so
+	// the server was working until just now.
 	if r.failures == 0 || time.Since(began) > max(r.timeout, maxSilence) {
 		r.began, r.backoff = monotonic.Now(), 0
 	}
@@ -202,8 +204,9 @@ func (r *retries) add(failed *failure, began time.Time) {
 // next returns the failure to report. Otherwise it returns nil, and roundOver reports whether all
 // serverCount servers have been tried in this round. The noRetry argument is Call.NoRetry.
 //
-// If everServed is true, a server has responded to this client before. A permanent failure then
-// does not end the call, because an operator may be about to fix the configuration.
+// A permanent failure on every server normally ends the call. It does not if everServed is true,
+// which means that a server has responded to this client before. The configuration has worked once,
+// so an operator may be about to fix it.
 func (r *retries) next(failed *failure, noRetry bool, serverCount int, everServed bool) (last *failure, roundOver bool) {
 	switch {
 	case !failed.retry || noRetry && failed.OutcomeUnknown:
@@ -216,12 +219,14 @@ func (r *retries) next(failed *failure, noRetry bool, serverCount int, everServe
 	return nil, true
 }
 
-// rank orders failures by how much they reveal about the whole service; higher is more informative.
-//
-// A busy server ranks highest, because it proves that the service is up. Some programs proceed
-// without their lock during an outage, and they must not mistake overload for one. Next comes an
-// error response from a server, which may say, for example, which nodes are down. Denied access may
-// be specific to one server. A missing response says nothing about the other servers.
+// rank orders failures by how much they reveal about the whole service. From the most informative
+// to the least, they are:
+//   - A busy server, which proves that the service is up. Some programs proceed without their lock
+//     during an outage, so overload must not be reported as an outage.
+//   - Another error response from a server. It may say, for example, which nodes are down.
+//   - Denied access, which may be specific to one server.
+//   - A configuration error that prevented a response; see diagnose.
+//   - No response, which says nothing about the other servers. A failed dial ranks last.
 func (f *failure) rank() int {
 	switch {
 	case f.Busy:
@@ -244,10 +249,11 @@ func (f *failure) unreachable() bool {
 	return ok && op.Op == "dial" && !op.Timeout() && !f.atFileLimit()
 }
 
-// stillBusy returns the "busy" rejection that a server sent in this round of attempts, or nil if
-// there is none. If the servers were silent in this round, it returns the one from an earlier
-// round, if any. The server is probably still busy then, because a server with too many connections
-// cannot respond on all of them.
+// stillBusy returns a busy server's rejection if the service should be considered overloaded, and
+// nil otherwise. The rejection normally has to come from the current round of attempts.
+//
+// However, a server with too many connections cannot respond on all of them. If the servers were
+// silent in this round, stillBusy therefore returns the rejection from an earlier round, if any.
 func (r *retries) stillBusy() *failure {
 	switch {
 	case r.mostInformative.Busy:
@@ -261,9 +267,9 @@ func (r *retries) stillBusy() *failure {
 // bestFailure returns the failure that best explains why the call failed.
 func (r *retries) bestFailure() *failure { return cmp.Or(r.stillBusy(), r.mostInformative) }
 
-// backOff returns the delay before the next round. Jitter keeps clients that lost the same server,
-// or that it rejected as busy, from all returning at once. timedOut reports that the next round
-// would start after the timeout.
+// backOff returns the delay before the next round, and reports whether that round would start after
+// the timeout. The delay includes jitter, because an outage or an overload hits many clients at
+// once, and they should not all retry at the same moment.
 func (r *retries) backOff() (_ time.Duration, timedOut bool) {
 	r.backoff = NextBackoff(r.backoff)
 	pause := max(r.backoff/2, r.retryAfter)
@@ -281,9 +287,11 @@ func NextBackoff(backoff time.Duration) time.Duration {
 	return min(max(minBackoff, 2*backoff), MaxBackoff)
 }
 
-// finalError returns the call's error, given its last failure. For the error codes listed below, it
-// sets OutcomeUnknown if any attempt had an unknown outcome. A server returns these codes without
-// looking at the locks, so they do not show whether an earlier attempt took effect.
+// finalError returns the call's error, given its last failure.
+//
+// An earlier attempt that got no response may have taken effect. A later error with one of the
+// codes below does not rule that out, because a server returns these codes without looking at the
+// locks. For these codes, finalError sets OutcomeUnknown if any attempt had an unknown outcome.
 func (r *retries) finalError(last *failure) error {
 	switch last.Code {
 	case holdfast.CodeUnavailable, holdfast.CodeLimit, holdfast.CodeUnauthenticated, holdfast.CodeForbidden:

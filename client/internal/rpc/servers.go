@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// headStart is how long a server has to respond to a ping before the next server is pinged as
-	// well. It is short, so that an unreachable server causes little delay. It is not zero, so that
-	// clients do not all ping every server at once.
+	// headStart is the delay between the pings that fastest sends to successive servers. A short
+	// delay means that an unreachable server costs little time. With no delay at all, every client
+	// would ping every server at once.
 	headStart = 100 * time.Millisecond
 
 	lookUpTimeout = 2 * time.Second

@@ -13,9 +13,12 @@ import (
 // their state have the same ID.
 const headerService = "Holdfast-Service"
 
-// service pins a Caller to the first lock service that it sees. Without this check, two independent
-// servers would look like a cluster until the first one restarted. Clients would then fail over to
-// the second one, which would grant keys that are already held.
+// service makes sure that a Caller uses only servers of one lock service: the first service that it
+// sees.
+//
+// This catches a client that is configured with two independent servers by mistake. Everything
+// would seem to work until the first server restarted. The client would then fail over to the
+// second server, which would grant keys that are already held on the first.
 type service struct {
 	mu        sync.Mutex
 	id        string   // empty until a server has sent its ID
@@ -30,10 +33,11 @@ func (s *service) isNew(address string) bool {
 	return s.id != "" && !slices.Contains(s.addresses, address)
 }
 
-// check verifies that the server at address belongs to the lock service that the Caller uses, and
-// returns a failure if its response header names a different service. The exception is an address
-// at which the expected service was seen earlier. That service must have been replaced, so check
-// accepts the new one from now on.
+// check compares the service ID in a response header with the ID that the Caller has seen so far.
+// It returns a failure if the server at address belongs to a different lock service.
+//
+// If the same address reported the old ID earlier, the service has been replaced or has lost its
+// data. check then accepts the new ID from now on.
 func (s *service) check(address string, header http.Header) *failure {
 	id := header.Get(headerService)
 	if id == "" {

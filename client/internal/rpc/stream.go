@@ -32,9 +32,9 @@ type stream struct {
 	received atomic.Uint64 // number of messages and pongs received
 	lastCall atomic.Int64  // when probeAfterStall was last called, in Unix nanoseconds
 
-	// missedCall lets suspect tell whether anything has been received since the last renewal or
-	// unlock that timed out. It stores the value that s.received had when that call was sent, plus
-	// one. Zero means that no such call has timed out.
+	// missedCall remembers the last renewal or unlock that timed out, for use by suspect. It is
+	// zero if there has been none. Otherwise it is one more than the value of s.received when that
+	// call was sent. Comparing the two fields shows whether anything has been received since.
 	missedCall atomic.Uint64
 
 	calls sync.Pool // completed *pendingCall values, for reuse

@@ -12,15 +12,18 @@ import (
 	"holdfast/internal/wire"
 )
 
-// inlineReadTimeout limits how long readInline blocks. It is short because the caller cannot notice
-// a canceled context during that time. It is also how long an idle stream goes without a reader
-// before readIdle starts one.
+// inlineReadTimeout limits how long readInline blocks. It is short, because the calling goroutine
+// cannot notice a canceled context during that time.
+//
+// It is also the delay before readIdle starts a background reader on a stream that has no reader.
 const inlineReadTimeout = 5 * time.Millisecond
 
-// readInline reads a response on the calling goroutine, and is used when no other goroutine is
-// reading. This avoids a handoff between goroutines, which takes longer than the server takes to
-// respond. If the response is slow, or the data is not a single response message, readInline leaves
-// it to a goroutine that runs s.read.
+// readInline lets the goroutine that made a call read the response itself. This avoids a handoff
+// between goroutines, which takes longer than the server needs to respond. It is used only when no
+// other goroutine is reading.
+//
+// readInline handles only the simple case, in which one complete message arrives quickly. For
+// anything else, it starts a goroutine that runs s.read.
 func (s *stream) readInline() {
 	if responses, err := wire.ReadResponses(s.conn.tryReadMessage(inlineReadTimeout), nil); err == nil {
 		s.conn.unread = nil
@@ -35,10 +38,12 @@ func (s *stream) readInline() {
 	}
 }
 
-// parkReader decides whether the goroutine that reads the stream should stop, and returns true if
-// so. That goroutine calls it after each message, and stops when no call is pending or the stream
-// is closed. The next call can then read its own response (see readInline). If no call does so
-// soon, readIdle starts a background reader. The caller must hold mu.
+// parkReader reports whether the goroutine that reads the stream should stop. That goroutine calls
+// it after each message.
+//
+// The reader stops when the stream is closed or no call is pending. Stopping lets the next call
+// read its own response (see readInline). If no call arrives soon, readIdle starts a background
+// reader again. The caller must hold mu.
 func (s *stream) parkReader() bool {
 	s.reading = s.err == nil && len(s.pending) > 0
 	if !s.reading && s.idle == nil {
@@ -91,9 +96,10 @@ func (s *stream) read() {
 // deliver passes the responses in one message to their callers. If it returns an error, the stream
 // must be closed.
 func (s *stream) deliver(responses []wire.Response) error {
-	// Increment s.received before waking any caller. Otherwise a woken caller could send its next
-	// call first, and this message would wrongly count as a sign that the connection was alive
-	// after that call was sent; see suspect.
+	// Count this message before waking any caller. A woken caller may immediately send its next
+	// call, which records the current value of s.received. If the message were counted after that,
+	// it would look as if it had arrived after the new call was sent. That could hide a dead
+	// connection; see suspect.
 	s.received.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,10 +10,12 @@ import (
 	"holdfast/internal/wire"
 )
 
-// batchCalls and batchShare limit how many calls the writer collects before it sends a message. The
-// limit is batchCalls or 1/batchShare of the calls in flight, whichever is larger, so batches grow
-// with the load. It lets the server work on one batch while the client collects the next. Without
-// it, throughput is a third lower with 64 or more goroutines.
+// batchCalls and batchShare limit how many calls the writer collects before it sends a message.
+// With limited batches, the server can work on one batch while the client collects the next.
+// Without a limit, throughput is a third lower with 64 or more goroutines.
+//
+// The limit grows with the load. It is batchCalls or 1/batchShare of the calls in flight, whichever
+// is larger.
 const (
 	batchCalls = 8
 	batchShare = 8
@@ -89,9 +91,11 @@ func (s *stream) withdraw(id uint64, grace time.Duration) {
 }
 
 // canWriteDirectly reports whether the calling goroutine can write the outbox itself, which is
-// faster than waking a writer. A context cannot interrupt a write, so the write must not block.
-// That is certain if the message is small and every earlier request has had its response. The
-// caller must hold mu.
+// faster than waking a writer. The caller must hold mu.
+//
+// A direct write is allowed only if it cannot block, because the call's context could not interrupt
+// it. If every earlier request has had its response, the socket buffer is empty. A small message is
+// then sure to fit.
 func (s *stream) canWriteDirectly() bool {
 	return !s.writing && s.outbox.count == 1 && len(s.pending) == 1 && s.unclaimed == 0 &&
 		len(s.outbox.open) <= maxDirectWrite

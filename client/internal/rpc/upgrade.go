@@ -100,8 +100,10 @@ func (u *upgradedConn) Read(p []byte) (int, error) {
 }
 
 // tryReadMessage returns the next message if exactly one complete text frame arrives within
-// timeout. Otherwise it returns nil. Either way, the bytes stay in u.unread for Read; a caller that
-// consumes the message must clear that field.
+// timeout. Otherwise it returns nil.
+//
+// In both cases it keeps the bytes that it has read in u.unread, so that Read can still return
+// them. A caller that uses the message must clear u.unread, or the message would be read twice.
 func (u *upgradedConn) tryReadMessage(timeout time.Duration) []byte {
 	if u.raw == nil || len(u.unread) > 0 {
 		return nil

@@ -35,10 +35,12 @@ func (e *endpoint) resendInterval() time.Duration {
 	return maxResendInterval
 }
 
-// hitProxyTimeout reports whether an attempt failed because a proxy timed it out. The waited
-// argument is how long the attempt lasted. hitProxyTimeout blames a proxy if the attempt got no
-// response from the server, but the server still responds to a ping. It then records waited as the
-// proxy's timeout, so that later requests are resent sooner.
+// hitProxyTimeout reports whether an attempt failed because a proxy timed it out. It assumes so if
+// the attempt ended without a response from the server, although the server still responds to a
+// ping.
+//
+// The waited argument is how long the attempt lasted. hitProxyTimeout records it as the proxy's
+// timeout, so that later requests are resent before they reach that timeout.
 func (c *Caller) hitProxyTimeout(ctx context.Context, e *endpoint, failed *failure, waited, timeout time.Duration) bool {
 	rejected := failed.Cause == nil // the server itself responded, for example after losing its leader
 	silent := errors.Is(failed.Cause, context.DeadlineExceeded) || errors.Is(failed.Cause, errSilent)
@@ -60,10 +62,13 @@ type waitingRequest struct {
 	failed *failure
 }
 
-// waitingCall is a waiting lock call that is sent as a series of HTTP requests, each replaced
-// before a proxy can time it out. A request inherits the queue position of a waiting request by the
-// same owner for the same keys. Each request is therefore sent shortly before its predecessor is
-// dropped. If there were a gap, a key released during it would go to the next owner.
+// waitingCall is a lock call that waits in a queue over plain HTTP. A proxy would time out a single
+// long request, so the call is sent as a series of shorter requests.
+//
+// The call keeps its place in the queue, because the server gives a new request the position of a
+// waiting request with the same owner and keys. The two requests must overlap: the new request is
+// sent shortly before the old one is dropped. If there were a gap, a key that became free during
+// the gap would go to the next owner.
 type waitingCall struct {
 	Call
 	caller   *Caller
@@ -103,10 +108,12 @@ func (w *waitingCall) dropOlder() {
 	w.open = w.open[newest:]
 }
 
-// sendAgain sends a new request if the server rejected r with CodeLocked although the call still
-// has time left to wait, and reports whether it did. Such an early rejection comes from a server
-// that limits waits with --max-wait. That server briefly reserves the queue position for the new
+// sendAgain continues the wait if the server ended it early, and reports whether it sent a new
 // request.
+//
+// A server that runs with --max-wait rejects the request r with CodeLocked once that limit is
+// reached, even if the call has time left. The server briefly reserves the queue position, so a new
+// request can take it over.
 func (w *waitingCall) sendAgain(ctx context.Context, r *waitingRequest) bool {
 	return r.failed.Code == holdfast.CodeLocked && time.Since(r.began) >= minProxyTimeout && ctx.Err() == nil && w.send(ctx, minProxyTimeout)
 }
@@ -135,8 +142,8 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 	w.send(all, -1)
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
-	// outcomeUnknown is set once a request has been resent, because the request that it replaces
-	// may be granted without the client seeing the response.
+	// outcomeUnknown is set once a request has been resent. The server may grant the old request
+	// just as the client drops it, and the client would never see that response.
 	outcomeUnknown := false
 	for {
 		select {

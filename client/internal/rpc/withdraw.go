@@ -52,9 +52,10 @@ func Responded(ctx context.Context, err error) bool {
 	return rejected && ctx.Err() == nil && rejection.Code != holdfast.CodeUnavailable && rejection.Code != holdfast.CodeLimit
 }
 
-// These grace periods limit how long a lock call may block after its context is done. The call
-// takes up to two more steps, and each may last one grace period. It first waits for the server to
-// report the request's outcome. If there is no response, it then withdraws the request by its ID.
+// When the context of a lock call is done, the call must still make sure that it leaves no keys
+// locked. It first waits for the server to report the request's outcome. If the server does not
+// respond, the call withdraws the request by its ID. Each of these two steps may block for one of
+// the grace periods below.
 const (
 	// deadlineGrace applies after the context's deadline has passed.
 	deadlineGrace = 50 * time.Millisecond

@@ -48,17 +48,23 @@ def _candidates(
     first. There is at least one.
 
     Normally, each parameter of `key` receives the argument of `function` that
-    has the same name. That is not possible if `key` has *args or **kwargs, has
-    a required parameter that `function` lacks, or shares no parameter name
-    with `function`. Then `key` receives the arguments as the caller passed
-    them or, if those do not fit, in the order of the parameters of `function`.
+    has the same name. This rule is not enough in three cases:
+
+    - `key` has *args or **kwargs.
+    - `key` has a required parameter that `function` lacks.
+    - `key` shares no parameter name with `function`.
+
+    In these cases, the first choice is to pass the arguments to `key` exactly
+    as the caller passed them. If they do not fit, `key` receives them in the
+    order of the parameters of `function`.
     """
     try:
         signature = inspect.signature(key)
         call = inspect.signature(function).bind(*given.args, **given.kwargs)
     except (TypeError, ValueError):
-        # Built-ins such as str.format have no signature, and a wrapper may
-        # take other arguments than the function whose signature it shows.
+        # The signatures cannot be used. Built-ins such as str.format have
+        # none. A wrapper made with functools.wraps shows the signature of the
+        # wrapped function, but may itself accept different arguments.
         return [given]
     in_order = Arguments(call.args, call.kwargs)
     call.apply_defaults()
@@ -87,8 +93,9 @@ def _candidates(
             continue
         bound.apply_defaults()
         fitting.append(candidate)
-        # Prefer the candidates in which a parameter name that the key function
-        # shares with the decorated function gets the same value in both.
+        # `names` lists the parameter names that both functions have. Prefer a
+        # candidate that gives each of those parameters the same value that the
+        # decorated function receives.
         if all(bound.arguments[name] is values[name] for name in names):
             consistent.append(candidate)
     return consistent or fitting or [given]

@@ -11,12 +11,15 @@ _OUT_OF_FILES = errno.EMFILE, errno.ENFILE
 
 
 class Reserve:
-    """A pool of unconnected sockets for use when the process has run out of
-    file descriptors. Every waiting thread has its own connection, so waiters
-    could otherwise prevent the renewal of the very lock that they wait for.
+    """A pool of unconnected sockets for renewing and releasing locks after the
+    process has run out of file descriptors.
 
-    The pool has no mutex, because a signal could leave one locked. Threads
-    that fill it concurrently may add one socket too many.
+    Every waiting thread has its own connection, so many waiters can use up all
+    descriptors. Without the pool, the lock that they wait for could then be
+    neither renewed nor released.
+
+    The pool has no mutex, because a signal could leave a mutex locked. Threads
+    that fill the pool concurrently may add one socket too many.
     """
 
     def __init__(self) -> None:

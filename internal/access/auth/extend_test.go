@@ -139,8 +139,8 @@ func TestExtensionInPartsAnswersTheEarliestDeadline(t *testing.T) {
 	}
 }
 
-// Every answer to a caller that may not lock all keys is marked. If only those with skipped keys were,
-// the mark would reveal them.
+// If the caller may not lock all keys, every response has Restricted set. Setting it only when keys
+// were skipped would reveal that the owner holds hidden keys.
 func TestRestrictedExtensionIsMarked(t *testing.T) {
 	h := newGuardedStore(t)
 	free := h.addCaller("free", "", all)

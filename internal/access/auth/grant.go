@@ -8,8 +8,10 @@ import (
 )
 
 // Grant permits Verbs on the keys that start with Prefix. If several grants of an entry match a
-// key, only the one with the longest prefix applies, so a grant without verbs carves an exception
-// out of a broader one. Service-wide verbs can be granted only on the empty prefix.
+// key, only the grant with the longest prefix applies. A grant with a longer prefix and no verbs
+// therefore denies access to part of a broader grant.
+//
+// The service-wide verbs, Admin and Metrics, can be granted only on the empty prefix.
 type Grant struct {
 	Prefix string `json:"prefix"`
 	Verbs  Verbs  `json:"verbs"`
@@ -46,8 +48,9 @@ func (g grants) allowAll(verb Verbs, prefix string) bool {
 	})
 }
 
-// allowedRoots returns sorted, non-overlapping prefixes that cover every key under prefix on which
-// verb is allowed. They may also cover keys on which it is denied.
+// allowedRoots returns the prefixes to search in order to find all keys under prefix on which verb
+// is allowed. The prefixes are sorted and do not overlap. They may also match keys on which verb is
+// denied.
 func (g grants) allowedRoots(verb Verbs, prefix string) []string { return g.scope(verb).Roots(prefix) }
 
 // scope returns the set of keys on which verb is allowed.

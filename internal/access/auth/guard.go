@@ -54,9 +54,10 @@ func mayLock(ctx context.Context, req holdfast.LockRequest) (*entry, error) {
 	return e, nil
 }
 
-// wrapLockCall adds authorization to a lock call that the store has started; lock and err are the
-// store's results. The returned call hides from its errors the keys and owners that the caller may
-// not see. It also stops waiting if the caller loses permission for req.
+// wrapLockCall applies the caller's permissions to a lock call that the store has started. The lock
+// and err arguments are what the store returned. The wrapped call differs in two ways:
+//   - Its errors hide the keys and owners that the caller may not see.
+//   - It stops waiting if the caller loses permission for req.
 func (e *entry) wrapLockCall(
 	ctx context.Context, req holdfast.LockRequest, lock storeapi.Call[holdfast.Grant], err error,
 ) (storeapi.Call[holdfast.Grant], error) {
@@ -140,11 +141,11 @@ func (g *guard) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfas
 	return g.store.Extend(ctx, req)
 }
 
-// extendAllowed extends those holds of req.UID whose keys the caller may lock. The response lists
-// the owner's other holds in Skipped, but only if the caller may list their keys.
+// extendAllowed extends the holds of req.UID on the keys that the caller may lock. The owner's
+// other holds are listed in Skipped, if the caller may list their keys.
 //
-// The response always has Restricted set. If it were set only when a hold was left out, it would
-// reveal that the owner holds keys that the caller may not see.
+// The response always has Restricted set, even if no hold was left out. Otherwise the flag would
+// tell the caller whether the owner holds any keys that the caller may not see.
 func (g *guard) extendAllowed(ctx context.Context, e *entry, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	if len(e.grants.allowedRoots(Lock, "")) == 0 {
 		return holdfast.Extension{}, e.errNoKeysAllowed(Lock, "")
@@ -185,8 +186,8 @@ func (g *guard) extendAllowed(ctx context.Context, e *entry, req holdfast.Extend
 		if len(some.Tokens) > 0 && (len(all.Tokens) == 0 || some.Exp < all.Exp) {
 			all.Exp = some.Exp
 		}
-		// The response omits some.Lost, the holds that have ended since they were listed above. The
-		// request did not name specific holds, so the caller does not expect them to exist.
+		// Ignore some.Lost, which lists the holds that ended between the listing above and this
+		// renewal. The request did not name any holds, so none should be reported as lost.
 		all.Tokens = append(all.Tokens, some.Tokens...)
 	}
 	return all, nil

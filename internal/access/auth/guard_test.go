@@ -106,8 +106,8 @@ func (h *guardedStore) addCaller(name, uid string, grants ...string) asCaller {
 
 const all = "=lock,check,list,watch,force"
 
-// A caller with all rights gets the same answers as without access control. One of the callers has an
-// exception, so that its lists and events are filtered.
+// A caller with all permissions gets the same responses as without access control. The second
+// caller is denied one unused prefix, so that its lists and events go through the filtering code.
 func TestConformance(t *testing.T) {
 	needs.Integration(t)
 	servicetest.Run(t, func(t *testing.T) servicetest.Target {

@@ -37,7 +37,7 @@ func entryFor(certificate string, verbs Verbs) Entry {
 	return Entry{Name: certificate, Certificate: certificate, Grants: []Grant{{"", verbs}}}
 }
 
-// The client may ask again with another token, and gets its old queue position.
+// The client can then retry with another access token, and keeps its queue position.
 func TestWaitingLockEndsWhenItsTokenIsRevoked(t *testing.T) {
 	for name, test := range map[string]struct {
 		next *File

@@ -2,8 +2,9 @@ package auth
 
 import "holdfast/internal/locks/storeapi"
 
-// LockScope returns the keys that the caller may lock as uid, in a form that can be sent to a
-// server that has not authenticated the caller. It fails with CodeForbidden if there are none.
+// LockScope returns the set of keys that the caller may lock as uid. It fails with CodeForbidden if
+// there are none. The result can be sent along with a forwarded request, so that another server can
+// apply the caller's permissions without authenticating the caller itself.
 func (c *Caller) LockScope(uid string) (storeapi.Scope, error) {
 	e, err := c.entry()
 	if err != nil {

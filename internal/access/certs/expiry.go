@@ -14,9 +14,11 @@ const maxNotice = 30 * 24 * time.Hour
 // passed.
 type Expiry struct{ At, Renewal time.Time }
 
-// ExpiryOf returns the expiry of the leaf certificate in file. If the authorities argument is true,
-// the file is a CA bundle, and ExpiryOf uses the CA that expires last. Earlier expiries do not
-// matter, because an old CA may be left to expire during a rotation.
+// ExpiryOf returns the expiry of the leaf certificate in file.
+//
+// If the authorities argument is true, the file is a CA bundle, and ExpiryOf returns the expiry of
+// the CA that expires last. During a CA rotation, the bundle contains both the old and the new CA,
+// and the old one may be left to expire.
 func ExpiryOf(file string, authorities bool) (Expiry, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {

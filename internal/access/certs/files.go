@@ -73,9 +73,10 @@ type Source struct {
 	peers  bool
 
 	// current is the most recently loaded configuration. It is used to accept connections and, on a
-	// cluster node, to dial other nodes. All connections share it, which lets them resume TLS
-	// sessions. Reload replaces it, so that no session is resumed after the trusted CAs have
-	// changed.
+	// cluster node, to dial other nodes.
+	//
+	// All connections share one tls.Config, which lets them resume TLS sessions. Reload creates a
+	// new tls.Config, so a session from before a change of the trusted CAs cannot be resumed.
 	current atomic.Pointer[tls.Config]
 }
 

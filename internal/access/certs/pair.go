@@ -16,9 +16,11 @@ type certificate struct {
 	line int
 }
 
-// parseCertificates returns the certificates in text, of which there must be at least one. It skips
-// keys and parameters, because some tools write everything to one file. Any other block, such as a
-// revocation list, is an error, because the user would expect it to have an effect.
+// parseCertificates returns the certificates in text, and fails if there are none. It skips keys
+// and parameters, because some tools write everything to one file.
+//
+// Any other block is an error. Skipping a revocation list, for example, would leave the user
+// believing that the list is enforced.
 func parseCertificates(text []byte) ([]certificate, error) {
 	blocks, err := readBlocks(text)
 	if err != nil {

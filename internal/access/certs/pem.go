@@ -27,9 +27,11 @@ const (
 	base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/="
 )
 
-// readBlocks returns all PEM blocks in content. It allows other text between them, such as the
-// subject names that some tools write above each certificate. Markers need not be on lines of their
-// own, because concatenating files that lack a final newline puts two markers on one line.
+// readBlocks returns all PEM blocks in content. It allows other text between the blocks, such as
+// the subject names that some tools write above each certificate.
+//
+// It also allows an END marker and the next BEGIN marker to share a line. That happens when files
+// without a final newline are concatenated.
 func readBlocks(content []byte) ([]block, error) {
 	if len(content) > 1 && content[0] == 0x30 && content[1] >= 0x80 { // an ASN.1 sequence
 		return nil, errors.New("a binary file (DER or PKCS#12), where PEM is needed; openssl x509 or openssl pkcs12 converts it")
