@@ -16,8 +16,8 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// A headless service of Kubernetes has one name for all servers. One of them stands still: it accepts connections, and never
-// answers.
+// A headless Kubernetes service has one name for all servers. In this test one of the servers is
+// stalled: it accepts connections, but never responds.
 func TestEachAddressOfANameIsAServer(t *testing.T) {
 	t.Parallel()
 	unshare := needs.Program(t, "util-linux", "unshare")

@@ -7,18 +7,22 @@ import (
 	"strings"
 )
 
-// answers compares the output of commands with the page. These may differ:
+// answers compares the actual output of commands with the output that a manual page shows. The two
+// may differ in these ways:
 //
-//   - versions, of 16 digits. Each version on the page corresponds to one in the output, also in commands,
-//     and their order is the same.
-//   - access tokens, which are hf_… on the page. In a command that is the last token in the output.
-//   - exp, due, held, heard and waited in JSON. An exp must not be larger than on the page, rounded up to seconds.
-//   - times and dates, and durations before "ago" and "left" and in a table
-//   - the lag of a follower
-//   - measured values: numbers with three decimals, pairs of clients
-//   - every number in the output of a script that measures; see measured
-//   - the widths of the columns of a table, and bold text
-//   - "…", which matches any text in its line, and as a line of its own any number of lines
+//   - Versions (16 digits). Each version on the page stands for one actual version, in the output
+//     and in later commands. The versions must be in the same order.
+//   - Access tokens, which the page writes as hf_…. In a command, hf_… stands for the token that
+//     was printed last.
+//   - The JSON fields exp, due, held, heard and waited. An actual exp must not exceed the value on
+//     the page, rounded up to seconds.
+//   - Times and dates, and durations in a table or before "ago" and "left".
+//   - The lag of a follower.
+//   - Measured values: numbers with three decimals, and the numbers of pairs per client.
+//   - Every number in the output of a script that takes measurements; see measured.
+//   - Column widths and bold text.
+//   - "…" on the page matches any text within its line. On a line of its own, it matches any number
+//     of lines.
 type answers struct {
 	versions map[string]string // in the output, by the version on the page
 	token    string            // the last one in the output

@@ -108,7 +108,7 @@ func (c *nodes) expectNoLocks() {
 type redisPrograms struct {
 	checks     [][]string // PROGRAM HOST PORT PORT: takes, extends and releases locks; most use the second port, too
 	races      [][]string // PROGRAM DIRECTORY SECONDS HOST:PORT…: see testdata/clients/race.py
-	semaphores []string   // the same, with permits in place of a lock, and without a file
+	semaphores []string   // like races, but with semaphore permits instead of a lock, and without a file
 }
 
 // buildRedisPrograms builds the programs, and installs what they need.

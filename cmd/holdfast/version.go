@@ -35,10 +35,12 @@ func buildVersion() string {
 // command gives to an untagged commit, such as v0.0.0-20260301020000-0123456789ab.
 var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})$`)
 
-// versionWithCommit returns the version of a binary that was built without the Makefile. The result
-// is the release number, followed by build metadata: the commit time and hash from moduleVersion,
-// and "dirty" if there were uncommitted changes. The Makefile uses the number of commits instead of
-// the time, but the go command does not record that number.
+// versionWithCommit returns the version of a binary that was built without the Makefile, such as
+// v1.2.3+20260301020000.g0123456789ab.dirty. The commit time and hash come from moduleVersion, and
+// "dirty" marks uncommitted changes.
+//
+// The Makefile uses the number of commits instead of the time, but the go command does not record
+// that number.
 func versionWithCommit(release, moduleVersion string) string {
 	moduleVersion, dirty := strings.CutSuffix(moduleVersion, "+dirty")
 	var metadata []string

@@ -16,8 +16,7 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// slow is an owner whose calls take a known time, and whose keys exclude
-// nobody.
+// slow is an owner whose calls take a fixed time. Its locks never conflict.
 type slow struct{ lock, unlock time.Duration }
 
 func (s slow) Lock(ctx context.Context, _ string) error {
@@ -118,7 +117,7 @@ func TestWhoWaitsAtTheEndLeavesAndWhoHoldsUnlocks(t *testing.T) {
 	}
 }
 
-// broken fails at locking once and at unlocking for ever.
+// broken is an owner whose first Lock fails, and whose Unlock always fails.
 type broken struct{ calls int }
 
 func (b *broken) Lock(context.Context, string) error {

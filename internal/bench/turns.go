@@ -14,12 +14,12 @@ import (
 )
 
 // Turns measures how quickly a lock passes to its next owner. All owners lock the same key and hold
-// it briefly. After unlocking, an owner waits until another owner has the key before it locks
-// again, so that every unlock finds all the other owners waiting.
+// it briefly. After unlocking, an owner locks again only once another owner has the key. As a
+// result, all other owners are waiting at every unlock.
 //
 // For each hold, Run prints the owner's number, the time of the grant, and the time just before the
-// unlock, in nanoseconds. script/bench-handover.sh computes the result from this output, which the
-// benchmarks in other languages also produce.
+// unlock, in nanoseconds. The benchmarks in other languages print the same format.
+// script/bench-handover.sh computes the result from this output.
 type Turns struct {
 	Waiters int // number of owners waiting at each unlock
 	Turns   int // total number of holds

@@ -9,7 +9,8 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// What has happened at night is there when the page is opened, and goes on with what happens then.
+// The list of latest events starts with the history from before the page was opened, and continues
+// with live events.
 func TestLatestBeginsWithTheHistory(t *testing.T) {
 	t.Parallel()
 	s := serve(t)

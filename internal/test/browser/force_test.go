@@ -166,7 +166,7 @@ func TestForceWithUnknownOutcomeIsReported(t *testing.T) {
 	}
 }
 
-// A late answer concerns the lock that the earlier dialog was about.
+// A late response belongs to the lock of an earlier dialog, and must not affect the current dialog.
 func TestLateAnswerOfForceDoesNotChangeTheNextDialog(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)

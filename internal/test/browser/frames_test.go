@@ -15,8 +15,9 @@ import (
 	"holdfast"
 )
 
-// BenchmarkFrames measures how smoothly a browser draws the page of a server with 20,000 locks and 2,900 changes a second.
-// idle is a document without scripts at the same server. An iteration takes a second.
+// BenchmarkFrames measures how smoothly a browser draws the web UI while the server has 20,000
+// locks and 2,900 changes per second. As a baseline, "idle" loads a document without scripts from
+// the same server. An iteration takes a second.
 func BenchmarkFrames(b *testing.B) {
 	s := serve(b)
 	l := newLoad(s)

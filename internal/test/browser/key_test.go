@@ -15,7 +15,8 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// One server and one tab for all parts of the page of a key, and for the ways that lead to it.
+// One server and one tab are used to test all parts of a key's page, and the ways to navigate to
+// it.
 func TestPageOfAKey(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
@@ -157,7 +158,7 @@ func TestPastOfAMinute(t *testing.T) {
 	p.want(contrast, `""`)
 }
 
-// The answer on the page is to the time before.
+// If the user enters an invalid time, the result for the previous time must be hidden.
 func TestNoAnswerToATextThatIsNoTime(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
@@ -313,7 +314,8 @@ func TestHistorySaysSinceWhenItHasAllDeadlocks(t *testing.T) {
 	s.browse(l).waitLive().wantShown("past-facts", "Complete since ", "02:10:00, and for deadlocks since ", "02:20:00 (")
 }
 
-// After a restart, the time that a request has waited goes on. If it is not known, the page shows none.
+// A request's waiting time keeps counting across a server restart. If the time is unknown, the page
+// shows none.
 func TestWaitsAfterRestart(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)

@@ -32,7 +32,7 @@ func TestTypedTextReleasesNothing(t *testing.T) {
 		p.slash()
 		p.press("nightly report", kb.Enter)
 		p.wantText(`document.getElementById("search").value`, "nightly report")
-		p.want(`document.querySelectorAll("#rows tr").length`, "0") // the server has answered what was sent before
+		p.want(`document.querySelectorAll("#rows tr").length`, "0") // shows that the server has responded to the earlier requests
 		if asked := p.requests("DELETE"); len(asked) > 0 {
 			t.Errorf("%s: the page has sent %q", test.button, asked)
 		}

@@ -16,7 +16,8 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// The refusal of a server that hangs arrives long after the last list.
+// A stalled server returns its error long after the last successful list. The banner must show the
+// time of the list, not the time of the error.
 func TestStalePageShowsWhenItWasCurrent(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
@@ -78,7 +79,8 @@ func TestWaitersAreShownWithoutTheRightToCount(t *testing.T) {
 	s.browse(desktop).wantShown("waits", "b")
 }
 
-// The page keeps one element for an owner, also when that has a new hold.
+// The page reuses an owner's element when the owner gets a new hold, so the start time must be
+// updated.
 func TestNewHoldOfTheSameOwnerHasItsOwnStart(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
@@ -109,7 +111,7 @@ func TestMissedEventsAreShownWithTheirOwnTime(t *testing.T) {
 	needs.Long(t)
 	s := serve(t)
 	p := s.browse(desktop).waitLive()
-	s.lock("a", "", "seen") // an event to go on from
+	s.lock("a", "", "seen") // gives the page an event to resume from
 	when := func(key string) string {
 		return fmt.Sprintf(`[...document.querySelectorAll("#latest li")].find((li) => li.querySelector(".key")?.textContent === %q)?.firstChild.textContent`, key)
 	}
@@ -128,7 +130,7 @@ func TestMissedEventsAreShownWithTheirOwnTime(t *testing.T) {
 	p.want(fmt.Sprintf(`Date.parse(%s) <= %d`, at, before.UnixMilli()), "true")
 }
 
-// The answer to the first list arrives after the filter has changed.
+// The response to the first list request arrives after the filter has changed.
 func TestLateListOfAnotherFilterIsIgnored(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
@@ -137,7 +139,7 @@ func TestLateListOfAnotherFilterIsIgnored(t *testing.T) {
 	s := serve(t, func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if c := come[r.URL.Query().Get("prefix")]; c != nil {
-				for range 2 { // the request has arrived, and may be answered
+				for range 2 { // the first send reports the request's arrival, and the second lets it proceed
 					select {
 					case c <- struct{}{}:
 					case <-free:

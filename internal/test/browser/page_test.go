@@ -273,7 +273,8 @@ func TestManyWaitersAreDrawnInPart(t *testing.T) {
 	p.wantShown("force-facts", "301 requests waiting.")
 }
 
-// Behind a balancer, a server of 172d6fa may answer the page of a newer one.
+// Behind a load balancer, the web UI of a newer server may send its requests to a server built from
+// commit 172d6fa.
 func TestServerThatDoesNotLimitWaiters(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
@@ -517,7 +518,7 @@ func TestStalePageIsMarkedAndRecovers(t *testing.T) {
 	s.lock("a", "", "before")
 	p := s.browse(desktop).waitLive()
 	p.wantHolder("before", "a")
-	unlock := s.lock("a", "", "seen") // an event to go on from
+	unlock := s.lock("a", "", "seen") // gives the page an event to resume from
 	p.wantHolder("seen", "a")
 
 	s.down()
@@ -587,7 +588,7 @@ func TestTokenIsAskedForAndSent(t *testing.T) {
 	p.wantShown("token", "Sign in")
 	p.press("wrong", kb.Enter)
 	p.wantShown("token-wrong", "rejected this token")
-	p.press("s3cret€", kb.Enter) // not valid in a header, so that no server can refuse it
+	p.press("s3cret€", kb.Enter) // not valid in a header, so the page must reject it without asking the server
 	p.wantShown("token-wrong", "contains invalid characters")
 	p.press(" s3cret ", kb.Enter)
 	p.waitLive().wantHolder("k", "a")

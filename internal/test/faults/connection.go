@@ -56,12 +56,16 @@ func (c *connection) send(ctx context.Context, request []byte) error {
 	return c.conn.SetDeadline(time.Now().Add(startTime)) // for reading the rest of the response
 }
 
-// hangUp shuts down both directions of the connection, and normally returns cause. If a response
-// arrived just before the shutdown, hangUp returns nil instead, because the server considers that
-// response delivered.
+// hangUp abandons a request by shutting down both directions of the connection. It normally returns
+// cause.
 //
-// A response that arrives after the shutdown triggers a TCP reset, which tells the server that it
-// was not delivered. With Close alone, the server could not distinguish the two cases.
+// The client and the server must agree on whether the response was delivered:
+//
+//   - A response that arrived before the shutdown counts as delivered, so hangUp returns nil.
+//   - A response that arrives later triggers a TCP reset, which tells the server that the delivery
+//     failed.
+//
+// With Close alone, the server could not distinguish the two cases.
 func (c *connection) hangUp(cause error) error {
 	raw, err := c.conn.SyscallConn()
 	if err != nil {

@@ -25,9 +25,10 @@ type faultKind struct {
 	begin func(*round, any, *rand.Rand) (end func() error, err error)
 }
 
-// faultKinds lists all kinds of faults. Process pauses and link cuts are kept short, so that no
-// client loses its queue position: the positions of an unresponsive server's clients stay reserved
-// only for a limited time.
+// faultKinds lists all kinds of faults.
+//
+// Process pauses and link cuts are kept short. If a server stops responding, its clients keep their
+// queue positions only for a limited time. A longer fault would make them lose those positions.
 var faultKinds = []faultKind{
 	{"pause", (*round).processes, 2500 * time.Millisecond, pause},
 	{"kill", (*round).killable, 1500 * time.Millisecond, kill},

@@ -22,8 +22,9 @@ WORK = json.loads(os.environ["HOLDFAST_PROOF_CLIENT"])
 KEYS_LAST = 2_000_000_000  # ns; must match lincheck's keyRotation
 TASKS = 6
 
-# The client retries an unlock for 5 s, and may give up as much as 2 s early.
-# An unlock that ends within this time must therefore have got a response.
+# The client retries an unlock for 5 s, but may give up as much as 2 s early.
+# An unlock that ends within ANSWERED cannot have given up, so it must have
+# received a response.
 ANSWERED = 2_000_000_000  # ns
 
 stopping = threading.Event()
@@ -86,7 +87,7 @@ class Session:
             service.keeper.start()
             return self.lease
 
-        # Fix the uid, so that the history has it even if the request fails.
+        # Choose the uid now, so that it is recorded even if the request fails.
         hold._lease = lease
         return hold
 
@@ -149,7 +150,8 @@ async def run_tasks(locks):
 
 
 class Interrupts:
-    """Sends Ctrl-C to this process, with effect at most once per session."""
+    """Sends Ctrl-C to this process. Each session is interrupted at most
+    once."""
 
     def __init__(self):
         self.allowed = False
@@ -162,7 +164,7 @@ class Interrupts:
             raise KeyboardInterrupt
 
     def _stop(self, *_):
-        self.allowed = False  # or a Ctrl-C could interrupt this handler
+        self.allowed = False  # keep Ctrl-C from interrupting this handler
         stopping.set()
 
     def after(self, delay):

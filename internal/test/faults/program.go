@@ -78,7 +78,7 @@ func (p *program) session(ctx context.Context, uid string) {
 // claim is a hold that the client has returned to the program.
 type claim struct {
 	held *client.Held
-	stop func() // stops recording in the history that the client reports the hold as held
+	stop func() // stops the recording of the hold's Holding operation
 }
 
 // hold acquires a key and records the call. It returns nil if the call fails or times out.
@@ -88,8 +88,9 @@ func (p *program) hold(ctx context.Context, uid string, ask holdfast.Ask, timeou
 	p.record.Call(lincheck.Op{Client: p.name, Kind: lincheck.Lock, UID: uid, Asks: asks, Wait: max(1, timeout.Milliseconds()), Within: within}, func() (result func(*lincheck.Op), err error) {
 		attempt, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		defer cancel()
-		// The hold ends when its context does, so it cannot use the context attempt, which times
-		// out. Give it a context that the timeout cancels only while Hold is still waiting.
+		// A hold ends when its context does, so passing attempt to Hold would end the hold at the
+		// timeout. Use a separate context, which the timeout cancels only while Hold is still
+		// waiting.
 		work, end := context.WithCancelCause(ctx)
 		stop := context.AfterFunc(attempt, func() { end(context.Cause(attempt)) })
 		defer stop()

@@ -39,10 +39,11 @@ func (r *round) movableNames() []any {
 // convergeTime limits how long the servers may take to notice a change.
 const convergeTime = 20 * time.Second
 
-// moveName simulates a manual failover by DNS change: it promotes a replica and redirects the Redis
-// address to it. An operator does this when the old primary is unreachable. The old primary keeps
-// running and later accepts commands again, so the fault checks that all servers disconnect from
-// it.
+// moveName simulates a manual failover by DNS change, which an operator performs when the primary
+// is unreachable. It promotes a replica, and redirects the Redis address to the replica.
+//
+// The old primary keeps running, and later accepts commands again. A server that stayed connected
+// to it would use stale data, so the fault checks that all servers disconnect.
 func moveName(r *round, target any, rng *rand.Rand) (func() error, error) {
 	d := target.(*Deployment)
 	t := d.replicated
@@ -197,10 +198,12 @@ func flushScripts(r *round, target any, _ *rand.Rand) (func() error, error) {
 	return func() error { return d.awaitService(r.ctx) }, nil
 }
 
-// longOutage makes Redis unavailable for several seconds. It restarts some or all servers in the
-// meantime, so that they cannot know how long the outage lasted. Afterwards it checks that the
-// lease clock, by which the Redis backend expires holds, catches up with the system clock of Redis.
-// Otherwise all holds would expire late by the length of the outage.
+// longOutage makes Redis unavailable for several seconds. In the meantime it restarts some or all
+// servers, so that they cannot know how long the outage lasted.
+//
+// The Redis backend expires holds by its own clock, the lease clock. After the outage, longOutage
+// checks that the lease clock catches up with the system clock of Redis. If it did not, every hold
+// would expire late by the length of the outage.
 func longOutage(r *round, target any, rng *rand.Rand) (func() error, error) {
 	d := target.(*Deployment)
 	via := d.Client()
@@ -234,10 +237,12 @@ func longOutage(r *round, target any, rng *rand.Rand) (func() error, error) {
 	}, nil
 }
 
-// excuseOutage relaxes the guarantees for a call that was abandoned during a Redis outage longer
-// than redisTimeout. Redis may still execute an abandoned lock request after the outage, and the
-// resulting hold then lasts for its whole TTL. The server also cannot dequeue the request until
-// Redis is back. The call is therefore treated as never having returned.
+// excuseOutage lowers the checker's expectations of a call that was abandoned during a Redis outage
+// longer than redisTimeout. The call is treated as never having returned, for two reasons:
+//
+//   - Redis may still execute an abandoned lock request after the outage. The resulting hold then
+//     lasts for its whole TTL.
+//   - The server cannot remove the request from the queue until Redis is back.
 func (r *round) excuseOutage(op *lincheck.Op) {
 	if op.Outcome == lincheck.Open && slices.ContainsFunc(r.withoutRedis, func(fault [2]int64) bool {
 		return fault[1]-fault[0] > int64(redisTimeout) && fault[0] <= op.Return+int64(redisTimeout) && op.Call <= fault[1]
@@ -246,29 +251,34 @@ func (r *round) excuseOutage(op *lincheck.Op) {
 	}
 }
 
-// excuseLostWrites handles an op that ran while Redis was accepting writes that a failover then
-// lost. It discards what op observed about other clients. Servers replay only acknowledged changes,
-// so op may have seen a hold that was never acknowledged and then disappeared.
+// excuseLostWrites discards what op observed about other clients, if op ran shortly before a
+// failover.
+//
+// At that time, the old primary accepts writes that the failover then loses. op may see a hold that
+// such a write created. If the hold was never acknowledged, no server replays it, and it disappears
+// without explanation.
 func (r *round) excuseLostWrites(op *lincheck.Op) {
 	switch {
 	case !during(op, r.lostWritePeriods, 0):
 	case op.Outcome == lincheck.Locked || op.Outcome == lincheck.Deadlock:
-		// Discard the blockers. The checker accepts a rejection without blockers only if the
-		// request had a wait, so give it one.
+		// Discard the blockers. The checker accepts a rejection without blockers only for a request
+		// that could wait, so make sure that op.Wait is nonzero.
 		op.Outcome, op.Wait, op.Blockers, op.Cycle = lincheck.Locked, max(1, op.Wait), nil, nil
 	case op.Redis && op.Kind == lincheck.Extend && op.Outcome != lincheck.Done:
-		// The failover may have lost a shortened TTL that was not acknowledged; compare
-		// round.excuse.
+		// This extension may have shortened the TTL, but it was not acknowledged, so the failover
+		// may have lost it. round.excuse handles a leader change in the same way.
 		op.Server = ""
 	case op.Outcome == lincheck.Done && (op.Kind == lincheck.Get || op.Kind == lincheck.CheckKeys):
 		op.Outcome = lincheck.NoEffect
 	}
 }
 
-// excuseRelock allows an abandoned lock request to leave a hold behind in one special case: its
-// owner had earlier abandoned an unlock of the same key, and both calls overlapped a Redis outage.
-// When the server retries that unlock after the outage, it does not release the hold, because the
-// owner has requested the key again since.
+// excuseRelock allows the abandoned lock request op to leave a hold behind after this sequence:
+//
+//  1. During a Redis outage, an owner abandons an unlock.
+//  2. Also during an outage, the owner requests the same key again (op), and abandons that too.
+//  3. After the outage, the server retries the unlock. It does not release the hold, because the
+//     owner has requested the key again in the meantime.
 func (r *round) excuseRelock(history []lincheck.Op, op *lincheck.Op) {
 	if op.Kind != lincheck.Lock || op.Outcome != lincheck.Open || !during(op, r.withoutRedis, redisTimeout) {
 		return

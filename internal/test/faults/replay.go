@@ -174,10 +174,11 @@ const takePermit = `redis.call("zadd", KEYS[1], 1, ARGV[1])
 redis.call("pexpire", KEYS[1], 3600000)
 return redis.call("zcard", KEYS[1])`
 
-// valuesDoNotRollBack checks that a replay does not overwrite a newer value with an older one. Two
-// servers take turns acquiring the permits of two semaphores, and each server makes the last change
-// to one semaphore. The test is therefore effective whichever server replays first. The replica
-// receives a random number of these changes before the failover.
+// valuesDoNotRollBack checks that a replay does not overwrite a newer value with an older one.
+//
+// Two servers take turns acquiring the permits of two semaphores. The replica receives a random
+// number of these changes before the failover. Each server makes the last change to one of the
+// semaphores. So whichever server replays last has an outdated value for the other semaphore.
 func (r *replayRound) valuesDoNotRollBack(name string) error {
 	const permits = 4
 	keys := []string{name + "/1", name + "/2"}
@@ -236,10 +237,12 @@ func (r *replayRound) shortenedTTLSurvives(key string) error {
 	return err
 }
 
-// replayIsAwaited checks that no lock is granted after a Redis failover while a server is still
-// replaying the changes that the failover lost. It makes the first server replay thousands of
-// grants over a slow link. That takes longer than the other servers would wait for a server that
-// does not respond at all.
+// replayIsAwaited checks that after a Redis failover, no lock is granted until every server has
+// replayed its lost changes.
+//
+// The first server has to replay thousands of grants over a slow link. This takes longer than the
+// other servers would wait for an unresponsive server. They must notice that it is still replaying,
+// and keep waiting.
 func (r *replayRound) replayIsAwaited(name string) error {
 	link := r.d.Links[0] // from the first server to Redis
 	defer link.Set(linkState{})
@@ -269,9 +272,11 @@ const takeTwo = `redis.call("set", KEYS[1], "first", "PX", 3600000)
 redis.call("set", KEYS[2], "first", "PX", 3600000)
 return 1`
 
-// versionIsNotReused checks that a version is not granted a second time after a Redis failover has
-// lost the transaction that first took it. It starts by moving the version counter ahead of the
-// wall clock, which is where the counter is after a migration from a restored backup.
+// versionIsNotReused checks that a version is never granted twice, even if a Redis failover loses
+// the transaction that took it.
+//
+// It first moves the version counter ahead of the wall clock, so that the clock alone cannot keep
+// versions unique. The counter is in that state after a migration from a restored backup.
 func (r *replayRound) versionIsNotReused(key string) error {
 	if err := r.redis.findPrimary(r.ctx); err != nil {
 		return err
@@ -363,10 +368,11 @@ func (r *replayRound) releaseLock(released string) (func(key string) error, erro
 	}, nil
 }
 
-// newServerIsAwaited checks that, after a Redis failover, the servers wait for the replay of a
-// server that started so recently that the promoted replica has no record of it. The new server
-// grants a lock that the failover loses, and then reaches the new primary half a second after the
-// other servers.
+// newServerIsAwaited checks that after a Redis failover, the other servers wait for a newly started
+// server to replay its changes.
+//
+// The new server starts so late that the promoted replica has no record of it. It grants a lock,
+// which the failover loses. It then reaches the new primary half a second after the other servers.
 func (r *replayRound) newServerIsAwaited(key string) error {
 	newcomer := r.d.servers()[2]
 	if err := newcomer.Terminate(); err != nil {
@@ -375,8 +381,8 @@ func (r *replayRound) newServerIsAwaited(key string) error {
 	if err := r.redis.findPrimary(r.ctx); err != nil {
 		return err
 	}
-	// Delete the list of live servers from Redis, so that the replica does not know the server from
-	// its previous run either. The other servers add themselves again with their next heartbeats.
+	// The replica may still know the server from before its restart, so delete the list of live
+	// servers from Redis. The other servers add themselves again with their next heartbeats.
 	if _, err := redisCLI(r.primary(), "DEL", "{holdfast}:present"); err != nil {
 		return err
 	}

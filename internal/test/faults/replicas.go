@@ -221,9 +221,9 @@ func redisCluster(s Site) (*Deployment, error) {
 		}
 		r.ports = append(r.ports, port)
 	}
-	// Create the Redis Cluster as part of its last node's readiness check, so that it is complete
-	// before the Holdfast servers start. createCluster does not use the check's context, whose
-	// timeout is too short for it.
+	// The Redis Cluster must be complete before the Holdfast servers start, so create it in the
+	// readiness check of the last Redis node. The context of that check times out too soon, so
+	// createCluster does not use it.
 	last := r.d.Processes[len(r.d.Processes)-1]
 	listens, create := last.Ready, sync.OnceValue(r.createCluster)
 	last.Ready = func(ctx context.Context) error {
@@ -332,8 +332,9 @@ const (
 	betweenFailovers = 2 * time.Second        // minimum gap between failovers; sentinels wait longer
 )
 
-// failover promotes a replica that has a different clock and lacks the last writes. It must not
-// overlap with other faults, because the lost writes cannot be replayed if their server dies too.
+// failover promotes a replica that has a different clock and lacks the last writes. The Holdfast
+// servers must then replay those writes. A server that is killed cannot do so, and therefore this
+// fault must not overlap with any other.
 func failover(r *round, target any, rng *rand.Rand) (func() error, error) {
 	t := target.(*Deployment).replicated
 	ctx, cancel := context.WithTimeout(r.ctx, startTime)

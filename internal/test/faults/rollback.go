@@ -27,10 +27,15 @@ const Rollback = "a directory is set back"
 
 // rollBack rolls back the data directory of one node to an earlier copy.
 //
-// In a cluster, it arranges for the rollback to lose data. A minority of the nodes is down while
-// the copy is made and a lock is granted. After the rollback, those nodes restart, and all nodes
-// that still have the grant, including the leader, are down. The running majority has therefore
-// lost all changes since the copy.
+// In a cluster, the other nodes would normally restore the missing changes. rollBack makes sure
+// that the changes are really lost:
+//
+//  1. It kills a minority of the nodes.
+//  2. It copies the data directory of another node, and then acquires a lock.
+//  3. It rolls that node back to the copy.
+//  4. It kills all nodes that still have the grant, including the leader.
+//  5. It restarts the minority and the rolled-back node. Together they form a quorum that lacks
+//     all changes since the copy.
 func rollBack(r *round, _ any, rng *rand.Rand) (func() error, error) {
 	nodes, err := r.d.followersFirst(r.ctx, rng)
 	if err != nil {

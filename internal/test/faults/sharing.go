@@ -58,8 +58,8 @@ func (c *sharingClient) Lock(ctx context.Context, req holdfast.LockRequest) (hol
 	if rand.IntN(2) == 0 {
 		return c.Client.Lock(ctx, req)
 	}
-	// The hold ends when its context does, and it must outlive this call. Give it a context that
-	// ctx cancels only until this call returns.
+	// A hold ends when its context does, but this hold must outlive ctx. Use a separate context,
+	// which ctx can cancel only until this call returns.
 	work, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
 	held, err := c.Hold(work, req.Keys, client.UID(req.UID), client.Exp(req.Exp), client.Wait(req.Wait))

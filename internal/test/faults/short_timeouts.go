@@ -24,9 +24,10 @@ type accessPath struct {
 
 // accessPaths returns an accessPath for each short-timeout owner of the given client process.
 //
-// A link or proxy can reorder requests, and can accept a response for a client that has
-// disconnected. Only the Go client copes with that, by withdrawing the requests that it abandons.
-// The other clients therefore connect directly.
+// A link or proxy can reorder requests. It can also accept a response after the client has
+// disconnected, so that the server considers the grant delivered. Only the Go client copes with
+// this, because it withdraws the requests that it abandons. The other clients therefore connect
+// directly.
 func (d *Deployment) accessPaths(client int) []accessPath {
 	var paths []accessPath
 	for i, url := range d.URLs(client) {
@@ -83,10 +84,10 @@ func (w *work) runShortTimeoutOwners(ctx context.Context, record *lincheck.Recor
 // apart maps each protocol to the value of [lincheck.Op.Apart]: if a client sends two requests at
 // least this far apart, the server must apply them in order.
 //
-// The Redis and curl clients close their connection before they send the next request. The server
-// then preserves the order however small the gap is, even if it is paused in between. Their values
-// are therefore the smallest possible, but not zero, because the checks take zero to mean the Go
-// client.
+// The Redis and curl clients close their connection before they send the next request. In that case
+// the server keeps the order however small the gap is, even if the server is paused in between.
+// Zero would therefore be correct, but the checker takes zero to mean the Go client. These clients
+// use the smallest nonzero value instead.
 var apart = map[string]time.Duration{"redis": time.Millisecond, "curl": time.Millisecond}
 
 // settleTime is how long a server may take to finish a request after its client has disconnected,
@@ -103,18 +104,19 @@ const withdrawTime = 4 * time.Second
 // redisTimeout is how long a server waits for a Redis reply or a reconnection.
 const redisTimeout = 2 * time.Second
 
-// excuse relaxes the guarantees that the checker expects of op if a fault explains a weaker result,
-// for example if its server exited or lost its connection to Redis. It does so by changing fields
-// of op:
+// excuse lowers the checker's expectations of op if a fault explains a weaker result. For example,
+// the server of op may have exited or lost its connection to Redis. excuse changes these fields of
+// op:
 //
 //   - Clearing GaveUp allows an abandoned lock request to leave a hold behind.
 //   - Clearing Unanswered allows an abandoned unlock to have had no effect.
 //   - Clearing Server allows the request to have been delayed or reordered.
-//   - ExtraMillis allows a hold or a queue position to last longer.
+//   - Setting ExtraMillis allows a hold or a queue position to last longer.
 func (r *round) excuse(op *lincheck.Op) {
 	if op.Redis && op.Kind == lincheck.Extend && len(r.leaderChanges) > 0 && r.leaderChanges[len(r.leaderChanges)-1] >= op.Call {
-		// A Redis client can use an extension to shorten a TTL. A later leader change can lose the
-		// shorter TTL if a node was down when it was set, so do not rely on it.
+		// A Redis client can use an extension to shorten a TTL. If a node is down at that time, a
+		// later leader change can lose the shorter TTL. Clearing Server keeps the checker from
+		// expecting the hold to expire on time.
 		op.Server = ""
 	}
 	if op.Outcome == lincheck.Done {
@@ -178,8 +180,8 @@ func (r *round) excuse(op *lincheck.Op) {
 // have the leader revoke the grant.
 const revocationTime = 2 * time.Second
 
-// leaderEndedAfter reports whether the leader exited so soon after op was abandoned that it may not
-// have received the request to revoke the grant.
+// leaderEndedAfter reports whether the leader exited within revocationTime after op was abandoned.
+// If so, the leader may not have received the request to revoke the grant.
 func (r *round) leaderEndedAfter(op *lincheck.Op) bool {
 	var leader *Process
 	for i, at := range r.leaderChanges {

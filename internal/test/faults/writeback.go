@@ -22,9 +22,9 @@ import (
 // same round.
 const WriteBack = "write-back fails"
 
-// writeBackErrors lists the errors with which the test makes a write-back fail. It includes errors
-// that are easy to mistake for harmless, because they normally mean that a system call is
-// unsupported or was interrupted.
+// writeBackErrors lists the errors with which the test makes a write-back fail. Some of them
+// normally mean only that a system call is unsupported or was interrupted. They are included
+// because a server could easily mistake them for harmless.
 var writeBackErrors = []syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EPERM, syscall.EINVAL, syscall.EOPNOTSUPP, syscall.EINTR, syscall.ENOSYS}
 
 // disk is a process that mirrors a directory as a FUSE file system with a kernel write-back cache.
@@ -99,9 +99,9 @@ func NeedsFUSE(dir string) error {
 	return syscall.Unmount(dir, syscall.MNT_DETACH)
 }
 
-// failWriteBack makes write-backs fail for a while. It then kills the server and drops the kernel's
-// cache, as in a power cut, and checks that every lock that the server acknowledged in the meantime
-// has survived.
+// failWriteBack makes write-backs fail for a while. It then simulates a power cut, by killing the
+// server and dropping the kernel's cache. Every lock that the server acknowledged during the fault
+// must survive.
 func failWriteBack(r *round, target any, rng *rand.Rand) (func() error, error) {
 	server, disk := target.(*Process), r.d.disk
 	server.SetMayExit(true)

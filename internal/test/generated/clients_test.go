@@ -147,7 +147,7 @@ func serve(t *testing.T) string {
 	return ""
 }
 
-// send sends a request, and returns the body of the answer.
+// send sends a request, and returns the response body.
 func send(t *testing.T, method, url, body string) string {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))

@@ -15,7 +15,7 @@ type Clock struct {
 	changes []change
 }
 
-// change records that the clock's offset from the test's clock changed.
+// change records that the leader's clock got a new offset from the test's clock.
 type change struct {
 	from, to time.Time // the change happened within this interval
 	ahead    time.Duration
@@ -44,11 +44,12 @@ func (c *Clock) change(from time.Time, ahead time.Duration, process bool) {
 	c.changes = append(c.changes, change{from, time.Now(), ahead, process})
 }
 
-// span is one possibility for how far the start and end times in a hold's history entry differ from
-// the test's clock. They differ because the leader's clock, which provides them, may be shifted.
+// span describes how far the timestamps of a hold's history entry may differ from the test's clock.
+// The timestamps come from the leader's clock, which the test shifts. The test knows only roughly
+// when each shift happened, so a hold can have several possible spans.
 type span struct {
 	begin, end time.Duration // offsets of the recorded start and end
-	late       time.Duration // the recorded start may be up to this much later than the offset begin implies
+	late       time.Duration // how much later the recorded start may be, in addition to begin
 	twoClocks  bool
 }
 
@@ -56,9 +57,9 @@ type span struct {
 // hold started in the interval [sent, granted], and ended in the interval [ending, ended].
 //
 // Normally the server converts all timestamps of a hold to the clock that was current when the hold
-// ended. The exception is a new leader whose clock is ahead of its predecessor's. The server cannot
-// tell that difference from time that really passed, so the start keeps the earlier leader's
-// offset.
+// ended. The exception is a new leader whose clock is ahead of its predecessor's. To the server,
+// such a jump looks like time that really passed. The start of the hold therefore keeps the offset
+// of the earlier leader.
 func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,13 +90,13 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 	return spans
 }
 
-// idleLeader is how long a process may still appear to be the leader after it has written its last
-// log entry. After a leader change, the recorded duration of a hold can be too short by this much,
-// in addition to the time without any leader.
+// idleLeader is how long a process may still appear to be the leader after writing its last log
+// entry. If a hold lasts across a leader change, its recorded duration may lack both this time and
+// the time without any leader.
 const idleLeader = time.Second
 
-// count updates s for a hold that lasted across the clock change current. previous is the change
-// before it.
+// count updates s for a hold that lasted across a clock change. The argument current is that
+// change, and previous is the change before it.
 func (s *span) count(previous, current *change) {
 	s.twoClocks = s.twoClocks || current.process
 	if by := current.ahead - previous.ahead; !current.process || by < 0 {

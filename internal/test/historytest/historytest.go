@@ -176,8 +176,8 @@ func (r *Record) Check(t testing.TB, services ...Service) {
 			case r.lost[p.UID]:
 				continue
 			case h == nil && (p.End == holdfast.EndExpired || p.End == holdfast.EndUndelivered) && r.grantedAgain(id):
-				// It is valid that no client saw this hold. The grant was never delivered, because
-				// the hold expired first or the leader changed, and the owner's retry then received
+				// No client saw this hold, but that is valid. The hold expired or the leader
+				// changed before the grant was delivered. The owner then retried, and received
 				// another hold.
 				continue
 			case h == nil:

@@ -9,10 +9,12 @@ import (
 	"holdfast/internal/locks/verify"
 )
 
-// secondOwners lists the kinds of violations that checkPlanted creates, in each of which a key has
-// too many owners. Each function receives a hold (later) and the holds that preceded it on its key
-// (before), oldest first. It returns the preceding holds that would cause the violation if they had
-// lasted until later was granted, or nil if there are none.
+// secondOwners lists the kinds of violations that checkPlanted creates. In each of them, a key has
+// too many owners at once.
+//
+// Each function receives a hold (later) and the earlier holds on the same key (before), oldest
+// first. It selects the earlier holds that must be prolonged to overlap with later, in order to
+// create the violation. It returns nil if these holds do not allow that kind of violation.
 var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold{
 	"an exclusive owner and an exclusive one": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
 		return last(before, holdfast.Exclusive, 1, later.Mode == holdfast.Exclusive)
@@ -31,8 +33,8 @@ var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.
 	},
 }
 
-// last returns the last n elements of holds, provided that applies is true, that there are at least
-// n holds, and that the last n all have the given mode. Otherwise it returns nil.
+// last returns the last n elements of holds if they all have the given mode. It returns nil if they
+// do not, if there are fewer than n holds, or if applies is false.
 func last(holds []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) []*holdfast.PastHold {
 	if !applies || len(holds) < n {
 		return nil
@@ -87,8 +89,8 @@ func inOrderOfGrant(holds []holdfast.PastHold) []*holdfast.PastHold {
 	return ordered
 }
 
-// areOfDifferentOwners reports whether all holds have distinct owners. An owner can have two if it
-// retried after a lost response.
+// areOfDifferentOwners reports whether all holds have distinct owners. One owner can have two holds
+// in the history if it retried after a lost response.
 func areOfDifferentOwners(holds []*holdfast.PastHold) bool {
 	owners := map[string]bool{}
 	for _, h := range holds {

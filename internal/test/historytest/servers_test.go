@@ -214,7 +214,7 @@ func (s *servers) setClock(i int, ahead time.Duration) {
 	}
 }
 
-// clock returns the time of an answer.
+// clock returns the wall clock time of server i, from the Date header of a response.
 func (s *servers) clock(i int) time.Time {
 	response, err := http.Get(s.d.Servers[i] + "/healthz")
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 	"holdfast/internal/stores/memory"
 )
 
-// Every body of a call is answered with JSON in one of the documented ways, and a
-// request that is refused as invalid changes nothing.
+// Whatever the request body is, the server must return one of the documented JSON responses. A
+// request that is rejected as invalid must change nothing.
 func FuzzBody(f *testing.F) {
 	paths := []string{"/lock", "/unlock", "/extend", "/check"}
 	for i, body := range []string{

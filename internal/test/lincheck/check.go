@@ -118,9 +118,15 @@ func setFloors(history []Op) {
 	}
 }
 
-// groups partitions history into groups of keys that are requested together or by the same owner.
-// It omits calls with no effect, writes, job calls, and calls with an unknown outcome other than
-// locks and unlocks. It also omits whole groups that cannot be linearized; see unseen.
+// groups partitions history into groups that can be checked independently. Keys belong to the same
+// group if they are requested together or by the same owner.
+//
+// The result omits:
+//
+//   - Calls with no effect, writes, and job calls.
+//   - Calls with an unknown outcome, except for locks and unlocks.
+//   - Whole groups that the model cannot check, because some of their requests are unrecorded or
+//     have no versions.
 func groups(history []Op) []group {
 	of := unionFind{}
 	for i := range history {
@@ -139,7 +145,7 @@ func groups(history []Op) []group {
 			}
 		}
 	}
-	unseen := map[string]bool{} // groups that cannot be linearized, because some of their requests are unrecorded or have no versions
+	unseen := map[string]bool{} // the groups that the model cannot check, by root
 	for i := range history {
 		if op := &history[i]; op.Kind == Holding || op.Redis || op.Outcome == Withdrawn || op.locksShortTimeoutKey() {
 			unseen[of.root(namesOf(op)[0])] = true
@@ -170,7 +176,8 @@ func groups(history []Op) []group {
 				byRoot[root].ops = append(byRoot[root].ops, &end)
 			}
 		}
-		if op.Outcome != Locked || len(op.Blockers) > 0 { // omit a rejection that names no blockers, because it is valid in any order of calls
+		// A rejection that names no blockers is valid in any order of calls, so omit it.
+		if op.Outcome != Locked || len(op.Blockers) > 0 {
 			byRoot[root].ops = append(byRoot[root].ops, op)
 		}
 	}
@@ -185,10 +192,12 @@ func groups(history []Op) []group {
 
 // mayBeUpgrade reports whether op may have been an upgrade from a shared to an exclusive hold.
 //
-// This matters for a retried request, whose earlier attempt may have been granted. An upgraded hold
-// keeps the TTL of the shared hold that it replaced, so it can outlive the other holds of the same
-// grant. The retry can then be rejected because of those other keys while the upgraded hold still
-// exists.
+// This matters because an upgrade can leave a hold behind even though its retry is rejected:
+//
+//  1. The first attempt is granted. The upgraded hold keeps the TTL of the shared hold, which may
+//     be longer than the TTL of the other keys in the grant.
+//  2. The other keys expire, and another owner locks one of them.
+//  3. The retry is rejected because of that key, although the upgraded hold still exists.
 func mayBeUpgrade(op *Op, shared map[ownerKey]bool) bool {
 	return op.Outcome != Done && slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool {
 		return ask.Mode == holdfast.Exclusive && shared[ownerKey{op.UID, ask.Key}]
@@ -301,8 +310,8 @@ func upTo(ops []*Op, moment int64) []*Op {
 	return known
 }
 
-// operations converts ops for porcupine. An open call is placed at the moment when it started, and
-// the model tracks its possible later effects.
+// operations converts ops for porcupine. A call with an unknown outcome is treated as returning at
+// the moment when it started. The model itself tracks the effects that the call may have later.
 func operations(ops []*Op) []porcupine.Operation {
 	clients := map[string]int{}
 	all := make([]porcupine.Operation, len(ops))

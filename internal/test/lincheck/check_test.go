@@ -15,18 +15,19 @@ import (
 	"holdfast"
 )
 
-// TestHistories tests the checker with the histories in testdata. Each begins with
-// a line "== title", then "good", or "bad" and a part of the expected problem. A
-// call is a line:
+// TestHistories tests the checker with the histories in testdata. Each history starts with a line
+// "== title". Next comes either "good", or "bad" and a part of the expected problem. Each call is a
+// line of this form, with times in milliseconds:
 //
-//	CALL-RETURN UID KIND ARGUMENTS -> ANSWER
+//	CALL-RETURN UID KIND ARGUMENTS -> RESPONSE
 //
-// with times in ms. See parseOp for the arguments and answers of each kind.
+// See parseOp for the arguments and responses of each kind.
 func TestHistories(t *testing.T) {
 	testHistories(t, "testdata/*.txt", func(history []Op) *Verdict { return Check(history, time.Minute) })
 }
 
-// TestVersionsOfServiceThatLosesChanges does the same with histories in which answered changes may be lost.
+// TestVersionsOfServiceThatLosesChanges is like TestHistories, for histories in which acknowledged
+// changes may be lost.
 func TestVersionsOfServiceThatLosesChanges(t *testing.T) {
 	testHistories(t, "testdata/lost/*.txt", CheckVersions)
 }
@@ -297,13 +298,13 @@ func TestAFailureIsSaved(t *testing.T) {
 	}
 }
 
-// Some answers are wrong in every history.
+// A malformed response is a problem regardless of the rest of the history.
 func TestMalformedAnswerIsAProblem(t *testing.T) {
 	op := Op{Client: "a", Kind: Unlock, UID: "a", Tokens: []holdfast.Token{{Key: "x", Version: 1}}, Error: "unlocked what was not asked", Outcome: Done}
 	if err := Check([]Op{op}, time.Minute).Err(); err == nil || !strings.Contains(err.Error(), op.Error) {
 		t.Errorf("found: %v", err)
 	}
-	op.Outcome = Open // no answer at all
+	op.Outcome = Open // no response at all
 	if err := Check([]Op{op}, time.Minute).Err(); err != nil {
 		t.Error(err)
 	}

@@ -52,34 +52,43 @@ type Op struct {
 	Client string `json:"client"` // name of the caller, for debugging
 	Kind   Kind   `json:"kind"`
 
-	UID         string           `json:"uid,omitempty"`
-	Asks        []holdfast.Ask   `json:"asks,omitempty"`   // the keys that a Lock requests, with their modes
-	Tokens      []holdfast.Token `json:"tokens,omitempty"` // the tokens that an Unlock, Extend or Write sends
-	All         bool             `json:"all,omitempty"`    // whether an Extend applies to all holds of UID
-	Keys        []string         `json:"keys,omitempty"`   // the keys that a CheckKeys or Get reads
-	Exp         int64            `json:"exp,omitempty"`    // the TTL that a Lock or Extend requests
-	ExtraMillis int64            `json:"longer,omitempty"` // how much longer the hold or queue position may last because a new leader restarted its timer
-	Wait        int64            `json:"wait,omitempty"`   // how long a Lock may wait in the queue
-	Within      []string         `json:"within,omitempty"` // the owners of the holds that a Lock is nested inside; they count as waiting too
+	UID    string           `json:"uid,omitempty"`
+	Asks   []holdfast.Ask   `json:"asks,omitempty"`   // the keys that a Lock requests, with their modes
+	Tokens []holdfast.Token `json:"tokens,omitempty"` // the tokens that an Unlock, Extend or Write sends
+	All    bool             `json:"all,omitempty"`    // whether an Extend applies to all holds of UID
+	Keys   []string         `json:"keys,omitempty"`   // the keys that a CheckKeys or Get reads
+	Exp    int64            `json:"exp,omitempty"`    // the TTL that a Lock or Extend requests
+	// ExtraMillis is how much longer than usual the hold or queue position may last. Faults can
+	// extend both, because a new leader restarts their timers.
+	ExtraMillis int64 `json:"longer,omitempty"`
+	Wait        int64 `json:"wait,omitempty"` // how long a Lock may wait in the queue
+	// Within lists the owners of the outer holds of a nested Lock. These owners count as waiting
+	// for as long as the Lock waits.
+	Within []string `json:"within,omitempty"`
 
 	// Retried indicates that the request may have reached the store more than once. A lock request
 	// is retried if its server stops, or if its hold expires before the grant is delivered.
 	Retried bool `json:"again,omitempty"`
 
-	// MayRemainQueued indicates that an earlier attempt of a rejected lock request may still be
-	// queued, because its server stopped and the leader may not have noticed yet.
+	// MayRemainQueued indicates that a lock request was rejected, but that an earlier attempt may
+	// still be queued. This happens if the server of that attempt has stopped and the leader has
+	// not noticed yet.
 	MayRemainQueued bool `json:"left,omitempty"`
 
-	// GaveUp indicates that the caller stopped waiting before the lock request returned. The client
-	// then withdraws the request and checks once more whether it was granted. The request can
-	// therefore leave the queue and still get the key, if the key is free by then.
+	// GaveUp indicates that the caller stopped waiting before the lock request returned. The
+	// checker then requires that the request eventually leaves no hold behind.
+	//
+	// The client withdraws such a request, and checks once more whether it was granted. The request
+	// can therefore leave the queue and still get the key, if the key is free by then.
 	GaveUp bool `json:"gave_up,omitempty"`
 
 	// Server and Apart tell the checker in which order a server must apply requests. Server is the
-	// server that the request was sent to, and is set only if no proxy or faulty link can delay
-	// requests to it. The request then takes effect after all requests that the same client sent to
-	// that server at least Apart milliseconds earlier. As an exception, an extension over HTTP may
-	// overtake an unlock on another connection.
+	// server that the request was sent to. It is empty if a proxy or a faulty link could delay the
+	// request, in which case no order is guaranteed.
+	//
+	// If a client sends two requests to one server at least Apart milliseconds apart, the server
+	// must apply them in order. As an exception, an extension over HTTP may overtake an unlock on
+	// another connection.
 	Server string `json:"server,omitempty"`
 	Apart  int64  `json:"apart,omitempty"`
 

@@ -61,7 +61,7 @@ func newInvariantChecker(history []Op) *invariantChecker {
 type invariantChecker struct {
 	ops      []Op               // sorted by start time
 	asked    map[ownerKey][]*Op // all lock calls
-	waits    map[ownerKey][]*Op // lock calls, under their own owner and under each owner in Op.Within
+	waits    map[ownerKey][]*Op // lock calls, indexed by Op.UID and by each owner in Op.Within
 	byOwner  map[ownerKey][]*Op // lock calls that may have had an effect
 	byToken  map[holdID]*holdOps
 	byHolder map[ownerKey][]*confirmed
@@ -126,9 +126,9 @@ func (d *invariantChecker) wellFormed(op *Op) {
 	}
 }
 
-// full reports whether the rejection of op shows that the semaphore that ask requests was full,
-// which means that op.Blockers lists at least ask.Limit holders of the key. A list of the maximum
-// length may be truncated, and so also counts as full.
+// full reports whether the rejected call op found the semaphore for ask full. That is the case if
+// op.Blockers lists at least ask.Limit holders of the key. A list of the maximum length may have
+// been truncated, so it also counts as full.
 func (op *Op) full(ask holdfast.Ask) bool {
 	sharing := 0
 	for _, b := range op.Blockers {
@@ -208,10 +208,12 @@ func (d *invariantChecker) versionsGrow() {
 				continue
 			}
 			// op received a lower version than one that was granted before op started. That is
-			// valid only if op returned an existing hold, so look for an earlier request of the
-			// same owner that may have created it. Even a rejected request may have done so if it
-			// was retried: its first attempt was granted without the client knowing, another key of
-			// that grant expired, and the retry was rejected because of that key.
+			// valid only if op returned an existing hold. So look for an earlier request of the
+			// same owner that may have created the hold.
+			//
+			// Even a rejected request may have created it, if the request was retried. The first
+			// attempt was granted, but the client never learned of the grant. Another key of that
+			// grant then expired, and the retry was rejected because of that key.
 			if !slices.ContainsFunc(d.byOwner[ownerKey{op.UID, token.Key}], func(o *Op) bool {
 				return o.Call <= newest[n].at && (d.endsAreLost || o.mayHaveCreatedHold(op) || o.Retried && o.Outcome == Locked || o.Outcome == Done && slices.Contains(o.Held, token))
 			}) {

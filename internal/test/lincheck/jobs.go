@@ -11,9 +11,9 @@ import (
 
 // These kinds record the behavior of an application, not calls to the service.
 const (
-	// Job is one execution of a job. At the time Op.Call, the client held the job's key and had not
-	// yet checked whether the job was complete. If the outcome is Done, the client had stored the
-	// job's completion by the time Op.Return.
+	// Job is one execution of a job. Op.Call is a time at which the client held the job's key,
+	// before it checked whether the job was already complete. If the outcome is Done, Op.Return is
+	// a time at which the client had stored the job's completion.
 	Job Kind = "job"
 
 	// Await is a period in which a client waits until some client has completed a job. The outcome

@@ -9,7 +9,7 @@ import (
 
 // state is an immutable state of the model. The package comment explains how it represents time.
 type state struct {
-	now   int64     // the earliest time at which the most recently applied call can have taken effect
+	now   int64     // the earliest time at which the last applied call can have taken effect
 	last  uint64    // highest version returned so far
 	holds []hold    // ordered by key and uid
 	open  []request // lock calls with an unknown outcome, in start order
@@ -22,20 +22,21 @@ type hold struct {
 	mode     holdfast.Mode
 	end      int64
 
-	// unconfirmed is set if no response has told the owner that it has this hold. unlocking is set
-	// if an unlock of this hold has an unknown outcome. In either case, the hold may have ended
-	// early or never have existed.
+	// Either of these flags means that the hold may have ended early or never have existed:
+	//
+	//   - unconfirmed: no response has told the owner that it has this hold.
+	//   - unlocking: an unlock of this hold has an unknown outcome.
 	unconfirmed, unlocking bool
 }
 
 func (h *hold) uncertain() bool { return h.unconfirmed || h.unlocking }
 
-// request is an open lock call, which may be granted or revoked at any later time.
+// request is a lock call with an unknown outcome. It may be granted or revoked at any later time.
 type request struct {
 	id    int
 	uid   string
 	asks  []holdfast.Ask
-	floor uint64 // any version that it is granted exceeds this; see Op.floor
+	floor uint64 // a grant to this request must have a higher version; see Op.floor
 }
 
 func (s *state) equal(o *state) bool {
@@ -126,17 +127,19 @@ func (t *step) put(h hold) {
 	t.last = max(t.last, h.version)
 }
 
-// end removes the hold of uid on key from the model. If the hold can have ended only by expiring,
-// the current call cannot take effect before the hold's deadline, so end moves the step's time
-// forward to that deadline.
+// end removes the hold of uid on key from the model, because the current call shows that the hold
+// is gone.
+//
+// If no other call can have ended the hold, it must have expired. The current call then cannot take
+// effect before the hold's deadline, so end moves the step's time forward to that deadline.
 func (t *step) end(key, uid string) {
 	i, ok := t.find(key, uid)
 	if !ok {
 		return
 	}
 	h := &t.holds[i]
-	// A shared hold can end before its deadline if its owner has an upgrade request with an unknown
-	// outcome, because the upgrade may have replaced it.
+	// The owner may have an upgrade request with an unknown outcome. The upgrade may have replaced
+	// the shared hold, which then ended before its deadline.
 	upgraded := h.mode == holdfast.Shared && t.mayBeGranted(uid, holdfast.Ask{Key: key}, holdfast.VersionEnd)
 	if !h.uncertain() && !upgraded {
 		t.delay(h.end, "the hold of "+h.uid+" on "+h.key+" cannot have ended by then")
@@ -154,9 +157,11 @@ func (t *step) delay(until int64, why string) {
 	}
 }
 
-// mayBeGranted reports whether an open request of uid may have created a hold that matches ask and
-// has the given version. An open upgrade can also explain a shared hold with an older version,
-// because revoking the upgrade restores that shared hold.
+// mayBeGranted reports whether a lock request of uid with an unknown outcome can explain a hold
+// that matches ask and has the given version.
+//
+// Normally the version must be higher than the request's floor. An upgrade can also explain a
+// shared hold with an older version, because revoking the upgrade restores that shared hold.
 func (t *step) mayBeGranted(uid string, ask holdfast.Ask, version uint64) bool {
 	return slices.ContainsFunc(t.open, func(r request) bool {
 		return r.uid == uid && slices.ContainsFunc(r.asks, func(a holdfast.Ask) bool {
@@ -168,9 +173,11 @@ func (t *step) mayBeGranted(uid string, ask holdfast.Ask, version uint64) bool {
 }
 
 // endConflicts makes room for granting ask to uid, by removing all holds that conflict with it
-// (rule 2). If the grant creates a new hold (isNew) on a semaphore, the semaphore must also have
-// room. endConflicts then moves the step's time forward until enough of the other shared holds can
-// have expired.
+// (rule 2).
+//
+// The isNew argument says that the grant creates a new hold. On a semaphore, a new hold also needs
+// a free permit. If the semaphore is full, endConflicts moves the step's time forward until enough
+// of the other shared holds can have expired.
 func (t *step) endConflicts(uid string, ask holdfast.Ask, isNew bool) {
 	var excluded []string
 	var sharing []int64
@@ -248,8 +255,9 @@ func (t *step) confirm(uid string, token holdfast.Token, exp int64) {
 	}
 }
 
-// exists fails the step unless uid can have the hold that token names. If the model does not
-// contain that hold, a lock request with an unknown outcome must be able to have created it.
+// exists applies the observation that uid has the hold that token names. The model may not contain
+// that hold yet. In that case, exists adds the hold if a lock request with an unknown outcome can
+// have created it, and otherwise fails the step.
 func (t *step) exists(uid string, token holdfast.Token, mode holdfast.Mode) {
 	own := t.hold(token.Key, uid)
 	if own != nil && own.version == token.Version {

@@ -64,8 +64,9 @@ func (d *invariantChecker) opsOf(uid string, token holdfast.Token) *holdOps {
 	return d.byToken[id]
 }
 
-// findConfirmed computes when each hold certainly existed: from a response that confirmed it until
-// the earliest time at which it can have ended.
+// findConfirmed computes the intervals in which each hold certainly existed. An interval starts
+// with a response that confirmed the hold. It ends at the earliest time at which the hold can have
+// expired or been released.
 func (d *invariantChecker) findConfirmed() {
 	for id, a := range d.byToken {
 		ends := a.ends
@@ -94,12 +95,13 @@ type span struct{ from, to int64 }
 // certain returns the intervals during which a hold certainly existed. confirms lists the calls
 // whose responses confirmed the hold, and ends lists the calls that may have ended it.
 //
-// A confirmation is ignored if an earlier request could still take effect and end the hold. If
-// versioned is true, the confirmations all name the same version, so the hold also existed between
-// them.
+// A confirmation is ignored if an earlier request could still take effect and end the hold.
+//
+// The versioned argument says that all confirmations name the same version. They then refer to one
+// uninterrupted hold, which must also have existed between them.
 func certain(confirms, ends []*Op, versioned bool) []span {
 	var spans []span
-	last := int64(0) // when the most recent call in confirms that was not ignored started
+	last := int64(0) // start time of the last confirmation that was used
 	for _, op := range confirms {
 		if op.Kind == Holding {
 			spans = append(spans, span{op.Call, op.Return})
@@ -109,7 +111,7 @@ func certain(confirms, ends []*Op, versioned bool) []span {
 			continue
 		}
 		s := span{op.Return, op.Call + op.Exp*1e6}
-		ended := false // whether the hold may have ended since that confirmation
+		ended := false // whether the hold may have ended between the previous confirmation and op
 		for _, end := range ends {
 			if end.Kind == Extend {
 				if end != op && !end.settledBefore(op) {
@@ -132,8 +134,8 @@ func certain(confirms, ends []*Op, versioned bool) []span {
 	return spans
 }
 
-// settledBefore reports whether op is certain to take effect before laterOp, if at all, so that op
-// cannot end a hold that laterOp obtains. That is true in two cases:
+// settledBefore reports whether op can no longer take effect once laterOp does. If so, op cannot
+// end a hold that laterOp obtains. That is true in two cases:
 //
 //   - op completed before laterOp started.
 //   - The client abandoned op, and sent laterOp to the same server at least laterOp.Apart
@@ -144,7 +146,7 @@ func (op *Op) settledBefore(laterOp *Op) bool {
 	}
 	if op.Outcome != Done && op.Kind == Unlock && laterOp.Kind == Extend && !laterOp.Redis && laterOp.Apart > 0 {
 		// Over HTTP, an extension may overtake an abandoned unlock on another connection. The
-		// server holds back only lock requests until such an unlock has been applied.
+		// server makes lock requests wait for such an unlock, but not extensions.
 		return false
 	}
 	return op.Outcome == Done || op.Server != "" && op.Server == laterOp.Server && laterOp.Call-op.Call >= laterOp.Apart*1e6
@@ -180,17 +182,18 @@ func (d *invariantChecker) holdsAreNotLost() {
 	}
 }
 
-// orphanTime is how long a hold that was granted to an abandoned request may exist before it must
-// have been released. It allows for three delays:
+// orphanTime is how long the service may take to release a hold that it granted to an abandoned
+// request. It allows for three delays:
 //
 //   - A server notices that another server has died.
 //   - The queue positions of the dead server's clients stay reserved for a while.
 //   - The client tries to withdraw the request.
 const orphanTime = 3 * positionReserved
 
-// noOrphanedHolds checks rule 9 against the result of each Get. Every hold must have been delivered
-// to its client and not released since, and every waiter must have a client. Requests that ended
-// within the last orphanTime are exempt.
+// noOrphanedHolds checks that abandoned requests leave nothing behind (rule 9). It examines the
+// result of each Get. Every hold must have been delivered to its client, and not released since.
+// Every waiter must belong to a client that is still waiting. Requests that ended less than
+// orphanTime before the Get are exempt.
 func (d *invariantChecker) noOrphanedHolds() {
 	for i := range d.ops {
 		get := &d.ops[i]
@@ -217,14 +220,15 @@ func (d *invariantChecker) askedSince(uid, key string, moment int64) bool {
 	return slices.ContainsFunc(d.asked[ownerKey{uid, key}], func(op *Op) bool { return op.Return == 0 || op.Return+op.ExtraMillis*1e6 >= moment })
 }
 
-// leftover explains why the hold h on key should not exist, or returns "" if the hold may exist. It
-// considers only the requests that ended before cutoff.
+// leftover explains why the hold h on key should not exist, or returns "" if the hold may exist.
+// The service has to have cleaned up only after requests that ended before cutoff. If the owner has
+// a more recent request for key, the hold may exist.
 func (d *invariantChecker) leftover(h holdfast.Holder, key string, cutoff int64) string {
 	if d.askedSince(h.UID, key, cutoff) {
 		return "" // the owner requested the key so recently that its client may still withdraw the request
 	}
 	if slices.ContainsFunc(d.asked[ownerKey{h.UID, key}], func(op *Op) bool { return op.Outcome == Open && !op.GaveUp }) {
-		return "" // the client was told that a request has an unknown outcome, so it is the client's job to retry
+		return "" // the client knows that the outcome is unknown, so it is responsible for any hold
 	}
 	a := d.byToken[holdID{h.UID, holdfast.Token{Key: key, Version: h.Version}}]
 	if a == nil || len(a.confirms) == 0 {

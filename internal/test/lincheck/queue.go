@@ -134,8 +134,9 @@ const positionReserved = storeapi.DefaultGracePeriod
 // Two cases do not count as overtaking:
 //
 //   - earlierOp took longer than positionReserved, so it may have lost its queue position.
-//   - earlierOp was retried, and the key may have been free for a whole TTL. Its first attempt may
-//     then have received an undelivered grant, and the retry queued again after that hold expired.
+//   - earlierOp was retried, and the key may have been free for a whole TTL. The first attempt may
+//     have been granted without the client knowing. After that hold expired, the retry would have
+//     joined the end of the queue.
 func (d *invariantChecker) overtook(op, earlierOp, getOp *Op) bool {
 	shares := earlierOp.Asks[0].Mode == holdfast.Shared
 	switch {

@@ -18,12 +18,12 @@ type Service struct {
 	Client string // name of the caller, for debugging
 
 	Server string        // the server that receives the calls; see Op.Server
-	Apart  time.Duration // the minimum gap at which the server keeps two calls in order; see Op.Apart
+	Apart  time.Duration // calls at least this far apart are applied in order; see Op.Apart
 	Redis  bool          // whether To is a Redis client; see Op.Redis
 
-	// ConfirmsWithdrawal indicates that the wrapped service waits for the server to report the
-	// outcome of an abandoned lock request. If it is false, an abandoned request must leave no
-	// hold; see Op.GaveUp.
+	// ConfirmsWithdrawal indicates that when the caller abandons a lock request, the wrapped
+	// service still waits for the server to report the outcome. If it is false, such requests are
+	// recorded with Op.GaveUp, and must leave no hold.
 	ConfirmsWithdrawal bool
 }
 

@@ -166,8 +166,10 @@ func (o *owner) unlockWithShortTimeout(ctx context.Context, l lease) {
 }
 
 // Leftovers returns Get operations that show the holds left behind by short-timeout owners. It must
-// be called after their requests have ended. If it finds a waiter or a hold that should not exist,
-// it gives the service time to clean up, until orphanTime has passed since the last call.
+// be called after their requests have ended.
+//
+// The service may still be cleaning up. So Leftovers reads again for as long as it finds a waiter,
+// or a hold that should not exist. It stops waiting orphanTime after the last call in history.
 func (w *Workload) Leftovers(ctx context.Context, record *Recorder, service holdfast.Service, history []Op) ([]Op, error) {
 	for {
 		call := record.clock()

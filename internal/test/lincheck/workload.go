@@ -14,10 +14,12 @@ import (
 // Workload generates random requests from many concurrent owners. All choices derive from Seed, so
 // the same seed produces the same requests as long as the responses are the same.
 type Workload struct {
-	Seed   uint64
-	Name   string // prefix of all keys and owners
-	Groups int    // number of owner groups; an even-numbered group locks combinations of three keys, an odd-numbered one queues for one key
-	Owners int    // owners per group
+	Seed uint64
+	Name string // prefix of all keys and owners
+	// Groups is the number of owner groups. In an even-numbered group, the owners lock combinations
+	// of three keys. In an odd-numbered group, they all queue for one key.
+	Groups int
+	Owners int // owners per group
 
 	// Part and Parts divide the owners among several processes. This process runs part number Part
 	// out of Parts.

@@ -71,8 +71,8 @@ func Missing(t testing.TB, message string) {
 	t.Skip(message)
 }
 
-// Cases returns how many random cases a test tries. It returns its second argument in make
-// test-all, and its first argument otherwise.
+// Cases returns how many random cases a test should try. The result is normally the smaller number
+// (few). Under make test-all, it is the larger number (all).
 func Cases(few, all int) int {
 	if All() {
 		return all

@@ -186,8 +186,9 @@ func (f *flow) read(b []byte) (int, error) {
 	}
 }
 
-// readArrived is a non-blocking read. If no data is available, it returns the time at which to
-// retry, if any, and a channel that is closed if the state changes earlier.
+// readArrived reads without blocking. If no data has arrived, the caller should retry at the
+// returned time, or as soon as the returned channel is closed. A zero time means that the caller
+// must wait for the channel.
 func (f *flow) readArrived(b []byte) (n int, again time.Time, changed <-chan struct{}, err error) {
 	f.network.mu.Lock()
 	cut, running := f.link.Cuts > 0, f.network.paused[f.to]

@@ -142,7 +142,8 @@ func (d *Disk) write(kind writeKind, change func(*diskState)) error {
 	time.Sleep(took)
 	cut := d.cutsPower(kind)
 	if cut != nil {
-		// Close the connections first, so that no other node hears of a write that is then lost.
+		// The power cut may lose this write. Close the connections first, so that no other node is
+		// told that the write succeeded.
 		cut.Off()
 	}
 	d.mu.Lock()

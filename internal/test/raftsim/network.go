@@ -192,8 +192,8 @@ func (p *Port) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-// connect returns the two ends of a new connection, or nil if nothing listens at address. The
-// answered result is false if the link is cut.
+// connect returns the two ends of a new connection, or nil if nothing listens at address. The last
+// result is false if the link is cut, so that the dialer gets no response at all.
 func (p *Port) connect(address string) (ours, theirs *conn, answered bool) {
 	n := p.network
 	n.mu.Lock()

@@ -167,8 +167,8 @@ func (t *Transport) forgetCommit(response chan<- raft.RPCResponse) {
 	delete(t.commits, response)
 }
 
-// SentCommit returns the leader's commit index from the in-progress AppendEntries request with the
-// given response channel.
+// SentCommit returns the commit index that the leader sent in an AppendEntries request. The request
+// must still be in progress, and is identified by its response channel.
 func (t *Transport) SentCommit(response chan<- raft.RPCResponse) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -67,7 +67,7 @@ func manyHolds(c *fixture) {
 
 func counterBehindLock(c *fixture) {
 	const owners, rounds = 64, 4
-	var counter atomic.Int64 // separate Load and Store: an overlap of two owners loses an update
+	var counter atomic.Int64 // incremented with a separate Load and Store, so overlapping owners lose an update
 	c.concurrently(owners, func(i int) error {
 		uid := fmt.Sprint("a", i)
 		for range rounds {

@@ -2,10 +2,9 @@ package servicetest
 
 import "fmt"
 
-// Rule 3. A request is granted only if it conflicts with no holder, and with no request that was
-// queued earlier for its keys, counting those requests as if they were already granted. Conflicting
-// requests are therefore served in arrival order, and none starves. A release wakes exactly the
-// requests that it unblocks.
+// Rule 3. A request is granted only if it conflicts with no holder and no earlier waiter for its
+// keys. Earlier waiters count as if they were already granted. Conflicting requests are therefore
+// served in arrival order, and none starves. A release wakes exactly the requests that it unblocks.
 var fair = []testCase{
 	{"waiters are granted in the order of their arrival", arrivalOrder},
 	{"no request overtakes a waiter, even without a wait", noBarging},
@@ -214,8 +213,8 @@ func laterDoesNotFill(c *fixture) {
 	c.lock("z", "y")
 	c.lock("a", "x shared")
 	w := c.waits("w", "x shared 2", "y")
-	// Owner r is rejected because of the waiter w, which accepts at most 2 holders of x. If r were
-	// granted, a and r would be those two, and w would have to wait for one of them.
+	// The waiter w accepts at most 2 holders of x, including itself. If r were granted, a and r
+	// would fill both places, and w would have to wait for one of them. So r is rejected.
 	c.rejected("r", "x shared").by("x w shared waiting")
 	v := c.waits("v", "p shared 3", "y")
 	c.lock("r", "p shared") // granted, because the waiter v accepts 3 holders of p, so r does not block it

@@ -86,8 +86,9 @@ func forceOneOwner(c *fixture) {
 	e.granted()
 }
 
-// forceKeepsExtended also tests an extension that is shorter than the remaining TTL. Such an
-// extension does not move the deadline, but still proves that the owner is alive.
+// forceKeepsExtended checks that a force with AsOf spares a hold that was renewed after AsOf. One
+// of the renewals is shorter than the remaining TTL. It does not move the deadline, but still
+// proves that the owner is alive.
 func forceKeepsExtended(c *fixture) {
 	extend := func(exp time.Duration) func(uid, key string) {
 		return func(uid, key string) {

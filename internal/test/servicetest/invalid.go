@@ -49,8 +49,8 @@ func (c *fixture) nothingChanges(do func()) {
 		for _, lock := range page.Locks {
 			for i := range lock.Holders {
 				// Clear the fields that change as time passes, so that two snapshots can be
-				// compared. Do not clear a remaining TTL of more than one minute, the fixture's
-				// default: it shows that a request has extended the hold.
+				// compared. Keep the remaining TTL if it exceeds the fixture's default of one
+				// minute. Such a TTL reveals that a request has extended the hold.
 				if lock.Holders[i].Exp <= time.Minute {
 					lock.Holders[i].Exp = 0
 				}

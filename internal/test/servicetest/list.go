@@ -79,7 +79,7 @@ func listOrder(c *fixture) {
 }
 
 func listPrefix(c *fixture) {
-	inside := "p0" + c.name("p/") // the prefix p/, but not at the beginning
+	inside := "p0" + c.name("p/") // contains the prefix p/, but does not start with it
 	c.lock("a", "x", "x/", "x/1", "x/2", "x0", "X/1", "w", "y", "p/1", inside)
 	for prefix, want := range map[string][]string{
 		"":     {"X/1", "p/1", inside, "w", "x", "x/", "x/1", "x/2", "x0", "y"},

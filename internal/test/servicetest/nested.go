@@ -2,9 +2,10 @@ package servicetest
 
 import "time"
 
-// Nested locks. A request can name the owners of outer holds, which are blocked for as long as it
-// waits. This affects deadlock detection (rule 8) and the exception to rule 3. For all other
-// purposes, the outer owners are unrelated owners.
+// Nested locks. A request can name the owners of the holds that it is nested inside. These outer
+// owners count as waiting for as long as the request waits. This affects deadlock detection (rule
+// 8), and which waiters the request may skip (see passing.go). For all other purposes, the outer
+// owners are unrelated to the request's owner.
 var nested = []testCase{
 	{"nested locks in opposite orders are refused", nestedOppositeOrders},
 	{"the cycle may begin at any of the outer holds", nestedCycleOfThree},
@@ -108,10 +109,14 @@ func passesAfterNestedRequest(c *fixture) {
 }
 
 // passesAlongPathThroughOwnPosition checks that a nested request may skip a waiter that waits for
-// the outer hold only through a chain of other owners. The owner "inner" is nested inside "outer",
-// and is queued behind the owners v and y. Owner y waits for outer's hold directly. Owner v waits
-// for a hold of owner x, and x is queued behind both y and inner itself. So v also waits for outer,
-// and inner may skip both v and y.
+// the outer hold only indirectly. The request of "inner" is nested inside the hold of "outer", and
+// is queued behind the owners v and y:
+//
+//   - y waits for outer's hold directly.
+//   - v waits for a hold of owner x.
+//   - x is queued behind y, and also behind inner itself.
+//
+// So v waits for outer too, through x and y, and inner may skip both v and y.
 func passesAlongPathThroughOwnPosition(c *fixture) {
 	c.lock("outer", "o")
 	c.lock("x", "x")
@@ -125,10 +130,12 @@ func passesAlongPathThroughOwnPosition(c *fixture) {
 	v.stillWaits()
 }
 
-// letsItselfIn checks that a request is granted if queuing it removes its own conflict. The upgrade
-// request of owner d conflicts with earlier waiters when it arrives. Once it is queued, d's other
-// waiting request may skip those waiters (the exception to rule 3) and is granted, which in turn
-// unblocks the upgrade.
+// letsItselfIn checks that a request is granted if queuing it removes its own conflict:
+//
+//  1. The upgrade request of owner d conflicts with earlier waiters, so it is queued.
+//  2. As a result, another waiting request of d may skip those waiters (the exception to rule 3),
+//     and is granted.
+//  3. That grant unblocks the upgrade.
 func letsItselfIn(c *fixture) {
 	c.lock("b", "x shared 2")
 	c.waits("d", "x")

@@ -1,8 +1,8 @@
 package servicetest
 
-// The exception to rule 3. A request skips any queued request that waits, directly or indirectly,
-// for a hold of the same owner. That queued request could not be granted first anyway, and the
-// queue order alone must not cause a deadlock.
+// The exception to rule 3. A request may skip a waiter that is waiting, directly or indirectly, for
+// a hold of the request's own owner. That waiter cannot be granted before the owner releases its
+// hold. If the request had to queue behind it, the queue order alone would cause a deadlock.
 var passing = []testCase{
 	{"a waiter for a hold of this owner is passed over", passesOwnWaiter},
 	{"so is a waiter for a holder that waits for this owner", passesThroughHolder},

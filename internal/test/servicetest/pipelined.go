@@ -38,7 +38,7 @@ func (s Pipelined) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (s
 	}}, nil
 }
 
-// Slow wraps a store so that every lock and unlock is deferred entirely to Wait.
+// Slow wraps a store so that a lock or unlock does nothing until the call's Wait function runs.
 type Slow struct{ Pipelined }
 
 func (s Slow) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {

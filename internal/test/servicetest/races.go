@@ -90,9 +90,9 @@ func (m *race) adjust(firstWon bool) {
 // unlockWhileDisconnecting unlocks the keys of uid while the client of w disconnects, and reports
 // whether w returned a grant.
 //
-// In half of the runs, the unlock and the disconnect happen in immediate succession, before an
-// in-process service can react to the first. In the other half they run concurrently, which suits a
-// service behind a network connection.
+// Half of the runs perform the unlock and the disconnect one directly after the other. An
+// in-process service has no time to react in between. The other half perform them concurrently,
+// which is a better race for a service behind a network connection.
 func (m *race) unlockWhileDisconnecting(w *call, uid string, keys ...string) bool {
 	w.c.t.Helper()
 	tokens := w.c.newest(uid, keys...)

@@ -22,9 +22,9 @@ var revoking = []testCase{
 	{"a hold that has ended stays ended", revokeEnded},
 }
 
-// revocable locks keys, and returns a function that revokes the grant. That function fails the case
-// if the store returns RevokeUnknown. The store must know the result of a revocation even if the
-// owner also has holds from other calls.
+// revocable locks keys, and returns a function that revokes the grant. The function fails the case
+// if the store returns RevokeUnknown. A store must always know what a revocation left behind, even
+// if the owner also has holds from other calls.
 func (c *fixture) revocable(uid string, asks ...string) (revoke func()) {
 	c.t.Helper()
 	store := c.store()

@@ -134,7 +134,7 @@ func sizeHolders(c *fixture) {
 	var calls []*call
 	for i := range n {
 		uid := fmt.Sprintf("r%03d", i)
-		c.exp(time.Hour).lock(uid, "x shared") // all holds exist at the end, also on a slow machine
+		c.exp(time.Hour).lock(uid, "x shared") // the long TTL keeps all holds alive, even on a slow machine
 		holders = append(holders, uid+" shared")
 	}
 	for i := range n {

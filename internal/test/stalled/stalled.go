@@ -1,5 +1,5 @@
-// Package stalled lets a test stall individual connections of a server, as the scheduler might, so
-// that later requests on other connections overtake them.
+// Package stalled lets a test stall individual connections of a server, as the Go scheduler might.
+// Later requests on other connections can then overtake the stalled ones.
 package stalled
 
 import (
@@ -40,7 +40,7 @@ func (n *Network) Listener(l net.Listener) net.Listener {
 	return listener{tracked, n}
 }
 
-// Stall keeps the server from seeing what client sends from now on, until resume is called.
+// Stall keeps the server from reading new data from client until resume is called.
 func (n *Network) Stall(client net.Conn) (resume func()) {
 	gate := make(chan struct{})
 	n.mu.Lock()
@@ -51,9 +51,11 @@ func (n *Network) Stall(client net.Conn) (resume func()) {
 	return resume
 }
 
-// AwaitWaiter blocks until the server is holding back a request because data that arrived earlier
-// on another connection has not been handled yet. It also returns if the channel answered is
-// closed, which means that the request completed without being held back.
+// AwaitWaiter blocks until the server holds back a request. The server does that while it has yet
+// to handle data that arrived earlier on another connection.
+//
+// AwaitWaiter also returns if the given channel is closed. The caller closes the channel if its
+// request completes without being held back.
 func (n *Network) AwaitWaiter(answered <-chan struct{}) {
 	n.t.Helper()
 	timeout := time.After(time.Minute)
@@ -68,8 +70,8 @@ func (n *Network) AwaitWaiter(answered <-chan struct{}) {
 	}
 }
 
-// Cancelled returns how many times the server stopped holding back a request because the data that
-// arrived earlier on another connection was not handled in time.
+// Cancelled returns how many times the server gave up holding back a request. The server gives up
+// if the earlier data on another connection is not handled in time.
 func (n *Network) Cancelled() int { return n.tracker.Cancelled() }
 
 type listener struct {

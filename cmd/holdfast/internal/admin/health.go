@@ -107,9 +107,9 @@ func (c *Health) Run() error {
 	return err
 }
 
-// checkHealthResponse returns an error unless response comes from a Holdfast server and reports
-// status. It checks the body because an unrelated service on the port may return 200 for every
-// path.
+// checkHealthResponse returns an error unless response comes from a Holdfast server and its body
+// contains the given status. The HTTP status code is not enough, because an unrelated service on
+// the port may respond to any path with 200.
 func checkHealthResponse(response *http.Response, status string) error {
 	body, err := io.ReadAll(io.LimitReader(response.Body, 1<<16))
 	if err != nil {
@@ -144,12 +144,13 @@ func (c *Health) URL() string {
 	return scheme + net.JoinHostPort(name, strconv.Itoa(int(c.Port)))
 }
 
-// client returns the HTTP client for the check, and a flag that is set when the server requests a
-// client certificate.
+// client returns the HTTP client for the check. The client sets certRequested if the server asks
+// for a client certificate.
 //
-// With --server, the client trusts the CAs in HOLDFAST_CA, or else the system's. Without it, the
-// client skips verification: the local server's certificate is issued for the names that other
-// machines use, and the request contains no secrets.
+// With --server, the client trusts the CAs in HOLDFAST_CA, or the system's CAs if that variable is
+// unset. Without --server, the client checks the local server and skips certificate verification.
+// Verification could fail, because the certificate is issued for the names that other machines use.
+// Skipping it is safe, because the request contains no secrets.
 func (c *Health) client() (client *http.Client, certRequested *atomic.Bool, _ error) {
 	certRequested = new(atomic.Bool)
 	config := new(tls.Config)

@@ -13,7 +13,7 @@ import (
 	"holdfast/cmd/holdfast/internal/settings"
 )
 
-// Another service on the port may answer every path with 200.
+// Another service on the port may respond to any path with 200.
 func TestAnotherServiceIsNotHealthy(t *testing.T) {
 	for name, answer := range map[string]http.HandlerFunc{
 		"a page":          func(w http.ResponseWriter, r *http.Request) { w.Write([]byte("<html>It works!</html>")) },

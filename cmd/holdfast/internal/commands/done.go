@@ -123,9 +123,9 @@ func lastOutcome(rows []historyRow, key string) holdfast.JobOutcome {
 	return ""
 }
 
-// similarKeySuffix looks for a recently used key that the user may have misspelled as key. It
-// returns a message suffix that suggests the match, or "" if there is none. It ignores keys with
-// different digits, which usually belong to another day or machine.
+// similarKeySuffix checks whether key may be a misspelling of a recently used key. It returns a
+// message suffix that suggests the recently used key, or "" if there is none. Keys with different
+// digits are not suggested, because they usually belong to another day or machine.
 func similarKeySuffix(ctx context.Context, locks *client.Client, key string) string {
 	letters := regexp.MustCompile(`\D+`)
 	latest, _ := locks.History(ctx, holdfast.HistoryRequest{Limit: holdfast.MaxPage})

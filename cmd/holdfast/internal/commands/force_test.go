@@ -17,7 +17,7 @@ import (
 	"holdfast/internal/stores/memory"
 )
 
-// A proxy answers instead of the server, which may have released the key.
+// The error response comes from a proxy, so the server may still have released the key.
 func TestForceSaysThatItsOutcomeIsUnknown(t *testing.T) {
 	attempts := 0
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

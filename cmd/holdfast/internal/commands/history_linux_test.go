@@ -48,7 +48,8 @@ func onTerminal(t *testing.T, lines int, run func() error) []string {
 	return got
 }
 
-// The table has the time to live of expired holds, and marks inexact times. It still fits a terminal of 100 columns.
+// The table shows the TTL of expired holds and marks inexact times, but still fits into 100
+// columns.
 func TestHistoryOnATerminal(t *testing.T) {
 	begin := time.Date(2026, 12, 21, 2, 10, 0, 0, time.Local)
 	const version = 1795398381566575

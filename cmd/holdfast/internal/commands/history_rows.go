@@ -13,8 +13,8 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
-// historyRow is one line of output. A wait or a deadlock uses those fields of PastHold that apply
-// to it.
+// historyRow is one line of output. Rows for waits and deadlocks also use PastHold, and leave the
+// fields that do not apply empty.
 type historyRow struct {
 	state string
 	holdfast.PastHold

@@ -83,8 +83,8 @@ func readEachServer[T any](ctx context.Context, flags connect.Flags, read func(*
 			known = append(known, results[i])
 		case holdfast.ErrorCode(failure) != holdfast.CodeNotFound:
 			say("%s may know more, but its history cannot be read: %s", server, output.Printable(connect.Message(failure)))
-		// Report a server without a history only if another server has one. If no server has one,
-		// the caller reports an error instead.
+		// This server keeps no history. Mention that only if another server has a history. If none
+		// does, the caller reports an error instead.
 		case slices.Contains(failures, nil):
 			say("%s keeps no history", server)
 		}
@@ -146,13 +146,15 @@ func mergeHistories(histories []holdfast.History, cutoff time.Time, limit int) h
 	return all
 }
 
-// deduplicateHolds merges the records that describe the same hold. Only the server that granted a
-// hold knows how long its owner waited, and only the server that force-released it knows who
-// requested that.
+// deduplicateHolds merges the records that describe the same hold, because each server may know
+// different details. Only the server that granted the hold knows how long its owner waited. Only
+// the server that force-released the hold knows who asked for the release.
 func deduplicateHolds(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
-	// When records of the same hold disagree about its end, the record with the highest certainty
-	// wins. A known end (0) beats a hold reported as still active (-1), which may have ended since
-	// that server responded. An unknown end (-2) ranks lowest.
+	// Servers may disagree about how a hold ended. The record with the highest certainty wins:
+	//
+	//   - A known end has the highest certainty (0).
+	//   - A hold reported as active comes next (-1). It may have ended since the response.
+	//   - An unknown end has the lowest certainty (-2).
 	certainty := map[holdfast.End]int{holdfast.EndUnknown: -2, "": -1}
 	index := map[holdfast.Released]int{}
 	for _, p := range holds {
@@ -177,10 +179,12 @@ func deduplicateHolds(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
 	return unique
 }
 
-// inferMissingEnds fills in the end of each hold whose end no server saw. It uses the time at which
-// the next conflicting hold was granted. Without this, the key would seem to have two owners, and a
-// hold that ended between two servers' responses would seem to be current. The function reorders
-// the slice.
+// inferMissingEnds fills in the end of each hold that no server saw ending. Such a hold must have
+// ended by the time that the next conflicting hold was granted, so that time is used. The function
+// reorders holds.
+//
+// Without this step, the key would seem to have two owners at once. A hold that ended between the
+// responses of two servers would also seem to be still active.
 func inferMissingEnds(holds []holdfast.PastHold) {
 	slices.SortFunc(holds, func(a, b holdfast.PastHold) int {
 		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(b.Version, a.Version))
@@ -199,9 +203,11 @@ func inferMissingEnds(holds []holdfast.PastHold) {
 			h.End, h.Until = holdfast.EndUnknown, timing.Later(h.From, excluded)
 		}
 		if h.End == holdfast.EndUndelivered || h.From.Equal(h.Until) {
-			// Do not treat h as the grant that ended the previous hold. If h was revoked because
-			// its response was never delivered, it may have been an upgrade of a shared hold, which
-			// then continues. If From equals Until, only the end of h is known, not its grant time.
+			// Do not assume that h ended the previous hold, for one of two reasons:
+			//
+			//   - h was never delivered, and was revoked. It may have been an upgrade, in which
+			//     case the owner's shared hold continued.
+			//   - From equals Until, which means that the grant time of h is unknown.
 			continue
 		}
 		next = h.From

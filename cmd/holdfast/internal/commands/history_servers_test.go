@@ -40,7 +40,7 @@ func TestHistoryAsksAllServersOverRedis(t *testing.T) {
 		limit    int
 		versions []uint64
 		whose    coverage
-		broken   coverage // if one of the servers does not answer
+		broken   coverage // the coverage if one of the servers does not respond
 		since    time.Time
 	}{
 		{"over Redis", true, 10, []uint64{7, 5, 3, 2, 1}, allServers, someServers, at(1)},
@@ -90,7 +90,8 @@ func TestHistoryAsksAllServersOverRedis(t *testing.T) {
 	}
 }
 
-// Each hold excludes the next one. The first server has not seen the end of a and b, and b ended after its answer.
+// Each hold conflicts with the next one. The first server has not seen the end of a or b: b ended
+// only after that server had responded.
 func TestMergedHistoryHasOneOwnerAtATime(t *testing.T) {
 	at := func(second int) time.Time { return time.Date(2026, 12, 22, 2, 10, second, 0, time.UTC) }
 	a := holdfast.PastHold{Key: "k", UID: "a", Version: 1, From: at(1), Until: at(50), End: holdfast.EndUnknown}

@@ -48,14 +48,14 @@ func verdict(h holdfast.History, a period, formatTime func(time.Time) string) st
 	return describeOwners(holds, a, formatTime) + known + more + earlierOwnersSuffix(h, holds[0], a, formatTime) + a.ongoingSuffix()
 }
 
-// inGrantOrder sorts holds by fencing token, omits those that ended before cutoff, and removes
-// overlaps that are artifacts of timing.
+// inGrantOrder sorts holds by fencing token, and omits those that ended before cutoff. It also
+// corrects holds that only seem to overlap.
 //
-// With the Redis backend, a server records the end of a hold a few milliseconds late, so the hold
-// can seem to overlap the next conflicting hold. The hold's Newest field, the highest fencing token
-// issued by the time it ended, tells whether it did. If the next hold has a higher fencing token
-// than Newest, it was granted afterward, and inGrantOrder moves the recorded end back to the time
-// of that grant. Any other overlap is real and is kept.
+// With the Redis backend, a server records the end of a hold a few milliseconds late. The hold can
+// then seem to overlap the next conflicting hold. Fencing tokens show the true order:
+// PastHold.Newest is the highest token that had been issued when the hold ended. If the next hold
+// has a higher token, it was granted afterward, so inGrantOrder moves the recorded end back to the
+// time of that grant. Any other overlap is real and is kept.
 func inGrantOrder(holds []holdfast.PastHold, cutoff time.Time) []holdfast.PastHold {
 	slices.SortStableFunc(holds, func(a, b holdfast.PastHold) int {
 		return cmp.Or(cmp.Compare(a.Version, b.Version), a.From.Compare(b.From))
@@ -72,8 +72,8 @@ func inGrantOrder(holds []holdfast.PastHold, cutoff time.Time) []holdfast.PastHo
 			h.Until = excluded.From
 		}
 		if h.End == holdfast.EndUndelivered {
-			// The client never received this grant, so it was revoked. It does not end the previous
-			// hold: if it was an upgrade, the owner's shared hold continues.
+			// The client never received h, so the grant was revoked. Do not assume that h ended the
+			// previous hold. If h was an upgrade, the owner's shared hold continued.
 			continue
 		}
 		next = h
@@ -84,8 +84,8 @@ func inGrantOrder(holds []holdfast.PastHold, cutoff time.Time) []holdfast.PastHo
 	return slices.DeleteFunc(holds, func(p holdfast.PastHold) bool { return p.End != "" && p.Until.Before(cutoff) })
 }
 
-// coversPeriod reports whether the key was held exclusively for the whole period by the given
-// holds, so that it cannot have had another owner. The holds must be in grant order.
+// coversPeriod reports whether the given holds kept the key exclusively locked for the whole
+// period. If so, the key cannot have had any other owner. The holds must be in grant order.
 func coversPeriod(holds []holdfast.PastHold, a period) bool {
 	held := a.from // the key is known to be held until this time
 	for _, p := range holds {
@@ -114,8 +114,9 @@ func coverageSuffix(h holdfast.History, a period) string {
 	return ", as far as this server knows"
 }
 
-// earlierOwnersSuffix returns a message suffix if the key may have had other owners before the
-// history starts, and "" otherwise. The parameter first is the earliest known hold.
+// earlierOwnersSuffix returns a message suffix that warns of unknown owners from before the start
+// of the history. It returns "" if the period can have no such owners. The argument first is the
+// earliest known hold.
 func earlierOwnersSuffix(h holdfast.History, first holdfast.PastHold, a period, at func(time.Time) string) string {
 	excludesOthers := first.Mode == holdfast.Exclusive && !first.From.After(a.from)
 	if !a.from.Before(h.Since) || excludesOthers {
@@ -218,8 +219,8 @@ func ownerSpans(holds []holdfast.PastHold) []ownerSpan {
 const noMatch = "no matching locks or requests"
 
 // describeAbsence returns the text to print when the history has no entries in the queried period.
-// The text is message, such as "nobody held it", with a remark on how complete the history is. If
-// the history cannot answer the query, the text starts with "unknown" instead.
+// It takes message, such as "nobody held it", and adds a remark on how complete the history is. If
+// the history does not cover the period, the text starts with "unknown" instead.
 func describeAbsence(h holdfast.History, a period, at func(time.Time) string, message string) string {
 	message += permissionSuffix(h)
 	switch {

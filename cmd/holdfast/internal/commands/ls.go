@@ -114,9 +114,11 @@ func printLocks(locks []holdfast.Lock) error {
 	return t.Flush()
 }
 
-// appendTrailingCells appends the last three columns of a row to cells: the time since the last
-// renewal (heard), the time until the next one (due), and the note. In piped output the note comes
-// first instead, so that its column number stays stable for scripts.
+// appendTrailingCells appends the last three columns of a row to cells. The heard argument is the
+// time since the last renewal, and due is the time until the next renewal.
+//
+// On a terminal, the note is the last column. In piped output it precedes the other two, because
+// scripts rely on its column number.
 func appendTrailingCells(t *output.Table, note, heard, due string, cells ...string) []string {
 	if t.Human {
 		return append(cells, heard, due, note)

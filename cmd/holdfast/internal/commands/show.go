@@ -95,9 +95,11 @@ func describeOverdue(h holdfast.Holder) string {
 // lastEntries is the number of past holds and requests that the command prints.
 const lastEntries = 5
 
-// printLatest prints the key's recent history if stdout is a terminal. It returns a sentence that
-// says how the newest entry ended, or why a free key has no entries. The sentence is empty if the
-// newest entry has not ended.
+// printLatest prints the key's recent history if stdout is a terminal.
+//
+// It returns a sentence for the user, which says how the newest entry ended. For a free key with no
+// entries, the sentence says why there are none. If the newest entry has not ended, the result is
+// "".
 func (c *Show) printLatest(ctx context.Context, locks *client.Client, isFree bool) (string, error) {
 	history, covered, err := readMergedHistory(ctx, c.Flags, locks, holdfast.HistoryRequest{Key: c.Key}, 2*lastEntries)
 	if err != nil {

@@ -51,7 +51,7 @@ type status struct {
 
 	single bool // the server is not a cluster node
 
-	noVersion, noCluster, noCount, noOldest string // text to print in place of a missing field
+	noVersion, noCluster, noCount, noOldest string // text to print if the matching field is missing
 }
 
 const (

@@ -142,7 +142,7 @@ func parseClock(text string, now time.Time) (timeArg, bool) {
 // lastBefore returns the most recent occurrence of m's month, day and time that is not after now.
 func (m timeArg) lastBefore(now time.Time) timeArg {
 	for year := now.In(m.Location()).Year(); ; year-- {
-		// The comparison of the days skips years in which February 29 does not exist.
+		// Outside leap years, February 29 turns into March 1. Comparing the days skips those years.
 		if last := m.on(year, m.Month(), m.Day()); !last.After(now) && last.Day() == m.Day() {
 			return last
 		}
@@ -168,13 +168,13 @@ func localTimeArg(t time.Time, span time.Duration) timeArg {
 	return timeArg{Time: first, span: second.Sub(first) + span, twice: first != second}
 }
 
-// after chooses the date for m, the end of a range that begins at start, if the user entered m
-// without a date. Otherwise it returns m unchanged.
+// after chooses a date for m if the user entered only a time of day. m is the end of a range that
+// begins at start. If m already has a date, it is returned unchanged.
 //
-// Normally the range ends at the first occurrence of m's time of day after start. If start was
-// entered as a whole day or as a duration, the range ends at the most recent occurrence instead,
-// provided that it is after start. For example, "--from 3d --to 03:00" ends at the most recent
-// 03:00.
+// Normally the range ends at the first occurrence of m's time of day after start. The rule differs
+// if start was entered as a whole day or as a duration. The range then ends at the most recent
+// occurrence, provided that this is after start. For example, "--from 3d --to 03:00" ends at the
+// most recent 03:00.
 func (m timeArg) after(start timeArg) timeArg {
 	if !m.daily {
 		return m
@@ -193,8 +193,8 @@ func (m timeArg) after(start timeArg) timeArg {
 
 // on returns the same time of day on the given date.
 func (m timeArg) on(year int, month time.Month, date int) timeArg {
-	// If m occurs twice because daylight saving time ends, its span was extended by a multiple of
-	// 30 minutes. Undo that, because it does not apply to the new date.
+	// If m occurs twice because daylight saving time ends, localTimeArg has widened its span by a
+	// multiple of 30 minutes. That does not apply to the new date, so restore the original span.
 	span := m.span % (30 * time.Minute)
 	other := localTimeArg(time.Date(year, month, date, m.Hour(), m.Minute(), m.Second(), 0, m.Location()), span)
 	other.daily = m.daily

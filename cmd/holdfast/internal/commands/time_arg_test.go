@@ -40,7 +40,8 @@ func TestTimeArg(t *testing.T) {
 	}
 }
 
-// Only the command line has exact times and whole days, and refuses a time to come.
+// Unlike the web UI, the command line accepts exact instants and whole days, and rejects future
+// times.
 func TestTimeArgCommandLineForms(t *testing.T) {
 	now := time.Date(2026, 12, 21, 9, 30, 15, 0, time.FixedZone("CET", 3600))
 	for text, long := range map[string]time.Duration{"2026-12-01": 24 * time.Hour, "2026-12-01T02:10:00Z": 0, "2026-12-01T02:10:00.123+01:00": 0, "0s": 0} {

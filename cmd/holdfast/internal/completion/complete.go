@@ -139,8 +139,8 @@ func (state *parseState) flagNamed(name string) *kong.Flag {
 	return nil
 }
 
-// candidates returns all candidates for the word that is being completed. Only lock keys are
-// limited to those that start with word; the caller filters the other candidates.
+// candidates returns the possible completions of word. Lock keys are already filtered by the prefix
+// word. The caller must filter all other candidates.
 func (state *parseState) candidates(word string, keys func([]string, string) []string) []candidate {
 	switch {
 	case state.inChildCommand:

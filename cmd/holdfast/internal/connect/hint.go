@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/access/clientenv"
 )
 
-// Hint appends a suggestion to err if the server URL may be wrong: either what looks unusual about
-// the URL, or how to select another server.
+// Hint appends a suggestion to err if the server URL may be wrong. The suggestion either points out
+// what looks unusual about the URL, or says how to select another server.
 func (a *Flags) Hint(err error) error {
 	if err == nil {
 		return nil

@@ -61,7 +61,7 @@ func locks() stats.Locks {
 	return stats.Locks{Counts: counts}
 }
 
-// scrape returns the answer to a scrape.
+// scrape returns the response body of GET /metrics.
 func scrape(t *testing.T, set *Set) string {
 	t.Helper()
 	w := httptest.NewRecorder()

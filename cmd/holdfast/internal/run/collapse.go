@@ -59,9 +59,11 @@ func (c *Command) acquireCollapsed(ctx context.Context, locks *client.Client) (*
 	return held, nil
 }
 
-// releaseNext releases KEY/next, the key that tells other runs that this run's command has yet to
-// start. It retries until a server confirms the release. If the command started earlier, a new run
-// could still find KEY/next locked and exit, and nobody would do that run's work.
+// releaseNext releases KEY/next, and retries until a server confirms the release.
+//
+// The command must not start before that. A new run that finds KEY/next locked exits, trusting that
+// this run's command has yet to start and will do its work. If the command had already started, the
+// new run's work would never be done.
 func releaseNext(ctx context.Context, next, held *client.Held) error {
 	for {
 		err := unlockWithin(ctx, next)

@@ -55,8 +55,8 @@ func (t *tracker) roots() ([]*process, error) {
 	ownGroup := syscall.Getpgrp()
 	return slices.DeleteFunc(childrenOf(os.Getpid(), snapshot), func(p *process) bool {
 		// Exclude the processes that existed before the command started (t.inherited), and any
-		// orphans that they have left. Such an orphan is recognized by being in this process's own
-		// process group, since the job runs in a different group.
+		// orphans that they have left. The job runs in a process group of its own, so an orphan in
+		// this process's group must come from an inherited process.
 		return t.inherited[p.processID] || len(t.inherited) > 0 && p.group == ownGroup
 	}), nil
 }
@@ -121,9 +121,9 @@ func (g *group) killJob() {
 // terminateOrphans sends SIGTERM to the processes that outlive the command. The cause argument is
 // the signal that ended the command.
 //
-// It skips any process that has already received SIGTERM or cause, because that process is already
-// shutting down. It also skips the children of such a process, which may be doing its cleanup. They
-// are signaled by a later call if they outlive their parent.
+// A process that has already received SIGTERM or cause is shutting down, so it is skipped. Its
+// children are skipped too, because they may be part of its cleanup. If they outlive their parent,
+// a later call signals them.
 func (g *group) terminateOrphans(cause syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -149,8 +149,8 @@ func (g *group) terminateOrphans(cause syscall.Signal) {
 
 // jobExited reports whether all processes of the job have exited. The command must have exited.
 func (g *group) jobExited() bool {
-	// zombieDelay is the time after SIGKILL at which any remaining members of the process group are
-	// assumed to be unreaped zombies.
+	// After SIGKILL, the process group may still contain zombies that their parents have not
+	// reaped. Once zombieDelay has passed, all remaining members are assumed to be zombies.
 	const zombieDelay = 200 * time.Millisecond
 
 	g.mu.Lock()
@@ -165,8 +165,9 @@ func (g *group) jobExited() bool {
 	case len(g.tracker.inherited) == 0:
 		return false
 	}
-	// Scan for remaining processes of the job. The scan cannot miss a process that forks and exits
-	// meanwhile: no child is reaped while g.mu is held, so it remains visible as a zombie.
+	// Scan for remaining processes of the job. A process may fork and exit during the scan, and the
+	// scan may miss its new child. The job still counts as running in that case: nothing is reaped
+	// while g.mu is held, so the scan finds the parent as a zombie.
 	roots, err := g.tracker.roots()
 	return err == nil && len(roots) == 0
 }
@@ -222,7 +223,8 @@ func (g *group) groupStopped() bool {
 }
 
 // freeze stops the running processes of the job with SIGSTOP, which they cannot ignore. It must be
-// called before this process stops, since nothing renews the lock then.
+// called before this process stops itself. A stopped process cannot renew the lock, so a job that
+// kept running could outlast its lock.
 func (g *group) freeze() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

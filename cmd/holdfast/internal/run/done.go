@@ -19,13 +19,12 @@ import (
 	"holdfast/internal/locks/jobs"
 )
 
-// With --done, a job runs only once. Its completion is recorded as a lock on a second key,
-// KEY/done, which a successful run takes before it unlocks KEY. Every later run checks KEY/done
-// after locking KEY, and so sees that the job is done, even if it was already waiting while the job
-// ran.
+// With --done, a job runs only once. A successful run records the completion by locking a second
+// key, KEY/done, before it unlocks KEY. Every run checks KEY/done after it has locked KEY. Even a
+// run that was waiting for KEY while the job ran therefore sees that the job is done.
 
-// With --done, --exp and --patience default to these values, which outlast a restart of the server
-// or a reboot of its machine.
+// jobExp and jobPatience are the defaults of --exp and --patience when --done is set. They are long
+// enough for a job to survive a restart of the server or a reboot of the server's machine.
 const (
 	jobExp      = 5 * time.Minute
 	jobPatience = 10 * time.Minute
@@ -143,8 +142,8 @@ func (c *Command) noteFailure(locks *client.Client, held *client.Held, failure e
 	c.noteOutcome(locks, held, jobs.StatusNote(exit.Status(failure), c.Note))
 }
 
-// noteInterruption records that a signal interrupted the command. The job is then not done, even
-// though the command exited with status 0.
+// noteInterruption records in the hold's note that a signal interrupted the command. An interrupted
+// job is not done, even if its command exits with status 0.
 func (c *Command) noteInterruption(locks *client.Client, held *client.Held) {
 	c.noteOutcome(locks, held, jobs.ErrorNote("interrupted", c.Note))
 }

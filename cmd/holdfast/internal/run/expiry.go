@@ -47,9 +47,11 @@ func watchExpiry(ctx context.Context, held *client.Held, exp time.Duration) <-ch
 	return expiring
 }
 
-// stillHeld reports whether the hold still exists on the server, by trying to renew it. It is for a
-// command that exits on its own while renewals are failing: if the hold has survived, the command
-// was protected for its whole run.
+// stillHeld reports whether the hold still exists on the server, by trying to renew it.
+//
+// The supervisor calls stillHeld when the command exits on its own while renewals are failing. If
+// the hold has survived, the command had the lock for its whole run, and no error needs to be
+// reported.
 func (c *Command) stillHeld(locks *client.Client, held *client.Held, signals <-chan os.Signal) (still bool) {
 	if !errors.Is(held.Err(), client.ErrNotExtended) {
 		return false

@@ -45,8 +45,8 @@ type group struct {
 // startGroup starts the command at path in a new process group. The command inherits this process's
 // stdin, stdout and stderr.
 func startGroup(path string, args, env []string) (*group, error) {
-	// On Linux, Pdeathsig fires when the thread that started the command exits. Locking the thread
-	// keeps it alive as long as this goroutine.
+	// On Linux, the kernel kills the command when the thread that started it exits (Pdeathsig). Pin
+	// this goroutine to its thread, so that the thread lives as long as the goroutine.
 	runtime.LockOSThread()
 	g := &group{
 		ended:    make(chan syscall.WaitStatus, 1),
@@ -89,10 +89,11 @@ func startGroup(path string, args, env []string) (*group, error) {
 	return g, nil
 }
 
-// reap collects the status of every child that has exited or stopped, and reports whether children
-// remain. It replaces exec.Cmd.Wait, which reports no stops. The children include the orphans that
-// this process adopts as a subreaper or as PID 1, which would otherwise stay zombies. g.mu must be
-// held.
+// reap collects the status of every child that has exited or stopped, and reports whether any
+// children remain. g.mu must be held.
+//
+// exec.Cmd.Wait is not enough for two reasons. It does not report a stopped child. It also ignores
+// the orphans that this process adopts as a subreaper or as PID 1, so they would remain zombies.
 func (g *group) reap() (hasChildren bool) {
 	for {
 		var status syscall.WaitStatus
@@ -115,12 +116,14 @@ func (g *group) reap() (hasChildren bool) {
 	}
 }
 
-// reportStop is called when the child pid has been stopped by the signal how. If the child is the
-// command, it sends the signal to g.stopped, so that relayStop handles it. Once the command has
-// exited, it does so for any child in the command's process group instead. g.mu must be held.
+// reportStop is called when a signal (how) has stopped the child pid. It sends the signal to
+// g.stopped, so that relayStop handles it. g.mu must be held.
+//
+// While the command is running, only a stop of the command itself is reported. After the command
+// has exited, a stop of any child in its process group is reported.
 func (g *group) reportStop(pid int, how syscall.Signal) {
 	if how == syscall.SIGSTOP {
-		return // whoever sent SIGSTOP is responsible for resuming the child
+		return // the sender of SIGSTOP is responsible for resuming the child
 	}
 	if g.commandReaped {
 		pgid, err := syscall.Getpgid(pid)
@@ -189,12 +192,15 @@ func (g *group) signalCommand(s syscall.Signal) {
 	}
 }
 
-// relayStop handles a command that was stopped by a job-control signal, as a shell would. It either
-// gives the command the terminal, or stops this process too so that the parent shell notices. When
-// this process resumes, it resumes the command if mayResume returns true.
+// relayStop handles a command that a job-control signal has stopped, as a shell would.
+//
+// If the command needs the terminal and this process is in the foreground, relayStop hands the
+// terminal over. Otherwise it stops this process too, so that the parent shell sees a stopped job,
+// and waits to be resumed. Finally, it resumes the command if mayResume returns true.
 func (g *group) relayStop(stopSignal syscall.Signal, mayResume func() bool) {
 	if g.terminal == nil {
-		// There is no job control without a terminal. Whoever stopped the command must resume it.
+		// There is no job control without a terminal. The process that stopped the command must
+		// also resume it.
 		return
 	}
 	switch stopSignal {
@@ -222,9 +228,12 @@ func (g *group) relayStop(stopSignal syscall.Signal, mayResume func() bool) {
 	}
 }
 
-// relayTTIN handles a SIGTTIN sent to this process. The kernel sends it to the whole process group
-// when another member, such as a pager, reads from the terminal while in the background. The job
-// stops together with this process, and resumes with it if mayResume returns true.
+// relayTTIN handles a SIGTTIN sent to this process. This happens in a background pipeline: when
+// another member, such as a pager, reads from the terminal, the kernel signals the whole process
+// group.
+//
+// relayTTIN stops the job and then this process. When this process is resumed, relayTTIN resumes
+// the job if mayResume returns true.
 func (g *group) relayTTIN(mayResume func() bool) {
 	if g.terminal == nil {
 		// Without a terminal, pass the signal on to the command's process group, as is done for
@@ -233,8 +242,8 @@ func (g *group) relayTTIN(mayResume func() bool) {
 		return
 	}
 	if !g.inBackground() {
-		// The shell has since moved this process group to the foreground, so its members may read
-		// from the terminal, and nothing needs to stop.
+		// The shell has moved the pipeline to the foreground since the signal was sent. The
+		// pipeline may now read from the terminal, so nothing needs to stop.
 		return
 	}
 	g.freeze()
@@ -246,8 +255,8 @@ func (g *group) relayTTIN(mayResume func() bool) {
 	}
 }
 
-// suspend stops target and returns when this process resumes; see the package-level function
-// suspend. It discards any SIGTTIN received meanwhile, which would stop this process again.
+// suspend calls the package-level function suspend, and then discards any SIGTTIN that arrived in
+// the meantime. Handling that stale signal would stop this process a second time.
 func (g *group) suspend(target int) {
 	suspend(target)
 	select {
@@ -259,8 +268,8 @@ func (g *group) suspend(target int) {
 // inBackground reports whether this process is outside the terminal's foreground process group.
 func (g *group) inBackground() bool { return g.foreground() != syscall.Getpgrp() }
 
-// reclaimUnusedTerminal takes the terminal back once the command's process group is empty, so that
-// Ctrl-C reaches this process, which forwards it to the rest of the job.
+// reclaimUnusedTerminal takes the terminal back if the command's process group is empty. Ctrl-C
+// then reaches this process, which forwards the signal to the rest of the job.
 func (g *group) reclaimUnusedTerminal() {
 	if errors.Is(syscall.Kill(-g.pid, 0), syscall.ESRCH) {
 		g.restoreTerminal()
@@ -275,7 +284,7 @@ func (g *group) handOver() {
 	}
 }
 
-// restoreTerminal returns this process to the foreground, if the command's group is there.
+// restoreTerminal takes the terminal back if the command's process group is in the foreground.
 func (g *group) restoreTerminal() {
 	if g.terminal != nil && g.foreground() == g.pid {
 		_ = unix.IoctlSetPointerInt(int(g.terminal.Fd()), unix.TIOCSPGRP, syscall.Getpgrp())
@@ -295,8 +304,11 @@ func (g *group) foreground() int {
 const ownProcessGroup = 0
 
 // suspend stops target as Ctrl-Z would, and returns when this process resumes. The target is either
-// this process's PID or ownProcessGroup. It uses SIGTTIN because Go cannot restore the default
-// action of a caught SIGTSTP. If no shell could resume the process, the kernel does not stop it.
+// this process's PID or ownProcessGroup. If there is no shell that could resume this process, the
+// kernel does not stop it, and suspend returns after a moment.
+//
+// The signal sent is SIGTTIN instead of SIGTSTP. This process catches SIGTSTP, and Go cannot
+// restore the default action of a caught signal.
 func suspend(target int) {
 	const delivered = 100 * time.Millisecond
 	resumed := make(chan os.Signal, 1)

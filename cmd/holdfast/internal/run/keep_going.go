@@ -22,7 +22,7 @@ import (
 
 const (
 	retryInterval = time.Second            // delay between retries
-	printTimeout  = 100 * time.Millisecond // a write to stderr can block
+	printTimeout  = 100 * time.Millisecond // limits the wait for a write to stderr, which can block
 )
 
 type acquireResult struct {
@@ -34,9 +34,10 @@ type acquireResult struct {
 func isOutage(err error) bool { return holdfast.ErrorCode(err) == holdfast.CodeUnavailable }
 
 // acquireOrKeepGoing is like acquire, but implements --keep-going. If no server responds to the
-// first request, it sets c.outage and returns a nil hold, so that the command runs without the
-// lock. If the servers become unavailable only later, while the request is waiting for another
-// owner, it returns an error, because that owner may still be running.
+// first request, it sets c.outage and returns a nil hold. The command then runs without the lock.
+//
+// An outage that starts later, while the request is waiting for another owner, is an error. The
+// other owner's command may still be running, so this command must not start.
 func (c *Command) acquireOrKeepGoing(ctx context.Context, locks *client.Client) (*client.Held, error) {
 	held, err := c.lock(ctx, locks, client.Wait(0))
 	switch {

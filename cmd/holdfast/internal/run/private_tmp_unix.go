@@ -27,8 +27,8 @@ func mayHavePrivateTmp() bool {
 		!isSharedTmp("/tmp"))
 }
 
-// isSharedTmp reports whether dir looks like a system-wide /tmp: sticky, world-writable, and not
-// owned by the current user unless that user is root.
+// isSharedTmp reports whether dir looks like a system-wide /tmp. It must be sticky and
+// world-writable. If the current user is not root, dir must also belong to another user.
 func isSharedTmp(dir string) bool {
 	const mode = fs.ModeSticky | 0o777
 	info, err := os.Stat(dir)
@@ -40,8 +40,11 @@ func isSharedTmp(dir string) bool {
 }
 
 // tmpMount identifies the directory that a process sees as /tmp. The process argument is a PID or
-// "self". The source result is the device number followed by the path on that device, or "" if they
-// are unknown. The result named whole is true if the root of a file system is mounted at /tmp.
+// "self".
+//
+// The first result is the directory's device number followed by its path on that device, or "" if
+// they are unknown. The second result reports whether /tmp is a whole file system, and not just a
+// subdirectory of one.
 func tmpMount(process string) (source string, whole bool) {
 	text, _ := os.ReadFile("/proc/" + process + "/mountinfo")
 	found := ""

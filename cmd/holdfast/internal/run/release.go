@@ -15,19 +15,18 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// atLeastSlack is how long a hold may outlast --at-least when this process exits and leaves the
-// hold to expire. If the hold would expire later than that, this process waits and unlocks it on
-// time instead.
+// atLeastSlack is how far a hold may overrun --at-least if release leaves it to expire. If the hold
+// would last longer, release waits and unlocks it on time.
 const atLeastSlack = time.Second
 
 // release releases the keys after the command has exited, and reports whether the hold was lost
 // while the command ran. If part of --at-least remains, the keys stay locked for that remaining
 // time.
 //
-// Where possible, release sets the TTL to the remaining time and lets the hold expire, so that this
-// process can exit. A renewal never shortens a TTL, however. If the hold would last too long,
-// release sleeps for the remaining time and then unlocks. After a signal it neither sleeps nor
-// unlocks, and the keys expire within --exp.
+// To let this process exit early, release renews the hold with the remaining time as its TTL, and
+// leaves the hold to expire. But a renewal never shortens a TTL, so the hold may still last too
+// long. In that case release sleeps for the remaining time and then unlocks. After a signal,
+// release neither sleeps nor unlocks, and the keys expire within --exp.
 func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Duration) (lost bool) {
 	if remaining <= 0 {
 		c.unlock(g.held)
@@ -37,9 +36,9 @@ func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Du
 	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)
 	defer cancel()
 	if c.Bind {
-		// With --bind, the hold ends when its connection closes, but now it must outlive this
-		// process. Close the client's stream, so that the renewal below is sent without it, which
-		// unbinds the hold.
+		// With --bind, the hold ends when its connection closes, but now the hold must outlive this
+		// process. A renewal over plain HTTP unbinds the hold. Close the client's stream, so that
+		// the renewal below uses plain HTTP.
 		locks.Close()
 	}
 	tokens := g.held.Tokens()

@@ -35,7 +35,7 @@ func (s *awayAtCheck) Check(ctx context.Context, keys []string) (bool, error) {
 	time.Sleep(2 * shortestExp)
 	s.away.Store(false)
 	<-s.extended
-	<-s.extended // the client has the answer to the first one
+	<-s.extended // a second renewal shows that the client has received the response to the first
 	return s.Store.Check(ctx, keys)
 }
 

@@ -9,18 +9,23 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// A job counts as interrupted if it is signaled, if it loses its lock, or if its command exits with
-// a status that indicates a signal or a timeout. An interrupted shell exits immediately, but the
-// programs it started may keep running. The supervisor therefore shuts down the whole job and keeps
-// the lock until the last process has exited.
+// This file shuts down an interrupted job. A job counts as interrupted in three cases:
+//
+//   - It receives a terminating signal.
+//   - It loses its lock.
+//   - Its command exits with a status that indicates a signal or a timeout.
+//
+// An interrupted shell exits immediately, but the programs that it started may keep running. The
+// supervisor therefore terminates the whole job, and keeps the lock until the last process has
+// exited.
 
 const (
 	// timedOut is the exit status of timeout(1) when the time limit has passed.
 	timedOut = 124
 
-	// minPoll and maxPoll bound the interval at which the supervisor looks for new orphans while it
-	// shuts down a job. It must poll, because the kernel does not notify a process that adopts an
-	// orphan. Within these bounds, the interval is a tenth of the time since the shutdown began.
+	// minPoll and maxPoll bound how often the supervisor looks for new orphans while it shuts down
+	// a job. The kernel gives no notice when this process adopts an orphan, so the supervisor must
+	// poll. Within these bounds, the interval is a tenth of the time since the shutdown began.
 	minPoll = 10 * time.Millisecond
 	maxPoll = 250 * time.Millisecond
 
@@ -29,8 +34,8 @@ const (
 	reportShutdownAfter = 2 * time.Second
 
 	// abandonAfter is how long the supervisor waits for processes that survive SIGKILL, such as
-	// another user's processes. It applies only once the lock is lost, when there is no lock left
-	// to keep for them.
+	// another user's processes. The limit applies only after the lock is lost. Until then, the
+	// supervisor keeps waiting, so that the lock still protects those processes.
 	abandonAfter = 2 * time.Second
 )
 
@@ -53,9 +58,9 @@ func exitCode(status syscall.WaitStatus) int {
 // commandExited records the status of the command, and starts the shutdown of an interrupted job.
 func (g *supervisor) commandExited(status syscall.WaitStatus) {
 	g.status = &status
-	// Handle pending signals first, so that the job counts as interrupted. A service manager may
-	// signal this process and the command together, and the command's exit may be noticed before
-	// the signal.
+	// A service manager may signal this process and the command at the same time. The supervisor
+	// may then notice the command's exit before its own signal. Handle pending signals first, so
+	// that the job still counts as interrupted.
 	for len(g.signals) > 0 {
 		g.forward((<-g.signals).(syscall.Signal))
 	}
@@ -64,8 +69,8 @@ func (g *supervisor) commandExited(status syscall.WaitStatus) {
 	interrupted := g.interrupted || code == timedOut || code > exit.SignalBase
 	if !g.lost && !g.mayRun() {
 		// Renewals have failed, but the hold may still exist on the server. Asking the server can
-		// be slow, so if processes of the job are still running, treat the hold as expired without
-		// asking.
+		// be slow, and would delay terminating the rest of an interrupted job. So if any of its
+		// processes are still running, assume that the hold has expired.
 		stillRunning := interrupted && !g.group.jobExited()
 		if stillRunning || !g.stillHeld() {
 			g.holdExpired()

@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// catchTTIN returns a channel that receives SIGTTIN, which then no longer stops this process. It
-// returns nil if the signal is ignored, so that the command also ignores it.
+// catchTTIN catches SIGTTIN, so that the signal no longer stops this process, and returns the
+// channel that receives it. If SIGTTIN is already ignored, catchTTIN changes nothing and returns
+// nil, so that the command inherits the ignored signal.
 func catchTTIN() chan os.Signal {
 	self, err := readProcess(os.Getpid())
 	if err == nil && self.ignores(syscall.SIGTTIN) {
@@ -23,13 +24,15 @@ func catchTTIN() chan os.Signal {
 	return signals
 }
 
-// withDefaultTTIN calls stop while SIGTTIN has its default action, which stops this process. It
-// sets the action with a system call, because package os/signal cannot restore the default once the
-// signal has been caught.
+// withDefaultTTIN calls stop while SIGTTIN has its default action, which is to stop this process.
+// Package os/signal cannot restore the default action of a caught signal, so withDefaultTTIN uses a
+// system call.
 //
-// Stopping with SIGSTOP instead would not work. A parent such as sudo or an outer holdfast run
-// hands over the terminal only after SIGTTIN, and SIGSTOP stops a process even if no shell can
-// continue it.
+// Stopping with SIGSTOP would be simpler, but has two problems:
+//
+//   - A parent such as sudo or an outer "holdfast run" hands over the terminal only if its child was
+//     stopped by SIGTTIN.
+//   - SIGSTOP stops a process even if there is no shell that could resume it.
 func withDefaultTTIN(stop func()) {
 	var defaultAction, previous sigaction
 	if err := setSigaction(syscall.SIGTTIN, &defaultAction, &previous); err != nil {

@@ -19,8 +19,9 @@ import (
 const (
 	// reportAfter is how long a lock request waits before a message says who holds the key.
 	// outageAfter is how long it waits before a message says that no server is available.
-	// outageAfter is longer than the default retry period (--patience), so that a request that
-	// fails because of an outage prints only its error, and not this message as well.
+	//
+	// With the default --patience, a request fails before outageAfter has passed. The user then
+	// sees only the error, and not a second message about the same outage.
 	reportAfter = time.Second
 	outageAfter = 10 * time.Second
 
@@ -67,13 +68,14 @@ func (w *waitReporter) report(ctx context.Context) (stop func(locked bool)) {
 	return reportWait(ctx, after, w.findBlocker)
 }
 
-// reportWait prints progress messages in the background while a lock request is waiting. It calls
-// lookup after delay and then periodically. The lookup function returns the owner that blocks the
-// request and a message, or an empty message if nothing blocks it. The message is printed if the
-// blocker has changed or repeatAfter has passed.
+// reportWait prints progress messages in the background while a lock request is waiting.
 //
-// The stop function ends the reporting. If locked is true and a message was printed, stop also
-// prints how long the wait took. If stderr is blocked, stop returns after reportAfter.
+// It calls lookup after delay, and then periodically. The lookup function returns the owner that
+// blocks the request, and a message to print. The message is empty if nothing blocks the request. A
+// message is printed only if the blocker has changed or repeatAfter has passed.
+//
+// The returned stop function ends the reporting. If locked is true and a message was printed, stop
+// also prints how long the wait took. If stderr is blocked, stop gives up after reportAfter.
 func reportWait(ctx context.Context, delay time.Duration, lookup func(context.Context) (holdfast.Blocker, string)) (stop func(locked bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended, done := make(chan bool, 1), make(chan struct{})

@@ -13,12 +13,12 @@ import (
 
 var errTerminalClosed = errors.New("the terminal was closed (SIGHUP)")
 
-// onHangup handles SIGHUP and returns a context derived from ctx. If the server has a controlling
-// terminal, SIGHUP means that the terminal was closed, and it cancels the context. Otherwise SIGHUP
-// only reloads files (see watchFiles), as logrotate and administrators expect.
+// onHangup handles SIGHUP, and returns a context derived from ctx. If the server has a controlling
+// terminal, SIGHUP means that the terminal was closed, so the signal cancels the context. Without a
+// terminal, SIGHUP only reloads files (see watchFiles), as logrotate and administrators expect.
 //
-// SIGHUP never kills the process outright, even during shutdown, because a shell may forward a
-// signal that the kernel has already delivered.
+// When a terminal closes, the server may receive SIGHUP twice: from the kernel and from the shell.
+// The second signal must not abort the shutdown, so SIGHUP never kills the process outright.
 func onHangup(ctx context.Context, log *slog.Logger) context.Context {
 	if signal.Ignored(syscall.SIGHUP) { // started by nohup
 		return ctx

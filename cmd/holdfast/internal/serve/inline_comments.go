@@ -15,9 +15,13 @@ import (
 	"holdfast/internal/stores/redisstore"
 )
 
-// systemd and "docker --env-file" treat an inline comment as part of the value. "DATA_DIR=locks #
-// the state" would therefore name a new, empty directory, and a server with "REDIS_PREFIX=billing #
-// production" would share no locks with its peers. The checks in this file catch both mistakes.
+// systemd and "docker --env-file" treat an inline comment as part of the value:
+//
+//	DATA_DIR=locks # the state
+//	REDIS_PREFIX=billing # production
+//
+// With the first line, the server would use a new, empty directory. With the second, it would share
+// no locks with its peers. The checks in this file catch both mistakes.
 
 const defaultDataDir = "holdfast-data"
 

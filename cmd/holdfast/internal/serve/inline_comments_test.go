@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// A comment after the prefix is refused, unless there are already locks with that prefix.
+// A prefix with an inline comment is rejected, unless Redis already has locks under that prefix.
 func TestPrefixInRedisWithAComment(t *testing.T) {
 	redis := redistest.Start(t)
 	const prefix = "billing # production"
@@ -55,7 +55,7 @@ func TestPrefixInRedisWithAComment(t *testing.T) {
 	}
 }
 
-// The server would wait forever for an answer of Redis.
+// If the server accepted the URL, it would wait forever for a reply from Redis.
 func TestInvalidURLIsRefusedAlsoIfThePrefixHasAComment(t *testing.T) {
 	command, err := parseServe(t, nil, map[string]string{"REDIS_PREFIX": "billing # production", "REDIS_URL": "http://localhost"}, "")
 	if err != nil {

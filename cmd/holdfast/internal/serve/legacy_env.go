@@ -18,10 +18,12 @@ import (
 	"holdfast/internal/stores/redisstore"
 )
 
-// Releases up to 7561f031 ignore every HOLDFAST_ variable except HOLDFAST_STORE. A server that ran
-// such a release with HOLDFAST_DATA_DIR set has its state in a different directory from the one
-// that the variable names. Honoring the variable after an upgrade would lose those locks, and old
-// and new servers could grant the same key. This file detects that case and refuses to start.
+// This file keeps an upgrade from silently moving the server's state to another location.
+//
+// Releases up to 7561f031 ignore every HOLDFAST_ variable except HOLDFAST_STORE. Suppose that such
+// a release ran with HOLDFAST_DATA_DIR set. Its state is then not in the directory that the
+// variable names. An upgraded server that honored the variable would lose those locks, and old and
+// new servers could grant the same key. The server detects this case and refuses to start.
 
 // storeLocation identifies where a store keeps its state.
 type storeLocation struct {
@@ -91,9 +93,12 @@ func (c *Command) checkLegacyLocation(ctx context.Context, log *slog.Logger) err
 	chosen, err := c.location()
 	legacy, failed := before.location()
 	if err != nil || failed != nil || legacy.kind == inMemory || legacy.equal(chosen) {
-		// No locks can be lost if earlier releases would have used the in-memory store or the same
-		// location. An invalid Redis URL needs no check either: earlier releases did not start with
-		// one, and this release reports it when it opens the store.
+		// There is nothing to check in these cases:
+		//
+		//   - Earlier releases would have used the in-memory store or the same location, so no locks
+		//     can be lost.
+		//   - A Redis URL is invalid. Earlier releases did not start with an invalid URL, and this
+		//     release reports it when it opens the store.
 		return nil
 	}
 	if found, err := legacy.hasState(ctx, log, chosen); !found || err != nil {
@@ -106,9 +111,11 @@ func (c *Command) checkLegacyLocation(ctx context.Context, log *slog.Logger) err
 }
 
 // hasState reports whether a store has ever written to loc. The chosen argument is the location
-// that this server is about to use. If both are on the same Redis server, hasState blocks until
-// Redis responds. Any other Redis server is tried only once, because it may be just the localhost
-// default of earlier releases, where no Redis has ever run.
+// that this server is about to use.
+//
+// If loc and chosen are on the same Redis server, hasState blocks until Redis responds. If loc is
+// on another Redis server, hasState tries only once. That server may never have existed, because
+// earlier releases default to Redis on localhost.
 func (loc storeLocation) hasState(ctx context.Context, log *slog.Logger, chosen storeLocation) (bool, error) {
 	if loc.kind == onDisk {
 		empty, err := raftstore.IsEmpty(loc.dir)

@@ -87,9 +87,11 @@ func (o *logOutput) withPriority(w io.Writer, level slog.Level) io.Writer {
 // flushTime limits how long an exiting server waits for its log to be read.
 const flushTime = time.Second
 
-// end logs err as the reason for exiting, after all other lines, and flushes the log. It returns an
-// error with the exit status of err and an empty message. The message is empty so that main prints
-// nothing, because a write to stderr blocks forever if nobody reads it.
+// end writes err as the last line of the log, and flushes the log.
+//
+// It returns an error with the exit status of err and an empty message, so that main prints
+// nothing. If main wrote to a stderr that is not being read, it would block forever and the process
+// would never exit.
 func end(lines *logOutput, err error) error {
 	lines.BeginShutdown()
 	defer lines.Flush(flushTime)

@@ -45,9 +45,11 @@ type peerSettings struct {
 	JoinKey      settings.NonEmpty `group:"cluster" placeholder:"FILE" variable:"JOIN_KEY" help:"Private key (PEM) for --join-cert."`
 }
 
-// peerTLS returns a function that provides the current TLS configuration for peer connections, and
-// reloads its files on changes until ctx is done. It returns nil if peer TLS is not configured,
-// which is allowed only on loopback or with --peer-insecure.
+// peerTLS returns a function that provides the current TLS configuration for peer connections. The
+// certificate files are reloaded whenever they change, until ctx is done.
+//
+// If peer TLS is not configured, peerTLS returns nil. This is allowed only on loopback or with
+// --peer-insecure.
 func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Config, error) {
 	files := certs.Files{Cert: string(c.PeerCert), Key: string(c.PeerKey), CA: string(c.PeerCA)}
 	if files == (certs.Files{}) {
@@ -55,8 +57,8 @@ func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Co
 		if err != nil {
 			return nil, nil // raftstore.Node.Valid reports the error
 		}
-		// A peer port without TLS is normally acceptable on loopback. If the server requires
-		// clients to authenticate, it deserves a warning, because the port lets them bypass
+		// A peer port without TLS is normally acceptable on loopback. But a local client could use
+		// the port to bypass authentication, so log a warning if the server requires
 		// authentication.
 		authenticates := c.AuthFile != "" || c.TLSClientCA != ""
 		switch isLoopback := certs.IsLoopbackHost(host); {
@@ -88,9 +90,11 @@ func warnPeerNameMismatch(log *slog.Logger, secure *tls.Config, address string) 
 	}
 }
 
-// joinClients returns clients for the servers in --join: all fails over between the servers, and
-// each has one client per server. It skips url, which is this server's own URL, so that every node
-// can use the same --join value. Both results are nil if no other server remains.
+// joinClients returns clients for the servers in --join. The first result is one client that fails
+// over between all of the servers. The second result has a separate client for each server.
+//
+// The url argument is this server's own URL. It is skipped, so that every node can use the same
+// --join value. Both results are nil if no other server remains.
 func (c *Command) joinClients(url string) (all *client.Client, each []*client.Client, _ error) {
 	others := c.otherServers(url)
 	if len(others) == 0 {

@@ -50,7 +50,8 @@ func TestReadinessIsLoggedWhenItChanges(t *testing.T) {
 	})
 }
 
-// A store that does not answer in time is not ready. The end of the service is not logged as another change.
+// A store that does not respond in time is not ready. The shutdown is not logged as a further
+// change in readiness.
 func TestSlowReadinessCheckMeansNotReady(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var out strings.Builder

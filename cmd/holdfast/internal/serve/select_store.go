@@ -60,8 +60,8 @@ func (c *Command) AfterApply(sources *settings.Sources) error {
 		usedBy := storeKind(wrong.Flag.Tag.Get(settings.UsedByTag))
 		if usedBy == inRedis && chosen == onDisk && c.Store == "" {
 			// This Redis setting is invalid, but a valid value would have selected the Redis store.
-			// Treat Redis as selected, so that the error is reported instead of the disk store
-			// being used silently.
+			// Treat Redis as selected and report the error. Otherwise the server would silently use
+			// the disk store.
 			chosen = inRedis
 		}
 		hidden := c.RedisURL != "" && (wrong.Flag.Name == "redis-host" || wrong.Flag.Name == "redis-port")

@@ -58,14 +58,17 @@ func (s *selfProbe) probe(ctx context.Context, client *http.Client, server strin
 	return err == nil, s.arrived.Load()
 }
 
-// firstNodeHeader is the response header by which a starting server announces that --first-node
-// names it, so that it intends to create the cluster. The value is a random ID of the process.
+// firstNodeHeader is the response header with which a starting server announces that it intends to
+// create the cluster. A server sends it if --first-node matches its own node ID. The value is a
+// random ID of the process.
 const firstNodeHeader = "Holdfast-First-Node"
 
-// bootstrapCheck returns a function that reports whether this node may create the cluster. It may
-// do so if every other server in --join responds, and none of them also considers itself the
-// --first-node. The check catches nodes that share one settings file, and thus one node ID. Without
-// it, each of them would create its own cluster.
+// bootstrapCheck returns a function that reports whether this node may create the cluster. The node
+// may do so only if every other server in --join responds, and none of them claims to be the first
+// node too.
+//
+// The check catches nodes that share one settings file by mistake. They all have the same node ID,
+// so each would match --first-node and create its own cluster.
 func (c *Command) bootstrapCheck(self *selfProbe, log *slog.Logger) (func(context.Context) bool, error) {
 	client, err := c.probeClient()
 	if err != nil {
@@ -105,13 +108,15 @@ func (c *Command) probeClient() (*http.Client, error) {
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: secure, IdleConnTimeout: time.Minute}}, nil
 }
 
-// selfProbeTimeout applies to a new node whose --join is its own URL. The node probes that URL for
-// this long, in case it leads to another server. If nothing responds, the node creates a cluster.
+// selfProbeTimeout is how long a new node probes --join if --join is the node's own URL. The probe
+// is necessary because that URL may still lead to another server. If nothing responds in time, the
+// node creates a cluster.
 const selfProbeTimeout = 2 * time.Second
 
-// checkJoin decides whether a new node joins a cluster or creates one, if --join is a single URL on
-// the node's own host. It probes the URL. If the probe arrives at this process, checkJoin clears
-// node.Join, so that the node creates a cluster.
+// checkJoin decides whether a new node joins a cluster or creates one. It applies only if --join is
+// a single URL on the node's own host, which may lead to the node itself. To find out, checkJoin
+// probes the URL. If the probe arrives at this process, checkJoin clears node.Join, so that the
+// node creates a cluster.
 //
 // A URL with a different host name is never probed, because the name may belong to a load balancer
 // for all nodes. If the other nodes were down, the probe would arrive here, and this node would

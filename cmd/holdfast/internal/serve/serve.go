@@ -35,9 +35,9 @@ import (
 	"holdfast/internal/stores/redisstore"
 )
 
-// StopTimeout is how long shutdown waits for in-flight requests. Waiters do not delay it, because
-// they are redirected immediately. The value stays below the ten seconds after which many
-// supervisors follow SIGTERM with SIGKILL.
+// StopTimeout is how long shutdown waits for in-flight requests. Waiting lock requests do not delay
+// the shutdown, because they are ended immediately. Many supervisors send SIGKILL ten seconds after
+// SIGTERM, so the value must stay below that.
 const StopTimeout = 8 * time.Second
 
 // Groups lists the flag headings of the help output, in the order of the fields of [Command].
@@ -167,7 +167,7 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	if store.kind == "raft" { // a request passes through more goroutines than with the other stores
+	if store.kind == "raft" { // only the disk store gains from adapting GOMAXPROCS; see package maxprocs
 		go maxprocs.Adapt(ctx)
 	}
 	log.Info("listening", "url", c.scheme()+listener.Addr().String(), "store", store.name, "version", string(version), c.sources.LogAttr(line))
@@ -216,7 +216,8 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 	return <-served
 }
 
-// shutDown redirects waiters and gives in-flight requests up to StopTimeout to finish.
+// shutDown ends the waiting lock requests, so that their clients can retry on another server. It
+// gives other in-flight requests up to StopTimeout to finish.
 func shutDown(log *slog.Logger, server *httpserver.Server, store *store, reason error) {
 	notify(log, notifyStopping)
 	logStopping(log, store, reason)

@@ -58,8 +58,8 @@ func parseDuration(text string) (time.Duration, error) {
 	if strings.Trim(days, "0123456789.") != "" {
 		return 0, errDuration
 	}
-	// time.ParseDuration has no unit for days, but it adds up repeated units. Writing N days as
-	// "Nh" 24 times leaves the handling of fractions and overflow to it.
+	// time.ParseDuration has no unit for days, but it adds up repeated units. So write N days as
+	// "Nh" repeated 24 times. time.ParseDuration then handles fractions and overflow.
 	return time.ParseDuration(sign + strings.Repeat(days+"h", 24) + rest)
 }
 

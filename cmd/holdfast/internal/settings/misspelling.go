@@ -17,16 +17,16 @@ type Misspelling struct{ Name, Source, Setting string }
 // reported as misspellings.
 var otherVariables = []string{"NODE_IP", "REDIS_URI", "REDIS_URLS", "REDIS_HOSTS", "REDIS_PORTS", "TLS_CERTS", "TLS_KEYS"}
 
-// serviceLinkVariable matches the variables that Kubernetes and Docker define for a service NAME,
-// other than NAME_PORT.
+// serviceLinkVariable matches the variables that Kubernetes and Docker define for each service,
+// such as REDIS_SERVICE_HOST. It does not match the plain form NAME_PORT.
 var serviceLinkVariable = regexp.MustCompile(`_SERVICE_HOST$|_SERVICE_PORT(_.+)?$|_PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$`)
 
 // Misspellings returns the variables in the environment and in .env that differ from a setting by
 // one or two letters, or that lack a required [Prefix]. The environment argument has the format of
 // [os.Environ].
 func (s *Sources) Misspellings(line *kong.Context, environment []string) []Misspelling {
-	// known lists the name of every setting with and without Prefix. settings lists each only
-	// without it.
+	// known has the variable name of every setting, both with and without Prefix. settings has only
+	// the names without Prefix.
 	var known, settings []string
 	for _, flag := range line.Flags() {
 		if variable := flag.Tag.Get(VariableTag); variable != "" {
@@ -70,9 +70,10 @@ func (s *Sources) Misspellings(line *kong.Context, environment []string) []Missp
 }
 
 // isNearMiss reports whether the variable name is probably a typo for setting. The prefixed
-// argument says whether the variable starts with [Prefix]. If it does not and setting is short,
-// only a swap of two adjacent letters counts, because unrelated variables often resemble a short
-// name.
+// argument says whether the variable starts with [Prefix].
+//
+// Variables of other programs often resemble a short setting name. For a short name without the
+// prefix, only a swap of two adjacent letters therefore counts as a typo.
 func isNearMiss(name, setting string, prefixed bool) bool {
 	switch {
 	case len(setting) < 7 && !prefixed:

@@ -13,10 +13,12 @@ import (
 
 var errSecret = errors.New("the value looks like a private key, an access token or a URL with a password, which is not allowed here")
 
-// checkNoSecret returns an error if value looks like a secret. It checks only flags that take an
-// address, a node ID or a directory, because their values are logged, sent to DNS servers and shown
-// to clients. Flags that name files need no check, because secret.ReadFile omits such a value from
-// its errors.
+// checkNoSecret returns an error if value looks like a secret, such as a key pasted into the wrong
+// setting.
+//
+// It checks only flags that take an address, a node ID or a directory. Their values could leak,
+// because they are logged, sent to DNS servers and shown to clients. Flags that name files need no
+// check: secret.ReadFile keeps a pasted secret out of its errors.
 func checkNoSecret(flag *kong.Flag, value string) error {
 	switch flag.PlaceHolder {
 	case "URL":

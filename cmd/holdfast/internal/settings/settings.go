@@ -29,8 +29,9 @@ const (
 	// an error only if that store is selected.
 	UsedByTag = "usedby"
 
-	// exactTag marks a flag whose value identifies stored data. Surrounding quotes or spaces are
-	// rejected instead of trimmed, because other servers may be using the untrimmed value.
+	// exactTag marks a flag whose value says where data is stored. A value with surrounding quotes
+	// or spaces is rejected instead of trimmed. Other servers may be using the untrimmed value, so
+	// trimming it could select different data.
 	exactTag = "exact"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// sharedEcho lets any number of goroutines share a connection to the echo server, with nothing but what that takes: frames
-// that are sent together, and a goroutine to wake for each answer.
+// sharedEcho lets any number of goroutines share a connection to the echo server. It does only the
+// work that sharing requires: it sends frames in batches, and wakes a goroutine for each response.
 type sharedEcho struct {
 	conn net.Conn
 	wake chan struct{} // for the writer
@@ -35,7 +35,7 @@ func connectEcho(b *testing.B, address string) *sharedEcho {
 	return e
 }
 
-// pair sends two frames, each after the answer to the one before.
+// pair returns a function that sends two frames, and waits for the response to each in turn.
 func (e *sharedEcho) pair() pair {
 	frame, answered := make([]byte, unlockFrame), make(chan struct{}, 1)
 	return func() error {

@@ -17,8 +17,8 @@ import (
 	"holdfast/internal/stores/memory"
 )
 
-// The resource refuses a late write.
-// A seat is sold once, whatever is paused between reading and writing.
+// The resource rejects a late write. A seat is sold only once, even if a process is paused between
+// reading and writing.
 func Example_seat() {
 	locks, stop := start()
 	defer stop()
