@@ -34,9 +34,11 @@ func scaled(full, small int) int {
 	return small
 }
 
-// withOtherClient runs misuse while another client locks and unlocks a key of its own. The test fails if a
-// call of that client takes more than 10 seconds or is refused, or if more than most bytes stay in use
-// after misuse. Requests are not compared with the OpenAPI document in the meantime, since that takes long for
+// withOtherClient runs misuse while another client locks and unlocks a key of its own. The test
+// fails if a call of that client is rejected or takes more than 10 seconds. It also fails if the
+// memory still in use after misuse exceeds the most argument, in bytes.
+//
+// Requests are not validated against the OpenAPI document in the meantime, because that is slow for
 // large bodies.
 func (s *testServer) withOtherClient(t *testing.T, most int, misuse func()) {
 	t.Helper()
@@ -210,8 +212,8 @@ func (zeroReader) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// A proxy and the server may disagree on where such a request ends. It is refused, or its body is not
-// carried out as a second request.
+// A proxy and the server may disagree about where these requests end. The server must either reject
+// the request, or at least not execute its body as a second request.
 func TestRequestSmuggling(t *testing.T) {
 	s := open(t)
 	hidden := rawPost("/lock", `{"uid":"hidden","keys":"hidden"}`)

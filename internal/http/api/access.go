@@ -68,9 +68,9 @@ func (h *Handler) authenticate(x *exchange) (*auth.Caller, error) {
 			return caller, nil
 		}
 	}
-	// The response to a wrong token is deliberately delayed. Lock requests from other clients may
-	// be waiting for this request, in case it is an unlock. Call Dismiss first, so that they are
-	// not delayed too.
+	// The response to a wrong token is deliberately delayed. That must not delay other clients,
+	// whose lock requests may be waiting to see whether this request is an unlock. Dismiss ends
+	// their wait.
 	done := httpserver.Dismiss(x.request)
 	defer done()
 	h.attempts.Delay(x.request.RemoteAddr, h.options.Logger, x.request.Context().Done(), h.stopping.Done())

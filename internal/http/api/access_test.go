@@ -30,7 +30,7 @@ var rights = []struct {
 	verb  string // "" for none, "any" for a valid token
 	path  string // as it is asked; without it that of the route
 	body  string
-	head  bool // ask with HEAD: the answer to GET has no end
+	head  bool // use HEAD, because the response to GET never ends
 
 	anyKey bool // the request names no key: the right to others is enough
 
@@ -86,7 +86,7 @@ func newGuarded(t testing.TB) *guarded {
 	return l
 }
 
-// fullOptions are options with which every route answers.
+// fullOptions returns options that enable every route.
 func fullOptions(ring *auth.Keyring) Options {
 	return Options{
 		Keyring: ring,

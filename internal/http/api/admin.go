@@ -33,8 +33,8 @@ func (h *Handler) cluster(x *exchange) error {
 		return err
 	}
 	if optional && h.options.Cluster == nil {
-		// This server is not in a cluster, and the client expects that possibility. Respond with
-		// 204 instead of 404, which a browser would log as an error.
+		// This server is not in a cluster. The client sent optional=true, so it does not consider
+		// that an error. Respond with 204, because a browser would log a 404 as an error.
 		x.writeHeader(http.StatusNoContent)
 		return nil
 	}

@@ -23,8 +23,8 @@ func openWithLocks(t *testing.T) (s *testServer, held uint64, state func() strin
 	return s, held, state
 }
 
-// Bad input of every kind gets the documented refusal, and changes nothing.
-// Tests in internal/wire check the messages.
+// Every kind of bad input gets the documented error response and changes nothing. Tests in
+// internal/wire check the messages.
 func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
 	s, held, state := openWithLocks(t)
 	was := state()

@@ -22,19 +22,21 @@ import (
 	"holdfast/internal/test/apitest"
 )
 
-// The path of a request through HTTP, against a bare net/http server that
-// only decodes the same JSON with encoding/json and answers the same bytes.
-// Both are served to 64 clients over loopback, each with a connection and a
-// key of its own, by turns, so that the ratio is that of one run:
+// BenchmarkPairs compares the HTTP path of Holdfast with a bare net/http server. The bare server
+// only decodes the same JSON with encoding/json and responds with the same bytes. Each server has
+// 64 clients on loopback, each with its own connection and key. The two servers take turns within
+// one run, so that their times are comparable:
 //
 //	go test -run '^$' -bench Pairs -benchtime 100000x -count 8 ./internal/http/api
 //
-// "memory" measures the whole service. "no store" grants every request at once, and so measures only this
-// package and internal/wire.
+// "memory" measures the whole service. "no store" grants every request immediately, so it measures
+// only this package and internal/wire.
 //
-// ns/op is the time of one lock+unlock pair of Holdfast. ratio is the time of a pair of the bare server
-// divided by that of Holdfast (more is better). cpu-ratio is the same in processor time, clients included,
-// and depends less on other load of the machine.
+// The benchmark reports three values:
+//   - ns/op is the time that Holdfast takes for one lock and unlock.
+//   - ratio is the bare server's time divided by Holdfast's time. Higher is better.
+//   - cpu-ratio is the same ratio for CPU time, including the clients. It is less sensitive to
+//     other load on the machine.
 func BenchmarkPairs(b *testing.B) {
 	b.Run("memory", func(b *testing.B) {
 		store := memory.New()

@@ -15,17 +15,19 @@ import (
 // can reach. Such requests carry no access token, but a server on localhost may not require one.
 // The checks in this file reject them.
 
-// checkOrigin rejects cross-origin requests from browsers. This includes read-only requests,
-// because a page must not be able to open streams or learn anything from response times. Safe
-// methods on public routes are exempt, as are requests with neither an Origin nor a Sec-Fetch-Site
-// header.
+// checkOrigin rejects cross-origin requests from browsers. It rejects even read-only requests, so
+// that a page cannot open streams or learn anything from response times. Two kinds of requests are
+// always allowed:
+//   - requests with a safe method, such as GET, to a public route;
+//   - requests with neither an Origin nor a Sec-Fetch-Site header.
 func (h *Handler) checkOrigin(r *http.Request, required access) error {
 	if r.Header["Origin"] == nil && r.Header["Sec-Fetch-Site"] == nil {
-		// Browsers normally send at least one of these two headers, so allow a request without
-		// them. It usually comes from another kind of client, or is a same-origin request from an
-		// old browser. Browsers also omit both headers in a cross-origin GET, for example for an
-		// image, that goes over http:// to a host other than localhost. Allowing that is harmless,
-		// because the page cannot read the response.
+		// Browsers normally send at least one of these two headers. A request with neither header
+		// is one of the following, all of which are safe to allow:
+		//   - a request from a client that is not a browser;
+		//   - a same-origin request from an old browser;
+		//   - a cross-origin GET over http:// to a host other than localhost, for example for an
+		//     image. The page cannot read the response.
 		return nil
 	}
 	checked := *r
@@ -33,9 +35,9 @@ func (h *Handler) checkOrigin(r *http.Request, required access) error {
 		// CrossOriginProtection.Check allows every GET, so have it treat the request as a POST.
 		checked.Method = http.MethodPost
 	}
-	// Behind a proxy, X-Forwarded-Host is the host that the browser requested. A proxy that
-	// rewrites Host to localhost must send it. A cross-origin page cannot forge this header,
-	// because setting it would trigger a CORS preflight.
+	// Behind a proxy, the origin must be compared with the host that the browser requested, which
+	// is in X-Forwarded-Host. A proxy that rewrites Host to localhost must send this header. A
+	// cross-origin page cannot forge the header, because setting it would trigger a CORS preflight.
 	forwarded, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",") // each proxy appends a host
 	forwarded = strings.TrimSpace(forwarded)
 	local := certs.IsLoopbackHost(hostname(r.Host))
@@ -56,13 +58,16 @@ func (h *Handler) checkOrigin(r *http.Request, required access) error {
 // hostname returns host without its port.
 func hostname(host string) string { return (&url.URL{Host: host}).Hostname() }
 
-// checkHost protects a server that listens on loopback against DNS rebinding, in which the owner of
-// a web page points its domain at 127.0.0.1 to give the page the same origin as the server.
+// checkHost protects a server that listens on loopback against DNS rebinding. In that attack, the
+// owner of a web page points the page's domain at 127.0.0.1. The browser then treats the page and
+// the server as the same origin, but still sends the page's domain in the Host header.
 //
-// It accepts a Host header only if it names loopback, appears in Options.Hosts, or matches the
-// server's certificate, because a page cannot choose those names. It also accepts any request with
-// a valid access token, which a local proxy or its clients can have but such a page cannot. A
-// client certificate is not sufficient, because browsers send it automatically.
+// checkHost accepts a request in two cases:
+//   - The Host header has a name that an attacker cannot choose: a loopback name, an entry of
+//     Options.Hosts, or a name in the server's certificate.
+//   - The request has a valid access token. A local proxy or its clients can have a token, but
+//     the attacker's page cannot. A client certificate is not sufficient, because browsers
+//     send it automatically.
 func (h *Handler) checkHost(x *exchange) error {
 	r := x.request
 	if !h.onLoopback.Load() || r.Host == "" { // a request without Host is not from a browser

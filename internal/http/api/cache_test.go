@@ -13,8 +13,8 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// behindVarnish starts a real Varnish in front of a server, with its default configuration: it keeps every answer for two
-// minutes that does not forbid it.
+// behindVarnish starts a real Varnish in front of the server. With its default configuration,
+// Varnish caches every response for two minutes unless the response forbids caching.
 func (s *testServer) behindVarnish() *testServer {
 	s.T.Helper()
 	port := freeport.Port(s.T)

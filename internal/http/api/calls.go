@@ -31,9 +31,9 @@ func callRoute(op wire.Op, allowed wire.Fields) func(*Handler, *exchange) error 
 // run executes a lock, unlock, extend or check request, and appends the response to x.out.
 func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 	ctx := x.request.Context()
-	// FailureCause is set only on the peer port, which receives requests that other nodes forward.
-	// The forwarding node handles withdrawals and undelivered grants, so here the request only has
-	// to be executed.
+	// FailureCause is set only on the peer port, which receives the requests that other nodes
+	// forward. The forwarding node takes care of withdrawals and undelivered grants, so skip the
+	// code for those below.
 	if h.options.FailureCause != nil {
 		ctx, release := httpserver.WithFailureCause(ctx, h.options.FailureCause)
 		defer release()
@@ -67,9 +67,9 @@ func (h *Handler) call(ctx context.Context, x *exchange, body *wire.Request) err
 	open := ctx
 	if x.request.ProtoMajor == 1 && h.options.FailureCause == nil {
 		// An HTTP/1 client that appears to have disconnected may have closed only its sending side,
-		// and still be reading. So start the call with a context that a disconnect does not cancel.
-		// Only the wait in the queue, below, uses ctx. If the client really is gone,
-		// revokeIfUndelivered revokes any grant later.
+		// and may still read the response. The call therefore starts with a context that ignores
+		// disconnects. A disconnect interrupts only a wait in the queue, which uses ctx below. If
+		// the client really has disconnected, revokeIfUndelivered revokes any grant later.
 		open = detachedContext{h.serving, ctx}
 	}
 	out, pending, err := h.calls.Do(open, body, x.out)
@@ -163,8 +163,9 @@ func (h *Handler) forceNamed(x *exchange) error {
 	return h.force(x)
 }
 
-// operator returns the name of the caller, or for a forwarded request the name that the forwarding
-// node sent. It returns "" if access control is off.
+// operator returns the name of the authenticated caller. For a request that another node has
+// forwarded, it returns the original caller's name from the headerBy header. It returns "" if
+// access control is off.
 func (h *Handler) operator(x *exchange) string {
 	if x.caller != nil {
 		return x.caller.Name()

@@ -62,7 +62,8 @@ func TestMalformedHTTPIsRefusedInJSON(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			conn := s.Dial()
-			// The refusal may come, and the connection close, before all is sent.
+			// The server may respond with an error and close the connection before the whole
+			// request is sent.
 			go io.WriteString(conn, test.sent)
 			response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 			if err != nil {
@@ -87,7 +88,7 @@ func TestHeaderOf64KiBIsAccepted(t *testing.T) {
 	s.Do("GET", "/ping", "", "X-Long", strings.Repeat("x", maxHeader-1024)).WantStatus(200)
 }
 
-// A note may contain the text of a refusal by net/http.
+// A note may contain the text of one of net/http's built-in error responses.
 func TestAnswerThatContainsARefusalIsNotChanged(t *testing.T) {
 	s := open(t)
 	note := "HTTP/1.1 400 Bad Request" + ownHeader + "400 Bad Request"

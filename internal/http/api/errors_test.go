@@ -10,8 +10,8 @@ import (
 	"holdfast"
 )
 
-// An answer reaches its connection in several writes, each of which may begin
-// with text that a client has put into a note.
+// A long response is sent in several writes. Any of them may begin with text that a client has put
+// into a note.
 func TestAnswerThatLooksLikeARefusalByNetHTTPIsNotChanged(t *testing.T) {
 	t.Run("a list", func(t *testing.T) {
 		const line = "HTTP/1.1 417 "

@@ -12,8 +12,8 @@ import (
 	"holdfast/internal/wire"
 )
 
-// autoLengthLimit is the size of net/http's response buffer. It sets Content-Length automatically
-// only for responses that fit.
+// autoLengthLimit is the size of net/http's response buffer. net/http sets Content-Length
+// automatically only if the whole response fits in that buffer.
 const autoLengthLimit = 2048
 
 // Content-Type header values. All requests share these slices, so they must not be modified.
@@ -60,8 +60,8 @@ func (x *exchange) write(status int) {
 	}
 	header := x.writer.Header()
 	header["Content-Type"] = x.contentType
-	// net/http sets Content-Length itself only for a small response that is not flushed early. The
-	// response to a request that waited is flushed below.
+	// net/http sets Content-Length itself only if the response is small and is not flushed early.
+	// If x.waited is true, the code below does flush the response early.
 	if len(x.out) > autoLengthLimit || x.waited {
 		header.Set("Content-Length", strconv.Itoa(len(x.out)))
 	}
@@ -83,14 +83,15 @@ func (x *exchange) writeHeader(status int) {
 	x.writer.WriteHeader(status)
 }
 
-// setWriteTimeout limits how long the next write of an HTTP/2 response may take; zero removes the
-// limit. It does nothing for HTTP/1, where the connection's write deadline has that effect. Over
-// HTTP/2, a client can keep reading the connection while it uses flow control to stall one
-// response, so the connection's deadline would never expire.
+// setWriteTimeout limits how long the next write of an HTTP/2 response may take. Zero removes the
+// limit. The initial limit is http.Server.WriteTimeout, measured from the start of the request.
 //
-// Before the first call of setWriteTimeout, the limit is http.Server.WriteTimeout, measured from
-// the start of the request. The caller must remove the limit after flushing. Otherwise net/http
-// would abort the response when the time is up, even though the write has completed.
+// HTTP/2 needs a limit per response, because a client can use flow control to stall one response
+// while it keeps reading the connection. For HTTP/1 the connection's write deadline is enough, and
+// setWriteTimeout does nothing.
+//
+// The caller must remove the limit after flushing. If the limit stays set, net/http aborts the
+// response when the time is up, even though the write has completed.
 func (x *exchange) setWriteTimeout(maxTime time.Duration) {
 	if x.request.ProtoMajor < 2 {
 		return

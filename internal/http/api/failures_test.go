@@ -21,7 +21,7 @@ import (
 
 // fakeService records its calls. Their outcome is that of fail.
 type fakeService struct {
-	*engine.Service // nil: it answers that there are no other servers
+	*engine.Service // always nil; its methods then report that there are no other servers
 	mu              sync.Mutex
 	calls           []string
 
@@ -90,8 +90,8 @@ var everyCall = []struct{ method, path, body string }{
 	{"DELETE", "/locks/a", ""},
 }
 
-// startEveryCall starts a server over a service that answers when release is closed. It sends every call in
-// the background.
+// startEveryCall starts a server whose service blocks all calls until the release channel is
+// closed. It then sends every kind of call in the background.
 func startEveryCall(t *testing.T, limits Limits) (s *testServer, answers []<-chan apitest.Result, release chan<- struct{}) {
 	t.Helper()
 	asked, released := make(chan struct{}, len(everyCall)), make(chan struct{})
@@ -151,7 +151,7 @@ func TestLimitOfTheServiceIs429(t *testing.T) {
 	}
 }
 
-// The log has the error, the answer does not.
+// The text of the error appears in the log, but not in the response.
 func TestUnexpectedFailureIsUnavailableAndLogged(t *testing.T) {
 	for name, fail := range map[string]func(context.Context) error{
 		"an error":             func(context.Context) error { return errors.New("secret: disk on fire") },

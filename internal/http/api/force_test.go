@@ -24,7 +24,7 @@ func TestRepeatedForceDoesNotReleaseTheNextOwner(t *testing.T) {
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		answer := s.Do(r.Method, r.URL.RequestURI(), "")
 		if requests.Add(1) == 1 {
-			panic(http.ErrAbortHandler) // the request was carried out, and its answer is lost
+			panic(http.ErrAbortHandler) // the request was executed, but its response is lost
 		}
 		io.WriteString(w, answer.Body)
 	}))

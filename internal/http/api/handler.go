@@ -14,11 +14,11 @@ the rest to others:
 
 # Client disconnects
 
-The service removes a request from the queue when its context is cancelled (rule 9). net/http
-cancels the context when the client closes the connection, but only after the request body has been
-read to its end. A route therefore reads the whole body first, and then passes the context on.
-Reading the body also makes net/http clear the read deadline, so a lock request can wait for longer
-than the request timeout.
+The service removes a request from the queue when its context is cancelled (rule 9 in
+internal/README.md). net/http cancels the context when the client closes the connection, but only
+after the request body has been read to its end. A route therefore reads the whole body first, and
+then passes the context on. Reading the body also makes net/http clear the read deadline, so a lock
+request can wait for longer than the request timeout.
 
 A client may half-close its connection and continue to read. It then receives a response to every
 request that does not have to wait. A grant whose response does not arrive is revoked; see package
@@ -60,8 +60,9 @@ type Options struct {
 	// requests. If Ready is nil, the store is always ready.
 	Ready func(context.Context) error
 
-	// WaitingForCluster reports whether a server that has no store yet is waiting for another node
-	// of its cluster. It selects the error message during startup, and may be nil.
+	// WaitingForCluster is called for requests that arrive during startup, before the store is
+	// open. It reports whether the server is waiting for another node of its cluster, so that the
+	// error message can say so. It may be nil.
 	WaitingForCluster func() bool
 
 	// Backup writes the whole state for /backup. It is nil if the store does not support backups.
@@ -84,17 +85,19 @@ type Options struct {
 	// stream.HeaderKeepPlace. If zero, [storeapi.DefaultGracePeriod] is used.
 	GracePeriod time.Duration
 
-	// FailureCause is the cause with which a call's context is cancelled when its connection fails,
-	// as opposed to being closed by the client. If nil, both cases are treated alike. Only the peer
-	// port sets it.
+	// FailureCause lets the store tell a failed connection from one that was closed cleanly. When a
+	// connection fails, the contexts of its calls are cancelled with this cause. If FailureCause is
+	// nil, the two cases are treated alike. It is set only for the peer port, which receives the
+	// requests that other nodes forward.
 	FailureCause error
 
 	// Hosts lists the configured names of this server. A server that listens on loopback accepts
 	// them in the Host header; see checkHost.
 	Hosts []string
 
-	// ServiceName returns the name by which clients detect that they have reached a server of a
-	// different service. If ServiceName is nil or returns "", no name is sent.
+	// ServiceName returns the name of this lock service, which is sent in a response header. A
+	// client uses the name to detect that it has reached the wrong service. If ServiceName is nil
+	// or returns "", no header is sent.
 	ServiceName func() string
 
 	Limits Limits
@@ -110,14 +113,13 @@ type Options struct {
 	// nil, slog.Default is used.
 	Logger *slog.Logger
 
-	// Forwarded indicates that all requests are forwarded by other nodes, which write the audit log
-	// entries themselves.
+	// Forwarded indicates that this Handler serves only requests that other nodes forward. It then
+	// writes no audit log entries, because the forwarding nodes write them.
 	Forwarded bool
 
-	// RevokeLater is set only if this Handler serves requests that other nodes forward. It is
-	// called when a grant could not be sent to the forwarding node, and revokes the grant after
-	// giving the client time to retry. If RevokeLater is nil, undelivered grants are revoked
-	// immediately.
+	// RevokeLater is called when a grant could not be sent to the node that forwarded the request.
+	// It must give the client time to retry, and then revoke the grant. It is set only if this
+	// Handler serves forwarded requests. If it is nil, undelivered grants are revoked immediately.
 	RevokeLater func(uid string, tokens []holdfast.Token)
 
 	// Internal maps paths to the handlers of node-to-node requests, which are not part of the
@@ -134,7 +136,7 @@ type Options struct {
 }
 
 // DefaultBindGrace is the default of Options.BindGrace. A client that reconnects within this time
-// can keep its bound holds.
+// can keep the holds that were bound to its previous stream.
 const DefaultBindGrace = 5 * time.Second
 
 // Handler serves the API that openapi.yaml describes. It is safe for concurrent use.
@@ -239,8 +241,9 @@ func (h *Handler) Begin(at net.Addr, secure *tls.Config) {
 	h.onLoopback.Store(certs.IsLoopbackAddr(at))
 }
 
-// Finish waits for all streams to close, and leaves the remaining bound holds to expire. If ctx is
-// done first, Finish closes the streams and returns ctx's error.
+// Finish waits for all streams to close. Holds that are still bound to a stream are not released,
+// and expire when their TTL runs out. If ctx is done first, Finish closes the streams and returns
+// ctx's error.
 func (h *Handler) Finish(ctx context.Context) error {
 	h.stopped()
 	err := h.streams.Wait(ctx)
@@ -319,8 +322,9 @@ func (h *Handler) reject(x *exchange, err error) {
 	e, ok := errors.AsType[*holdfast.Error](err)
 	if !ok {
 		if x.request.Context().Err() != nil {
-			// The client has disconnected. Abort instead of returning, or net/http would send an
-			// empty 200 response, which a half-closed client would still read.
+			// The client has disconnected, or has at least closed its sending side. A normal return
+			// would make net/http send an empty 200 response, which the client might still read.
+			// Abort the response instead.
 			panic(http.ErrAbortHandler)
 		}
 		e = calls.LogFailure(h.options.Logger, x.requestID(), x.request.Method, x.request.URL.Path, err)

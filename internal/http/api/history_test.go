@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/wire"
 )
 
-// historyOf reads an answer with a history.
+// historyOf decodes a response that contains a history.
 func historyOf(t *testing.T, a apitest.Response) holdfast.History {
 	t.Helper()
 	h, err := wire.Read[holdfast.History]([]byte(a.WantStatus(200).Body))
@@ -24,7 +24,7 @@ func historyOf(t *testing.T, a apitest.Response) holdfast.History {
 	return h
 }
 
-// anyTime is a time as answers have it.
+// anyTime matches a timestamp in a response.
 var anyTime = regexp.MustCompile(`"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z"`)
 
 func owners(h holdfast.History) string {

@@ -112,7 +112,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 			}
 			return ""
 		})
-		// Refused connections do not fill the log.
+		// Rejected connections do not flood the log.
 		if line := log.awaitLines(t, "rejecting connections", 1)[0]; "connections: "+line["reason"].(string) != name+"; more are not allowed" {
 			t.Errorf("logged %v, want the reason %s", line, name)
 		}
@@ -121,7 +121,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 
 const pingRequest = "GET /ping HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
-// ping sends a request on a connection, and reads the answer.
+// ping sends a request on c and reads the response.
 func ping(c *apitest.Conn) {
 	c.T.Helper()
 	c.Send(pingRequest)

@@ -56,8 +56,8 @@ func (h *Handler) audit(x *exchange, action string, attrs ...slog.Attr) {
 }
 
 // callerAttr returns the audit log attributes that identify the caller: its address, the request ID
-// and its authenticated name, if any. They do not include a lock owner (uid), because audited
-// requests are administrative actions that no owner makes.
+// and its authenticated name, if any. There is no uid attribute, because audited requests come from
+// administrators, not from lock owners.
 func callerAttr(x *exchange) slog.Attr {
 	known := []slog.Attr{
 		slog.String("remote", x.request.RemoteAddr),

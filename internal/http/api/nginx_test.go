@@ -77,7 +77,7 @@ func (s *testServer) behind(port int, proxy *exec.Cmd) *testServer {
 	served := *s.Server
 	through := testServer{&served, s.handler}
 	through.Address = fmt.Sprintf("127.0.0.1:%d", port)
-	through.Client = &http.Client{} // openapi.yaml does not describe the answers of the proxy itself
+	through.Client = &http.Client{} // openapi.yaml does not describe the proxy's own responses
 	apitest.Eventually(s.T, func() string {
 		conn, err := net.Dial("tcp", through.Address)
 		if err != nil {
@@ -182,8 +182,8 @@ func TestAnotherHostIsAcceptedWithAToken(t *testing.T) {
 	}
 }
 
-// Behind a proxy that sends Host: localhost, the page of the service may release locks, and no other page. Browsers send
-// Sec-Fetch-Site only over TLS and to localhost.
+// Behind a proxy that sends Host: localhost, the web UI may release locks, but other web pages may
+// not. Browsers send Sec-Fetch-Site only over TLS and to localhost.
 func TestPageBehindAProxyIsOfItsOwnOrigin(t *testing.T) {
 	s := open(t)
 	s.Lock("u", "k")

@@ -78,7 +78,7 @@ func TestMalformedRequestsOfNodeClientsGetTheirErrorFormat(t *testing.T) {
 	}
 }
 
-// Refusals because of a limit or a missing right are those of the other calls.
+// The compatibility routes report an exceeded limit or a missing permission like the other routes.
 func TestLimitsAndRightsApplyToNodeClients(t *testing.T) {
 	s := openOver(t, openStore(t), Options{Limits: Limits{Calls: calls.Limits{Keys: 2, Key: 3, MaxInFlight: 1}, Body: 100}})
 	s.Post("/api/lock", `{"uid":"u","keys":["a","b","c"]}`).WantError(413, "too_large", "keys: 3 keys")

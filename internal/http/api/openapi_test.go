@@ -14,7 +14,7 @@ import (
 
 var document = sync.OnceValues(func() (*openapi.Document, error) { return openapi.Parse(Document) })
 
-// validatingTransport compares all requests and answers with the document.
+// validatingTransport validates all requests and responses against the OpenAPI document.
 type validatingTransport struct {
 	t    testing.TB
 	next http.RoundTripper

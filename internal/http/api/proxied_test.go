@@ -123,7 +123,7 @@ func (s *reservingStore) Propose(_ context.Context, cmd table.Command) (engine.R
 
 func (s *reservingStore) Verify(context.Context) error { return nil }
 
-// The client asks again, and has the same queue position.
+// A client that retries after the capped wait keeps its queue position.
 func TestLimitedWaitReservesItsQueuePosition(t *testing.T) {
 	store := newReservingStore(t)
 	s := openOver(t, store, Options{Limits: Limits{Calls: calls.Limits{Wait: 50 * time.Millisecond}}})

@@ -9,8 +9,8 @@ import (
 	"holdfast"
 )
 
-// The audit line has the reason of the request, if there is one. A request with an invalid reason is
-// refused.
+// The audit log entry includes the request's reason, if any. A request with an invalid reason is
+// rejected.
 func TestReasonsAreAudited(t *testing.T) {
 	full := strings.Repeat("ä", holdfast.MaxNote/2)
 	for _, route := range []struct{ method, path, action string }{

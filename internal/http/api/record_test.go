@@ -119,7 +119,7 @@ func TestAccessLogIsOffByDefault(t *testing.T) {
 	}
 }
 
-// The line has the status 0, since no answer was sent.
+// The log entry has status 0, because no response was sent.
 func TestAccessLogOfADisconnectedClient(t *testing.T) {
 	var log jsonLog
 	s := openOver(t, openStore(t), Options{Logger: log.logger(), AccessLog: true})
@@ -169,7 +169,7 @@ func TestForcedReleaseIsAudited(t *testing.T) {
 	if remote, _ := by["remote"].(string); !strings.HasPrefix(remote, "127.0.0.1:") || by["request_id"] != "id-1" {
 		t.Errorf("by %v", by)
 	}
-	// A refused request has no audit line.
+	// A rejected request gets no audit log entry.
 	s.Do("DELETE", "/locks/a?why=x", "").WantStatus(400)
 	s.Do("DELETE", "/locks/b", "").WantStatus(200)
 	if got := joinFields(log.awaitLines(t, "audit", 2)[1], "key", "holds", "released"); got != "b 0 []" {
@@ -274,7 +274,7 @@ func counted(s *testServer) (lines []string) {
 	return lines
 }
 
-// That includes a panic, and an answer that was aborted.
+// Requests that panic, and requests whose response is aborted, also count as failed.
 func TestFailedRequestsAreCountedAsFailed(t *testing.T) {
 	s := openOver(t, openStore(t), Options{
 		Logger: slog.New(slog.DiscardHandler),
@@ -386,7 +386,7 @@ func TestForwardedRequestIsAuditedOnce(t *testing.T) {
 	}
 }
 
-// A refused request that cannot be read counts for the operation none.
+// A request that cannot be decoded is counted under the operation "none".
 func TestRefusalsOnTheStreamAreCounted(t *testing.T) {
 	eachWay(t, func(t *testing.T, s *testServer) {
 		c := s.OpenStream()

@@ -18,9 +18,9 @@ const (
 	headerTraceparent = "Traceparent"
 )
 
-// requestID returns the request's ID. If there is none, it generates one and adds it to the
-// response header, unless that has already been sent. IDs are generated only when something is
-// logged, because generating one for every request would be too expensive.
+// requestID returns the request's ID, generating one if necessary. A generated ID is also added to
+// the response header, unless the header has already been sent. Generating an ID for every request
+// would be too expensive, so this method is called only when something is logged.
 func (x *exchange) requestID() string {
 	if x.id == "" {
 		x.setRequestID(rand.Text())

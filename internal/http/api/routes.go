@@ -62,9 +62,11 @@ var probes = []string{"/ping", "/healthz", "/readyz"}
 // operations returns the operation labels of all routes.
 func operations() []string { return lists.Map(routes, func(r route) string { return r.operation }) }
 
-// findRoute returns the route that matches the request, and sets x.key to the path segment that
-// matched its placeholder, if any. http.ServeMux is unsuitable, because it would clean paths such
-// as /locks/a//b and /locks/.. and redirect them, although ".." is a valid key.
+// findRoute returns the route that matches the request. If the route's path has a placeholder such
+// as {key}, findRoute stores the matching path segment in x.key.
+//
+// The package does not use http.ServeMux, which redirects paths such as /locks/a//b and /locks/..
+// to a cleaned form. That would be wrong here: ".." is a valid key.
 func findRoute(x *exchange) (*route, error) {
 	path, escaped := rawPath(x.request.URL)
 	method := x.request.Method
@@ -99,9 +101,10 @@ func findRoute(x *exchange) (*route, error) {
 	return nil, notFound(path)
 }
 
-// rawPath returns the path of u, and whether it is still escaped. The escaped form distinguishes
-// %2F inside a segment from a slash between segments. net/url keeps that form only when it differs
-// from the default encoding of the path.
+// rawPath returns the path of u, and reports whether that path is still escaped. It prefers the
+// escaped form, in which %2F inside a key differs from a slash between segments. net/url omits the
+// escaped form if it is just the default encoding of the path, and rawPath then returns the
+// unescaped path.
 func rawPath(u *url.URL) (path string, escaped bool) {
 	if u.RawPath != "" {
 		return u.RawPath, true

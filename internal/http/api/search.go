@@ -58,17 +58,17 @@ func (h *Handler) searchLocks(ctx context.Context, req holdfast.ListRequest) (ho
 
 // listPage executes a list request that needs no text search or special sort order.
 //
-// The store may return only the front of a long queue of waiters. If req filters by owner and that
-// owner's waiter is missing from such a queue, listPage reads the full queue so that the page can
-// include the waiter.
+// If req filters by owner, the page should show where that owner is waiting. The store may return
+// only the front of a long queue, however. If the owner is missing from a truncated queue, listPage
+// reads the full queue to look for it.
 func (h *Handler) listPage(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
 	page, err := h.service.List(ctx, req)
 	if err != nil || req.UID == "" {
 		return page, err
 	}
 	isOwner := func(w holdfast.Waiter) bool { return w.UID == req.UID }
-	// If the owner holds the key exclusively, it cannot also be in the queue, so there is no need
-	// to read the full queue. With a shared hold, it may be waiting for an upgrade to exclusive.
+	// An owner that holds the key exclusively is not blocked on this key, so the full queue need
+	// not be read. An owner with a shared hold may be waiting to upgrade it to exclusive.
 	isExclusiveOwner := func(h holdfast.Holder) bool { return h.UID == req.UID && h.Mode == holdfast.Exclusive }
 	for i, lock := range page.Locks {
 		truncated := lock.QueueLength > 0
@@ -144,10 +144,12 @@ func (s *search) containsText(text string) bool {
 	return strings.Contains(strings.ToLower(text), s.text)
 }
 
-// truncateWaiters shortens lock.Waiters to limit entries; zero means no limit. It first keeps the
-// earliest waiters for which matches returns true, up to half of the limit (rounded up), and then
-// fills the remaining entries from the front of the queue. If that leaves gaps between the kept
-// waiters, it sets the Position field of each to its place in the full queue.
+// truncateWaiters shortens lock.Waiters to limit entries; zero means no limit. Up to half of the
+// entries, rounded up, go to the earliest waiters for which matches returns true. The other entries
+// are filled from the front of the queue.
+//
+// The kept waiters may not be consecutive in the full queue. In that case truncateWaiters sets the
+// Position field of every kept waiter.
 func truncateWaiters(lock *holdfast.Lock, limit int, matches func(holdfast.Waiter) bool) {
 	if limit == 0 || len(lock.Waiters) <= limit {
 		return

@@ -64,7 +64,7 @@ func TestLocksAreSorted(t *testing.T) {
 	s.Do("GET", "/locks?search="+strings.Repeat("x", 1025), "").WantError(400, "invalid", "search: must not be longer than 1024 bytes")
 }
 
-// A waiter that is searched for is in the answer, however long the queue before it is.
+// The response includes a waiter that matches the search, however far back in the queue it is.
 func TestWaiterIsFoundInALongQueue(t *testing.T) {
 	t.Parallel()
 	s := open(t)
@@ -173,8 +173,9 @@ func (s *testServer) enqueue(key string, n int) {
 	}
 }
 
-// queueOf returns the uids of the waiters for the only key of a list. If the answer has their positions, those that do not
-// follow the waiter before have theirs after an equals sign.
+// queueOf formats the waiters in a list response that has a single key. It returns their uids and
+// the length of the queue. If waiters ahead of a waiter were omitted, that waiter is shown as
+// uid=position.
 func queueOf(a apitest.Response) string {
 	var page struct {
 		Locks []struct {

@@ -26,9 +26,9 @@ func h2Frame(kind, flags byte, stream uint32, payload string) string {
 	return string(binary.BigEndian.AppendUint32(append(head, flags), stream)) + payload
 }
 
-// Over HTTP/2 a client can stop an answer with a flow-control window of zero, though it reads the
-// connection. It is disconnected like a client that does not read. One with a sufficient window is not,
-// however rarely there is something to read.
+// An HTTP/2 client can stall a response with a flow-control window of zero while it keeps reading
+// the connection. The server disconnects it, like a client that does not read at all. A client with
+// a sufficient window stays connected, even if the server rarely has anything to send.
 func TestHTTP2ClientWithoutAWindowIsDisconnected(t *testing.T) {
 	const (
 		headers, reset, settings, windowUpdate = 1, 3, 4, 8

@@ -91,7 +91,7 @@ func TestStoppingServerIsNotReadyAndRefusesToWait(t *testing.T) {
 	}
 }
 
-// alwaysWaits is a service that never answers a lock at once.
+// alwaysWaits is a service that never completes a lock request immediately.
 type alwaysWaits struct{ storeapi.Store }
 
 func (h alwaysWaits) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {

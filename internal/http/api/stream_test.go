@@ -39,7 +39,8 @@ func TestStoppingServerOpensNoStream(t *testing.T) {
 	}
 }
 
-// eachWay runs a test with a service that answers at once, one that accepts calls in order, and one that does neither.
+// eachWay runs a test three times, once for each way in which a store can complete calls:
+// immediately, pipelined in order, and with a goroutine per call.
 func eachWay(t *testing.T, test func(t *testing.T, s *testServer), change ...func(*Options)) {
 	for name, wrap := range servicetest.CallStyles {
 		options := Options{NonBlocking: name == "non-blocking"}

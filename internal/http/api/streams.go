@@ -36,9 +36,8 @@ func (h *Handler) openStream(x *exchange) error {
 		}
 	}
 	s, err := h.streams.Upgrade(x.writer, x.request, header, x.id)
-	// Upgrade has taken over (hijacked) the connection, unless it failed with a HandshakeError. No
-	// HTTP response may be written after that. Setting x.status tells ServeHTTP that one has
-	// already been sent.
+	// Unless the error is a HandshakeError, Upgrade has hijacked the connection, and no HTTP
+	// response may be written to it. Set x.status so that ServeHTTP considers the response sent.
 	if _, refused := errors.AsType[websocket.HandshakeError](err); !refused {
 		x.status = http.StatusSwitchingProtocols
 	}

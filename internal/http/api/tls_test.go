@@ -121,7 +121,8 @@ func TestBothProtocolsAreServedOverTLS(t *testing.T) {
 	}
 }
 
-// Over HTTP/2, net/http refuses too large headers by itself, and not in JSON; see openapi.yaml.
+// Over HTTP/2, net/http itself rejects oversized headers, and its response is not JSON; see
+// openapi.yaml.
 func TestHeadersAreLimitedOverHTTP2(t *testing.T) {
 	s := openSecured(t, tls.NoClientCert, Options{Limits: Limits{Server: httpserver.Limits{HeaderBytes: 8 << 10}}})
 	status := func(headers int) int { // of some 130 bytes each, as HTTP/2 counts
@@ -148,7 +149,7 @@ func TestHeadersAreLimitedOverHTTP2(t *testing.T) {
 	}
 }
 
-// HTTP/2 has no upgrades, and many clients reject an answer with the header Upgrade.
+// HTTP/2 has no upgrades, and many clients reject an HTTP/2 response that has an Upgrade header.
 func TestStreamIsRefusedOverHTTP2(t *testing.T) {
 	s := openSecured(t, tls.NoClientCert, Options{})
 	for _, http2 := range []bool{false, true} {

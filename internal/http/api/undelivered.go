@@ -9,8 +9,9 @@ import (
 	"holdfast/internal/wire"
 )
 
-// detachedContext is the context of a request that must complete even if its client disconnects. It
-// has the values of the request context, but is cancelled only with the embedded server context.
+// detachedContext is the context of a request that must complete even if its client disconnects.
+// Its cancellation comes from the embedded server context, and its values come from the request
+// context.
 type detachedContext struct {
 	context.Context
 	request context.Context
@@ -18,9 +19,9 @@ type detachedContext struct {
 
 func (l detachedContext) Value(key any) any {
 	if value := l.Context.Value(key); value != nil {
-		// Check the server context first. context.WithCancel calls Value to find the parent to
-		// follow. If it found the request context, a client disconnect would cancel the new
-		// context.
+		// The server context must take precedence. When a child context is created,
+		// context.WithCancel calls Value to find the ancestor whose cancellation the child
+		// inherits. If it found the request context, a client disconnect would cancel the child.
 		return value
 	}
 	return l.request.Value(key)

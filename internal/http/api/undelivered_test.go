@@ -12,7 +12,8 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// A request and the end of its connection may arrive together, after the server has stood still.
+// After the server has stalled, it may read a request and the end of its connection at the same
+// time.
 func TestNoLockIsTakenForAClientThatHasGone(t *testing.T) {
 	const lock = `{"uid":"u","keys":"a","exp":3600000}`
 	for _, test := range []struct {

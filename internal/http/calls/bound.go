@@ -14,8 +14,9 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// renewalThreshold is how far a hold's deadline must move to show that its owner has renewed it
-// through another server. A smaller change may be measurement error.
+// renewalThreshold is used to detect that an owner has renewed a hold through another server. The
+// hold's deadline must have moved by more than this duration, because a smaller change may be
+// measurement error.
 const renewalThreshold = 50 * time.Millisecond
 
 type ownedToken struct {
@@ -23,11 +24,12 @@ type ownedToken struct {
 	token holdfast.Token
 }
 
-// boundHolds tracks the holds that must be released when their connection closes.
+// boundHolds tracks bound holds, which are holds that must be released when a stream closes.
 //
-// A bound hold belongs to the stream that most recently locked or extended it, and a request that
-// does not arrive on a stream unbinds it. A client that reconnects within the grace period can
-// therefore keep its holds by extending them.
+// Each time the owner locks or extends a bound hold, the hold moves to the stream that carried the
+// request. A client that reconnects within the grace period can therefore keep its holds by
+// extending them. If the request arrives over plain HTTP, the hold is no longer bound to any
+// stream.
 type boundHolds struct {
 	service storeapi.Store
 	unlocks *unlockLog
@@ -73,9 +75,12 @@ func newBoundHolds(options Options, unlocks *unlockLog) *boundHolds {
 	return b
 }
 
-// renewed updates which stream each hold is bound to, after a call has granted or renewed the holds
-// that tokens name. The holds now last for at least ttl. conn is the stream that carried the call,
-// or nil for a plain HTTP request. bind is true if the request asked to bind the holds to conn.
+// renewed must be called after a call has granted or renewed uid's holds for at least ttl. It
+// updates the bindings of those holds, which tokens identifies.
+//
+// conn is the stream that carried the call. Holds that were already bound move to conn. If bind is
+// true, the other holds are bound to conn too. For a plain HTTP request, conn is nil and all the
+// holds are unbound.
 func (b *boundHolds) renewed(conn *Connection, bind bool, uid string, tokens []holdfast.Token, ttl time.Duration) {
 	if !bind && b.count.Load() == 0 {
 		return
@@ -107,9 +112,9 @@ func (b *boundHolds) renewed(conn *Connection, bind bool, uid string, tokens []h
 // prune removes expired holds from c, so that c.holds does not grow forever. It runs each time the
 // number of holds in c has doubled.
 //
-// Only a hold whose deadline in c.holds has passed can have expired, and prune asks the store
-// whether it really has. The true deadline may be later, for example if the owner has renewed the
-// hold through another server.
+// The deadlines in c.holds can be too early, for example if the owner has renewed a hold through
+// another server. When one of these deadlines has passed, prune therefore asks the store whether
+// the hold still exists.
 func (b *boundHolds) prune(c *Connection) {
 	for key, holds := range byKey(b.overdue(c)) {
 		left, err := b.remainingTTLs(key)
@@ -208,14 +213,15 @@ func (b *boundHolds) release(c *Connection) {
 	}
 }
 
-// releaseUnextended releases those holds of the closed connection c that their owner has stopped
-// renewing. It detects renewals by comparing expiry times, so it must be called repeatedly with the
-// same deadlines map, in which each call saves the expiry times for the next call.
+// releaseUnextended releases the holds of the closed connection c that their owner has stopped
+// renewing. It detects a renewal by comparing a hold's deadline with the deadline that the previous
+// call saw. The caller must therefore call it repeatedly with the same deadlines map.
 //
-//   - A hold whose expiry time has not changed since the previous call is released.
-//   - A hold that was renewed, or no longer exists, is removed from c without being released.
-//   - A hold is left for the next call if it has no saved expiry time yet, or if the store
-//     responded too slowly to tell whether that time has changed.
+// Each hold is handled in one of three ways:
+//   - If its deadline has not changed, the hold is released.
+//   - If it was renewed or no longer exists, it is removed from c without being released.
+//   - If it is too early to tell, the hold is left for the next call. This happens in the
+//     first call, and when the store responds too slowly for an accurate comparison.
 func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]time.Time) error {
 	var done []ownedToken
 	unextended := map[string][]holdfast.Token{}
@@ -230,8 +236,8 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 		received := time.Now()
 		for _, hold := range holds {
 			left, held := ttls[hold]
-			// The store measured the TTL at some point between sent and received, so the true
-			// deadline may be earlier than this estimate by up to that interval.
+			// The store measured the TTL at some point between the times sent and received. The
+			// true deadline therefore lies between sent.Add(left) and received.Add(left).
 			deadline := received.Add(left)
 			before, seen := deadlines[hold]
 			before = before.Add(renewalThreshold)
@@ -261,14 +267,16 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 	return nil
 }
 
-// unlockStillBound unlocks those tokens that are still bound to the closed connection c, and
-// returns them.
+// unlockStillBound unlocks the tokens that are still bound to the closed connection c, and returns
+// those tokens.
 //
-// The owner may be locking one of the keys again at the same time, and must not be told that it
-// holds a lock that is then released here. unlockStillBound therefore adds the unlock to the
-// unlockLog before it checks which tokens are bound. If the concurrent lock request is granted
-// before that check, it removes the hold from c, so the hold is not unlocked. Otherwise the request
-// finds the unlock in the log and is executed again; see relock.go.
+// The owner may be locking one of the keys again at the same time. It must not be told that it
+// holds a lock that this function then releases. To prevent that, unlockStillBound first adds the
+// unlock to the unlockLog, and only then checks which tokens are bound. Either order is then safe:
+//   - If the lock request is granted before the check, it removes the hold from c. The hold is
+//     not unlocked.
+//   - If the lock request is granted after the check, it finds the unlock in the unlockLog.
+//     The request is then executed again; see relock.go.
 func (b *boundHolds) unlockStillBound(c *Connection, uid string, tokens []holdfast.Token) ([]holdfast.Token, error) {
 	b.unlocks.begin(nil, uid, tokens)
 	defer b.unlocks.end(uid, tokens)
@@ -320,8 +328,8 @@ func byKey(holds []ownedToken) map[string][]ownedToken {
 
 // remainingTTLs returns the time until each current hold on key expires.
 func (b *boundHolds) remainingTTLs(key string) (map[ownedToken]time.Duration, error) {
-	// Only the holders are needed, so fetch as few waiters as possible. That is one waiter, because
-	// a limit of 0 means no limit.
+	// Only the holders are needed. Ask for one waiter, the minimum, because a limit of 0 would
+	// return all waiters.
 	state, err := b.service.GetLimited(b.ctx, key, 1)
 	if err != nil {
 		return nil, err

@@ -36,9 +36,8 @@ type Options struct {
 	Logger     *slog.Logger
 
 	// Arrivals lets a lock request wait for the unlocks that reached the server before it; see
-	// relock.go. Given a request's context, it returns the arrival tracker's state for the
-	// request's connection. If Arrivals is nil or returns nil, the request does not wait for
-	// unlocks.
+	// relock.go. It takes a request's context and returns the connection that carried the request.
+	// If Arrivals is nil or returns nil, the request does not wait for unlocks.
 	Arrivals func(ctx context.Context) *arrival.Conn
 
 	// Revoke revokes a grant that will not be sent to the client. It is required only if Arrivals
@@ -57,9 +56,9 @@ type Limits struct {
 	Key         int // bytes per key; at most holdfast.MaxKey
 	MaxInFlight int // concurrent calls across all clients; see loadShedder
 
-	// Wait caps how long a lock request over plain HTTP waits, so that it returns before a proxy
-	// times out. A request that reaches the cap fails with CodeLocked, and its queue position is
-	// reserved for the grace period so that the client can retry.
+	// Wait caps how long a lock request over plain HTTP waits, so that the server responds before a
+	// proxy times out. A request that reaches the cap fails with CodeLocked. The store keeps its
+	// queue position for a grace period, so that the client can retry without losing its place.
 	Wait time.Duration
 }
 
@@ -93,8 +92,9 @@ func (r *Runner) InFlight() int { return int(r.load.inFlight.Load()) }
 // BoundHolds returns the number of holds that are bound to connections.
 func (r *Runner) BoundHolds() int { return int(r.bound.count.Load()) }
 
-// WithStop returns a copy of ctx that is also cancelled when the stopping context is, with the same
-// cause. The caller must call the returned function to release its resources.
+// WithStop returns a copy of ctx that is also cancelled when the stopping context is cancelled. The
+// copy then has the cause of the stopping context. The caller must call the returned function to
+// release the copy's resources.
 func WithStop(ctx, stopping context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	unhook := context.AfterFunc(stopping, func() { cancel(context.Cause(stopping)) })
@@ -111,8 +111,9 @@ type Pending struct {
 	// if the call has to wait again. If Finish is not nil, the caller must call it.
 	Finish func(ctx context.Context, out []byte) ([]byte, Pending, error)
 
-	// InOrder indicates that the store has accepted the call and will respond soon, after the calls
-	// that it accepted earlier. A single goroutine can therefore wait for many such calls.
+	// InOrder is true if the store has accepted the call and will complete it soon. The store
+	// completes such calls in the order in which it accepted them, so one goroutine can wait for
+	// many of them.
 	InOrder bool
 
 	// Granted holds the tokens of a completed lock request that was granted.
@@ -145,17 +146,18 @@ func (r *Runner) Begin(ctx context.Context, conn *Connection, body *wire.Request
 	return out, pending, nil
 }
 
-// startsWithoutBlocking reports whether Runner.start never blocks for this request, even if the
-// store does I/O. For such a request, start leaves all blocking work to the Pending that it
+// startsWithoutBlocking reports whether Runner.start returns without blocking for this request,
+// with any store. That is true of requests for which start leaves all I/O to the Pending that it
 // returns.
 func startsWithoutBlocking(body *wire.Request) bool {
 	return body.Op == wire.OpLock || body.Op == wire.OpUnlock && len(body.Rounded) == 0
 }
 
-// sequenced makes the store apply a call in arrival order, relative to other calls on the same
-// holds. It returns a wrapper that runs step, and each later step of the call, with a context from
-// withSequence, and that calls end after the last step. Both functions come from
-// [storeapi.Store.Sequence].
+// sequenced wraps step so that the store applies calls on the same hold in the order of their
+// arrival. The functions withSequence and end come from [storeapi.Store.Sequence].
+//
+// The wrapper runs step, and every later step of the call, with a context from withSequence. After
+// the last step, it calls end.
 func sequenced(step Step, withSequence func(context.Context) context.Context, end func()) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer func() {
@@ -201,8 +203,8 @@ func (r *Runner) start(ctx context.Context, conn *Connection, body *wire.Request
 	return out, pending, err
 }
 
-// releaseUnlessPending stops counting a call toward Limits.MaxInFlight, unless pending shows that
-// the call has more steps to run.
+// releaseUnlessPending frees the in-flight slot of a call (see loadShedder) if the call is
+// complete. It does nothing if pending has another step to run.
 func (r *Runner) releaseUnlessPending(pending *Pending) {
 	if pending.Finish == nil {
 		r.load.release()
@@ -236,9 +238,9 @@ func (r *Runner) lockRequest(body *wire.Request) (holdfast.LockRequest, error) {
 	return req, nil
 }
 
-// lockStarted handles the store's latest result for a lock request. If the request has been granted
-// and nothing remains to be done, lockStarted appends the response to out. If the request is
-// unfinished, it returns a Pending for the next step.
+// lockStarted processes the store's result after each step of a lock request. If the request is
+// complete and was granted, lockStarted appends the response to out. If the request needs another
+// step, lockStarted returns a Pending for that step.
 func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lock storeapi.Call[holdfast.Grant], err error) ([]byte, Pending, error) {
 	switch {
 	case err != nil:
@@ -264,7 +266,7 @@ func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lo
 }
 
 // lockStep returns a Step that continues a lock request. The Step calls next to get the store's
-// result, and has lockStarted turn that result into a response or another Pending.
+// result, and passes that result to lockStarted.
 func (r *Runner) lockStep(call lockCall, next func(context.Context) (storeapi.Call[holdfast.Grant], error)) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer r.releaseUnlessPending(&pending)

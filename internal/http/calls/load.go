@@ -35,8 +35,8 @@ func (l *loadShedder) tryAcquire(op wire.Op, wait time.Duration) bool {
 	for {
 		now := l.inFlight.Load()
 		if now >= room {
-			// The count is checked before it is incremented, so that a call that will be rejected
-			// cannot raise it even briefly.
+			// Check the count before incrementing it. If a rejected call raised the count even
+			// briefly, it could cause a concurrent unlock to be rejected too.
 			return false
 		}
 		if l.inFlight.CompareAndSwap(now, now+1) {

@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/wire"
 )
 
-// New waiters are refused first, unlocks and extensions last.
+// Lock requests that may wait are rejected first, and unlocks and renewals last.
 func TestUnlocksAreRefusedLastUnderLoad(t *testing.T) {
 	l := loadShedder{limit: 16}
 	count := func(op wire.Op, wait time.Duration) (n int) {
@@ -38,7 +38,7 @@ func TestUnlocksAreRefusedLastUnderLoad(t *testing.T) {
 	}
 }
 
-// However many calls are refused at the same time, unlocks are accepted.
+// Unlocks are accepted no matter how many other calls are being rejected at the same time.
 func TestRefusedCallsDoNotCountAsLoad(t *testing.T) {
 	l := loadShedder{limit: 8}
 	for l.tryAcquire(wire.OpLock, time.Second) {

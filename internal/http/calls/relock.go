@@ -16,18 +16,23 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// A relock is a lock request for a key that its owner already holds. It returns the hold's existing
-// version (rule 4 in internal/README.md). Suppose that an owner sends an unlock, receives no
-// response, and locks the key again over another connection. If the relock overtakes the unlock
-// inside the server, the owner is told that it holds the key, and the unlock then releases it.
+// This file keeps a relock from overtaking an earlier unlock. A relock is a lock request for a key
+// that the owner already holds. It returns the existing hold, with its existing version (rule 4 in
+// internal/README.md). Without the code in this file, the following could happen:
 //
-// To prevent this, the server withholds the response to a relock until it has applied every unlock
-// that arrived earlier. If such an unlock may have released one of the relocked holds, the server
-// applies the lock request again, which orders it after the unlock. No unlock is ever dropped.
+//  1. An owner sends an unlock and receives no response.
+//  2. The owner locks the key again over another connection.
+//  3. The relock overtakes the unlock inside the server, and the owner is told that it holds
+//     the key.
+//  4. The unlock is applied and releases the key.
 //
-// A grant of new holds skips this check, because no unlock can name a version that no client knows
-// yet. Versions only increase, so a grant is new if its versions are higher than any that this
-// server had returned when the request started.
+// The server therefore withholds the response to a relock until it has applied every unlock that
+// arrived earlier. If one of those unlocks may have released a relocked hold, the server applies
+// the lock request again, now after the unlock. No unlock is ever dropped.
+//
+// A grant of new holds skips this check. An unlock names a version, and no client knows the version
+// of a new hold yet. Versions only increase, so the server recognizes a new hold by its version: it
+// is higher than any that the server had returned when the request started.
 
 // lockCall is a lock request in progress.
 type lockCall struct {
@@ -45,10 +50,10 @@ type lockCall struct {
 type returnedVersions struct {
 	started time.Time
 	newest  atomic.Uint64
-	// current reports whether newest can be trusted as the upper bound. After a restart, newest
-	// starts at zero, although clients still know versions from before the restart. current becomes
-	// true once the server has seen a hold granted since it started, because that hold's version is
-	// higher than all of those.
+	// current reports whether the newest field is a valid upper bound. After a restart it is not:
+	// newest is zero, but clients still know versions from before the restart. A hold that was
+	// granted after the restart has a higher version than all of those. current becomes true as
+	// soon as the server sees such a hold; see learnVersions.
 	current atomic.Bool
 }
 
@@ -117,13 +122,13 @@ func (l *unlockLog) end(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// overlaps checks whether a concurrent unlock may have released the holds of the lock request call.
-// The first result is true if an unlock by the same owner, of one of the same keys, may have taken
-// effect since the lock request started. The second is true if such an unlock may still be in
-// flight.
+// overlaps checks whether a concurrent unlock may have released the holds that call was granted. It
+// considers unlocks that have the same owner as call and one of its keys. The first result is true
+// if such an unlock may have taken effect since call started. The second result is true if such an
+// unlock may still be in flight.
 //
-// An unlock that the client sent after the lock request on the same stream is ignored, because the
-// client intended that order.
+// overlaps ignores an unlock that the client sent after the lock request on the same stream,
+// because the client intended that order.
 func (l *unlockLog) overlaps(call *lockCall) (overlaps, inFlight bool) {
 	for _, ask := range call.Keys {
 		name := latch.NameOf(call.UID, ask.Key)
@@ -139,15 +144,15 @@ func (l *unlockLog) overlaps(call *lockCall) (overlaps, inFlight bool) {
 	return overlaps, inFlight
 }
 
-// mayBeRelock reports whether the granted tokens may include a hold that the owner already had, as
-// opposed to only new holds. That is possible if one of the versions is so low that a client could
-// have known it before the call started.
+// mayBeRelock reports whether the granted tokens may include a hold that the owner already had. It
+// returns false if all their versions are higher than any that a client could have known when the
+// call started.
 func (call *lockCall) mayBeRelock(tokens []holdfast.Token) bool {
 	return slices.ContainsFunc(tokens, func(token holdfast.Token) bool { return token.Version <= call.returned })
 }
 
-// confirmStep returns the final Step of a lock request that may have been granted a hold that its
-// owner already had. The Step checks that no earlier unlock has released that hold; see confirm.
+// confirmStep returns the final Step of a lock request that may be a relock. The Step calls confirm
+// to check that no earlier unlock has released the granted holds.
 func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, arrivals *arrival.Conn) Step {
 	// The confirmed grant passes through lockStarted again. Setting call.returned to 0 makes
 	// mayBeRelock return false there, so that the grant is not confirmed a second time.
@@ -158,30 +163,32 @@ func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, arrivals *arri
 	})
 }
 
-// confirm makes sure that grant, the result of the lock request call, is still valid after all
-// unlocks that reached the server earlier. It waits until those unlocks have been handled, and then
-// normally returns grant unchanged.
+// confirm checks that the grant of a possible relock is still valid before it is sent to the
+// client. It waits until the server has handled all unlocks that arrived before the lock request.
+// It then normally returns grant unchanged.
 //
-// If one of the unlocks may have released the granted holds, or if waiting took more than a tenth
-// of their TTL, confirm executes the lock request again and returns the new result.
+// In two cases, confirm executes the lock request again and returns the new result:
+//   - One of the unlocks may have released the granted holds.
+//   - The wait took more than a tenth of the TTL.
 func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Grant, arrivals *arrival.Conn) (holdfast.Grant, error) {
 	granted := monotonic.Now()
-	// The store runs calls on the same hold one at a time, using a latch. Release this call's latch
-	// before waiting for the unlocks. Otherwise they would wait for the latch while this call waits
-	// for them.
+	// The store uses a latch to run the calls on a hold one at a time, and this call may have that
+	// latch. The unlocks may need the latch too, so waiting for them without releasing it could
+	// deadlock.
 	latch.FromContext(ctx).Release()
 	r.learnVersions(ctx, grant.Tokens[0])
 	arrivals.WaitAll()
 	overlaps, inFlight := r.unlocks.overlaps(call)
-	// The TTL in the grant has been running during the wait above. Clients allow for an error of
-	// only a tenth of the TTL, so after a longer wait the request must be executed again to get a
-	// fresh TTL.
+	// grant.Exp tells the client how much time is left, but some of that time has passed during the
+	// wait above. Clients allow for an error of only a tenth of the TTL. After a longer wait,
+	// execute the request again to get an accurate value.
 	stale := time.Since(granted) > grant.Exp/10
 	if !overlaps && !stale {
 		return grant, nil
 	}
-	// Give the unlocks in flight some time to finish. An unlock that is still running after that
-	// has at least been queued by the store, so the lock request below is applied after it.
+	// The lock request below must be applied after the unlocks that are in flight, so wait a
+	// limited time for them to finish. An unlock may still be running when the time is up. By then
+	// the store has at least queued that unlock, and applies it first.
 	for pause := time.Millisecond; inFlight && pause < arrival.Patience && timing.Sleep(ctx, pause); pause *= 2 {
 		_, inFlight = r.unlocks.overlaps(call)
 	}
@@ -191,25 +198,25 @@ func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Gra
 	// only some of its keys.
 	req.Wait = 0
 	again, err := r.service.Lock(ctx, req)
-	// Revoke the original grant, which the client will never see. If the repeated request above was
-	// granted the same holds, they are not released.
+	// Revoke the original grant, which the client will never see. This does not release any hold
+	// that the second request, above, has just been granted too.
 	r.Revoke(call.UID, grant.Tokens)
 	req.Wait = time.Until(call.waitEnd).Truncate(time.Millisecond)
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked && req.Wait > 0 {
 		again, err = r.wait(ctx, call.conn, req, func(ctx context.Context) (holdfast.Grant, error) { return r.service.Lock(ctx, req) })
 	}
 	if holdfast.ErrorCode(err) == holdfast.CodeUnavailable {
-		// We cannot promise that the request had no effect: its original grant succeeded, and with
-		// the store unavailable, revoking that grant may have failed too.
+		// CodeUnavailable on its own would tell the client that the request had no effect. But the
+		// original request was granted, and the unavailable store may have failed to revoke that
+		// grant. Mark the outcome as unknown.
 		err = holdfast.Unknown(err)
 	}
 	return again, err
 }
 
-// learnVersions checks whether the hold named by token was granted after this server started, and
-// if so sets r.versions.current. Until that flag is set, the server does not know which versions
-// clients received before its restart. It must then assume that any grant may repeat a hold that
-// the owner already had.
+// learnVersions sets r.versions.current if the hold named by token was granted after this server
+// started. Until that flag is set, the server does not know which versions clients received before
+// the restart. It must then treat every lock request as a possible relock.
 func (r *Runner) learnVersions(ctx context.Context, token holdfast.Token) {
 	if r.versions.current.Load() {
 		return

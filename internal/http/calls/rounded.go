@@ -9,14 +9,16 @@ import (
 	"holdfast/internal/wire"
 )
 
-// checkRounded rejects a request, before it has any effect, if the client appears to have rounded
-// the version in one of its tokens, for example by treating it as a floating-point number.
+// checkRounded rejects a request if the client appears to have rounded the version in one of its
+// tokens. A client can do that by treating the version as a floating-point number. The check runs
+// before the request has any effect.
 //
-// A version that looks rounded may be genuine, since one version in a hundred ends in 00.
-// checkRounded therefore accepts it in two cases:
+// One genuine version in a hundred ends in 00, and so looks rounded. checkRounded therefore accepts
+// such a version in two cases:
 //
-//   - The owner holds the key, and the version is that of the current hold. The client must mean
-//     that hold, so a match with one of the owner's earlier holds would be a coincidence.
+//   - The owner holds the key, and the version matches the current hold. The owner's earlier
+//     holds do not count here: the client must mean its current hold, so a match with an
+//     earlier hold would be a coincidence.
 //   - The owner does not hold the key, and isPastHold returns true for the token.
 func (r *Runner) checkRounded(
 	ctx context.Context, body *wire.Request, isPastHold func(ctx context.Context, uid string, token holdfast.Token) (bool, error),
@@ -51,9 +53,9 @@ func (r *Runner) wasUnlocked(ctx context.Context, uid string, token holdfast.Tok
 	return len(returned) > 0, err
 }
 
-// authorizeExtend returns an error if the caller lacks permission to extend token. Extend requests
-// pass it to checkRounded as the isPastHold argument. Its boolean result is always false, because a
-// hold that has ended cannot be extended.
+// authorizeExtend is the isPastHold argument of checkRounded for extend requests. It never returns
+// true, because a hold that has ended cannot be extended. Its only purpose is to return an error if
+// the caller lacks permission to extend token.
 func (r *Runner) authorizeExtend(ctx context.Context, uid string, token holdfast.Token) (bool, error) {
 	_, err := r.service.Extend(ctx, holdfast.ExtendRequest{UID: uid, Tokens: []holdfast.Token{token}, Exp: time.Millisecond})
 	return false, err

@@ -11,11 +11,13 @@ import (
 	"holdfast/internal/platform/arrival"
 )
 
-// A lock request may have to wait for the unlocks that arrived before it; see package calls.
-// Package arrival assumes that input has been handled as soon as its connection is read again. But
-// net/http reads again before a request has been handled, and over HTTP/2 even before its handler
-// has started. The code in this file covers that gap with an arrival.Pin, which keeps the input
-// marked as unhandled until the pin is released.
+// A lock request may have to wait until the unlocks that arrived before it have been handled; see
+// relock.go in package calls. Package arrival implements that wait. It assumes that a connection's
+// input has been handled as soon as the server reads from the connection again.
+//
+// That assumption is false for net/http, which reads again while a request is still running. Over
+// HTTP/2, it does so even before the request's handler has started. The code in this file therefore
+// uses an arrival.Pin, which keeps input marked as unhandled until the pin is released.
 
 // NewTracker returns a tracker for the listeners of a Server.
 func NewTracker() *arrival.Tracker {
@@ -30,10 +32,11 @@ func Arrivals(ctx context.Context) *arrival.Conn {
 	return arrival.Of(c)
 }
 
-// pinUnlock makes lock requests that arrived after r wait for r, if r is an unlock. They wait until
-// the caller releases the returned pin, which it must do once r has been handled. For any other
-// request, pinUnlock returns nil. It must nevertheless be called at the start of every request,
-// because it also counts the HTTP/2 handlers that have started.
+// pinUnlock returns a pin if r is an unlock, and nil for any other request. The pin makes lock
+// requests that arrived after r wait. The caller must release the pin once r has been handled.
+//
+// pinUnlock must be called at the start of every request, not only for unlocks, because it also
+// counts the HTTP/2 handlers that have started.
 func pinUnlock(r *http.Request) *arrival.Pin {
 	c, ok := r.Context().Value(connKey{}).(*conn)
 	if !ok || c.arrivals == nil {
@@ -52,10 +55,11 @@ func pinUnlock(r *http.Request) *arrival.Pin {
 // pinKey is the context key for the pin that pinUnlock returned.
 type pinKey struct{}
 
-// Dismiss stops r from delaying other requests. A lock request may wait for all requests that
-// arrived before it, in case one of them is an unlock. A handler that has decided to reject r, but
-// will not respond immediately, calls Dismiss to end that wait. It must call the returned function
-// before it returns.
+// Dismiss stops r from delaying other requests. A handler calls it when it has decided to reject r
+// but will not respond immediately. The handler must call done before it returns.
+//
+// Dismiss is needed because a lock request may wait for all requests that arrived before it, in
+// case one of them is an unlock.
 func Dismiss(r *http.Request) (done func()) {
 	pin, _ := r.Context().Value(pinKey{}).(*arrival.Pin)
 	pin.Release()
@@ -66,8 +70,8 @@ func Dismiss(r *http.Request) (done func()) {
 		return func() {}
 	}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
-		// If this request was read early by backgroundRead, a second pin covers it. Release that
-		// too.
+		// If backgroundRead read this request while the previous one was running, c.readAheadPin
+		// also makes lock requests wait for it. Release that pin too.
 		c.unpinReadAhead()
 	}
 	arrivals := Arrivals(r.Context())
@@ -81,12 +85,12 @@ const (
 	frameHeaders    = 0x1 // type of the HEADERS frame, which opens a stream
 )
 
-// newStreams makes sure that lock requests wait for an earlier HTTP/2 request, which may be an
-// unlock, even before that request's handler has started. It holds an arrival.Pin from the moment
-// net/http reads the start of the request until the handler starts. net/http has no hook for that
-// first moment, so newStreams scans the incoming bytes for the frames that open streams.
+// newStreams makes lock requests wait for an earlier HTTP/2 request whose handler has not started
+// yet, because that request may be an unlock. It holds an arrival.Pin from the moment net/http
+// reads the start of the request until the handler starts. net/http has no hook for the start of a
+// request, so newStreams scans the incoming bytes for the frames that open streams.
 //
-// A request that net/http rejects itself never reaches a handler. Its pin is cancelled after a
+// If net/http itself rejects a request, no handler ever starts. The pin is then cancelled after a
 // timeout, [arrival.Patience].
 type newStreams struct {
 	// These fields are used only by the reading goroutine.
@@ -133,9 +137,9 @@ func (s *newStreams) opened(from *arrival.Conn) {
 	s.pending++
 }
 
-// started records that the handler of one HTTP/2 stream has started. If keep is true, it returns a
-// pin that makes later lock requests wait for this stream's request until the handler releases the
-// pin. Otherwise it returns nil.
+// started records that the handler of one HTTP/2 stream has started. If keep is false, it returns
+// nil. If keep is true, it returns a pin that the handler must release. Later lock requests keep
+// waiting for this stream's request until then.
 func (s *newStreams) started(keep bool) *arrival.Pin {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,9 +154,9 @@ func (s *newStreams) started(keep bool) *arrival.Pin {
 	return kept
 }
 
-// close must be called when the connection is closed. Handlers may still start for requests that
-// have already been read, so close does not release s.pin immediately, but after the timeout
-// [arrival.Patience].
+// close must be called when the connection is closed. It releases s.pin after a delay of
+// [arrival.Patience]. The delay is needed because handlers may still start for requests that have
+// already been read.
 func (s *newStreams) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

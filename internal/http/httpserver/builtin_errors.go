@@ -10,9 +10,9 @@ import (
 	"holdfast/internal/wire"
 )
 
-// A request that is malformed or has an oversized header never reaches a Handler: net/http rejects
-// it with a built-in plain-text response. It sends that response in a single write, which conn
-// replaces with JSON so that all error responses have the same format.
+// A request that is malformed or has an oversized header never reaches a Handler. net/http rejects
+// it with a built-in plain-text response, which it sends in a single write. conn.Write recognizes
+// that response and sends JSON instead, so that all error responses have the same format.
 
 // builtinErrorHeader is the header block of net/http's built-in error responses. A response from a
 // Handler differs, because it also has a Date header.
@@ -21,9 +21,9 @@ var builtinErrorHeader = []byte("\r\nContent-Type: text/plain; charset=utf-8\r\n
 // builtinErrorStatus returns the status code of p if p is one of net/http's built-in error
 // responses, and zero otherwise.
 //
-// It checks all of p, because a prefix could match by accident: a long response is sent in several
-// writes, and one of them could start in the middle of a lock's note, which is arbitrary text from
-// a client.
+// It checks all of p, not only the start. A long response is sent in several writes, and one of
+// them can start in the middle of a lock's note. A note is arbitrary text from a client, so it can
+// look like the start of an error response.
 func builtinErrorStatus(p []byte) int {
 	const line = "HTTP/1.1 400 "
 	if len(p) < len(line) || string(p[:7]) != "HTTP/1." {

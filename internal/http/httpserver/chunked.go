@@ -6,11 +6,13 @@ import (
 	"strings"
 )
 
-// A request can have both a Content-Length header and a chunked body. If a proxy trusts the length,
-// it treats the bytes after the last chunk as part of the body, while this server reads them as
-// another request (request smuggling). Such a connection must be closed (RFC 9112, section 6.1).
-// net/http removes the Content-Length header from these requests, so this file inspects the raw
-// bytes instead.
+// This file guards against request smuggling. A request can have both a Content-Length header and a
+// chunked body. A proxy that trusts the length may treat bytes after the last chunk as part of the
+// body. This server would read the same bytes as another request. RFC 9112, section 6.1, therefore
+// requires the server to close such a connection.
+//
+// net/http removes the Content-Length header from these requests, so this file has to look for it
+// in the raw bytes.
 
 // IsUnambiguouslyChunked reports whether a chunked request has the exact header "Transfer-Encoding:
 // chunked" and no Content-Length. ctx is the request's context. The function returns false if it

@@ -53,16 +53,16 @@ type conn struct {
 	hasReadDeadline  atomic.Bool // false while net/http does its background read
 	failed           atomic.Bool // a read failed other than by EOF or a timeout
 	readAhead        []byte      // data buffered by backgroundRead for later reads
-	// lastRead is the data of the most recent read, in which IsUnambiguouslyChunked looks for the
-	// raw request header. It points into net/http's buffer.
+	// lastRead is the data of the most recent read. IsUnambiguouslyChunked uses it to inspect the
+	// raw request header. The slice points into net/http's buffer.
 	lastRead []byte
 	http2    atomic.Bool // the client uses HTTP/2
 
 	tlsState *tls.ConnectionState // set only for HTTP/2 over TLS
 
-	// arrivals lets other requests wait for this connection's input. It is nil if the listener does
-	// not track arrivals. A TLS connection has two conns (see tlsConn), and the field is nil in the
-	// one that carries the encrypted bytes.
+	// arrivals lets lock requests on other connections wait until this connection's input has been
+	// handled; see arrival.go. It is nil if the listener does not track arrivals. It is also nil in
+	// the conn that carries the encrypted bytes of a TLS connection; see tlsConn.
 	arrivals     *arrival.Conn
 	readAheadPin atomic.Pointer[arrival.Pin] // makes later lock requests wait for the data in readAhead
 	streams      newStreams
@@ -95,16 +95,20 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// http2Preface is the first thing that an HTTP/2 client sends. net/http reads it separately from
-// the data that follows, so one comparison is enough to detect HTTP/2. Relying on the TLS handshake
-// would not be enough, because HTTP/2 is also used without TLS, for example on Cloud Run with
-// --use-http2 and on Kubernetes ports with the protocol kubernetes.io/h2c.
+// http2Preface is the first thing that an HTTP/2 client sends, and conn uses it to detect HTTP/2.
+// net/http reads the preface separately from the data that follows, so one comparison is enough.
+//
+// The protocol cannot be taken from the TLS handshake, because HTTP/2 is also used without TLS.
+// Examples are Cloud Run with --use-http2, and Kubernetes ports with the protocol
+// kubernetes.io/h2c.
 const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 // recordRead saves the bytes just read in c.lastRead, and sets c.http2 if they are the HTTP/2
-// preface. net/http may need several reads for one request header, for example for the first
-// request on a connection. So that c.lastRead holds the whole header, recordRead joins reads that
-// are adjacent in net/http's buffer.
+// preface.
+//
+// c.lastRead must contain the whole request header, but net/http may need several reads for one
+// header. This happens, for example, with the first request on a connection. recordRead therefore
+// joins reads that are adjacent in net/http's buffer.
 func (c *conn) recordRead(read []byte) {
 	if n := len(c.lastRead); n < cap(c.lastRead) && len(read) > 0 && &c.lastRead[:n+1][n] == &read[0] {
 		read = c.lastRead[:n+len(read)]
@@ -115,10 +119,13 @@ func (c *conn) recordRead(read []byte) {
 	}
 }
 
-// backgroundRead implements the read that net/http uses to detect a disconnect while a request is
-// running. net/http reads only one byte, so it would miss the disconnect of a client that first
-// sends more data, such as its next request. backgroundRead therefore keeps reading, and buffers up
-// to maxReadAhead bytes. net/http interrupts it by setting a deadline in the past.
+// backgroundRead implements the read with which net/http detects a disconnect while a request is
+// running.
+//
+// net/http stops watching the connection once that read returns a byte. If a client sent more data,
+// such as its next request, and then disconnected, net/http would miss the disconnect.
+// backgroundRead therefore buffers the data and keeps reading, up to maxReadAhead bytes. net/http
+// interrupts it by setting a deadline in the past.
 func (c *conn) backgroundRead(p []byte) (int, error) {
 	if len(c.readAhead) == 0 {
 		c.unpinReadAhead()
@@ -184,8 +191,10 @@ func (c *conn) Write(p []byte) (int, error) {
 }
 
 // write writes p with a timeout, so that a client that does not read cannot block a goroutine
-// forever. Setting a deadline costs more than a typical write, so write reuses the previous
-// deadline, and retries once with a new one if it expires.
+// forever.
+//
+// Setting a deadline costs more than a typical write, so write keeps the deadline of an earlier
+// call. If that deadline expires, write sets a new one and retries once.
 func (c *conn) write(p []byte) (int, error) {
 	if !c.hasWriteDeadline {
 		if err := c.renewWriteDeadline(); err != nil {

@@ -71,8 +71,8 @@ func TestClosedConnectionIsNoticedBehindMoreData(t *testing.T) {
 	}
 }
 
-// A client that does not read cannot occupy a goroutine for ever. One that reads in time
-// gets everything, however long ago the last write was.
+// A client that does not read cannot block a goroutine forever. A client that reads in time
+// receives everything, however long ago the previous write was.
 func TestWriteToClientThatDoesNotReadFails(t *testing.T) {
 	const tracker = -1
 	for _, c := range []struct {
@@ -120,8 +120,9 @@ func TestWriteToClientThatDoesNotReadFails(t *testing.T) {
 	}
 }
 
-// After a refusal net/http closes its side of the connection, and waits a little before
-// it closes the other one, so that a client that is still sending can read the refusal.
+// After an error response, net/http closes only the sending side of the connection at first. It
+// closes the receiving side a little later, so that a client that is still sending can read the
+// response.
 func TestConnCanBeHalfClosed(t *testing.T) {
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

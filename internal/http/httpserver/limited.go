@@ -12,8 +12,9 @@ import (
 	"holdfast/internal/wire"
 )
 
-// limitedListener enforces the connection limits. It also accepts connections that exceed them, but
-// the server rejects most requests on those; see serveWithinLimits.
+// limitedListener enforces the connection limits. It still accepts a connection that exceeds the
+// limits, but marks it as an overflowConn. serveWithinLimits rejects most requests on such a
+// connection.
 type limitedListener struct {
 	net.Listener
 	server   *Server

@@ -20,7 +20,7 @@ import (
 	"holdfast/internal/test/memnet"
 )
 
-// healthy answers every request with 200, and takes a second for extensions.
+// healthy responds to every request with 200. An extend request takes one second.
 type healthy struct{}
 
 func (healthy) ServeHTTP(_ http.ResponseWriter, r *http.Request) {

@@ -7,11 +7,13 @@ import (
 	"time"
 )
 
-// A server that has reached its connection limits still accepts up to maxOverflowConns more
-// connections, for health probes, renewals and unlocks. When all of these slots are taken, it
-// evicts (closes) one such connection to make room for a new one. Each time a connection makes
-// progress, it is protected from eviction for one of the durations below. Idle connections are
-// therefore evicted quickly, while clients with high latency still have time to renew their locks.
+// A server that has reached its connection limits must still serve health probes, renewals and
+// unlocks. It therefore accepts up to maxOverflowConns extra connections. When yet another
+// connection arrives, the server evicts (closes) one of the extra connections to make room.
+//
+// Each time a connection makes progress, it is protected from eviction for one of the durations
+// below. Idle connections are therefore evicted quickly, while clients with high latency still have
+// time to renew their locks.
 const (
 	maxOverflowConns = 128
 
@@ -125,9 +127,9 @@ func (c *overflowConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// handshakeDone is called when the TLS handshake of c is complete. It protects c from eviction for
-// one more network round trip, which a TLS 1.2 client needs before its request can arrive. The
-// round-trip time is estimated from the duration of the handshake.
+// handshakeDone is called when the server has completed the TLS handshake of c. The request of a
+// TLS 1.2 client arrives one network round trip later, so handshakeDone protects c from eviction
+// for that long. It uses the duration of the handshake as an estimate of the round-trip time.
 func (c *overflowConn) handshakeDone() {
 	c.protect(min(time.Since(c.firstRead), handshakeTime) + firstByteTime)
 }

@@ -150,8 +150,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	if err != nil {
 		err = errors.Join(err, s.http.Close())
 	}
-	// Wait for closed connections to revoke their undelivered grants, but only until ctx is done.
-	// The process may be killed soon after that, and the caller still has to close the store.
+	// Closed connections may still be revoking their undelivered grants. Wait for them, but only
+	// until ctx is done: the process may be killed soon afterwards, and the caller needs time to
+	// close the store.
 	_ = timing.Await(ctx, &s.closing)
 	return errors.Join(err, s.handler.Finish(ctx))
 }

@@ -37,7 +37,8 @@ func TestFailedConnectionsDoNotFillTheLog(t *testing.T) {
 	})
 }
 
-// The machine of a client may be unreachable, so that it remains open whether the client has an answer.
+// If a client's machine is unreachable, the server cannot tell whether the client has received a
+// response. Shutdown must not wait for that beyond its deadline.
 func TestShutdownEndsInTimeAlthoughAConnectionIsBeingClosed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := New(healthy{}, Limits{}, 1, slog.New(slog.DiscardHandler))
@@ -52,7 +53,8 @@ func TestShutdownEndsInTimeAlthoughAConnectionIsBeingClosed(t *testing.T) {
 	})
 }
 
-// Handshakes have goroutines of their own, where a panic would end the server for everyone.
+// Each handshake runs in its own goroutine, where an unrecovered panic would crash the whole
+// server.
 func TestPanicInHandshakeEndsOnlyItsConnection(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -74,7 +76,7 @@ func TestPanicInHandshakeEndsOnlyItsConnection(t *testing.T) {
 	<-served
 }
 
-// handler answers nothing.
+// handler writes no response.
 type handler struct {
 	Handler
 }

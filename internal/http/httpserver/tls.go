@@ -26,8 +26,9 @@ func (s *Server) ServeTLS(l net.Listener, config *tls.Config) error {
 	return s.serve(newTLSListener(s.limited(l), config, s))
 }
 
-// tlsListener returns connections whose TLS handshake is complete. The handshake is not left to
-// net/http, because this package could then not wrap the decrypted connection in its own conn type.
+// tlsListener performs the TLS handshake on each connection before Accept returns it. This lets the
+// package wrap the decrypted connection in its own conn type, which is impossible if net/http
+// performs the handshake.
 type tlsListener struct {
 	net.Listener
 	config *tls.Config
@@ -93,10 +94,10 @@ func (s *tlsListener) handshake(raw net.Conn) {
 
 // overTLS wraps a TLS connection in the connection type that is passed to net/http.
 //
-// Given a *tls.Conn, net/http would read HTTP/2 from it directly, and this package could not
-// inspect the frames. For HTTP/2, overTLS therefore returns a connection that looks unencrypted, on
-// which net/http recognizes the protocol by its preface. serveHTTP restores the TLS state of the
-// requests.
+// This package must inspect HTTP/2 frames; see newStreams. If net/http received a *tls.Conn, it
+// would read the frames directly from it and bypass this package. For HTTP/2, overTLS therefore
+// returns a connection that looks unencrypted, and net/http detects HTTP/2 from the connection
+// preface. The requests then have no TLS state, so serveHTTP adds it.
 func (s *tlsListener) overTLS(secured *tls.Conn) net.Conn {
 	c := &tlsConn{secured: secured}
 	c.Conn, c.maxHeaderBytes, c.closing, c.arrivals = secured, s.server.limits.HeaderBytes, &s.server.closing, arrival.Of(secured)
@@ -108,8 +109,9 @@ func (s *tlsListener) overTLS(secured *tls.Conn) net.Conn {
 	return &c.conn
 }
 
-// handshakeFailed logs err, at most once per second. A client that did not send TLS probably sent
-// plain HTTP, so it receives an HTTP error response that tells it to use https.
+// handshakeFailed logs err, at most once per second. If the client's first bytes were not TLS, they
+// were probably plain HTTP. handshakeFailed then also sends an HTTP error response that tells the
+// client to use https.
 func (s *tlsListener) handshakeFailed(raw net.Conn, err error) {
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil {
 		raw.SetWriteDeadline(time.Now().Add(time.Second))

@@ -11,17 +11,16 @@ import (
 	"holdfast/internal/platform/hangup"
 )
 
-// RevokeIfUndelivered makes sure that a grant is revoked if its response does not reach the client.
-// It returns true if the caller should go on to write the response. It returns false if the client
-// has already disconnected, in which case the caller must revoke the grant itself. ctx is the
-// request's context.
+// RevokeIfUndelivered arranges for a grant to be revoked if its response does not reach the client.
+// ctx is the request's context. If the result is true, the caller should write the response. If it
+// is false, the client has already disconnected, and the caller must revoke the grant itself.
 //
 // Over HTTP/1, the result is always true. The connection tracks the delivery of the response, and
 // calls revoke(grant) later if the response was lost.
 //
 // Over HTTP/2, delivery is not tracked and revoke is never called. The result is false if the
-// request was cancelled or the client has closed its side of the connection. Unlike an HTTP/1
-// client, an HTTP/2 client never keeps reading after that.
+// request was cancelled or the client has closed its sending side. An HTTP/1 client may still read
+// after closing its sending side, but an HTTP/2 client never does.
 func RevokeIfUndelivered(ctx context.Context, revoke func(delivery.Grant), grant delivery.Grant) bool {
 	c, tracker := trackerOf(ctx)
 	if tracker != nil {
@@ -93,15 +92,16 @@ func (u *grantTracker) endWrite(c net.Conn, err error) {
 }
 
 // Close closes the connection. If the client may have missed a response with a grant, Close leaves
-// the socket open and starts a goroutine. That goroutine determines which grants reached the
-// client, revokes those that did not, and then closes the socket.
+// the socket open and starts a goroutine. That goroutine revokes the grants that did not reach the
+// client, and then closes the socket.
 //
-// Close may be called twice, even concurrently: during shutdown, net/http closes each idle
-// connection, and so does the goroutine that serves it. By the time either call returns, the
-// background goroutine has been added to c.closing, so that Shutdown waits for it.
+// Close may be called twice, even concurrently. During shutdown, an idle connection is closed both
+// by http.Server.Shutdown and by the goroutine that serves the connection. Neither call returns
+// until any revoking goroutine has been added to c.closing, so Shutdown always waits for that
+// goroutine.
 func (c *conn) Close() error {
-	// No further request will be read, but the socket may stay open for a while. Keep its unread
-	// input from delaying lock requests on other connections.
+	// The socket may stay open for a while, but no further request will be read from it. Lock
+	// requests on other connections must therefore stop waiting for its input to be handled.
 	c.arrivals.Suspend()
 	c.unpinReadAhead()
 	c.streams.close()
@@ -111,13 +111,14 @@ func (c *conn) Close() error {
 	again := u.closed
 	u.closed = true
 	switch {
-	// A grant is being written, so its fate is not known yet. The goroutine that is writing it
-	// calls Close again afterwards, and that call revokes the grant if necessary.
+	// A response with a grant is being written, and may or may not reach the client. The writing
+	// goroutine calls Close again afterwards, and that call revokes the grant if necessary.
 	case u.writing:
 	case again:
-		// Close was called before. There can still be a new grant, if a request arrived just as
-		// net/http was closing the connection. Revoke that grant here instead of in the background,
-		// because Shutdown may already have finished waiting for background work (c.closing).
+		// Close has already been called. A request may have arrived just as net/http was closing
+		// the connection, and may have been granted since that first call. Revoke such a grant
+		// synchronously, because Shutdown may already have finished waiting for the goroutines in
+		// c.closing.
 		for _, grant := range u.grants.Undelivered(hangup.Sent(c)) {
 			u.revoke(grant)
 		}

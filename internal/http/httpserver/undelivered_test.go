@@ -33,7 +33,8 @@ func connect(t *testing.T) (client, server net.Conn) {
 	return client, server
 }
 
-// The client may have read the answer, and its system not have acknowledged it yet. A reset overtakes the acknowledgement.
+// A client can read a response and reset the connection before its kernel has acknowledged the
+// data. After a reset, unacknowledged bytes must therefore count as received.
 func TestResetDoesNotShowWhatTheClientHasReceived(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux says what was acknowledged")
@@ -58,8 +59,8 @@ func TestResetDoesNotShowWhatTheClientHasReceived(t *testing.T) {
 	}
 }
 
-// closedInWrite closes the outer connection, as a shutdown may, after the client has been sent an answer and before Write
-// returns.
+// closedInWrite simulates a shutdown during a write. It closes the outer connection after the
+// response has been sent, but before Write returns.
 type closedInWrite struct {
 	net.Conn
 	outer *conn

@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// delayedLocks is a service that answers locks when the test lets it proceed.
+// delayedLocks is a service that completes lock requests only when the test lets it proceed.
 type delayedLocks struct {
 	servicetest.Pipelined
 	proceed chan struct{}

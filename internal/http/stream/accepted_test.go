@@ -14,7 +14,8 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// delayedLastLock is a service that answers a lock on the key "last" when the test lets it proceed.
+// delayedLastLock is a service that completes a lock request for the key "last" only when the test
+// lets it proceed.
 type delayedLastLock struct {
 	servicetest.Pipelined
 	proceed chan struct{}
@@ -31,8 +32,8 @@ func (s delayedLastLock) StartLock(ctx context.Context, req holdfast.LockRequest
 	return lock, err
 }
 
-// The last request of a message may be answered long after the others. If the client has disconnected by
-// then, all locks of the message are revoked.
+// The last request in a message may complete long after the others. If the client has disconnected
+// by then, all locks that the message requested are revoked.
 func TestLocksOfADisconnectedClientAreRevoked(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()

@@ -186,7 +186,8 @@ func (s *slowGet) GetLimited(ctx context.Context, key string, limit int) (holdfa
 	return state, err
 }
 
-// The time left in a late answer counts from its arrival, so that the deadline of the hold seems to have moved.
+// The server computes a hold's deadline from the remaining TTL that the store reports. If the
+// store's response is delayed, the deadline seems to have moved, as if the hold had been renewed.
 func TestBoundHoldIsReleasedThoughTheStoreIsSlow(t *testing.T) {
 	for _, slow := range []int{0, 1, 3, 1 << 30} {
 		bubble.Test(t, func(t *testing.T) {
@@ -354,8 +355,8 @@ func TestBoundHoldThatIsExtendedDuringTheReleaseStays(t *testing.T) {
 	})
 }
 
-// The answer to a lock has only the earliest deadline of its holds. A hold that the owner had before may
-// have a later one.
+// The response to a lock request reports only the earliest deadline of its holds. A hold that the
+// owner already had may have a later deadline.
 func TestBoundHoldWithALaterDeadlineStaysBound(t *testing.T) {
 	s := openOver(t, openStore(t), shortGrace)
 	s.Lock("u", "a") // for an hour

@@ -58,7 +58,7 @@ func TestCallIsCancelled(t *testing.T) {
 		c.Send(`{"id":1,"op":"cancel"}`)
 		c.Next().WantBody(`{"id":1,"status":499,"error":"cancelled","message":"the request was withdrawn"}`)
 		s.AwaitQueue("a")
-		c.Send(`{"id":1,"op":"check","keys":"b"}`) // the call got exactly one answer
+		c.Send(`{"id":1,"op":"check","keys":"b"}`) // shows that the previous call got exactly one response
 		c.Next().WantBody(`{"id":1,"status":200,"locked":false}`)
 	})
 }
@@ -68,7 +68,7 @@ func TestInvalidMessages(t *testing.T) {
 	many := func(n int) string {
 		return `[` + strings.Repeat(`{"id":1,"op":"check","keys":"a"},`, n-1) + `{"id":1,"op":"check","keys":"a"}]`
 	}
-	tests := map[string]string{ // a message, and how its answer begins
+	tests := map[string]string{ // maps a message to the start of its response
 		``:                               `{"id":0` + refused + `"body: is empty`,
 		`nonsense`:                       `{"id":0` + refused + `"body: broken JSON`,
 		"\xff":                           `{"id":0` + refused + `"body: broken JSON`,
@@ -132,7 +132,8 @@ func TestIDOfACallInFlightIsRefused(t *testing.T) {
 	})
 }
 
-// The client would take a refusal with that id for the answer to the call in flight, which may still be granted.
+// If the error response had the duplicate ID, the client would mistake it for the response to the
+// call in flight. That call may still be granted.
 func TestRefusalDoesNotUseTheIDOfACallInFlight(t *testing.T) {
 	for name, test := range map[string]struct {
 		limits  api.Limits

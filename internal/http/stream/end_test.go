@@ -81,8 +81,8 @@ func (p pausedCheck) Check(ctx context.Context, keys []string) (bool, error) {
 	return p.Store.Check(ctx, keys)
 }
 
-// The last answer may be that of a call which the reader carries out. Otherwise a lock could be granted,
-// and its answer lost.
+// During shutdown, the stream must also wait for calls that the reading goroutine is executing. If
+// it closed earlier, a lock could be granted and its response lost.
 func TestStreamIsClosedAfterItsLastAnswer(t *testing.T) {
 	for _, nonBlocking := range []bool{true, false} {
 		bubble.Test(t, func(t *testing.T) {

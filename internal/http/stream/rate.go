@@ -6,8 +6,9 @@ import "time"
 // size.
 type rateLimiter struct {
 	perSecond int
-	// used represents the tokens in the bucket as a time. Each request advances it by 1/perSecond
-	// seconds, and the bucket is empty when it reaches the current time.
+	// used encodes the state of the bucket as a time. The further it lags behind the current time,
+	// the more tokens are left. Each request advances it by 1/perSecond seconds, so the bucket is
+	// empty once it has caught up.
 	used time.Time
 }
 

@@ -67,11 +67,11 @@ func (a *responseBatch) message() []byte {
 }
 
 // send queues the batch's responses for writing, and empties the batch. If no other goroutine is
-// writing, send writes them itself. Otherwise it leaves them to that goroutine, and blocks only
-// while more than maxUnsent bytes are queued.
+// writing, send also writes the responses. If another goroutine is writing, that goroutine writes
+// them, and send blocks only while more than maxUnsent bytes are queued.
 //
-// finishedIDs lists the calls to remove from s.calls. It is empty for calls that the reader
-// completed itself, which were never added to s.calls.
+// finishedIDs lists the calls that a worker has completed, which send removes from s.calls. The
+// reading goroutine passes no IDs, because the calls that it completes are never added to s.calls.
 func (s *Stream) send(batch *responseBatch, finishedIDs ...uint64) {
 	if batch.count == 0 {
 		return
@@ -95,9 +95,9 @@ func (s *Stream) send(batch *responseBatch, finishedIDs ...uint64) {
 		return
 	}
 	s.writing = true
-	// If other calls are running, wait briefly so that their responses can share this WebSocket
-	// message. Even a call that completed immediately may be followed by more responses: an unlock,
-	// for example, may have unblocked a waiting lock request.
+	// If more responses are likely, wait briefly so that they can share this WebSocket message.
+	// They are likely after a worker has finished a call, or while other calls are running. For
+	// example, this batch may contain an unlock that has just unblocked a waiting lock request.
 	if len(finishedIDs) > 0 || len(s.calls) > 0 {
 		s.collect()
 	}

@@ -16,8 +16,8 @@ type Options struct {
 	Calls    *calls.Runner
 	Counters *calls.Counters
 
-	// DisconnectCause is the cause with which the contexts of lock requests are cancelled when
-	// their connection closes. If nil, withdrawal.ErrDisconnected is used.
+	// DisconnectCause is the cancellation cause for the context of a lock request whose connection
+	// has closed. If nil, withdrawal.ErrDisconnected is used.
 	DisconnectCause error
 
 	// RevokeUndelivered revokes a grant whose response did not reach the client.
@@ -81,8 +81,9 @@ func (srv *Server) Count() int {
 // Wait blocks until no stream is open. If ctx is done first, Wait closes the remaining streams and
 // returns ctx's error.
 func (srv *Server) Wait(ctx context.Context) error {
-	// sync.WaitGroup requires that Add happens before Wait. Count locks srv.mu, which is also held
-	// during each running.Add, so this check provides that ordering as well as an early return.
+	// sync.WaitGroup requires that Add happens before Wait. Run holds srv.mu while it calls Add,
+	// and Count locks srv.mu too. This call of Count is therefore needed for that ordering, not
+	// only for the early return.
 	if srv.Count() == 0 {
 		return nil
 	}

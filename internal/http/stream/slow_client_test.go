@@ -18,7 +18,8 @@ import (
 	"holdfast/internal/test/apitest"
 )
 
-// No ping can be sent while the client reads a large answer. Its reading shows that it is connected.
+// No ping can be sent while the client is reading a large response. The fact that the client is
+// reading shows that it is still connected.
 func TestSlowReaderOfAStreamIsNotDisconnected(t *testing.T) {
 	for _, nonBlocking := range []bool{true, false} {
 		inMemory(t, api.Options{NonBlocking: nonBlocking}, func(t *testing.T, service storeapi.Store, m *apitest.MemoryServer) {
@@ -111,7 +112,7 @@ func TestStreamWithoutPongsIsClosed(t *testing.T) {
 		defer responsive.Close()
 		request := `{"id":1,"op":"lock","uid":"v","keys":"a","wait":360000}`
 		io.WriteString(unresponsive, string([]byte{0x81, 0x80 | byte(len(request)), 0, 0, 0, 0})+request)
-		go io.Copy(io.Discard, reader) // it reads pings, and does not answer them
+		go io.Copy(io.Discard, reader) // reads pings, but sends no pongs
 		var answered atomic.Int64
 		go func() {
 			frame := make([]byte, 2)

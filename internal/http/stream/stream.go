@@ -30,15 +30,17 @@ const (
 	// MaxInFlight is the maximum number of requests in flight on one connection.
 	MaxInFlight = 4096
 
-	// maxUnsent limits the bytes of responses that are queued for writing on one connection. While
-	// more are queued, goroutines that want to add a response block.
+	// maxUnsent limits the total size of the responses that are queued for writing on one
+	// connection, in bytes. While the limit is exceeded, Stream.send blocks.
 	maxUnsent = 1 << 20
 
-	// minBatch is the size in bytes (about ten responses) that makes it worth sending responses
-	// early. When the server has started half of the requests in a message, it sends the responses
-	// collected so far if they exceed this size. The client can then process them while the server
-	// works on the other half. Smaller batches are not split, so messages in both directions can
-	// grow with the load.
+	// minBatch is the smallest batch of responses that is worth sending early, in bytes. It is the
+	// size of about ten responses.
+	//
+	// Halfway through the requests in a message, the server sends the responses collected so far if
+	// they exceed minBatch. The client can then process them while the server works on the second
+	// half. Smaller batches are not split, so that messages in both directions can grow with the
+	// load.
 	minBatch = 1 << 10
 
 	// maxBatch limits the bytes of responses that are collected while a message is processed. Once
@@ -291,9 +293,9 @@ func (s *Stream) setReading(reading bool) {
 // begin starts or rejects a request that arrived at the given time. If the store cannot complete
 // the call immediately, begin hands it to a worker.
 //
-// begin checks that the request's ID is unused and that fewer than MaxInFlight calls are running.
-// Both remain true after it unlocks s.mu, because only the goroutine that reads the connection
-// starts calls.
+// begin holds s.mu only while it checks that the request's ID is unused and that fewer than
+// MaxInFlight calls are running. No other call can start after the check, because only the reading
+// goroutine starts calls.
 func (s *Stream) begin(call *wire.Call, arrived time.Time) {
 	if call.Err == nil && call.Op == wire.OpCancel {
 		s.cancel(call.ID)
@@ -341,8 +343,8 @@ func (s *Stream) cancel(id uint64) {
 	case cancel != nil:
 		cancel(withdrawal.ErrWithdrawn)
 	case inFlight:
-		// The call has no cancel function. Store one that does nothing, because acceptedContext.Err
-		// takes a non-nil entry to mean that the call was cancelled.
+		// The call has no cancel function, so mark it as cancelled by storing an empty function.
+		// acceptedContext.Err and dispatchAlone look for this non-nil entry.
 		s.calls[id] = func(error) {}
 	}
 }

@@ -19,8 +19,8 @@ func (s *Stream) revokeUndelivered(received uint64) {
 }
 
 // closeAndCountReceived closes the connection, and returns the number of bytes that the client
-// received. The caller uses that number to find undelivered grants. Determining it can take time,
-// so closeAndCountReceived simply returns 0 if there are no grants whose delivery must be checked.
+// received. The caller uses that number to find undelivered grants. Finding the number can take
+// time, so closeAndCountReceived skips that step and returns 0 if no grant needs to be checked.
 func (s *Stream) closeAndCountReceived() uint64 {
 	defer s.socket.Close()
 	defer time.AfterFunc(hangup.ReceiptTime, func() { s.socket.Close() }).Stop() // interrupts a blocked write
@@ -39,9 +39,9 @@ func (s *Stream) closeAndCountReceived() uint64 {
 	return hangup.Received(s.socket.NetConn())
 }
 
-// awaitGrantOrIdle is used after the connection has closed. It blocks until a call produces a
-// grant, which must then be revoked, or until all calls have completed. It reports whether any
-// calls are still in flight.
+// awaitGrantOrIdle is called after the connection has closed, when calls may still be running. It
+// blocks until there is a grant to revoke, or until all calls have completed. It reports whether
+// any calls are still in flight.
 func (s *Stream) awaitGrantOrIdle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

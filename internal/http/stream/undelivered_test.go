@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// Calls and the end of their connection may arrive together, after the server has stood still.
+// After the server has stalled, it may read calls and the end of their connection at the same time.
 func TestNoLockIsTakenForAStreamThatHasEnded(t *testing.T) {
 	for name, wrap := range servicetest.CallStyles {
 		t.Run(name, func(t *testing.T) {
@@ -67,7 +67,7 @@ func (s grantedLate) StartLock(_ context.Context, req holdfast.LockRequest) (sto
 	return storeapi.Lazy(s.Lock, req), nil
 }
 
-// The client of the other node may ask again, so the service revokes the grant later.
+// The client of the forwarding node may retry, so the grant is revoked only after a delay.
 func TestGrantThatCannotBeSentToAnotherNodeIsRevokedLater(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		store := memory.New()

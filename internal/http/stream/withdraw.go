@@ -59,10 +59,11 @@ func (n withdrawableCall) run(ctx context.Context, out []byte, step calls.Step) 
 	return step(ctx, out)
 }
 
-// wrapNextStep returns pending with a Finish function that goes through n.run, so that the
-// withdrawal registry learns the call's final result. If the call may now wait in the queue,
-// wrapNextStep also registers a function with which a withdrawal can cancel it; see
-// [withdrawal.Registry.Promote].
+// wrapNextStep wraps pending.Finish in n.run, so that the withdrawal registry learns the call's
+// final result.
+//
+// If the next step may wait in the queue, a withdrawal must be able to interrupt it. wrapNextStep
+// then also registers a function that cancels the call; see [withdrawal.Registry.Promote].
 func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
 	if n.queued == nil {
 		n.fast.Keys = slices.Clone(n.fast.Keys) // the original slice is reused for the next message
@@ -70,8 +71,8 @@ func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
 	if n.queued == nil && !pending.InOrder {
 		n.stream.mu.Lock()
 		if _, inFlight := n.stream.calls[n.callID]; !inFlight {
-			// Mark the call as in flight now, so that Stream.cancel can find it if Promote or a
-			// concurrent withdrawal cancels it.
+			// A withdrawal can call Stream.cancel as soon as Promote runs. Add the call to
+			// Stream.calls first, because Stream.cancel ignores calls that it does not find there.
 			n.stream.calls[n.callID] = nil
 		}
 		n.stream.mu.Unlock()

@@ -158,9 +158,11 @@ func (s *Stream) finish(jobs *[]job) {
 }
 
 // acceptedContext is a cheap context for a call that the store has accepted and will complete soon.
-// It is cancelled when the connection closes or the client cancels the call. If the client cancels
-// the call, Err returns an error but the Done channel stays open, because creating a channel for
-// each call would cost more than the call itself.
+// It is cancelled normally when the connection closes.
+//
+// If the client cancels just this call, Err returns an error but the Done channel stays open. All
+// calls share the connection's channel, because creating a channel for each call would cost more
+// than the call itself.
 type acceptedContext struct {
 	context.Context
 	stream *Stream

@@ -22,7 +22,7 @@ func TestIdleWorkersAreReused(t *testing.T) {
 		server, c := connect(t, servicetest.Slow{Pipelined: servicetest.Pipelined{Store: store}})
 		go func() {
 			for {
-				if _, _, err := c.ReadMessage(); err != nil { // which answers pings, too
+				if _, _, err := c.ReadMessage(); err != nil { // ReadMessage also responds to pings
 					return
 				}
 			}

@@ -16,9 +16,11 @@ import (
 //go:embed page
 var embedded embed.FS
 
-// Header contains the response headers for every file. They forbid the browser to run or load
-// anything but these files, and to show the UI in a frame. They also make it revalidate each file
-// on every use, so that the UI always matches its server. Callers must not modify Header.
+// Header contains the response headers for every file. Callers must not modify it. The headers tell
+// the browser:
+//   - to run and load only the files of the UI;
+//   - never to show the UI in a frame;
+//   - to revalidate each file on every use, so that the UI always matches its server.
 var Header = http.Header{
 	"Content-Security-Policy": {"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"},

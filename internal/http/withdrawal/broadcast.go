@@ -49,10 +49,12 @@ func (w Withdrawal) applyTo(ctx context.Context, r *Registry) (undone, uncertain
 
 // announcement is the message that carries a withdrawal to the other servers.
 //
-// A broadcast returns only whether any server responded with true, so each withdrawal is sent
-// twice. The first message asks whether the request was withdrawn without leaving a hold. The
-// second asks whether it may have left one. Both can be true, because a client may have sent the
-// same request to several servers.
+// The sender needs two facts from those servers. A broadcast can return only one: whether any
+// server responded with true. Each withdrawal is therefore sent twice, with these questions:
+//   - Was the request withdrawn without leaving a hold?
+//   - May the request have left a hold?
+//
+// Both results can be true, because a client may have sent the same request to several servers.
 type announcement struct {
 	Withdrawal
 	// Uncertain is true in the message that asks whether the request may have left a hold. Servers

@@ -33,7 +33,8 @@ func (l *link) Announce(ctx context.Context, message []byte) bool {
 	return heard
 }
 
-// A client that gets no answer sends its request to another server. Nothing is left only if that is true of both attempts.
+// A client that gets no response resends its request to another server. The withdrawal succeeds
+// only if neither attempt can have left a hold.
 func TestRequestThatWasSentToTwoServersIsWithdrawn(t *testing.T) {
 	for name, test := range map[string]struct {
 		first     error // of the first attempt; nil if it was granted

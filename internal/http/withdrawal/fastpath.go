@@ -12,9 +12,10 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// Most lock requests complete immediately, and almost none of those are withdrawn. The fast path
-// makes withdrawal IDs nearly free for them. Such a request only increments a counter while it is
-// in flight, and its grant is appended to an unindexed buffer, which a withdrawal has to scan.
+// Most lock requests complete immediately, and very few of those are ever withdrawn. The fast path
+// makes registering such a request nearly free, and leaves the work to the rare withdrawal. While
+// the request is in flight, it only increments a counter. Its grant is then appended to a buffer
+// without an index, which a withdrawal has to scan.
 
 const (
 	// slots is the number of counters in fastPath.inFlight. A request on the fast path increments
@@ -48,8 +49,8 @@ type chunk struct {
 
 var seed = maphash.MakeSeed()
 
-// hashOf returns a hash of id that is unlikely to collide with another during the lifetime of the
-// process.
+// hashOf returns a hash of id. Two different IDs are unlikely to have the same hash during the
+// lifetime of the process.
 func hashOf(id ID) uint64 {
 	return maphash.String(seed, id.UID) ^ uint64(id.Request)
 }
@@ -107,9 +108,9 @@ func (r *Registry) EndFast(b *FastRequest, tokens []holdfast.Token, err error) e
 	return request.End(tokens, err)
 }
 
-// Promote turns b, a request from BeginFast that now has to wait in the queue, into a fully
-// registered Request, as if it had been passed to [Registry.Begin]. If the request has been
-// withdrawn since BeginFast, Promote calls the withdraw function immediately.
+// Promote moves b off the fast path because the request has to wait in the queue. The result is a
+// Request like the one that [Registry.Begin] returns. If the request has been withdrawn since
+// BeginFast, Promote calls the withdraw function immediately.
 func (r *Registry) Promote(b *FastRequest, withdraw func()) *Request {
 	defer r.fast.inFlight[b.hash%slots].Add(-1)
 	r.mu.Lock()
@@ -161,8 +162,8 @@ func decodeTokens(text []byte) (tokens []holdfast.Token) {
 }
 
 // add saves the tokens of a grant under the hash of its request ID, in case the request is
-// withdrawn later. The grant is kept for at least a minute (retention), or until about
-// maxFastGrantBytes of newer grants have been added, whichever comes first.
+// withdrawn later. The grant is normally kept for at least the retention period. It is dropped
+// earlier if about maxFastGrantBytes of newer grants are added.
 func (b *fastPath) add(hash uint64, tokens []holdfast.Token) {
 	size := grantHeader
 	for i := range tokens {

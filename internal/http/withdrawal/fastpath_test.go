@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
-// grantBriefly carries out a request that is answered at once.
+// grantBriefly simulates a request that is granted immediately.
 func grantBriefly(t *testing.T, r *Registry, id ID, tokens []holdfast.Token) error {
 	t.Helper()
 	b, err := r.BeginFast(id, holdfast.Keys(tokens[0].Key))

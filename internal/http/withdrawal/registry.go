@@ -1,14 +1,18 @@
-// Package withdrawal lets a client withdraw a lock request by an ID that it has chosen. A client
-// that abandons a request normally closes its connection, but a server behind a proxy may not
-// notice. Without a withdrawal, the request would stay queued, and its grant would reach no client.
+// Package withdrawal lets a client withdraw a lock request that it has abandoned. The client
+// identifies the request by an ID that it chose when it sent the request.
 //
-// Each server keeps a [Registry] of the requests with an ID that it has received. A proxy may route
+// A client normally abandons a request by closing its connection, but a server behind a proxy may
+// not notice. Without a withdrawal, the request would stay queued, and its grant would reach no
+// client.
+//
+// Each server keeps a [Registry] of the requests that it has received with an ID. A proxy may route
 // a withdrawal and its request to different servers, so a [Broadcaster] sends every withdrawal to
-// all of them.
+// all servers.
 //
-// Two kinds of abandoned requests need no withdrawal ID. A call on a stream can be cancelled on
-// that stream, and a store revokes a grant by itself if the request's context is cancelled before
-// the grant is returned.
+// No withdrawal is needed in two cases:
+//   - A call on an open stream can be cancelled on that stream.
+//   - If a request's context is cancelled before the store returns the grant, the store itself
+//     revokes the grant.
 package withdrawal
 
 import (
@@ -43,9 +47,11 @@ const (
 var ErrWithdrawn = &holdfast.Error{Code: holdfast.CodeCancelled, Message: "the request was withdrawn"}
 
 // ErrDisconnected is the cancellation cause for the context of a lock request whose client has
-// disconnected. With this cause, the store's error says whether the request may have left a hold
-// (see [holdfast.Error.OutcomeUnknown]), which a later withdrawal must report. A plain
-// context.Canceled would not carry that information.
+// disconnected.
+//
+// The client may withdraw the request later, and must then be told whether the request may have
+// left a hold. With ErrDisconnected as the cause, the store includes that information in its error;
+// see [holdfast.Error.OutcomeUnknown]. A plain context.Canceled could not carry it.
 var ErrDisconnected = &holdfast.Error{Code: holdfast.CodeCancelled, Message: "the client has disconnected"}
 
 // ID identifies a request. Request IDs are scoped to their owner, so different owners may use the
@@ -79,8 +85,8 @@ type record struct {
 	inFlight []*Request         // running requests, and running revocations of their grants
 	grants   [][]holdfast.Token // grants of completed requests that have not been revoked
 
-	// undone is true if a request with this ID was withdrawn or cancelled, or had its grant
-	// revoked, and is known to have left no key locked.
+	// undone is true if a request with this ID is known to have left no key locked after it was
+	// withdrawn, cancelled or revoked.
 	undone bool
 	// uncertain is true if a request with this ID has an unknown outcome, so that it may have left
 	// keys locked.
@@ -94,7 +100,8 @@ type record struct {
 	size    int
 }
 
-// Request is a registered lock request in flight. Its owner must call End exactly once.
+// Request is a registered lock request in flight. The code that registered it must call End exactly
+// once.
 type Request struct {
 	registry *Registry
 	record   *record
@@ -139,9 +146,10 @@ func (r *Registry) begin(rec *record, keys []holdfast.Ask, withdraw func()) *Req
 	return q
 }
 
-// End records the result of the request, and returns the error to send to the client. If the
-// request was withdrawn, End revokes any grant and returns ErrWithdrawn, marked as an unknown
-// outcome if a hold may remain.
+// End records the result of the request, and returns the error to send to the client.
+//
+// If the request was withdrawn, End revokes any grant and returns ErrWithdrawn. If a hold may
+// nevertheless remain, End marks that error as an unknown outcome.
 func (q *Request) End(tokens []holdfast.Token, err error) error {
 	r, rec := q.registry, q.record
 	r.mu.Lock()
@@ -165,8 +173,8 @@ func (q *Request) End(tokens []holdfast.Token, err error) error {
 		rec.grants = append(rec.grants, tokens)
 	}
 	rec.uncertain = rec.uncertain || !granted && !storeapi.HadNoEffect(err)
-	// If the request was cancelled before it had any effect, a later withdrawal can report success,
-	// because no key is locked and the client was never told otherwise.
+	// A request that was cancelled before it had any effect has locked no key, and its client has
+	// received no grant. Remember that, so that a later withdrawal can report success.
 	rec.undone = rec.undone || holdfast.ErrorCode(err) == holdfast.CodeCancelled && storeapi.HadNoEffect(err)
 	q.remove()
 	return err
@@ -275,8 +283,8 @@ func (r *Registry) RevokeUndelivered(g delivery.Grant) {
 		r.mu.Unlock()
 		return
 	}
-	// i is negative if the registry has already forgotten the grant, because of its age or to save
-	// memory. The grant must be revoked in that case too.
+	// If i is negative, the registry has already forgotten the grant, because of its age or to save
+	// memory. There is then nothing to delete, but the grant must still be revoked.
 	if i >= 0 {
 		rec.grants = slices.Delete(rec.grants, i, i+1)
 	}

@@ -100,7 +100,7 @@ func TestWaitingRequestIsWithdrawn(t *testing.T) {
 		var revoked revocations
 		r := New(revoked.revoke)
 		first, a := begin(t, r, request, "a")
-		second, b := begin(t, r, request, "a") // sent again before the first was answered
+		second, b := begin(t, r, request, "a") // a retry, sent before the first attempt got a response
 		for ctx, q := range map[context.Context]*Request{first: a, second: b} {
 			go func() {
 				<-ctx.Done()
@@ -141,7 +141,8 @@ func TestGrantAtTheMomentOfTheWithdrawalIsRevoked(t *testing.T) {
 	})
 }
 
-// The node of the request has lost the leader's answer: the client has to ask again.
+// The node that forwarded the request has lost the leader's response. The request may hold its
+// keys, so the withdrawal must not report success.
 func TestWithdrawnRequestWithUnknownOutcomeMayHoldItsKeys(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := New(nil)
@@ -158,7 +159,8 @@ func TestWithdrawnRequestWithUnknownOutcomeMayHoldItsKeys(t *testing.T) {
 	})
 }
 
-// Each grant is revoked at most once: the second time could end what another answer delivers.
+// Each grant is revoked at most once. A second revocation could end a hold that another response
+// delivers.
 func TestAnsweredGrantIsRevokedOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var revoked revocations
@@ -170,7 +172,7 @@ func TestAnsweredGrantIsRevokedOnce(t *testing.T) {
 			}
 		}
 		time.Sleep(retention - 1)
-		for range 2 { // the client has not received the first answer
+		for range 2 { // the client retries, because it missed the first response
 			if !withdraw(t, r, request) {
 				t.Error("the request has left something")
 			}

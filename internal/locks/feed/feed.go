@@ -97,7 +97,8 @@ func (f *Feed) add(e *holdfast.Event, now time.Time) {
 	f.next++
 }
 
-// addSegment starts a new segment, and drops the oldest one if Capacity events remain without it.
+// addSegment starts a new segment. It also drops the oldest segment, provided that the other
+// segments still hold Capacity events.
 func (f *Feed) addSegment() {
 	if len(f.segments) > Capacity/segmentSize {
 		f.segments[0] = nil
@@ -130,8 +131,9 @@ func (f *Feed) Reset() {
 // Close terminates all watchers with CodeUnavailable.
 func (f *Feed) Close() { f.closeOnce.Do(func() { close(f.closed) }) }
 
-// ExpectWatcher makes the feed retain upcoming events for a watcher that is about to start but does
-// not know its first ID yet.
+// ExpectWatcher makes the feed retain the next Capacity events, even if it has no watchers. Call it
+// when a watcher is about to start but the caller must first look up the ID to start from. The
+// watcher then misses none of the events that are published during the lookup.
 func (f *Feed) ExpectWatcher() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -2,9 +2,11 @@ package feed
 
 import "holdfast"
 
-// PublishFrom is like Publish for events that another process has numbered consecutively. The
-// caller passes the ID of events[0]. Events that the feed already has are skipped. If the IDs leave
-// a gap, watchers receive a gap event. A feed must not mix Publish and PublishFrom.
+// PublishFrom is like Publish, but for events whose IDs another process has assigned. The IDs must
+// be consecutive, starting with the ID first for events[0]. PublishFrom skips events that the feed
+// already has. If events are missing before events[0], watchers receive a gap event.
+//
+// A feed must not mix Publish and PublishFrom.
 func (f *Feed) PublishFrom(first uint64, events []holdfast.Event) {
 	f.mu.Lock()
 	if first > f.next || f.interrupted {

@@ -12,15 +12,18 @@ type group struct {
 	filter filter
 	size   int
 	woken  chan struct{} // closed at the first matching event; no watcher joins after that
-	// after is the ID just before the event that woke the group. The watchers can skip all events
-	// up to this ID, because none of them matched. It is zero if a gap woke the group.
+	// after is the ID of the last event before the one that woke the group. No event up to this ID
+	// matched the filter while the group waited, so the watchers can skip those events. It is zero
+	// if a gap woke the group.
 	after uint64
 }
 
-// shape classifies a filter by the length of its prefix in bytes, and by whether it has a uid.
-// Among all filters with the same shape, only one can match a given event, and it can be
-// constructed from the event's key and uid. Publishing an event therefore takes one map lookup per
-// shape, instead of one comparison per filter.
+// shape lets the feed find the filters that match an event without testing every filter. A filter's
+// shape is the length of its prefix in bytes, and whether it has a uid.
+//
+// For each shape, only one filter can match a given event. For example, with a prefix length of 2
+// and no uid, the key "a/b" matches only the prefix "a/". Publishing an event therefore takes one
+// map lookup per shape.
 type shape struct {
 	prefix int
 	uid    bool

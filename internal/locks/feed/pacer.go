@@ -13,8 +13,9 @@ const (
 
 // pacer limits the rate at which watchers wake.
 type pacer struct {
-	// Each wake-up moves allowed forward by wakeInterval. Watchers must pause while it is more than
-	// wakeBurst ahead of the current time.
+	// allowed tracks how much of the permitted rate has been used. Each wake-up moves it forward by
+	// wakeInterval, so it runs ahead of the current time when wake-ups are too frequent. Watchers
+	// must pause while it is more than wakeBurst ahead.
 	allowed time.Time
 
 	segments int           // the number of segments added to the feed

@@ -22,8 +22,9 @@ type watcher struct {
 	after  uint64          // the ID of the last event read
 	reset  <-chan struct{} // value of Feed.reset when the watcher started
 
-	// These two fields measure how often events match the filter; see rareMatchRatio. The from
-	// field is the ID of the last event that the watcher had read when it last waited.
+	// These two fields measure how often events match the filter; see rareMatchRatio. Both are
+	// reset each time the watcher waits. The from field saves the value that w.after had at that
+	// time.
 	from    uint64
 	matches uint64 // number of matching events since the watcher last waited
 }
@@ -78,13 +79,17 @@ func (w *watcher) read() (events []holdfast.Event, gap holdfast.Event) {
 	return events, gap
 }
 
-// rareMatchRatio decides whether a watcher's wake-ups are rate limited. If fewer than one in this
-// many events matches its filter, the watcher is woken for every match. That is cheaper than
-// pausing the watcher, because after a pause it must filter all events that it missed.
+// rareMatchRatio exempts watchers with rare matches from the rate limit on wake-ups. A watcher is
+// exempt if fewer than one in this many events matches its filter. Waking such a watcher for each
+// match is cheaper than pausing it, because a paused watcher must afterwards filter every event
+// that was published during the pause.
 const rareMatchRatio = 1024
 
-// wait blocks until a matching event may be available or the watcher must stop. If matches are
-// frequent and the pacer's rate is exceeded, it pauses instead, so that events accumulate.
+// wait blocks until a matching event may be available or the watcher must stop.
+//
+// Normally the next matching event wakes the watcher. If the watcher has frequent matches and the
+// feed's wake-ups exceed the pacer's rate, wait sleeps for a while instead. Events accumulate
+// during the pause, and the watcher then reads them in one batch.
 func (w *watcher) wait(ctx context.Context) error {
 	f := w.feed
 	often := w.matches*rareMatchRatio > w.after-w.from

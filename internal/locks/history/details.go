@@ -43,8 +43,11 @@ func (d *details) addTo(p *table.HistoryRecord) {
 }
 
 // mergeDetails converts records from an older file format. Files written up to commit 6b439c89
-// store the details apart from the records, with three zeros for a record that has none.
-// mergeDetails returns the records with their details inserted, or false if the two do not match.
+// store the details of a key's records in a separate list. That list has one entry per record,
+// which is three zeros if the record has no details.
+//
+// mergeDetails inserts each entry into its record. It returns false if the entries do not match the
+// records.
 func mergeDetails(plain, details []byte) (records []byte, ok bool) {
 	records = make([]byte, 0, len(plain)+len(details))
 	for len(plain) > 0 {

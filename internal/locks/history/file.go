@@ -49,11 +49,11 @@ var ErrDamaged = errors.New("the history is damaged")
 // flushSize is the number of buffered bytes at which Save writes to its output.
 const flushSize = 64 << 10
 
-// Save starts saving the history, and returns a function that finishes the work by writing the file
-// to w. now is the time of the last command.
+// Save starts saving the history. It returns a function, finish, that completes the work by writing
+// the file to w. now is the time of the last command.
 //
-// The returned function may run while records are being added. Its applied argument must return the
-// index of the last command that has been applied at the time of the call.
+// finish may run while records are being added. After writing all keys, it calls applied to learn
+// which commands ran in the meantime. applied must return the index of the latest applied command.
 func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64) error) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -86,9 +86,9 @@ func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64
 			}
 		})
 		m.lock()
-		// Read m.since and the groups only now, after all keys have been written. A key that was
-		// evicted in the meantime may be missing from the file. Its eviction advanced either
-		// m.since or the dropped time of its group, so the file still shows that records were lost.
+		// A key may have been evicted while the keys were being written, and may be missing from
+		// the file. The file must then show that records were lost. An eviction records the loss in
+		// m.since or in the dropped field of the key's group, so read those values only now.
 		since := m.since
 		for _, g := range m.groups {
 			b = appendPart(b, partGroup, func(b []byte) []byte { return binary.AppendUvarint(appendText(b, g.prefix), uint64(g.dropped)) })
@@ -196,8 +196,8 @@ func (m *Memory) readHead(in *reader) {
 	if len(in.rest) > 0 {
 		m.deadlocks.dropped = in.time()
 	} else if len(m.deadlocks.records) > 0 {
-		// This older file format does not say whether deadlocks were dropped, so assume that any
-		// before the oldest record were.
+		// This older file format does not say whether any deadlock records were dropped. Assume
+		// that the list is complete only from its oldest record on.
 		m.deadlocks.dropped = endOf(m.deadlocks.records)
 	}
 }

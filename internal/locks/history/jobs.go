@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// CurrentHold converts a hold that has not ended.
+// CurrentHold converts the record of a hold that has not ended to a PastHold.
 func CurrentHold(p *table.HistoryRecord) holdfast.PastHold { return pastHold(p, 0) }
 
 // EachHold yields the ended holds on the keys for which match returns true. The pointer is valid
@@ -62,8 +62,8 @@ func eachHold(key string, records []byte, hold *holdfast.PastHold, yield func(*h
 // Jobs summarizes the job runs in the history, together with the holds that the current function
 // yields. req must be normalized.
 //
-// Ended holds with a fencing token above maxVersion are ignored. If the current holds come from a
-// snapshot, this keeps the history consistent with that snapshot.
+// Jobs ignores ended holds whose fencing token is above maxVersion. If the current holds come from
+// a snapshot, the caller can use maxVersion to exclude holds that were granted after the snapshot.
 func (m *Memory) Jobs(req holdfast.JobsRequest, visible func(key string) bool, current jobs.Scan, maxVersion uint64, now time.Time) holdfast.Jobs {
 	var since time.Time
 	scan := func(match func(key string) bool, yield func(*holdfast.PastHold)) {

@@ -37,8 +37,9 @@ type Memory struct {
 	created int64 // when the memory was created
 	begun   bool  // Add has initialized the since field; only Add uses this flag, so it needs no mutex
 
-	// New records are buffered here until [Memory.lock] moves them to the logs of their keys. The
-	// logs are usually not in the CPU cache, so updating many in a row is faster.
+	// These two fields buffer new records until [Memory.lock] moves them to the logs of their keys.
+	// A log is usually not in the CPU cache, and updating many logs in one batch is faster than
+	// updating one per command.
 	recent        []recentRecord
 	recentRecords []byte
 
@@ -53,8 +54,8 @@ type Memory struct {
 type fileCoverage struct {
 	time int64 // no command in the file is later than this
 	// partialUpTo is the index of the last command that was applied while the file was being
-	// written. The file is written key by key, so it may contain only some records of the commands
-	// that were applied during that time.
+	// written. The file is written key by key, while commands continue. For a command from that
+	// period, the file may therefore have the records of some keys and lack those of others.
 	partialUpTo uint64
 }
 
@@ -116,11 +117,12 @@ func Prefix(key string) string { return key[:strings.IndexAny(key, "/:")+1] }
 // Enabled reports whether the memory records anything.
 func (m *Memory) Enabled() bool { return m.limit > 0 }
 
-// ContinueAfter tells the history to continue after the command with the given index, as is needed
-// when a snapshot is loaded. now is the time of that command, or zero if unknown.
+// ContinueAfter must be called when a snapshot is loaded, because the history does not see the
+// commands that the snapshot replaces. index is the index of the snapshot's last command. now is
+// the time of that command, or zero if unknown.
 //
-// If the history has not recorded all commands up to that index, it has a gap. It then reports
-// itself as complete only from that command's time on.
+// If the history has not recorded all commands up to index, it has a gap. It then claims to be
+// complete only from the time of that command onward.
 func (m *Memory) ContinueAfter(index uint64, now int64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -131,8 +133,8 @@ func (m *Memory) ContinueAfter(index uint64, now int64) {
 	m.since, m.waits.since = now, now
 }
 
-// TimeOrStart returns millis if it is not zero. Zero stands for an unknown time, and is replaced by
-// the time at which the history starts.
+// TimeOrStart returns millis, unless millis is zero, which stands for an unknown time. For zero, it
+// returns the time since which the history is complete.
 func (m *Memory) TimeOrStart(millis int64) int64 {
 	if millis != 0 {
 		return millis
@@ -344,8 +346,8 @@ func (m *Memory) addDeadlock(now int64, cycle []holdfast.Link) {
 
 // deadlocksSince returns the time after which no deadlock is missing from the history.
 //
-// It uses m.waits.since as the time at which recording started. m.since would be too late, because
-// it also advances when keys are evicted, and evicting a key removes no deadlocks.
+// It takes the start of recording from m.waits.since, not from m.since. Evicting keys advances
+// m.since, although it removes no deadlocks.
 func (m *Memory) deadlocksSince() int64 {
 	return max(cmp.Or(m.waits.since, m.created), m.deadlocks.dropped)
 }

@@ -62,7 +62,8 @@ func SortTime(h *holdfast.PastHold) int64 {
 }
 
 // CursorAfter returns a value for HistoryRequest.After that skips all entries whose [SortTime] is
-// sortTime or later. Unlike History.Next, this cursor is valid on all servers that share a Redis.
+// sortTime or later. The cursor is valid on every server that uses the same Redis backend, which is
+// not true of History.Next.
 func CursorAfter(sortTime int64) string { return sortKey{time: sortTime}.String() }
 
 // NewPage validates req and returns an empty page for it. The page includes only keys for which
@@ -210,9 +211,9 @@ func (p *Page) add(at sortKey, r record) {
 	}
 }
 
-// prune sorts the entries and keeps one more than the limit, which shows whether another page
-// follows. It also removes duplicates, which appear if a key's log is evicted and recreated during
-// the read.
+// prune sorts the entries and discards those that do not fit on the page. It keeps one extra entry,
+// whose presence shows that another page follows. It also removes duplicates, which appear if a
+// key's log is evicted and recreated during the read.
 func (p *Page) prune() {
 	slices.SortFunc(p.found, func(a, b entry) int { return compare(a.sortKey, b.sortKey) })
 	p.found = slices.CompactFunc(p.found, func(a, b entry) bool { return a.sortKey == b.sortKey })
@@ -234,9 +235,10 @@ func (p *Page) result(since int64) holdfast.History {
 		p.found = p.found[:p.req.Limit]
 		h.Next = p.found[p.req.Limit-1].String()
 	}
-	// The same hold can appear in several entries, some of which are outdated. To let the next loop
-	// skip those, first collect the holds whose state is certain: current holds, and holds whose
-	// end was observed. For each of them, remember whether it has ended and when it began.
+	// The same hold can appear in several entries, and the second loop below must skip the outdated
+	// ones. The first loop prepares for that by collecting the reliable entries: current holds, and
+	// holds whose end was observed. For each of these holds, it records whether the hold has ended
+	// and when it began.
 	ended := map[holdfast.Released]bool{}
 	began := map[holdfast.Released]int64{}
 	for i := range p.found {
@@ -260,11 +262,12 @@ func (p *Page) result(since int64) holdfast.History {
 			// being built, and another entry describes its end.
 		case past.End == holdfast.EndUnknown && known:
 			// Skip this record, which has an unknown end. This server wrote it when the hold seemed
-			// to have expired, but another server that uses the same Redis had extended the hold.
+			// to have expired. In fact another server had extended the hold in Redis, and a more
+			// reliable entry describes the hold.
 		case past.End == holdfast.EndUpgraded && known && began[idOf(past)] < e.end:
 			// Skip this record, which says that a shared hold ended by being upgraded. The upgrade
-			// was later revoked and Redis restored the shared hold with its original start time, so
-			// another entry covers the whole hold.
+			// was revoked later, and Redis restored the shared hold with its original start time.
+			// Another entry therefore covers the whole lifetime of the hold.
 		default:
 			h.Holds = append(h.Holds, pastHold(past, e.end))
 		}

@@ -40,8 +40,8 @@ func (m *Memory) Read(p *Page) holdfast.History {
 }
 
 // completeSinceForPrefix returns the time after which the history of the keys under prefix is
-// complete. It considers only keys that were evicted entirely. Keys that are still in the memory
-// may have lost records after that time.
+// complete, as far as evicted keys are concerned. A key that is still in the memory may have lost
+// newer records, so the caller must also check each keyLog.dropped.
 func (m *Memory) completeSinceForPrefix(prefix string) (last int64) {
 	m.lock()
 	defer m.mu.Unlock()

@@ -11,9 +11,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Recorder builds a history from the operations that pass through this process. It serves a store
-// without a local lock table, such as the Redis store, where other processes can change the same
-// locks unobserved. It is safe for concurrent use.
+// Recorder builds a history from the operations that pass through this process. It is for stores
+// without a local lock table, such as the Redis store. Other processes can change the same locks,
+// and the Recorder may not learn of their changes. It is safe for concurrent use.
 type Recorder struct {
 	*Memory
 	clock func() Timestamp
@@ -22,8 +22,9 @@ type Recorder struct {
 	mu      sync.Mutex
 	applied uint64
 	offset  int64 // Timestamp.Offset after the last clock step
-	// steppedAt is when the wall clock last jumped, in Unix milliseconds. It is the reading just
-	// before the jump or just after it, whichever is later.
+	// steppedAt is when the wall clock last jumped, in Unix milliseconds. The clock has two
+	// readings for that moment, one before the jump and one after, and steppedAt is the greater of
+	// the two.
 	steppedAt int64
 	held      map[holdfast.Released]*heldLock
 	scans     uint64 // number of calls of BeginScan
@@ -45,8 +46,8 @@ type heldLock struct {
 	table.HistoryRecord        // here, its Since field is a monotonic time (Timestamp.Monotonic)
 	expires             int64  // monotonic deadline; another process may have extended it
 	lastScan            uint64 // value of Recorder.scans when the store last reported the hold
-	// missingAt is the monotonic time at which a scan found the hold gone although no end had been
-	// reported. It is zero if that has not happened.
+	// missingAt is the monotonic time at which a scan first failed to find the hold in the store,
+	// although its end had not been reported. It is zero if the hold is not missing.
 	missingAt int64
 }
 
@@ -59,9 +60,11 @@ type Ended struct {
 	Hold *table.HistoryRecord
 }
 
-// earlyEnd remembers that another process released a hold that the Recorder does not know. The hold
-// may still turn out to have been granted through this process. The grant and the notification of
-// the release arrive on different connections, so the notification can come first.
+// earlyEnd remembers that another process has released a hold that the Recorder does not know yet.
+//
+// The hold may nevertheless have been granted through this process. The store sends the grant and
+// the notification of the release on different connections, so the notification can arrive first.
+// When the grant arrives, Locked finds the earlyEnd and records the end of the hold.
 type earlyEnd struct {
 	Ended
 	end    holdfast.End
@@ -71,7 +74,8 @@ type earlyEnd struct {
 
 const minSweep = 1024
 
-// sweepMargin is how long after a hold's deadline its end may still be reported, in milliseconds.
+// sweepMargin is how long after a hold's deadline the Recorder still waits for a report of the
+// hold's end, in milliseconds.
 const sweepMargin = 5000
 
 // NewRecorder returns an empty recorder that reads the time from clock. limit is a size in bytes,
@@ -84,8 +88,8 @@ func NewRecorder(limit int, clock func() Timestamp) *Recorder {
 	}
 }
 
-// minClockStep is the smallest change of Timestamp.Offset, in milliseconds, that counts as a clock
-// step. The offset is only an estimate.
+// minClockStep is the threshold above which a change of Timestamp.Offset counts as a jump of the
+// wall clock, in milliseconds. Smaller changes are ignored, because the offset is only an estimate.
 const minClockStep = 100
 
 // now reads the clock and handles any clock step. The caller must hold mu.
@@ -216,10 +220,13 @@ func (c *Recorder) BeginScan() uint64 {
 // Read adds the matching records to p and returns the page.
 //
 // Read can also detect holds that have vanished from the store, for example because the store lost
-// its data. To enable this, call [Recorder.BeginScan], pass every current hold that p selects to
-// [Recorder.Observe], and pass the number from BeginScan as scan. A hold that the Recorder tracks
-// but that was not observed is then reported with an unknown end. Without such a complete scan, the
-// scan argument must be zero.
+// its data. To enable this, the caller scans the store first:
+//  1. Call [Recorder.BeginScan].
+//  2. Pass every current hold that matches p to [Recorder.Observe].
+//  3. Call Read with the result of BeginScan as the scan argument.
+//
+// Read then reports an unknown end for each hold that the Recorder tracks but that was not
+// observed. If the caller has not observed all matching holds, the scan argument must be zero.
 func (c *Recorder) Read(p *Page, scan uint64) holdfast.History {
 	c.mu.Lock()
 	now := c.now()
@@ -288,8 +295,8 @@ func (c *Recorder) Ended(ended []Ended, end holdfast.End, reason, by string) {
 }
 
 // EndedElsewhere records that another process has released a hold. It writes a record only if the
-// hold was granted through this process. If the Recorder does not know the hold, it remembers the
-// release for a while, because the grant may still be reported; see earlyEnd.
+// hold was granted through this process. The Recorder may not have learned of that grant yet, so it
+// remembers the release of an unknown hold for a while; see earlyEnd.
 func (c *Recorder) EndedElsewhere(ended Ended, end holdfast.End, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -369,8 +376,9 @@ func (c *Recorder) Observe(p *table.HistoryRecord, age, exp time.Duration) {
 	p.Since = now.Time() - age.Milliseconds()
 	granted := int64(p.Version / 1000)
 	if granted <= now.Time() {
-		// An upgraded hold begins at its upgrade, but age also includes the time for which it was
-		// shared. The version gives the time of the upgrade, so use it as a lower bound.
+		// If the hold was upgraded from shared to exclusive, the history shows it as beginning at
+		// the upgrade. The age from the store also includes the time before the upgrade, so p.Since
+		// may be too early. Correct it with the time that the version encodes.
 		p.Since = max(p.Since, granted)
 	}
 	p.TwoClocks = granted > now.Time() || p.Since < c.steppedAt

@@ -65,8 +65,9 @@ func (w *waits) add(key string, now, waited int64) {
 }
 
 // dropShorter tries to make room for a new prefix when the hour already has the maximum number of
-// prefixes. It removes the prefix with the shortest total wait, provided that this total is less
-// than waited, the wait of the new prefix. It reports whether it removed a prefix.
+// prefixes. The argument is the wait time of the new prefix. dropShorter removes the prefix with
+// the shortest total wait, but only if that total is less than the argument. It reports whether it
+// removed a prefix.
 func (h *hour) dropShorter(waited int64) bool {
 	shortest := ""
 	for prefix, t := range h.prefixes {

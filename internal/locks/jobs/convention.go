@@ -25,12 +25,12 @@ const (
 	noteSeparator    = ": "
 )
 
-// NoteTTL is the TTL of the lock request with which a job run records its outcome. The run sends
-// this request for the key that it already holds, in order to replace the lock's note.
+// NoteTTL is the TTL of the lock request with which a job run records its outcome. The run stores
+// the outcome in the note of its lock, and it replaces the note by locking the same key again.
 //
-// The short TTL normally has no effect, because locking a held key never shortens the lease. If the
-// run's lock has just ended, however, the request creates a new hold. Holds with this TTL are
-// ignored, so that the new hold is not counted as another run.
+// The short TTL normally has no effect, because locking a held key never shortens the lease. But if
+// the run's lock has just ended, the request creates a new hold, which would look like another run.
+// This package recognizes such a hold by its TTL and ignores it.
 const NoteTTL = time.Millisecond
 
 // NoteTimeout limits how long a run waits for the server to record its outcome.

@@ -88,9 +88,9 @@ func (c *Counter) Granted(key string, version uint64, at time.Time, count bool) 
 // Ended tells the counter about a hold that has ended. The hold is counted if it is a failed,
 // skipped or lost run.
 //
-// A run that seems lost may have succeeded before its lock ended. To check that, Ended calls
-// markVersion with KEY/done. The function must return the fencing token of the current hold on that
-// key, or zero if the key is free.
+// A run whose lock expired or was force-released looks lost, but it may have succeeded first by
+// locking KEY/done. To check for that, Ended calls markVersion with the key KEY/done. markVersion
+// must return the fencing token of the current hold on that key, or zero if the key is free.
 func (c *Counter) Ended(hold *holdfast.Hold, end holdfast.End, markVersion func(key string) uint64) {
 	if !slices.ContainsFunc(c.all(), func(stats *Stats) bool { return strings.HasPrefix(hold.Key, stats.Prefix) }) {
 		return

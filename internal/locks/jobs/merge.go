@@ -49,9 +49,10 @@ func Merge(summaries []holdfast.Jobs, limit int) holdfast.Jobs {
 	return merged
 }
 
-// laterRun returns the more recent of two runs, except that it prefers any other run to a skipped
-// one. If a and b describe the same run, it returns the more detailed description. Either may be
-// nil.
+// laterRun returns the more recent of two runs, either of which may be nil. There are two special
+// cases:
+//   - If exactly one of the runs was skipped, it returns the other run.
+//   - If a and b describe the same run, it returns the more detailed description.
 func laterRun(a, b *holdfast.JobRun) *holdfast.JobRun {
 	switch {
 	case a == nil || b == nil:
@@ -73,11 +74,11 @@ func laterRun(a, b *holdfast.JobRun) *holdfast.JobRun {
 }
 
 // isSameRun reports whether a and b, which come from two servers, describe the same run. Normally
-// they do if their keys and fencing tokens are equal.
+// that is the case if their keys and fencing tokens are equal.
 //
-// One server may have seen only the KEY/done hold that recorded the run's success. It then reports
-// that hold's fencing token instead of the run's, and no start time. In that case the runs are
-// matched by their end times, which must be less than a second apart.
+// For a successful run, one of the servers may have seen only the hold on KEY/done, and not the
+// run's own lock. That server reports the fencing token of KEY/done, and no start time. isSameRun
+// then compares the end times instead, which must be less than a second apart.
 func isSameRun(a, b *holdfast.JobRun) bool {
 	bothSucceeded := a.Outcome == holdfast.JobSucceeded && b.Outcome == holdfast.JobSucceeded
 	sameSuccess := bothSucceeded && a.From.IsZero() != b.From.IsZero() && a.Until.Sub(b.Until).Abs() < time.Second

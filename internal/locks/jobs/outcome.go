@@ -13,11 +13,12 @@ func mayBeRun(h *holdfast.PastHold) bool {
 	return !isMark && h.Mode == holdfast.Exclusive && h.End != holdfast.EndUndelivered && h.Exp != NoteTTL
 }
 
-// ownOutcome returns the outcome of a job run as far as the run's own lock, h, shows it. It returns
-// "" if h is not recognized as a run.
+// ownOutcome determines the outcome of a job run from the run's own lock, h, alone. It returns ""
+// if h is not recognized as a run.
 //
-// JobFailed and JobSkipped are final. Any other result is provisional, because a run records its
-// success by locking a separate key, KEY/done, which ownOutcome does not examine.
+// A result of JobFailed or JobSkipped is final. With any other result, the run may in fact have
+// succeeded. Success is recorded by a lock on a separate key, KEY/done, which ownOutcome does not
+// examine.
 func ownOutcome(h *holdfast.PastHold) (outcome holdfast.JobOutcome, failure string) {
 	if !mayBeRun(h) {
 		return "", ""
@@ -43,17 +44,19 @@ func dependsOnMark(h *holdfast.PastHold) bool {
 	return noted == "" && mayBeRun(h)
 }
 
-// isValidMark reports whether a hold on KEY/done can be used as the record of a success. It cannot
-// if its grant was revoked, or if the time of its grant is unknown. The time is unknown if a server
-// with the Redis backend saw only the end of the hold.
+// isValidMark reports whether mark, a hold on KEY/done, can serve as the record of a success. It
+// returns false in two cases:
+//   - The grant was revoked.
+//   - The time of the grant is unknown. With the Redis backend, this happens if the server saw
+//     only the end of the hold.
 func isValidMark(mark *holdfast.PastHold) bool {
 	onlyEndKnown := mark.End != "" && mark.Exp == 0 && mark.From.Equal(mark.Until)
 	return mark.End != holdfast.EndUndelivered && !onlyEndKnown
 }
 
-// createdMark reports whether the job run h created mark, which is a hold on KEY/done and records a
-// success. It assumes so if mark was locked by the same machine while h was held. To tell whether h
-// was held at that moment, it prefers fencing tokens to timestamps, because clocks can be wrong.
+// createdMark reports whether the job run h recorded its success with mark, a hold on KEY/done. It
+// returns true if the same machine locked KEY/done while the run held its own lock. Clocks can be
+// wrong, so createdMark orders the two holds by their fencing tokens where possible.
 func createdMark(h, mark *holdfast.PastHold) bool {
 	switch {
 	case mark.Version <= h.Version:

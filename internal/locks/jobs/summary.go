@@ -133,9 +133,9 @@ func collect(scan Scan, match func(key string) bool) []*latest {
 	return all
 }
 
-// outcome returns the outcome of the job's last run. The last run succeeded if the newest done mark
-// (a hold on KEY/done) has a higher fencing token than the newest run. This comparison does not
-// need l.success, so outcome can be called before resolve.
+// outcome returns the outcome of the job's last run. A run that succeeds locks KEY/done after its
+// own key, so l.mark then has a higher fencing token than l.run. outcome does not use l.success, so
+// it can be called before resolve.
 func (l *latest) outcome() holdfast.JobOutcome {
 	switch {
 	case l.mark != nil && (l.run == nil || l.mark.Version > l.run.Version):
@@ -146,12 +146,12 @@ func (l *latest) outcome() holdfast.JobOutcome {
 	return holdfast.JobSkipped
 }
 
-// resolve finds each job's last successful run, which is the run that created the newest hold on
-// KEY/done. It is the second of the two scans that Summarize performs.
+// resolve performs the second of Summarize's two scans. For each job, it finds the last successful
+// run and stores it in the success field. That is the run that created the newest hold on KEY/done.
 //
-// It also clears a job's lost field if the run stored there in fact succeeded. A successful run can
-// look lost: if its lock must be held for a minimum time, the run lets the lock expire instead of
-// unlocking it.
+// resolve also clears a job's lost field if the run stored there in fact succeeded. A run that must
+// keep its lock for a minimum time lets the lock expire instead of unlocking it. Such a run looks
+// lost even after a success.
 func resolve(scan Scan, all []*latest, visible func(key string) bool) {
 	byKey := make(map[string]*latest)
 	for _, job := range all {

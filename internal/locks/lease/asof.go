@@ -2,22 +2,25 @@ package lease
 
 import "math/rand/v2"
 
-// firstRenewal returns a random starting point for numbering renewals, so that two clocks are
-// unlikely to use the same numbers. The result has as many digits as a fencing token. It leaves
-// room for 2^51 renewals below 2^53, the limit for exact JSON numbers.
+// firstRenewal returns the number from which a new Clock counts its renewals. The number is random,
+// so that two clocks are unlikely to use the same numbers; see IsCurrent. It has as many digits as
+// a fencing token. It also leaves room for 2^51 renewals before the count reaches 2^53, above which
+// JSON numbers are not exact.
 func firstRenewal() uint64 { return 1<<52 + rand.Uint64N(1<<51) }
 
-// AsOf returns the number of the latest renewal of any hold. The number serves as a logical
-// timestamp for [Clock.IsCurrent] and [Clock.EndUnlessRenewed].
+// AsOf returns a logical timestamp for the current moment. A caller can later pass it to
+// [Clock.EndUnlessRenewed] to end a hold only if the hold has not been renewed in the meantime. The
+// clock numbers the renewals of all holds consecutively, and the timestamp is the number of the
+// latest renewal.
 func (c *Clock) AsOf() uint64 { return c.renewals }
 
 // IsCurrent reports whether asOf came from this clock's AsOf. A value from another leader's clock
 // says nothing about which holds have been renewed since.
 func (c *Clock) IsCurrent(asOf uint64) bool { return c.firstRenewal <= asOf && asOf <= c.renewals }
 
-// EndUnlessRenewed reports whether uid's hold on key exists and has not been renewed since asOf. If
-// so, it marks the end of the hold as pending (see [Clock.EndPending]), and the caller must propose
-// the command that ends it.
+// EndUnlessRenewed reports whether uid's hold on key exists and has not been renewed since asOf, a
+// result of [Clock.AsOf]. If it returns true, the caller must propose a command that ends the hold.
+// [Clock.EndPending] returns true for the hold from then on, until the hold is renewed or ends.
 func (c *Clock) EndUnlessRenewed(key, uid string, asOf uint64) bool {
 	_, l := c.find(holdID{key, uid})
 	if l == nil || l.renewal > asOf {

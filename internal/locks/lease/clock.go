@@ -1,7 +1,7 @@
-// Package lease implements the lease clock, which tracks the TTL of every hold (rule 7). A hold
-// expires when its TTL has elapsed since it was granted or last renewed. Time is measured with this
-// process's monotonic clock, so changing the wall clock has no effect. Unlike an etcd lease, each
-// lease covers exactly one hold.
+// Package lease implements the lease clock, which tracks the TTL of every hold (rule 7 in
+// internal/README.md). A hold expires when its TTL has elapsed since it was granted or last
+// renewed. Time is measured with this process's monotonic clock, so changing the wall clock has no
+// effect. Unlike an etcd lease, each lease covers exactly one hold.
 package lease
 
 import (
@@ -20,8 +20,9 @@ import (
 // Deadlines are whole milliseconds. Start times are rounded up, and a hold expires only after its
 // last millisecond has passed, so rounding never shortens a TTL.
 //
-// The clock also counts the responses that deliver each hold to its owner, so that an undelivered
-// grant is revoked (rule 9) only if no other response delivers the same hold.
+// The clock also decides whether a hold is revoked when a response is lost (rule 9). Several
+// responses can contain the same hold, for example after a retry. The clock counts them, and the
+// hold is revoked only if all of them are lost.
 type Clock struct {
 	// OnEnd, if not nil, is called for every hold that the clock removes. held is how long the hold
 	// lasted, in whole milliseconds.
@@ -55,9 +56,9 @@ type lease struct {
 	index     int    // position in Clock.queue
 	status
 
-	// shared is the shared hold that an upgrade replaced, which is restored if the upgrade is
-	// revoked. It is nil if the hold is not an upgrade, or if an earlier leader granted the
-	// upgrade.
+	// shared is set if the hold was upgraded from shared to exclusive. It describes the original
+	// shared hold, which is restored if the upgrade is revoked. It is nil if an earlier leader
+	// granted the upgrade.
 	shared *sharedHold
 }
 
@@ -77,8 +78,9 @@ type status struct {
 	// reports such a hold as undelivered.
 	presumedDelivered bool
 
-	// endPending is set while a command that ends the hold may be in flight. A renewal must then go
-	// through the log, which decides the order of the two commands.
+	// endPending is set while a command that ends the hold may be in flight. A renewal must then be
+	// proposed as a command too, instead of only updating the clock. The log then decides which of
+	// the two commands comes first.
 	endPending bool
 }
 
@@ -131,11 +133,12 @@ func (c *Clock) Apply(now time.Time, events []holdfast.Event) {
 // renew starts or restarts the TTL of a hold at the given time. Normally it never moves the
 // deadline earlier.
 //
-// The exception is when an upgrade from shared to exclusive is revoked. renew is then called with
-// the lower version of the restored shared hold, and sets the deadline from that hold's TTL alone.
-// It must not keep a later deadline from the upgrade, because the table no longer stores the
-// upgrade's TTL and a new leader could not honor it. If the owner never received the shared hold,
-// or has since unlocked it, the restored hold expires immediately.
+// The exception is a revoked upgrade. When an upgrade from shared to exclusive is revoked, the
+// table restores the shared hold, and renew is called with that hold's lower version. renew then
+// discards the upgrade's deadline and uses only the TTL of the shared hold. The table no longer
+// stores the upgrade's TTL, so a new leader could not honor the old deadline.
+//
+// The restored hold expires immediately if the owner never received it, or has unlocked it since.
 func (c *Clock) renew(now int64, key, uid string, version uint64, exp time.Duration) {
 	id := holdID{key, uid}
 	hash, l := c.find(id)
@@ -216,19 +219,21 @@ func (c *Clock) Deliver(uid string, tokens []holdfast.Token) (until time.Time) {
 	return c.start.Add(millis(first))
 }
 
-// Reserve is like Deliver for a response that is kept for a client that may never reconnect.
+// Reserve is like Deliver, but for a response that cannot be sent yet because its client is
+// disconnected. The response is kept for the client, which may never reconnect to receive it.
 func (c *Clock) Reserve(uid string, tokens []holdfast.Token) (until time.Time) {
 	c.eachLease(uid, tokens, func(_ *lease, s *status) { s.reserved = true })
 	return c.Deliver(uid, tokens)
 }
 
-// Undelivered records that a response announced with Deliver could not be sent. It returns the
-// tokens that the owner does not receive in any other response, which the caller must revoke. It
-// also returns the result to report once they are revoked.
+// Undelivered records that a response could not be sent after Deliver was called for it. It returns
+// the tokens that the caller must revoke, which are those that no other response delivers to the
+// owner. It also returns the result that the caller should report after revoking them.
 //
-// The result is RevokeUnknown if a hold is kept although its owner may not know about it. A hold is
-// kept in this way if an earlier leader may have delivered it, or if another response with the hold
-// is waiting for the client to reconnect.
+// The result is RevokeUnknown if a hold is not revoked although its owner may not know about it.
+// This happens in two cases:
+//   - An earlier leader may have delivered the hold.
+//   - Another response contains the hold, but is waiting for its client to reconnect.
 func (c *Clock) Undelivered(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, result storeapi.RevokeResult) {
 	result = storeapi.Revoked
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
@@ -270,8 +275,9 @@ func (c *Clock) Unlocked(uid string, tokens []holdfast.Token) {
 	})
 }
 
-// eachLease calls the given function with the lease and the status of each token. A token may name
-// a current hold, or the shared hold that an upgrade replaced. Other tokens are skipped.
+// eachLease calls the given function for each token, passing the hold's lease and the status of the
+// token's version. It skips a token unless the token names a current hold, or the shared hold that
+// a current hold was upgraded from.
 func (c *Clock) eachLease(uid string, tokens []holdfast.Token, do func(*lease, *status)) {
 	for _, token := range tokens {
 		if _, l := c.find(holdID{token.Key, uid}); l != nil {

@@ -133,7 +133,7 @@ func TestOnlyUndeliveredHoldsAreRevoked(t *testing.T) {
 		c.Deliver("a", tokens(1))
 		c.Deliver("a", tokens(1))
 		c.Apply(time.Now(), extended("x", "a", 1, time.Minute))
-		undelivered(1, 0) // the other answer delivers it
+		undelivered(1, 0) // the other response delivers the hold
 		undelivered(1, 1)
 
 		c.Apply(time.Now(), granted("x", "a", 1, time.Minute))
@@ -151,7 +151,7 @@ func TestOnlyUndeliveredHoldsAreRevoked(t *testing.T) {
 
 		c.Apply(time.Now(), granted("x", "a", 3, time.Minute))
 		acknowledge(c, "x", "a")
-		undelivered(3, 0) // an answer from before this clock
+		undelivered(3, 0) // a response that was sent before this clock started
 		c.Deliver("a", tokens(3))
 		undelivered(3, 0)
 

@@ -5,9 +5,9 @@ import (
 	"maps"
 )
 
-// index maps holds to their leases. Go's maps never shrink, so the index is split into many small
-// shards. A shard that has lost most of its leases is rebuilt to free its memory. That takes no
-// longer than a few requests.
+// index maps holds to their leases. A Go map never shrinks, so the only way to free its memory is
+// to rebuild it. The index is therefore split into many small shards, and a shard is rebuilt when
+// it has lost most of its leases. Rebuilding one shard takes no longer than a few requests.
 type index struct {
 	seed   maphash.Seed
 	shards [256]shard

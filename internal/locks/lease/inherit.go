@@ -9,10 +9,11 @@ import (
 // NewLeader returns the clock for a new leader. Every hold in the table restarts its full TTL now,
 // and is presumed to have been delivered by an earlier leader.
 //
-// NewLeader takes constant time, because the clock creates the leases lazily. It looks up each hold
-// with the given function. That function must return the current state of a hold that predates the
-// clock, and nil for any other hold. If the hold has since been upgraded, it must return the
-// original shared hold.
+// NewLeader takes constant time, because the clock creates each lease only when it is first needed.
+// At that point the clock calls inherited to look up the hold. That function must return:
+//   - the current state of the hold, if it was granted before the clock was created;
+//   - the original shared hold, if a hold from before the clock has since been upgraded;
+//   - nil in all other cases.
 //
 // A hold without a lease never expires. The caller must therefore pass every hold to
 // [Clock.Inherit], shortest TTL first, and then call [Clock.AllInherited].
@@ -30,11 +31,12 @@ func (c *Clock) Inherit(h *holdfast.Hold) { c.find(holdID{h.Key, h.UID}) }
 func (c *Clock) AllInherited() { c.inherited = nil }
 
 // find returns the lease for id, or nil. A hold that was granted by an earlier leader has no lease
-// at first. find then creates one from the hold in the table, and counts its TTL from the start of
-// the clock.
+// at first. find then creates the lease from the hold in the table, and counts the TTL from the
+// start of the clock.
 //
-// When [Clock.renew] calls find, the table may already contain the longer TTL of the renewal that
-// is being recorded. Using that TTL is harmless, because renew then sets an even later deadline.
+// When [Clock.renew] calls find, the table has already applied the renewal, which may have raised
+// the hold's TTL. find then counts the raised TTL from the start of the clock. This is harmless,
+// because renew immediately sets an even later deadline.
 func (c *Clock) find(id holdID) (hash uint64, l *lease) {
 	hash, l = c.leases.find(id)
 	if l != nil || c.inherited == nil {

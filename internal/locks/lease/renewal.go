@@ -13,8 +13,10 @@ func (c *Clock) SinceRenewal(key, uid string) time.Duration {
 }
 
 // RenewedSince reports whether uid has locked or extended key since the given moment. exp is the
-// hold's full TTL. The hold counts as renewed if its deadline is later than moment plus exp, so a
-// renewal that asked for a TTL shorter than exp may go unnoticed.
+// hold's full TTL.
+//
+// RenewedSince infers a renewal from the deadline: without one, the deadline cannot be later than
+// moment plus exp. It may therefore miss a renewal that asked for a TTL shorter than exp.
 func (c *Clock) RenewedSince(key, uid string, exp time.Duration, moment time.Time) bool {
 	_, l := c.find(holdID{key, uid})
 	switch {

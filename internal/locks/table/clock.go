@@ -1,13 +1,12 @@
 package table
 
-// clock tracks the wall clocks of successive leaders. It supplies the times in each
-// [HistoryRecord], and the times reported for current holds and waiters. No locking decision
-// depends on it.
+// clock supplies the timestamps of holds and waiters, including those in each [HistoryRecord]. It
+// follows the wall clock of the current leader. No locking decision depends on it.
 //
-// The table keeps times as "table time": Unix milliseconds with all clock steps (jumps of the wall
-// clock) removed. The difference between two table times is therefore a true duration, as long as
-// the leader has not changed. A new leader's table times are always later than those of earlier
-// leaders, even if its wall clock is behind.
+// A wall clock can jump, which is called a clock step. The table therefore stores "table time":
+// Unix milliseconds with all clock steps removed. The difference between two table times is a true
+// duration, as long as the leader has not changed in between. A new leader's table times are always
+// later than those of earlier leaders, even if its wall clock is behind.
 type clock struct {
 	now     int64  // table time of the current command; zero if unknown
 	offset  int64  // wall-clock time minus table time

@@ -166,10 +166,13 @@ func (r *request) fields(m *message) {
 	m.time(8, &r.since)
 }
 
-// message is a protobuf encoder and decoder in one, so that each type lists its fields only once. A
-// type's fields method calls one method of message per field, in field-number order. When writing,
-// each call appends the field to b. When reading, it sets the field if that is the next one in the
-// input. Writing never modifies the value, so values can be shared.
+// message is both a protobuf encoder and a decoder, so that each type has to list its fields only
+// once. The type does that in its fields method, which calls one method of message for each field,
+// in the order of the field numbers.
+//
+// When message is writing, each call appends the field to b. The value is never modified, so it can
+// be shared. When message is reading, each call sets the field if that field comes next in the
+// input.
 type message struct {
 	b     []byte // writing: the output; reading: the input after next
 	clock clock  // writing: converts the table's internal times to wall-clock times
@@ -188,8 +191,9 @@ type field struct {
 
 var errField = errors.New("not a message")
 
-// read decodes b by calling the fields function until the input is exhausted. It skips unknown
-// fields. One call is usually enough, because fields are written in number order.
+// read decodes b, skipping unknown fields. It calls the fields function repeatedly until the input
+// is exhausted. One call is usually enough, because the input normally has its fields in the order
+// in which that function reads them.
 func (m *message) read(b []byte, fields func()) {
 	m.b = b
 	m.advance()

@@ -65,9 +65,9 @@ type Command struct {
 	Ended   []OwnedToken // Expire: the expired holds
 	Changes []Change     // Transact: one per key
 
-	// AsOf protects against stale Expire, Cancel and Revoke commands. The caller sets it to
-	// [Table.Applied] when it creates the command. If a hold is renewed or a request is retried
-	// after that point, the command leaves it alone.
+	// AsOf keeps a delayed Expire, Cancel or Revoke command from undoing a newer renewal or retry.
+	// The caller sets AsOf to [Table.Applied] when it creates the command. The command then skips
+	// any hold that has been renewed since, and any request that has been retried since.
 	AsOf     uint64
 	Position uint64 // Cancel: the queue position
 	Key      string // Force: the key whose holds are released
@@ -116,9 +116,11 @@ const (
 type Outcome struct {
 	Status Status
 
-	// Tokens lists the holds that the command acted on, in the order in which it named them. For
-	// Lock and Transact these are the granted or kept holds, for Extend and Shorten the changed
-	// ones, and for Unlock, Revoke and Expire the ended ones.
+	// Tokens lists the holds that the command acted on, in the order in which the command named
+	// them:
+	//   - for Lock and Transact, the holds that were granted, or that the owner already had;
+	//   - for Extend and Shorten, the holds that were changed;
+	//   - for Unlock, Revoke and Expire, the holds that ended.
 	Tokens []holdfast.Token
 	Lost   []holdfast.Token    // Extend, Shorten: the tokens whose holds have ended
 	Freed  []holdfast.Released // Force, Expire with Forced: the released holds
@@ -140,16 +142,16 @@ type Outcome struct {
 	// their Tokens.
 	Grants []Grant
 
-	// Events lists all changes in order: holds that were created or upgraded (granted), renewed
-	// (extended) or ended (released, expired, forced), and requests that were queued or cancelled.
-	// The lease clock is driven by them. Their IDs are not set.
+	// Events lists all changes to holds and queued requests, in order. A hold can be granted (which
+	// includes an upgrade), extended, released, expired or forced. A request can be queued or
+	// cancelled. The caller passes the events to the lease clock. Event IDs are not set.
 	Events []holdfast.Event
 
 	// History lists the holds that the command ended or upgraded, and the requests that it cancelled.
 	History []HistoryRecord
 
-	// WantedLevel is normally zero. It is set if the command was affected by a known bug whose fix
-	// requires a higher feature level, and asks the leader to raise the table to that level.
+	// WantedLevel asks the leader to raise the table to this feature level. It is normally zero. It
+	// is set if the command ran into a known bug that is fixed only at the higher level.
 	WantedLevel Level
 
 	LeaderSince int64 // see [Snapshot.LeaderSince]

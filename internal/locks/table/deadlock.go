@@ -7,9 +7,11 @@ import (
 	"holdfast"
 )
 
-// outerOwners returns the owners in cmd.Within that count as stalled while cmd's request waits.
-// These are the owners whose locks the client holds while it sends this nested request. An owner is
-// left out if its own holds block the request; the package comment explains why.
+// outerOwners returns the outer owners of cmd's request. These are the owners whose locks the
+// client holds while it sends this nested request, so they cannot proceed while the request waits.
+//
+// The result is cmd.Within without any owner whose own holds block the request. The package comment
+// explains why those owners are left out.
 func (t *Table) outerOwners(cmd *Command) []string {
 	var ignored []string
 	for i := range cmd.Keys {
@@ -35,9 +37,12 @@ func (t *Table) outerOwners(cmd *Command) []string {
 	return slices.DeleteFunc(slices.Clone(cmd.Within), func(uid string) bool { return slices.Contains(ignored, uid) })
 }
 
-// waitSearch finds the earlier waiters that the request r may overtake. A "target" is a hold of r's
-// owner or of one of r's outer owners. A waiter that waits for a target, directly or transitively,
-// cannot be granted before r anyway, so r may overtake it.
+// waitSearch finds the earlier waiters that the request r may overtake.
+//
+// The search looks for "targets": holds that belong to r's owner or to one of r's outer owners.
+// Suppose that a waiter waits for a target, directly or transitively. The target's owner cannot
+// proceed while r waits, so the waiter cannot be granted before r anyway. That is why r may
+// overtake it.
 //
 // The search follows wait-for edges between owners. It caches its results, so one waitSearch can
 // check many waiters.
@@ -45,11 +50,11 @@ type waitSearch struct {
 	t *Table
 	r *request
 
-	known map[string]bool // for each visited owner, whether it waits for a hold of r's owner or outer owners
+	known map[string]bool // for each visited owner, whether it waits for a target
 }
 
-// waitsForTarget reports whether v waits, directly or transitively, for a hold of the owner of s.r
-// or of one of its outer owners. If so, s.r may overtake v (rule 3).
+// waitsForTarget reports whether v waits, directly or transitively, for a target as defined in
+// [waitSearch]. If so, s.r may overtake v (rule 3).
 func (s *waitSearch) waitsForTarget(v *waiter) bool {
 	if !s.t.blocksOthers(s.r) {
 		return false
@@ -68,8 +73,9 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 		}
 	}
 	if found {
-		// The search stopped at its first success. It proved the result for v, but did not finish
-		// checking the other owners that it visited, so remove those from the cache.
+		// The search stopped as soon as it found a target. The owners that it visited are cached as
+		// not waiting for a target, but they have not been fully checked. Remove them from the
+		// cache, and keep only the result for v.
 		for _, uid := range walk {
 			delete(s.known, uid)
 		}
@@ -79,15 +85,16 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 }
 
 // step performs one step of the search in waitsForTarget. It examines the owners that w waits for,
-// and appends the ones that are new to *walk.
+// and appends those not yet visited to *walk.
 //
-// It returns true if w waits for a hold of the owner of s.r or of one of its outer owners, either
-// directly or through an owner that is already known to do so.
+// It returns true if w waits directly for a target (see [waitSearch]), or waits for an owner that
+// is already known to wait for a target.
 func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 	stopUID := s.r.uid
 	if len(s.r.within) > 0 {
-		// The search normally stops at the owner of s.r. For a nested request it must continue,
-		// because that owner may itself be waiting, indirectly, for a hold of an outer owner.
+		// The search normally does not look at what the owner of s.r waits for. If s.r is nested,
+		// the holds of its outer owners are targets too. The owner of s.r may be waiting indirectly
+		// for one of those holds, so the search must continue through that owner.
 		stopUID = ""
 	}
 	return !s.t.waitsFor(w, s.r, stopUID, func(uid string, holds bool) bool {
@@ -107,12 +114,12 @@ func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 }
 
 // waitsFor yields the owners that block w, assuming that w overtakes no other waiter. The second
-// argument of yield is true if the owner blocks w with a hold, and false if it does so with an
+// argument of yield is true if the owner blocks w with a hold, and false if it blocks w with an
 // earlier request.
 //
-// To save time, waitsFor may omit an owner that a yielded owner waits for, because the caller's
-// search will find it from there. The search does not follow the request r or the owner stopUID, so
-// waitsFor does not rely on those two when it omits an owner.
+// To save time, waitsFor may omit an owner that the caller's search will reach anyway, through an
+// owner that was yielded. The search does not continue through the request r or the owner stopUID.
+// waitsFor therefore never omits an owner that is reachable only through those two.
 func (t *Table) waitsFor(w *waiter, r *request, stopUID string, yield func(uid string, holds bool) bool) bool {
 	for i := range w.entries {
 		e := &w.entries[i]
@@ -141,13 +148,15 @@ func (t *Table) waitsFor(w *waiter, r *request, stopUID string, yield func(uid s
 // that conflicts with e. It may be used only if no waiter in the queue has a limit.
 //
 // The walk ends at the first exclusive entry, which keeps the total cost of a search linear in the
-// length of the queue. No owner is missed. Every entry further ahead either blocks the exclusive
-// entry or has the same owner, so the caller's search finds it when it continues from that entry.
+// length of the queue. Stopping there misses no owner. The caller's search continues from the
+// exclusive entry, and every entry further ahead either blocks that entry or has the same owner.
 //
-// The search does not continue from the request r or from the owner stopUID, so the walk must go on
-// past their entries. Below feature level 3 it ends at r anyway, to agree with nodes that run an
-// earlier release. It then misses the waiters ahead of r, and r may wait needlessly until the level
-// is raised.
+// The caller's search does not continue from the entries of the request r or of the owner stopUID.
+// The walk must therefore not end at those entries.
+//
+// Earlier releases had a bug that did end the walk at r. Below Level3, this function keeps the bug,
+// so that all nodes reach the same state. It then misses the waiters ahead of r, and r may wait
+// needlessly until the level is raised.
 func (t *Table) nearestConflicts(e *queueEntry, r *request, stopUID string, yield func(uid string, holds bool) bool) bool {
 	for v := e.prev; v != nil; v = v.prev {
 		exclusive := v.ask.Mode == holdfast.Exclusive
@@ -209,11 +218,11 @@ func (t *Table) findCycle(r *request) []holdfast.Link {
 }
 
 // leadsBack is a cheap precheck for findCycle: if it returns false, queuing r creates no deadlock.
-// It follows the holders that block r, then the holders that block those owners, and so on. It
-// reports whether it reaches r's owner or one of r's outer owners.
+// It visits the holders that block r, then the holders that block their requests, and so on. It
+// reports whether this chain leads back to r's owner or to one of r's outer owners.
 //
-// It is cheaper than findCycle because it skips the other requests of r's owner, which may number
-// in the thousands.
+// leadsBack is cheaper than findCycle because it skips the other requests of r's owner, which may
+// number in the thousands.
 func (t *Table) leadsBack(r *request) bool {
 	met := map[string]bool{}    // owners already seen
 	passed := map[string]bool{} // shared keys whose holders have all been seen
@@ -235,10 +244,10 @@ func (t *Table) leadsBack(r *request) bool {
 			}) {
 				return true
 			}
-			// Mark the key as fully examined, so that later requests can skip it. There is one
-			// exception: eachHolderConflict left out any hold of req's own owner, and a later
-			// request may wait for that hold. If that owner holds the key and has not been seen
-			// yet, the key must be examined again.
+			// If all holders of this shared key have now been seen, later requests can skip the
+			// key. The loop above saw every holder except req's own owner, which eachHolderConflict
+			// leaves out. So mark the key only if that owner has been seen before or does not hold
+			// the key.
 			if shared && (met[req.uid] || t.holdOf(req.uid, key) == nil) {
 				passed[key] = true
 			}
@@ -261,8 +270,8 @@ func (t *Table) eachHolderConflict(r *request, ask *holdfast.Ask, yield func(con
 // cycleSearch holds the state of findCycle. It visits each owner, request and key at most once, so
 // it runs in linear time.
 //
-// If there are several cycles, every release must choose the same one, because nodes that run
-// different releases apply the same log.
+// If there are several cycles, the choice among them must never change from one version of Holdfast
+// to the next. Nodes that run different versions apply the same log, and must get the same result.
 type cycleSearch struct {
 	t       *Table
 	start   searchedOwner   // where the search starts; waits only for the keys of the new request
@@ -275,8 +284,9 @@ type cycleSearch struct {
 // searchedOwner is a node in the graph of the deadlock search. It represents an owner that the new
 // request waits for, directly or transitively.
 //
-// The search classifies each owner as free or stuck. An owner is free if all of its requests can be
-// granted once the other free owners have released their holds. Otherwise it is stuck.
+// The search classifies each owner as free or stuck. A free owner will eventually be able to
+// release its holds: it either waits for nothing, or needs only other free owners to release
+// theirs. All other owners are stuck.
 type searchedOwner struct {
 	uid     string
 	waits   []*searchedKey // keys whose holds block its requests, in request order
@@ -297,8 +307,9 @@ type searchedKey struct {
 	holders []*searchedOwner // ordered by uid
 	stuck   int              // number of holders that are stuck
 
-	// blocked lists the requests for this key that its holders block. releaseAll sorts the list by
-	// maxStuck, highest first, which is the order in which the requests become grantable.
+	// blocked lists the requests that are blocked by the holders of this key. releaseAll sorts the
+	// list by maxStuck, highest first. The requests become grantable in that order as holders turn
+	// out to be free.
 	blocked []blockedAsk
 
 	ofTarget bool // the key is held by the new request's owner or by one of its outer owners
@@ -306,14 +317,15 @@ type searchedKey struct {
 }
 
 // blockedAsk records that an owner waits for a key. The owner can eventually get the key if at most
-// maxStuck of the key's holders are stuck, meaning that they can never release it.
+// maxStuck of the key's holders are stuck (see searchedOwner). maxStuck is normally zero, but a
+// shared request with a limit needs only some of the holders to release the key.
 type blockedAsk struct {
 	owner    *searchedOwner
 	maxStuck int
 }
 
-// visitAll builds the wait-for graph. It starts from the new request r, and from the queued
-// requests that r's owner and r's outer owners are already waiting on.
+// visitAll builds the wait-for graph. It starts from the new request r. It also starts from every
+// queued request that already stalls r's owner or one of r's outer owners.
 func (s *cycleSearch) visitAll(r *request) {
 	s.visit(&s.start, r)
 	for i := range s.targets {
@@ -328,7 +340,8 @@ func (s *cycleSearch) visitAll(r *request) {
 	}
 }
 
-// visit adds an edge from o to each key that r waits for. r is a request that stalls o.
+// visit adds an edge from o to each key that r waits for. o cannot proceed while r waits, because o
+// is either r's owner or one of r's outer owners.
 func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 	for i := range r.asks {
 		ask := &r.asks[i]
@@ -355,8 +368,8 @@ func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 		}
 		except := ""
 		if own != nil && o.uid != r.uid {
-			// r does not wait for the hold of its own owner, so leave that hold out of the graph.
-			// This branch applies when o is an outer owner of r.
+			// o is an outer owner of r, and r's own owner is one of the key's holders. A request
+			// does not wait for its own owner, so leave that owner's hold out of the graph.
 			except = own.UID
 		} else if own != nil {
 			// o is itself one of the key's holders. Its own hold does not block its request, so the

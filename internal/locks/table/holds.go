@@ -13,11 +13,10 @@ import (
 //
 // Two B-trees keep the holds in order for listings, snapshots and lookups by owner. Once the trees
 // outgrow the CPU cache, updating them costs far more than the rest of a command. The set therefore
-// avoids them where it can: lookups by key use a hash index, and new holds start in a small buffer.
-// A short-lived hold never reaches the trees.
+// avoids the trees where it can. Lookups by key use a hash index. New holds start in a small
+// buffer, the recent field, so a short-lived hold never reaches the trees.
 //
-// Invariant: except during a replay, every hold is either in the buffer (the recent field) or in
-// both trees.
+// Invariant: except during a replay, every hold is either in the buffer or in both trees.
 type holdSet struct {
 	index keyIndex // for each held key, the hold with the lowest uid
 	n     int
@@ -29,9 +28,9 @@ type holdSet struct {
 
 	replaying bool // see BeginReplay
 
-	// These two lists recycle memory. A buffered hold that the current command removes goes to the
-	// ended list, because the command may still refer to it. The next command moves it to the
-	// unused list, from which alloc takes it.
+	// These two lists recycle the memory of holds that never reached the trees. A removed hold
+	// first goes to the ended list, because the current command may still refer to it. The next
+	// command moves the hold to the unused list, where alloc finds it.
 	ended, unused []*hold
 
 	byKey, byUID *btree.BTreeG[*hold] // ordered by (key, uid) and by (uid, key)
@@ -39,8 +38,8 @@ type holdSet struct {
 	probe        hold                 // reusable search key, to avoid allocations
 }
 
-// recentHolds is the size of holdSet.recent. It bounds the time of flushAll to a few tenths of a
-// millisecond.
+// recentHolds is the size of holdSet.recent. It is small enough that flushAll takes at most a few
+// tenths of a millisecond.
 const recentHolds = 256
 
 func newHoldSet() holdSet {

@@ -12,13 +12,15 @@ import (
 // The order of [keyIndex.each] depends on the random hash seed. The table stays deterministic,
 // because the callers of that method sort the holds or only count them.
 type keyIndex struct {
-	// segments is indexed by the top depth bits of the hash. A segment with a smaller depth
-	// occupies several consecutive elements.
+	// segments maps the leading bits of a hash to a segment. The depth field is the number of bits
+	// used. A segment whose own depth is smaller covers several values of those bits, and so
+	// appears in several consecutive elements.
 	segments []*segment
 	depth    uint8
 }
 
-// segmentSize makes a segment 512 bytes long.
+// segmentSize is the number of holds that fit in a segment. It is chosen so that a segment takes
+// 512 bytes.
 const segmentSize = 56
 
 type segment struct {
@@ -93,8 +95,8 @@ func (s *segment) remove(i int) {
 	s.holds[s.n] = nil
 }
 
-// split splits s, the segment for hash, by moving the holds whose next hash bit is 1 to a new
-// segment.
+// split divides the full segment s in two. hash is any hash that belongs to s. The hashes in s
+// share their first s.depth bits, and the holds whose next bit is 1 move to a new segment.
 func (x *keyIndex) split(s *segment, hash uint64) {
 	if s.depth == x.depth {
 		twice := make([]*segment, 0, 2*len(x.segments))
@@ -131,8 +133,9 @@ func (x *keyIndex) remove(hash uint64, key string) {
 	}
 }
 
-// merge merges s with its sibling, whose prefix differs only in the last bit, if together they fill
-// at most half a segment. It reports whether it did.
+// merge tries to merge s with its sibling, and reports whether it did. The sibling is the segment
+// whose hash prefix differs from that of s only in the last bit. The two are merged only if
+// together they fill at most half a segment.
 func (x *keyIndex) merge(s *segment, hash uint64) bool {
 	prefix := hash >> (64 - s.depth)
 	other := x.segments[(prefix^1)<<(x.depth-s.depth)]

@@ -38,8 +38,9 @@ func (l *Limits) ExceededMessage(name, owner string) string {
 	}
 }
 
-// exceededLimit returns the error message for the first limit that r would exceed by being granted
-// or, if wait is set, by being queued. It returns "" if r is within all limits.
+// exceededLimit returns the error message for the first limit that r would exceed, or "" if r is
+// within all limits. The wait argument is true if r is about to be queued, and false if it is about
+// to be granted.
 func (t *Table) exceededLimit(r *request, limits *Limits, wait bool) string {
 	if *limits == (Limits{}) {
 		return ""

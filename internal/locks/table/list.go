@@ -7,15 +7,17 @@ import (
 	"holdfast"
 )
 
-// Version returns the last version granted.
+// Version returns the value of the version counter. No hold has a higher version.
 func (t *Table) Version() uint64 { return t.version }
 
 // Applied returns the number of commands applied.
 func (t *Table) Applied() uint64 { return t.applied }
 
-// HoldAtVersion returns uid's current hold on key if it was granted at or before the given version.
-// If the hold is a later upgrade of a shared hold that was granted by then, it returns that shared
-// hold instead. Otherwise it returns nil.
+// HoldAtVersion returns uid's hold on key, provided that its version is at most the given version.
+//
+// The hold's version may be too high because the hold was upgraded from shared to exclusive.
+// HoldAtVersion then returns the shared hold from before the upgrade, if that hold's version
+// qualifies. In all other cases it returns nil.
 func (t *Table) HoldAtVersion(uid, key string, version uint64) *holdfast.Hold {
 	switch h := t.holdOf(uid, key); {
 	case h == nil:
@@ -40,9 +42,9 @@ func (t *Table) AnyHeld(keys []string) bool {
 	return slices.ContainsFunc(keys, func(key string) bool { return t.firstHold(key) != nil })
 }
 
-// HoldsUpTo returns the holds on key that were granted at or before the given version, ordered by
-// uid. It examines up to limit holds whose uids sort after afterUID. To continue, pass the result
-// next as afterUID. An empty next means that no holds remain.
+// HoldsUpTo lists the holds on key whose version is at most the given version, ordered by uid. It
+// works in batches: each call examines up to limit holds whose uids sort after afterUID. To get the
+// next batch, pass the returned next value as afterUID. That value is empty after the last batch.
 func (t *Table) HoldsUpTo(key string, version uint64, afterUID string, limit int) (holds []OwnedToken, next string) {
 	last := afterUID
 	t.holds.each(key, afterUID, func(h *hold) bool {
@@ -87,8 +89,9 @@ func (t *Table) Blockers(position uint64) []holdfast.Blocker {
 	return t.out.Blockers
 }
 
-// OnlyExtended returns the holds that a Lock or Extend command would renew. It returns nil if the
-// command would also change something, for example by granting a key or raising a TTL.
+// OnlyExtended checks whether a Lock or Extend command would do nothing but renew existing holds.
+// If so, it returns those holds. It returns nil if the command would change the table's holds, for
+// example by granting a key or raising a TTL.
 func (t *Table) OnlyExtended(cmd *Command) []holdfast.Hold {
 	var holds []holdfast.Hold
 	same := func(h *hold) bool {

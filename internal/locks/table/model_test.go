@@ -43,7 +43,7 @@ type modelRequest struct {
 	asked    uint64
 	since    int64 // when it was queued
 
-	within []string // outer owners that cannot go on while the request waits
+	within []string // outer owners that cannot proceed while the request waits
 }
 
 // stalls reports whether uid is blocked while r waits.

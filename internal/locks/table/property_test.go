@@ -95,7 +95,7 @@ type history struct {
 	sociable   bool // most requests are shared, many with a limit
 	nested     bool // requests name outer owners
 
-	asked   []Command       // the last requests; some are repeated, as if the answer had been lost
+	asked   []Command       // the last requests; some are retried, as if the response had been lost
 	granted []Grant         // the last grants to waiters; some are revoked
 	kept    []Grant         // the same as the fast table returned them: it must not change them
 	version uint64          // the highest granted so far

@@ -56,9 +56,9 @@ type queueEntry struct {
 type queue struct {
 	first, last *queueEntry
 
-	// exclusive is the first entry that asks for an exclusive hold, or nil. limited is the number
-	// of entries that have a limit. If no entry has a limit, the entries ahead of q.exclusive can
-	// all share the key, so a search for conflicts may skip them.
+	// These two fields let a search for conflicts skip part of the queue. exclusive is the first
+	// entry that asks for an exclusive hold, or nil. limited is the number of entries that have a
+	// limit. If limited is zero, the entries ahead of q.exclusive cannot conflict with each other.
 	exclusive *queueEntry
 	limited   int
 
@@ -99,8 +99,8 @@ func (t *Table) updateOwner(o *owner) {
 	}
 }
 
-// updateOuter updates whether uid belongs in t.waitingHolders. It must be called whenever
-// t.nested[uid], the list of queued requests that name uid as an outer owner, has changed.
+// updateOuter adds uid to t.waitingHolders or removes it, as needed. It must be called after each
+// change to t.nested[uid], which lists the queued requests that have uid as an outer owner.
 func (t *Table) updateOuter(uid string) {
 	if o, ok := t.owners[uid]; ok {
 		t.updateOwner(o)
@@ -134,7 +134,7 @@ func (t *Table) waitersOf(uid string) []*waiter {
 func (t *Table) hasNested(uid string) bool { return len(t.nested) > 0 && len(t.nested[uid]) > 0 }
 
 // stalling returns the queued requests that keep uid from proceeding. These are uid's own requests,
-// and the nested requests that were sent while holding uid's locks (see Command.Within).
+// and the nested requests that have uid as an outer owner (see Command.Within).
 func (t *Table) stalling(uid string) []*waiter {
 	if !t.hasNested(uid) {
 		return t.waitersOf(uid)

@@ -16,8 +16,9 @@ import (
 // several times as long as sorting them once at the end.
 func (t *Table) BeginReplay() { t.holds.replaying = true }
 
-// EndReplay builds the trees, which takes a few tenths of a second for a million holds. A command
-// or reader that needs the holds in order ends the replay early.
+// EndReplay builds the B-trees that BeginReplay has postponed. This takes a few tenths of a second
+// for a million holds. The trees are built earlier if a command or a reader needs the holds in
+// order, and EndReplay then does nothing.
 func (t *Table) EndReplay() {
 	if t.holds.replaying {
 		t.holds.endReplay()

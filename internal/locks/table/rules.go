@@ -37,11 +37,11 @@ func (t *Table) addBlockers(r *request) {
 	})
 }
 
-// eachConflict yields the conflicts of r, key by key: first the holders ordered by uid, then the
-// earlier waiters. It skips the waiters for which passOver returns true.
+// eachConflict yields the conflicts of r, key by key. For each key it yields the holders, ordered
+// by uid, and then the earlier waiters. It skips the waiters for which passOver returns true.
 //
-// It stops and returns false as soon as yield returns false. If yield always returns false, the
-// result is therefore true exactly when r has no conflicts.
+// If yield returns false, eachConflict stops and returns false. To test whether r is free of
+// conflicts, pass a yield function that always returns false.
 func (t *Table) eachConflict(r *request, passOver func(*waiter) bool, yield func(conflict) bool) bool {
 	for i := range r.asks {
 		ask := &r.asks[i]
@@ -70,9 +70,9 @@ func (t *Table) covered(uid string, ask *holdfast.Ask) bool {
 	return own != nil && own.Covers(ask.Mode)
 }
 
-// conflictingHolders yields the holders that conflict with a request by uid for one key (rule 2).
-// The caller must have checked that uid has no hold that already satisfies the request. It passes
-// in the key's first hold, as returned by firstHold.
+// conflictingHolders yields the holders of ask.Key that conflict with uid's request for that key
+// (rule 2). The parameter named first must be the key's first hold, as returned by firstHold. The
+// caller must have checked that uid does not already have a hold that satisfies ask.
 func (t *Table) conflictingHolders(uid string, ask *holdfast.Ask, first *hold, yield func(conflict) bool) bool {
 	if ask.Mode == holdfast.Shared && first.Mode == holdfast.Shared &&
 		(ask.Limit == 0 || t.countShared(ask.Key) < ask.Limit) {
@@ -148,8 +148,8 @@ func (t *Table) conflictingWaiters(r *request, ask *holdfast.Ask, q *queue, pass
 	return true
 }
 
-// sharers counts the owners that would hold a key in shared mode by the time that a given request
-// is granted. The count is used to check limits. It includes the current holders and the waiters
+// sharers is used to check a shared request against limits. It counts the owners that would share
+// the key by the time that the request is granted. These are the current holders and the waiters
 // ahead of the request.
 type sharers struct {
 	t       *Table

@@ -8,16 +8,17 @@ import (
 )
 
 // After each command, the table grants every grantable request in queue order. Evaluating all
-// waiters would be too slow, so each change adds to Table.candidates only the waiters that it may
-// have unblocked:
+// waiters would be too slow. Instead, each change schedules only the waiters that it may have
+// unblocked, by adding them to Table.candidates. There are three kinds of change:
 //
-//  - When a hold ends, a waiter leaves the queue, or a waiter's limit stops applying: the
-//    waiters for that key, up to the first one that blocks everything behind it. A shared hold
-//    blocks only exclusive requests, unless a waiter has a limit.
-//  - When an owner gains a hold: its other requests for that key, which the hold may cover.
-//  - When an owner starts waiting for another: the requests that may now pass over more waiters
-//    (rule 3). These belong to Table.waitingHolders, which is small or empty unless clients nest
-//    their locks.
+//   - A hold ends, a waiter leaves the queue, or a waiter's limit stops applying. This
+//     schedules the key's waiters, up to the first one that blocks everything behind it. If no
+//     waiter has a limit, the end of a shared hold can unblock only exclusive requests.
+//   - An owner gains a hold. This schedules the owner's other requests for the key, because
+//     the new hold may satisfy them.
+//   - An owner starts to wait for another owner. Some requests may now overtake more waiters
+//     than before (rule 3). This schedules the requests of the owners in Table.waitingHolders,
+//     a set that is small or empty unless clients nest their locks.
 //
 // An extra candidate only costs time, but a missing one would leave a grantable request waiting.
 // The property test therefore compares the table with a model that evaluates all waiters.
@@ -45,11 +46,11 @@ func (t *Table) addCandidate(w *waiter) {
 	}
 }
 
-// conflictRemoved schedules the waiters for key that may have become grantable, so that settle
-// evaluates them. It is called after a hold on key has ended or a waiter has left the key's queue.
+// conflictRemoved is called after a hold on key has ended or a waiter has left the key's queue. It
+// schedules the key's waiters that may have become grantable, so that settle evaluates them.
 //
-// The caller passes Shared as mode if it removed a shared hold or a shared waiter without a limit.
-// In every other case it passes Exclusive, which makes conflictRemoved consider more waiters.
+// mode describes what was removed. Shared means a shared hold, or a shared waiter without a limit.
+// In every other case the caller must pass Exclusive, which schedules more waiters.
 func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	if t.queues.Len() == 0 {
 		return
@@ -66,9 +67,10 @@ func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	if mode == holdfast.Shared && q.limited == 0 {
 		e = q.exclusive
 	}
-	// sharing is a lower bound on the number of owners that would hold the key by the time that e
-	// is granted. It counts the current holders and the waiters ahead of e. A waiter whose owner
-	// has several requests is left out, so that no owner is counted twice.
+	// sharing lets the loop below stop at an entry whose limit blocks the entries behind it. It
+	// counts the owners that would hold the key by the time that e is granted: the current holders
+	// and the waiters ahead of e. The count must never be too high. It therefore leaves out any
+	// owner that has several requests, which could be counted twice.
 	sharing := 0
 	if q.limited > 0 {
 		sharing = t.countShared(key)
@@ -89,8 +91,9 @@ func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 }
 
 // addCandidatesAfter is called for a queue entry e that blocks most waiters behind it. It schedules
-// the exceptions for evaluation by settle: the other requests of e's owner, and the requests that
-// may be allowed to overtake e.
+// the waiters that e might not block, so that settle evaluates them:
+//   - the other requests of e's owner for the same key;
+//   - the requests that may be allowed to overtake e (rule 3).
 func (t *Table) addCandidatesAfter(e *queueEntry, q *queue) {
 	if e.next == nil {
 		return
@@ -120,10 +123,12 @@ func (t *Table) holdGained(r *request, h *hold) {
 	}
 	asksMore := len(t.waitersOf(h.UID)) > 0 || t.hasNested(h.UID)
 	if asksMore || q.limited > 0 {
-		// The requests that h blocks may now wait transitively for more owners than before, and
-		// those owners may then overtake them (rule 3). This is possible only if h's owner is still
-		// waiting for something, or if a waiter has a limit. Otherwise each of those requests was
-		// already waiting for r or for another hold of r's owner, so nothing changes.
+		// The requests that h blocks now wait for h's owner, and transitively for every owner that
+		// h's owner waits for. Those owners may now overtake the blocked requests (rule 3).
+		//
+		// This matters only if h's owner is still waiting for something, or if a waiter has a
+		// limit. In all other cases, each blocked request was already waiting for r or for another
+		// hold of r's owner, so nothing has changed.
 		t.addWaitingHolders()
 	}
 	// A queued request with a limit can block the requests behind it, but only until its owner
@@ -133,9 +138,12 @@ func (t *Table) holdGained(r *request, h *hold) {
 	}
 }
 
-// mayHaveFilledLimit reports whether r, which has just been granted h, may have been blocking other
-// waiters in q through its limit. While a request with a limit is queued, a later request is not
-// granted if it would take the last slot that the limit allows.
+// mayHaveFilledLimit reports whether the limit of r may have been blocking other waiters in q until
+// r was granted h.
+//
+// A queued request with a limit reserves one of the slots that its limit allows. A later request is
+// not granted if it would take the reserved slot. The reservation ends when the queued request is
+// granted.
 func (t *Table) mayHaveFilledLimit(r *request, h *hold, q *queue) bool {
 	if r.position == notQueued || h.Limit == 0 {
 		return false
@@ -150,8 +158,9 @@ func (t *Table) mayHaveFilledLimit(r *request, h *hold, q *queue) bool {
 // holdLost is called after uid has lost a hold or an upgrade. It schedules the waiters that may
 // have become grantable as a result.
 //
-// A queued request of uid may include the lost key, and then has to wait for other owners to get it
-// back. Those owners may now overtake that request, and any request that waits for uid (rule 3).
+// uid may have a queued request for several keys, including the key that it has just lost. That
+// request must now wait for other owners to get the key back. Under rule 3, those owners may now
+// overtake the request, and also any request that waits for uid.
 func (t *Table) holdLost(uid string) {
 	if len(t.waitersOf(uid)) > 0 {
 		t.addWaitingHolders()
@@ -161,8 +170,9 @@ func (t *Table) holdLost(uid string) {
 // requestQueued is called after w has been queued. It schedules the waiters that may have become
 // grantable as a result.
 //
-// Any request that waits for w's owner, or for one of its outer owners, now also waits transitively
-// for the owners that block w. Those owners may therefore overtake that request (rule 3).
+// Suppose that a request X waits for w's owner or for one of w's outer owners. X now also waits,
+// transitively, for the owners that block w. Under rule 3, the requests of those owners may now
+// overtake X.
 func (t *Table) requestQueued(w *waiter) {
 	if o := t.owner(w.uid); len(o.waiters) > 1 || o.contended > 0 || slices.ContainsFunc(w.within, t.isWaitedFor) {
 		t.addWaitingHolders()
@@ -176,9 +186,12 @@ func (t *Table) isWaitedFor(uid string) bool {
 	return ok
 }
 
-// addWaitingHolders schedules every request that may be allowed to overtake an earlier waiter (rule
-// 3), so that settle evaluates it. A request can overtake only if its owner, or one of its outer
-// owners, holds a key that has waiters. t.waitingHolders contains exactly those owners.
+// addWaitingHolders schedules every request that may be allowed to overtake an earlier waiter, so
+// that settle evaluates it.
+//
+// Under rule 3, a request can overtake only if its owner or one of its outer owners holds a key
+// that has waiters. All such owners are in t.waitingHolders, so only their requests need to be
+// scheduled.
 func (t *Table) addWaitingHolders() {
 	add := func(waiters []*waiter) {
 		for _, w := range waiters {

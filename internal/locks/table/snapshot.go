@@ -230,8 +230,8 @@ func ReadSnapshotForReplay(r io.Reader) (*Table, error) {
 	if in.err != nil {
 		return nil, in.damaged("")
 	}
-	// Reject trailing data. If a file contains two backups, the first is the older one, and
-	// restoring it would lose changes.
+	// Reject trailing data. It could be a second, newer backup that was appended to the same file.
+	// Restoring only the first backup would then lose changes.
 	switch _, err := in.from.ReadByte(); err {
 	case io.EOF:
 		return t, nil
@@ -267,8 +267,9 @@ func (in *checkedReader) read(n int) []byte {
 	return in.buf
 }
 
-// damaged returns the error for an unreadable snapshot. If no read has failed, the argument
-// describes the damage. A read error other than EOF is returned unchanged.
+// damaged returns the error for an unreadable snapshot. If all reads have succeeded, the error
+// describes the damage with the text how. If a read has failed with an error other than EOF,
+// damaged returns that error unchanged.
 func (in *checkedReader) damaged(how string) error {
 	switch {
 	case in.err == nil:
@@ -330,8 +331,8 @@ func (in *checkedReader) request(t *Table) {
 	}
 }
 
-// valid checks a hold or request from a snapshot with the validation for lock requests. The check
-// is needed here because the table trusts the values from then on.
+// valid checks a hold or a request from a snapshot, by validating it as if it were a lock request.
+// The table never validates these values again.
 func (in *checkedReader) valid(req holdfast.LockRequest) bool {
 	if in.err != nil {
 		return false

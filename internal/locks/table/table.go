@@ -150,8 +150,8 @@ func (o *Outcome) reset() {
 	truncate(&o.History)
 }
 
-// truncate empties a slice for reuse. It frees a large one, because an owner may extend a million
-// holds at once.
+// truncate empties a slice for reuse. If the slice is large, truncate frees its memory instead of
+// keeping it. A slice can grow very large, because one command may extend a million holds.
 func truncate[T any](list *[]T) {
 	*list = (*list)[:0]
 	if cap(*list) > 4096 {
@@ -233,9 +233,9 @@ func (t *Table) extend(cmd *Command) {
 	}
 }
 
-// shorten applies a Shorten command. It reduces the TTL that the table stores for each hold, which
-// is the TTL that the hold gets after a restart or a leader change. The engine shortens the running
-// lease itself, so shorten emits no event.
+// shorten applies a Shorten command. It reduces the TTL that the table stores for each hold. A hold
+// gets this stored TTL after a restart or a leader change. shorten emits no event for the lease
+// clock, because package engine shortens the running lease directly.
 //
 // Shortening does not count as a renewal, so an Expire or Revoke command in flight still ends the
 // holds.
@@ -292,9 +292,11 @@ func (t *Table) revoke(cmd *Command) {
 		restored := &hold{Hold: *h.prior, renewedIndex: t.applied, since: t.clock.now}
 		t.putHold(restored)
 		t.emitHold(holdfast.EventGranted, restored, restored.Exp, "")
-		// The hold has gone from exclusive back to shared, so reevaluate the waiters. The owner's
-		// queued requests may have to wait for other owners again, which can let those owners
-		// overtake. Other owners can also share the key again, subject to their limits.
+		// The hold has changed from exclusive back to shared, which can unblock waiters in two
+		// ways:
+		//   - The owner's queued requests may now have to wait for other owners, and those owners may
+		//     then overtake them (rule 3).
+		//   - Other owners can share the key again, subject to their limits.
 		t.addWaitingHolders()
 		t.conflictRemoved(restored.Key, holdfast.Exclusive)
 	}

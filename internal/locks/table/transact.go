@@ -30,9 +30,12 @@ func (c *Change) createsHold() bool { return c.UID == "" && c.Exp > 0 }
 // CreatesHolds reports whether a Transact command would create any holds.
 func (cmd *Command) CreatesHolds() bool { return len(newHoldAsks(cmd)) > 0 }
 
-// transact applies all changes, or none if any key or hold differs from what cmd expects. Like a
-// non-waiting Lock command, it does not grant a key that a queued request is due to get first. The
-// table does not check that an owner agrees to a change of its note; the caller must ensure that.
+// transact applies a Transact command atomically. It changes nothing if any key or hold differs
+// from what cmd expects. It also respects the queues like a Lock command that does not wait: it
+// fails if an earlier waiter should get one of the keys first.
+//
+// The table does not check that an owner agrees to a change of its note. The caller must ensure
+// that.
 func (t *Table) transact(cmd *Command) {
 	t.out.Status = Rejected
 	for i := range cmd.Changes {

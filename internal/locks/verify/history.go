@@ -14,9 +14,10 @@ const clockSkew = time.Second
 
 // HistoryChecker checks a server's history of past locks. The zero value is ready to use.
 //
-// Only versions establish order reliably. A hold lasts from its own version up to PastHold.Newest,
-// the value of the version counter when it ended. No conflicting hold may have a version in that
-// range.
+// Clocks can be wrong, so the checker uses versions to decide whether two holds overlapped. Each
+// hold records the version counter twice: at its grant in Version, and at its end in
+// PastHold.Newest. Another hold whose version lies in that range was granted while the first hold
+// existed, and must not conflict with it.
 //
 // Timestamps are used only to check queue order. If any timestamp contradicts the versions, that
 // check is skipped.
@@ -53,9 +54,9 @@ func (p *HistoryChecker) Add(h holdfast.History) {
 
 // addKey checks the holds and the abandoned waits of one key.
 func (p *HistoryChecker) addKey(holds []holdfast.PastHold, waits []holdfast.PastWait) {
-	// checkCounter relies on the holds being listed in the order in which they ended. A partial
-	// history does not guarantee that, because it comes from the Redis backend, where a server may
-	// record two ends out of order.
+	// checkCounter needs the holds in the order in which they ended. A partial history comes from
+	// the Redis backend, where a server may record two ends in the wrong order. Skip the check for
+	// such a history.
 	if !p.partial {
 		p.checkCounter(holds)
 	}

@@ -23,9 +23,10 @@ type key struct {
 	complete bool // no unknown hold can exist, because an exclusive hold on the key was seen
 	queue    queue
 
-	// grants lists the key's most recent grants, oldest first. Unlike the holds and the queue, it
-	// is kept when events are missing. If a later event reveals a hold with a lower version, that
-	// hold already existed when these grants were made, so any conflict with them is a violation.
+	// grants lists the key's most recent grants, oldest first. It lets the checker find conflicts
+	// with a hold that it learns about only later. If that hold has a lower version than one of
+	// these grants, it already existed when the grant was made. That is true even if events are
+	// missing in between, so a gap does not clear this list.
 	grants []hold
 
 	last  time.Time // time of the last event
@@ -42,8 +43,8 @@ func (k *key) granted(h hold) {
 	k.grants = append(k.grants, h)
 }
 
-// grantedSince returns a grant to another owner that was made after h was granted and that
-// conflicts with h. It returns nil if there is none.
+// grantedSince looks for a recent grant that conflicts with h. The grant must belong to another
+// owner and have a higher version than h. grantedSince returns nil if there is no such grant.
 func (k *key) grantedSince(h *hold) *hold {
 	for i := range k.grants {
 		if g := &k.grants[i]; g.uid != h.uid && g.version > h.version && Excludes(g.mode, h.mode) {

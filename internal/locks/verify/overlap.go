@@ -29,7 +29,9 @@ func newOverlap(holds []holdfast.PastHold) *overlap {
 	return o
 }
 
-// hasSpan reports whether the range of versions during which h existed is known and not empty.
+// hasSpan reports whether the checker can tell which grants were made while h existed. That
+// requires h.Newest, the version counter at the end of the hold, to be known and not below
+// h.Version.
 func hasSpan(h *holdfast.PastHold) bool { return h.Newest != 0 && h.Newest >= h.Version }
 
 // advance removes the holds that ended before the grant of version.

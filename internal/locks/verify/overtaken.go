@@ -12,9 +12,12 @@ import (
 // queues checks a history for requests that were overtaken in the queue.
 //
 // Overtaking can be legitimate if the waiter also needs other keys, or if the overtaking owner has
-// other holds. The check therefore considers only owners that made a single request in the whole
-// history. Those owners are known only at the end, so keys that show overtaking are saved while the
-// history is read, and are checked again afterwards.
+// other holds. Neither can apply to an owner that made a single request for a single key, so the
+// check considers only such owners.
+//
+// Those owners are known only after the whole history has been read. The check therefore has two
+// passes. The add method saves every key that shows any overtaking, and the check method examines
+// the saved keys again at the end.
 type queues struct {
 	uncertain  bool     // the timestamps come from more than one clock
 	owners     []uint64 // hash of the owner of every request
@@ -126,7 +129,8 @@ func (past *keyHistory) overtaken(eligible func(uid string) bool) (found []Findi
 		add(e, holdfast.EventWaiting, 0, p.From)
 		add(e, holdfast.EventCancelled, 0, p.Until)
 	}
-	// For equal times, a hold ends before the hold with the next version begins.
+	// Sort the events by time. Break ties by version, so that a hold ends before the next hold
+	// begins.
 	slices.SortStableFunc(events, func(a, b holdfast.Event) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Version, b.Version), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.UID, b.UID))
 	})

@@ -32,17 +32,18 @@ type queue struct {
 	// tell which of those requests a later grant belongs to.
 	several map[string]bool
 
-	// witnesses lists the owners that were granted the key at a moment when an unknown waiter, if
-	// there were one, should have been granted it instead. See [queue.complete].
+	// witnesses lists the owners whose grants are evidence that the key has no waiter from before
+	// the recording. If there had been such a waiter, it should have been granted the key first.
+	// See [queue.complete].
 	witnesses []string
 }
 
 // complete reports whether the checker knows all waiters for the key.
 //
-// Requests that were queued before the recording started do not appear in it. Such a request would
-// block later ones, however, so a later grant is evidence that none remains. A single grant is not
-// proof, because overtaking is sometimes legitimate. The queue therefore counts as complete after
-// grants to three different owners.
+// The checker cannot see requests that were queued before the recording started. While such a
+// request waits, however, it blocks later requests. A grant to a later request is therefore
+// evidence that no unseen request remains. One grant is not proof, because overtaking is sometimes
+// legitimate. The queue counts as complete after such grants to three different owners.
 func (q *queue) complete() bool { return len(q.witnesses) == 3 }
 
 // addWitness records that uid was granted the key, as evidence that no request from before the
@@ -107,10 +108,10 @@ func (q *queue) grantedBy(e *holdfast.Event) *request {
 
 // checkOrder checks that the current grant overtakes no waiter (rule 3).
 //
-// Overtaking is allowed if the overtaken waiter is itself waiting for a lock of the client that
-// overtakes it. Events do not show which owners belong to one client (see LockRequest.Within), so
-// the checker cannot always tell. It reports a violation only if the waiter had nothing else to
-// wait for, and counts the other cases as unchecked.
+// A client may overtake a waiter that is waiting for one of the client's own locks. The client may
+// hold that lock under another uid (see LockRequest.Within), and events do not show which uids
+// belong together. The checker therefore reports a violation only if the waiter had nothing else to
+// wait for. It counts the other cases as unchecked.
 func (s *StreamChecker) checkOrder(k *key) {
 	e := &s.current
 	own := k.queue.grantedBy(e)
@@ -119,16 +120,18 @@ func (s *StreamChecker) checkOrder(k *key) {
 	case k.queue.several[e.UID]:
 		return
 	case own == nil && !s.singleKey():
-		// The granted request was not seen waiting, but it may have been queued before the
-		// recording started. Its place in the queue is unknown, so the order cannot be checked.
+		// The granted request was not seen waiting, and it may be a request for several keys. It
+		// may have been queued before the recording started, waiting for another key. Its place in
+		// the queue is unknown, so the order cannot be checked.
 		return
 	case own != nil || k.queue.complete():
 		s.checkPassed(k, own, free)
 	}
-	// Decide whether this grant is evidence that no request from before the recording is still
-	// waiting. It is if the key was free, because such a request would have been granted first. The
-	// granted request must also have been seen waiting for this key alone, or have been granted
-	// without waiting and later than the key's previous event.
+	// Decide whether this grant shows that no request from before the recording is still waiting.
+	// If the key was free, such a request would have been granted first. The grant counts as
+	// evidence if the key was free and one of the following is true:
+	//   - The granted request was seen waiting, and it asked for this key only.
+	//   - The request was granted without waiting, at a later time than the key's previous event.
 	if free && (own != nil && own.singleKey || own == nil && !k.last.IsZero() && e.Time.After(k.last)) {
 		k.queue.addWitness(e.UID)
 	}

@@ -74,9 +74,9 @@ type reader struct {
 
 	headers bool // inside the HTTP headers that curl -i prints
 
-	// unread is the line number of the previous line if that line was incomplete, and zero
-	// otherwise. An incomplete line counts as unreadable only if more lines follow, because a
-	// recording may end in the middle of an event.
+	// unread is the number of the previous line if that line was incomplete, and zero otherwise. A
+	// recording may end in the middle of an event, so an incomplete last line is not an error. The
+	// line is therefore counted as unreadable only when another line follows.
 	unread int
 
 	id, event string // fields of the current server-sent event

@@ -13,17 +13,17 @@ import (
 type StreamChecker struct {
 	Prefix string // only keys with this prefix are checked
 
-	// Filtered declares that the recording has all events for some keys and none for the rest. The
-	// checker then assumes that missing IDs belong to the other keys, and does not treat them as
-	// lost events.
+	// Filtered tells the checker that the recording was filtered by key, for example with a prefix.
+	// The recording must have all events for the keys that it includes. The checker then assumes
+	// that missing IDs belong to other keys, and does not treat them as lost events.
 	Filtered bool
 
-	// tolerance is the time difference below which the order of two requests is considered
-	// uncertain.
+	// tolerance allows for inaccurate timestamps. If two requests were made less than this duration
+	// apart, their order is uncertain, and overtaking is not reported.
 	tolerance time.Duration
 
-	// isSingleKey reports whether an event belongs to a request for a single key. If it is nil,
-	// that is inferred from the adjacent events.
+	// isSingleKey reports whether an event belongs to a request for a single key. If isSingleKey is
+	// nil, the singleKey method decides by looking at the adjacent events.
 	isSingleKey func(*holdfast.Event) bool
 
 	onlyFirst bool // makes Read stop after the first event; used by FirstID
@@ -119,8 +119,9 @@ func (s *StreamChecker) unreadable(line int) {
 	s.markGap()
 }
 
-// step checks the current event and shifts the window of three events forward. s.after must be the
-// next event, or empty at a gap.
+// step checks s.current, and then advances by one event: s.current becomes s.before, and s.after
+// becomes s.current. The caller must first set s.after to the next event, or leave it empty at a
+// gap.
 func (s *StreamChecker) step() {
 	if s.current.Type != "" && strings.HasPrefix(s.current.Key, s.Prefix) {
 		s.check()
@@ -179,8 +180,9 @@ func (s *StreamChecker) check() {
 			k.complete = k.complete || e.Mode == holdfast.Exclusive
 		}
 		if r := k.queue.of(e.UID); r != nil && covers(e.Mode, r.mode) {
-			// A queued request for a key that its owner already holds is granted by renewing the
-			// hold, so this event can also end a wait.
+			// If an owner waits for a key that it already holds, the grant of its request renews
+			// the existing hold. An extended event can therefore mean that the owner has left the
+			// queue.
 			k.queue.leave(e.UID)
 		}
 	case holdfast.EventReleased, holdfast.EventExpired, holdfast.EventForced:
@@ -246,9 +248,9 @@ func (s *StreamChecker) checkVersion(h hold) {
 
 // checkExisting checks an event that renews or ends a hold, and returns that hold.
 //
-// If the hold's grant is not in the recording, the hold must have existed unseen until now.
-// checkExisting then reports a violation if a conflicting owner holds the key, or was granted it in
-// the meantime.
+// The checker may not know the hold, because its grant is not in the recording. The event proves
+// that the hold has existed ever since that grant. checkExisting therefore reports a violation if a
+// conflicting owner holds the key now, or has been granted the key since then.
 func (s *StreamChecker) checkExisting(k *key) *hold {
 	e := &s.current
 	if own := k.holds.of(e.UID); own != nil && own.version == e.Version {

@@ -13,8 +13,8 @@ func (t *tally) add(mode holdfast.Mode, change int) {
 	}
 }
 
-// excluding returns how many of the counted holds would conflict with a hold in the given mode, if
-// that hold belonged to a different owner.
+// excluding returns how many of the counted holds would conflict with another owner's hold in the
+// given mode.
 func (t tally) excluding(mode holdfast.Mode) int {
 	if mode == holdfast.Exclusive {
 		return t.all
