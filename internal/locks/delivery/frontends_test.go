@@ -27,7 +27,7 @@ import (
 type slow struct {
 	storeapi.Store
 	asked, may  chan struct{}
-	unknown     bool // no revocation is answered
+	unknown     bool // every revocation ends with an unknown outcome
 	revocations atomic.Int32
 }
 
@@ -110,7 +110,7 @@ func TestGrantIsRevokedIfItsResponseIsLost(t *testing.T) {
 	}{"HTTP": {serveHTTP, askHTTP}, "stream": {serveHTTP, askStream}, "Redis": {serveRedis, askRedis}} {
 		for _, test := range []struct {
 			name        string
-			gone        bool // before the answer
+			gone        bool // the client disconnects before the response is sent
 			unknown     bool
 			halfClosed  bool
 			held        bool

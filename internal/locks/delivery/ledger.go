@@ -1,10 +1,10 @@
 // Package delivery revokes grants whose responses did not reach their clients (rule 9). A client
-// may close its connection just before the server responds, or while the server is suspended, and
-// would otherwise own locks that it does not know about.
+// may close its connection just before the server responds, or while the server is suspended.
+// Without a revocation, that client would own locks that it does not know about.
 //
 // A front end records each grant that it sends in the connection's [Ledger]. After the connection
-// closes, it calls [hangup.Received] to learn how many bytes reached the client, and passes the
-// grants beyond that offset to a [Revoker].
+// closes, the front end calls [hangup.Received] to learn how many bytes reached the client. It
+// passes the grants beyond that offset to a [Revoker].
 package delivery
 
 import (
@@ -24,7 +24,8 @@ type Grant struct {
 	Tokens  []holdfast.Token
 }
 
-// Unsent is the end offset of a response that has not been completely written.
+// Unsent is the placeholder for the end offset of a response that has not been completely written
+// yet. See [Ledger.Add] and [Ledger.Sent].
 const Unsent = math.MaxUint64
 
 // Ledger tracks the grants on one connection that may not have reached the client. It is not safe
@@ -41,17 +42,19 @@ type entry struct {
 }
 
 const (
-	minPruneAt = 32 // lower bound for Ledger.pruneAt, because the query costs two system calls
-	// pruneGrowth is the factor by which the ledger must grow before Prune asks the socket again
-	// how many bytes the client has acknowledged. Asking sooner would remove little, because the
-	// most recent responses are usually still unacknowledged.
+	minPruneAt = 32 // lower bound for Ledger.pruneAt; querying the socket costs two system calls
+	// pruneGrowth limits how often Prune asks the socket how many bytes the client has
+	// acknowledged. After each query, the ledger must grow by this factor before the next. An
+	// earlier query would remove few grants, because the most recent responses are usually still
+	// unacknowledged.
 	pruneGrowth = 8
 	// maxReusedCap is the largest capacity that an empty ledger keeps for reuse.
 	maxReusedCap = 256
 )
 
-// Add records grants that were sent in one response. end is the total number of bytes written to
-// the connection through the end of that response, or Unsent.
+// Add records the grants that were sent in one response. end is the offset at which that response
+// ends, counted in bytes from the start of the connection. If the response has not been completely
+// written yet, end is Unsent.
 func (l *Ledger) Add(end uint64, grants ...Grant) {
 	for _, g := range grants {
 		l.entries = append(l.entries, entry{g, end})

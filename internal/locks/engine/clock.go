@@ -105,9 +105,10 @@ func (e *Engine) ReservePositions() (cancelUnclaimed func(ctx context.Context, l
 }
 
 // tryCancelUnclaimed cleans up after the clients that have not reconnected since a leader change.
-// It cancels each of the given queue positions at which no request is waiting, and revokes the
-// grants that no client has received. It returns false if a command failed, in which case the
-// caller must retry.
+// It cancels the given queue positions, except those at which a request is waiting again. It then
+// revokes the grants that were made while their clients were disconnected.
+//
+// It returns false if a command failed. The caller must then call it again.
 func (e *Engine) tryCancelUnclaimed(ctx context.Context, log Log, positions []uint64) bool {
 	var failed atomic.Bool
 	inParallel(positions, func(position uint64) {
@@ -136,8 +137,8 @@ func (e *Engine) tryCancelUnclaimed(ctx context.Context, log Log, positions []ui
 	return !failed.Load()
 }
 
-// inParallel processes the items of list concurrently, up to cancelBatch at a time. The commands
-// that the items cause can then share a disk write.
+// inParallel calls do for each item of list, with up to cancelBatch calls running concurrently. The
+// purpose is batching: commands that are proposed concurrently can share one disk write.
 func inParallel[T any](list []T, do func(T)) {
 	for some := range slices.Chunk(list, cancelBatch) {
 		var all sync.WaitGroup
@@ -148,7 +149,8 @@ func inParallel[T any](list []T, do func(T)) {
 	}
 }
 
-// takeReservedGrants returns the grants to reserved positions, and stops collecting them.
+// takeReservedGrants returns e.reservedGrants and sets the field to nil, so that wakeWaiters stops
+// adding grants to it.
 func (e *Engine) takeReservedGrants() []table.Grant {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -157,7 +159,8 @@ func (e *Engine) takeReservedGrants() []table.Grant {
 	return grants
 }
 
-// returnReservedGrant puts back a grant that could not be revoked.
+// returnReservedGrant puts a grant back into e.reservedGrants after its revocation has failed, so
+// that the next call of tryCancelUnclaimed tries again.
 func (e *Engine) returnReservedGrant(grant table.Grant) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

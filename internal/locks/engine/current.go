@@ -11,12 +11,12 @@ import (
 )
 
 // currentState gives a history request a consistent view of the current holds and queued requests.
-// Its methods yield everything that the request selects and possibly more, so the caller must still
-// filter.
+// Its methods may yield more than the request selects, so the caller must still filter.
 //
-// It mostly reads from a snapshot, which does not need the engine's mutex. A snapshot cannot look
-// up holds by owner or queued requests by key, however. For those lookups, currentState copies up
-// to stateBatch results from the table. If there are more, it scans the snapshot instead.
+// Most reads use a snapshot of the table, because reading a snapshot does not need the engine's
+// mutex. However, a snapshot cannot look up holds by owner, or queued requests by key. The results
+// of these two lookups are therefore copied from the live table when the snapshot is taken. If a
+// lookup has more than stateBatch results, currentState scans the snapshot instead.
 type currentState struct {
 	req      holdfast.HistoryRequest
 	visible  storeapi.Scope
@@ -95,9 +95,11 @@ func (p *currentState) eachHeld(yield func(*table.HistoryRecord)) {
 }
 
 // scan yields the items whose keys match the history request, in key order, until yield returns
-// false. It reads the items by calling ascend, which must yield them in key order starting at the
-// given key. When scan finds a key that the client may not see, it jumps past the whole excluded
-// prefix instead of reading every item under it.
+// false. The items come from ascend, which must produce them in key order, starting at the key
+// from.
+//
+// The client may lack permission for some key prefixes. scan jumps past each such prefix instead of
+// reading every item under it.
 func scan[T any](p *currentState, ascend func(from string, yield func(T) bool), keyOf func(T) string, yield func(T) bool) {
 	stopped := false
 	for cursor := p.visible.Cursor(cmp.Or(p.req.Key, p.req.Prefix), ""); !cursor.Done() && !stopped; {

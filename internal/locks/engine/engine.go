@@ -40,20 +40,21 @@ type Engine struct {
 
 	gracePeriod time.Duration // copied from the Service; determines how long formerClock is kept
 
-	// inherited is the last version and the last queue position that had been assigned when this
-	// process became the leader. Holds and waiters up to those numbers began under an earlier
-	// leader. This process did not see them start, so it reads their start times from the table.
+	// inherited tells which holds and waiters began under an earlier leader. It stores the last
+	// fencing token (version) and the last queue position that existed when this process became the
+	// leader. This process did not see the older holds and waiters start, so it reads their start
+	// times from the table.
 	inherited struct{ version, position uint64 }
 
 	queue map[uint64]*queuePosition // positions that have requests waiting on this server
 
-	// reservedGrants collects the grants to requests that were queued under the previous leader and
-	// whose clients have not reconnected yet. It is non-nil only during the grace period after a
-	// leader change; see ReservePositions.
+	// reservedGrants collects grants that have no client to receive them. After a leader change, a
+	// queued request can be granted before its client has reconnected. The field is non-nil only
+	// during the grace period that follows the change; see ReservePositions.
 	reservedGrants []table.Grant
 
 	wallClock  wallClock
-	clockSteps ClockSteps // for commands that the log has not stamped with a time
+	clockSteps ClockSteps // supplies Command.ClockSteps if the log has not set the command's time
 
 	level         atomic.Uint32 // the table's feature level, readable without mu
 	outOfVersions atomic.Bool   // see OutOfVersions
@@ -76,15 +77,15 @@ type Engine struct {
 	runs    jobs.Counter
 }
 
-// queuePosition represents one position in the table's queue, and tracks the requests on this
-// server that wait for it to be granted. There is usually one request. There are several if the
-// owner retries before it has received a response.
+// queuePosition represents one position in the table's queue. It tracks the requests on this server
+// that wait for the position to be granted. There is usually one request, but an owner that retries
+// before it has a response adds another.
 //
 // When the position is granted, the lease clock assumes that each of these requests will deliver
-// the grant to its client. A request that cannot do so must call Engine.undelivered.
+// the grant to its client. A request that fails to deliver it must call Engine.undelivered.
 //
 // When the last waiting request gives up, a Cancel command removes the position from the table.
-// This happens even if the position is still reserved for an earlier attempt by the same owner.
+// Earlier attempts in the reserved state do not prevent the removal.
 type queuePosition struct {
 	position uint64
 	since    time.Time
@@ -102,8 +103,9 @@ const (
 	// waiting means that the client is waiting for the response.
 	waiting requestState = iota
 	// reserved means that no client is waiting for the response, but the queue position is kept
-	// until the grace period ends. The reason is either that the client may reconnect, or that a
-	// Cancel command failed and will be retried then.
+	// until the grace period ends. A request enters this state in two cases:
+	//   - Its client got no response, and may reconnect and retry.
+	//   - Its Cancel command has failed, and will be retried after the grace period.
 	reserved
 	// cancelling means that a Cancel command is in flight. The position may still be granted before
 	// the command is applied.
@@ -163,12 +165,12 @@ func New(floor uint64) *Engine {
 	return e
 }
 
-// ApplyReplicated applies a command that another process proposed, or that this process proposed
-// before a restart. No caller on this server is waiting for the command's result.
+// ApplyReplicated applies a command whose result no caller on this server is waiting for. Either
+// another process proposed the command, or this server proposed it before a restart.
 //
-// The command may grant a queued request that is waiting on this server. That request is woken
-// without the grant and must submit its Lock command again, because only the process that proposed
-// the command knows when the granted holds expire.
+// The command may grant a queued request that is waiting on this server. The response to that
+// request must say when the holds expire, but only the process that proposed the command knows
+// that. The request is therefore woken without the grant, and must submit its Lock command again.
 func (e *Engine) ApplyReplicated(cmd *table.Command) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -198,9 +200,10 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	}
 	before := e.table.Version()
 	if cmd.Op == table.Shorten && e.clock != nil {
-		// Update the lease clock before the table. After a leader change, the clock loads each
-		// existing hold from the table on first use. It must load the old TTL, because it counts a
-		// loaded TTL from the leader change and the shorter TTL starts only now.
+		// Update the lease clock before the table, so that the clock still finds the old TTL there.
+		// After a leader change, the clock loads each existing hold from the table on first use,
+		// and counts its TTL from the leader change. If the clock loaded the new, shorter TTL, the
+		// hold would expire too early, because that TTL starts only now.
 		e.clock.Shorten(cmd.UID, cmd.Tokens, cmd.Exp)
 	}
 	out = e.table.Apply(cmd)
@@ -232,9 +235,9 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	e.countRuns(cmd.Time, out)
 	e.history.Add(e.table.Applied(), cmd.Time, out)
 	if proposedHere && out.Position != 0 {
-		// Register the waiting request before the loop below hands out the grants. The command that
-		// queues a request can also grant it, because queuing it may unblock other requests that
-		// are ahead of it.
+		// Register the request before the loop below hands out the grants, because one of them may
+		// be for this request. Queuing a request can unblock the requests ahead of it, and so one
+		// command can both queue a request and grant it.
 		q = e.addWaiter(out.Position)
 	}
 	for i := range out.Grants {
@@ -263,11 +266,11 @@ func (e *Engine) addWaiter(position uint64) *queuePosition {
 }
 
 // wakeWaiters wakes the requests that wait on this server at the given queue position. If grant is
-// not nil, they receive it, and the lease clock records that each of them is about to deliver it to
-// its client.
+// not nil, the requests receive it. For each request, the lease clock then records that a response
+// with the grant is about to be sent.
 //
-// After a leader change, a position can be granted before its client has reconnected, so that no
-// request is waiting there yet. The grant is then kept in e.reservedGrants; see ReservePositions.
+// After a leader change, a position can be granted before its client has reconnected. There is no
+// request to wake in that case, and the grant is kept in e.reservedGrants; see ReservePositions.
 func (e *Engine) wakeWaiters(position uint64, grant *table.Grant) {
 	q, ok := e.queue[position]
 	switch {
@@ -354,12 +357,12 @@ func (e *Engine) reserve(q *queuePosition) {
 	q.requests[reserved]++
 }
 
-// endReservation is called when the grace period of a reserved request at q has passed. It returns
-// false if other requests still use the queue position, in which case there is nothing to clean up.
+// endReservation ends the grace period of one reserved request at q. It reports whether the caller
+// must clean up. No cleanup is needed while other requests still use the queue position.
 //
-// If it returns true, the caller must cancel the position, or revoke the grant if the position has
-// been granted. The request is then back in the waiting state, so that the caller can treat it like
-// any waiting request that gives up.
+// To clean up, the caller cancels the position, or revokes the grant if the position has been
+// granted. endReservation moves the request back to the waiting state for this purpose. The caller
+// can then treat it like any waiting request that gives up.
 func (e *Engine) endReservation(q *queuePosition) (last bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -371,13 +374,13 @@ func (e *Engine) endReservation(q *queuePosition) (last bool) {
 	return true
 }
 
-// startCancel removes a request that has given up from the queue position q. If no other request is
-// waiting at q, it returns the Cancel command that removes the position from the table. The caller
-// must propose the command and then call finishCancel. Requests in the reserved state do not count
-// as waiting.
+// startCancel removes a request that has given up from the queue position q. If no other request at
+// q is in the waiting state, it returns a Cancel command that removes the position from the table.
+// The caller must propose the command and then call finishCancel.
 //
-// If there is nothing to cancel, startCancel returns an error: CodeLocked if other requests keep
-// waiting, or errResubmit if the wait at q had already ended.
+// If there is nothing to cancel, startCancel returns one of these errors:
+//   - CodeLocked, if other requests are still waiting at q;
+//   - errResubmit, if the wait at q has already ended.
 func (e *Engine) startCancel(q *queuePosition) (*table.Command, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -392,12 +395,12 @@ func (e *Engine) startCancel(q *queuePosition) (*table.Command, error) {
 	return &table.Command{Op: table.Cancel, Position: q.position, AsOf: e.table.Applied()}, nil
 }
 
-// finishCancel completes a cancellation. It must be called after the Cancel command from
-// startCancel has been proposed, and the failed argument says whether the proposal failed. After a
-// failure, the request moves to the reserved state, so that the cancellation can be retried later.
+// finishCancel must be called after proposing the Cancel command that startCancel returned. The
+// failed argument says whether the proposal failed. After a failure, the request moves to the
+// reserved state, so that the cancellation can be retried later.
 //
-// finishCancel reports whether the position is still queued on this server, either because the
-// command failed or because the owner retried its request in the meantime.
+// finishCancel reports whether the position is still queued on this server. That happens if the
+// command failed, or if the owner retried its request in the meantime.
 func (e *Engine) finishCancel(q *queuePosition, failed bool) (queued bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -441,10 +444,11 @@ func (e *Engine) currentClock() *lease.Clock {
 	return e.clock
 }
 
-// undelivered records that the response with a grant did not reach its client (rule 9). It returns:
-//   - the Revoke command for the holds that no other response delivers, or nil if there are none;
-//   - the lease clock that recorded the failed delivery;
-//   - the result to report if the command succeeds.
+// undelivered records that a response with a grant did not reach its client (rule 9). It returns:
+//   - undo, the Revoke command that the caller must propose. It leaves out the holds that another
+//     response also reports to the owner, and is nil if no holds remain.
+//   - clock, the lease clock in which the failed delivery was recorded.
+//   - result, the outcome to report if undo succeeds.
 func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.Command, clock *lease.Clock, result storeapi.RevokeResult) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -458,8 +462,8 @@ func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.C
 	return undo, e.clock, result
 }
 
-// BeginReplay must be called before the commands of a log are replayed, and EndReplay afterwards.
-// StartClock also ends a replay.
+// BeginReplay puts the table into a mode in which replaying a log is faster. Call it before the
+// first replayed command, and call EndReplay after the last. StartClock also ends a replay.
 func (e *Engine) BeginReplay() { e.table.BeginReplay() }
 
 // EndReplay ends the replay that BeginReplay started.
@@ -502,10 +506,12 @@ func (e *Engine) Level() table.Level { return table.Level(e.level.Load()) }
 // versions below [holdfast.VersionEnd] for requests that are already in flight or queued.
 const LastVersion = holdfast.VersionEnd - 1<<32
 
-// OutOfVersions reports whether the version counter has reached LastVersion. New lock requests must
-// then be rejected, because JSON numbers are exact only below [holdfast.VersionEnd]. The counter
-// gets that high only if the wall clock is wrong by two centuries, or after thousands of restores
-// from backups.
+// OutOfVersions reports whether the version counter has reached LastVersion. If so, new lock
+// requests must be rejected. Their fencing tokens would approach [holdfast.VersionEnd], above which
+// JSON numbers are not exact.
+//
+// The counter gets that high only if the wall clock is wrong by two centuries, or after thousands
+// of restores from backups.
 func (e *Engine) OutOfVersions() bool { return e.outOfVersions.Load() }
 
 // Version returns the last version granted.

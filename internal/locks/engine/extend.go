@@ -8,16 +8,17 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// shortenTolerance is by how much a renewal may reduce a hold's TTL without being written to the
-// log. Programs that compute the TTL from a clock send a slightly different value with each
-// renewal, and these small differences should not cost a log write each.
+// shortenTolerance is the largest reduction of a hold's TTL that a renewal can make without a log
+// write. Some programs compute the TTL from a clock, and so send a slightly different value with
+// each renewal. These small differences should not cost a log write each.
 const shortenTolerance = 100 * time.Millisecond
 
-// OnlyExtends reports whether cmd would leave the table unchanged, because it only renews existing
-// holds for no longer than their current TTL. Such a command can bypass the log; see ExtendLocally.
+// OnlyExtends reports whether cmd can bypass the log; see ExtendLocally. A command can do so if it
+// only renews existing holds and does not increase their TTL, because the table then stays
+// unchanged.
 //
-// For a Lock command it also returns false if the mutex is busy, because writing to the log is then
-// faster than waiting.
+// For a Lock command, OnlyExtends does not wait for a busy mutex and returns false instead. Writing
+// the command to the log is faster than waiting.
 func (e *Engine) OnlyExtends(cmd *table.Command) bool {
 	switch cmd.Op {
 	case table.Lock:
@@ -76,9 +77,11 @@ func (e *Engine) ExtendLocally(cmd *table.Command) (Result, bool) {
 	return r, true
 }
 
-// onlyExtended returns the holds that cmd renews, each with its new TTL. It returns nil if cmd does
-// anything else. It also returns nil if a command that ends one of the holds may be in flight,
-// because the log must then decide which of the two commands comes first.
+// onlyExtended returns the holds that cmd renews, each with its new TTL. It returns nil if cmd must
+// go through the log, which is the case if:
+//   - cmd does anything besides renewing holds; or
+//   - a command that ends one of the holds may be in flight. The log must then decide which of the
+//     two commands comes first.
 func (e *Engine) onlyExtended(cmd *table.Command) []holdfast.Hold {
 	if e.clock == nil {
 		return nil

@@ -87,7 +87,7 @@ func TestOnlyPureExtensionsStayOffTheLog(t *testing.T) {
 				if want := map[table.Op]table.Status{table.Lock: table.Granted, table.Extend: table.Done}[cmd.Op]; r.Status != want {
 					t.Errorf("status %v, want %v", r.Status, want)
 				}
-				first := time.Duration(1<<63 - 1) // the shortest time to live that is left
+				first := time.Duration(1<<63 - 1) // the shortest remaining TTL
 				for _, token := range test.want {
 					exp := map[string]time.Duration{"x": hour, "y": minute}[token.Key]
 					left, _ := k.timeLeft(token.Key, cmd.UID)

@@ -43,10 +43,10 @@ var BuildTime = sync.OnceValue(func() time.Time {
 // state. The value is the wall clock in microseconds, so that versions increase across restarts
 // (rule 5).
 //
-// A clock that is earlier than BuildTime, or beyond MaxClock, must be wrong. This happens, for
-// example, on a machine that has no battery-backed clock and has not reached a time server yet. The
-// value is then BuildTime plus the machine's uptime. The second result is false in that case,
-// because versions would decrease after a reboot.
+// The clock may be wrong, for example on a machine that has no clock battery and has not reached a
+// time server yet. FirstVersion ignores a clock that is before BuildTime or beyond MaxClock, and
+// uses BuildTime plus the machine's uptime instead. That value decreases after a reboot, so the
+// result certain is then false.
 func FirstVersion() (floor uint64, certain bool) {
 	return firstVersion(time.Now(), BuildTime(), uptime())
 }

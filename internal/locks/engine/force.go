@@ -12,10 +12,10 @@ import (
 
 // Force releases the holds that req selects, in batches if there are many.
 //
-// It does not use the table's Force command. It proposes Expire commands with the Forced flag,
-// because an Expire command lists the exact holds to end and therefore has the same effect on nodes
-// that run older releases. A node that does not know the flag ends the same holds, but reports them
-// as expired.
+// A forced release must have the same effect on every node, including nodes that run older
+// releases. Force therefore does not use the table's Force command. It proposes Expire commands,
+// which list the exact holds to end, and sets their Forced flag. An older node that does not know
+// the flag ends the same holds, but reports them as expired.
 func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	req, err := req.Normal()
 	if err == nil {
@@ -45,12 +45,12 @@ func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdf
 	}
 }
 
-// forceCommand returns the command that force-releases the next batch of the holds that req
-// selects. Holds are taken in the order of their uids, starting after afterUID. To get the
-// following batch, pass the result next as afterUID. An empty next means that this is the last
-// batch.
+// forceCommand returns the command for one batch of a forced release. It takes the holds that req
+// selects in the order of their owners' UIDs, starting after afterUID. The result next is the
+// afterUID for the following batch, or "" after the last batch.
 //
-// If req.AsOf is set, a hold is not released if its owner renews it before the command is applied.
+// If req.AsOf is set, the command spares any hold that its owner renews before the command is
+// applied.
 func (e *Engine) forceCommand(req *holdfast.ForceRequest, afterUID string) (cmd table.Command, next string, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -10,24 +10,26 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// replicatedLog is implemented by a [Log] that spans several processes, so that leadership can move
-// to another one.
+// replicatedLog is the additional interface of a [Log] that is replicated across several processes.
+// With such a log, this process can lose its leadership to another process.
 type replicatedLog interface {
 	// Term returns a number that identifies this process's most recent period of leadership.
 	Term() uint64
 
 	// RevokeAtNextLeader asks the next leader to revoke a grant that did not reach its client. It
-	// does nothing unless this process has lost, or is losing, the leadership that term identifies.
-	// The unconfirmed function must return the holds that still need to be revoked.
+	// acts only if this process has lost, or is losing, the leadership of the given term. It calls
+	// unconfirmed to find out which holds still need to be revoked.
 	//
-	// The caller must get term from Term before it records the grant as undelivered.
+	// The caller must obtain term by calling Term before it records the grant as undelivered.
 	RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token)
 }
 
-// formerClockMargin is the extra time, on top of the grace period, for which a former leader keeps
-// its lease clock. When the grace period of a disconnected client ends, the server must decide
-// whether to revoke the client's grant. Only the old clock knows whether another response has
-// delivered that grant.
+// formerClockMargin determines how long a former leader keeps its lease clock: for the grace period
+// plus this margin.
+//
+// A client may disconnect shortly before the leader change. When the client's grace period ends,
+// this server must decide whether to revoke the client's grant. It needs the old clock for the
+// decision, because only that clock knows whether another response has delivered the grant.
 const formerClockMargin = 15 * time.Second
 
 // dropFormerClockLater schedules formerClock to be freed. The caller must hold mu.
@@ -42,11 +44,13 @@ func (e *Engine) dropFormerClockLater() {
 	})
 }
 
-// undeliveredInFormerTerm records a failed delivery after this process has lost leadership. It
-// returns the holds that no other response from that term delivered.
+// undeliveredInFormerTerm is the counterpart of Engine.undelivered for a process that has lost
+// leadership. It records in e.formerClock that a grant did not reach its client, and returns the
+// holds to revoke. These are the holds that no other response of the former term delivered.
 //
-// It records nothing and returns false if this process is the leader, or if e.formerClock has no
-// record of a response with the grant.
+// It records nothing and returns false in two cases:
+//   - This process is the leader.
+//   - e.formerClock has no record that the grant was sent.
 func (e *Engine) undeliveredInFormerTerm(uid string, tokens []holdfast.Token) (undelivered []holdfast.Token, known bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -65,9 +69,9 @@ func (e *Engine) lastClock() *lease.Clock {
 	return cmp.Or(e.clock, e.formerClock)
 }
 
-// undeliveredAt records that a grant did not reach its client. The record is made in clock, the
-// lease clock from an earlier leadership term of this process. undeliveredAt returns the holds that
-// must be revoked, because no other response in that term delivered them.
+// undeliveredAt is like Engine.undelivered, but for a grant from an earlier term in which this
+// process was the leader. clock is the lease clock of that term. The result lists the holds to
+// revoke, which are those that no other response of that term delivered.
 func (e *Engine) undeliveredAt(clock *lease.Clock, uid string, tokens []holdfast.Token) (undelivered []holdfast.Token) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -93,9 +97,10 @@ func (s *Service) RevokeAsFormerLeader(uid string, tokens []holdfast.Token) bool
 }
 
 // unconfirmed returns the holds that still need to be revoked after the Revoke command undo has
-// failed. It leaves out the holds that the owner has received in the meantime, by retrying its
-// request while this process was still the leader. clock is the lease clock that recorded the
-// failed delivery.
+// failed. clock is the lease clock that recorded the failed delivery.
+//
+// Since that failure, the owner may have retried its request and received some of the holds from
+// this process after all. Those holds are left out.
 func (e *Engine) unconfirmed(undo *table.Command, clock *lease.Clock) []holdfast.Token {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -104,13 +109,14 @@ func (e *Engine) unconfirmed(undo *table.Command, clock *lease.Clock) []holdfast
 	})
 }
 
-// InheritedRevocation returns the command that revokes a grant that an earlier leader could not
-// deliver. The command leaves out the holds that this leader has since confirmed to their owner. If
-// no holds remain, the result is nil.
+// InheritedRevocation returns a Revoke command for a grant that an earlier leader could not
+// deliver. The command leaves out the holds that the owner has since extended or locked again at
+// this leader, because the owner knows about them. If no holds remain, the result is nil.
 func (e *Engine) InheritedRevocation(uid string, tokens []holdfast.Token) *table.Command {
 	e.mu.Lock()
-	// Keep the mutex until the command's AsOf field is set. If the owner renews a hold after the
-	// check below, the renewal is then later than AsOf, and the command does not revoke that hold.
+	// Hold the mutex across both the check below and the setting of AsOf. The owner may renew a
+	// hold right after the check. With the mutex held, that renewal is always later than AsOf, so
+	// the command spares the hold.
 	defer e.mu.Unlock()
 	unconfirmed := e.notRenewedSince(uid, tokens, time.Time{})
 	if len(unconfirmed) == 0 {

@@ -28,9 +28,9 @@ func (s *Service) Jobs(ctx context.Context, req holdfast.JobsRequest, visible st
 	return s.engine.history.Jobs(req, visible.Allows, current, version, time.Now()), nil
 }
 
-// scanCurrent takes a snapshot of the table. It returns a function that scans the snapshot's holds
-// under prefix, and the snapshot's highest fencing token. The function runs without the engine's
-// mutex.
+// scanCurrent takes a snapshot of the table and returns:
+//   - a function that scans the snapshot's holds under prefix, without taking the engine's mutex;
+//   - the last fencing token that had been issued at the time of the snapshot.
 func (e *Engine) scanCurrent(prefix string) (jobs.Scan, uint64) {
 	e.mu.Lock()
 	snapshot, version := e.table.Snapshot(), e.table.Version()
@@ -102,7 +102,8 @@ func (e *Engine) highestVersion(key string) (version uint64) {
 	return version
 }
 
-// JobCounter returns the counter of job runs, for setting its prefixes.
+// JobCounter returns the counter of job runs. Call [jobs.Counter.SetPrefixes] on it to choose the
+// key prefixes for which runs are counted.
 func (s *Service) JobCounter() *jobs.Counter { return &s.engine.runs }
 
 // JobStats returns the metrics of job runs for the prefixes of JobCounter.

@@ -30,11 +30,12 @@ func (e *Engine) wantLevel(level table.Level) {
 	}
 }
 
-// raiseWantedLevels raises the table's feature level on demand, until ctx is done. The demand comes
-// from a command that ran into a defect that a higher level fixes.
+// raiseWantedLevels raises the table's feature level whenever wantLevel asks for it, until ctx is
+// done. Some bugs in the table are fixed only at a higher level. When a command runs into such a
+// bug, its outcome names the level that it needs.
 //
-// The level is not raised in advance, because earlier releases cannot open the data afterwards, and
-// most tables never need the fix.
+// The level is not raised in advance, for two reasons. Earlier releases cannot open the data once
+// the level has been raised, and most tables never need the fix.
 func (e *Engine) raiseWantedLevels(ctx context.Context, log Log) {
 	for {
 		var level table.Level

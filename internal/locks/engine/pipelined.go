@@ -23,9 +23,13 @@ type SentCommand interface {
 	Receive() (Result, error)
 }
 
-// SendLock submits a lock request to log without blocking, and returns a function for
-// [storeapi.Call.Receive]. It does nothing and returns nil in three cases: req is invalid, the
-// table's feature level must be raised first, or the log cannot accept the command immediately.
+// SendLock submits a lock request to log without blocking. The returned function waits for the
+// result, and is meant to be used as [storeapi.Call.Receive].
+//
+// SendLock does nothing and returns nil in three cases:
+//   - req is invalid.
+//   - The table's feature level must be raised first.
+//   - The log cannot accept the command immediately.
 func SendLock(s *Service, log PipelinedLog, req holdfast.LockRequest) func(context.Context) (storeapi.Call[holdfast.Grant], error) {
 	req, err := req.Normal()
 	if err != nil || len(req.Within) > 0 && s.engine.Level() < table.Level1 {

@@ -406,7 +406,7 @@ func TestStoppingServerSaysWhetherRequestMayBeGranted(t *testing.T) {
 				a := <-answer
 				refusal, ok := errors.AsType[*holdfast.Error](a.err)
 				switch {
-				case a.err == nil && len(a.Tokens) == 1: // the grant was the answer, before the end
+				case a.err == nil && len(a.Tokens) == 1: // the request was granted before the service stopped
 				case !ok || refusal.Code != holdfast.CodeUnavailable || refusal.OutcomeUnknown != test.unknown:
 					t.Errorf("got %v, %v, want an unknown outcome: %v", a.Grant, a.err, test.unknown)
 				case !test.unknown:

@@ -7,13 +7,14 @@ import (
 	"holdfast"
 )
 
-// recentUnlocks is a cache of recently unlocked tokens. An unlock that finds no hold uses it to
-// tell a retry from an attempt to unlock an expired hold. An unlocked token never becomes valid
-// again, so entries cannot go stale.
+// recentUnlocks is a cache of recently unlocked tokens. When an unlock finds no hold, there are two
+// possible reasons: the unlock is a retry, or the hold has expired. A token in this cache shows
+// that the unlock is a retry. An unlocked token never becomes valid again, so entries cannot go
+// stale.
 //
-// The cache is set-associative: each row holds eight hashes, newest first, and an insertion evicts
-// the oldest hash of its row. It takes 512 KiB. A larger one would not fit in the CPU cache and
-// would slow down every unlock.
+// The cache is set-associative. Each row holds eight hashes, newest first, and an insertion evicts
+// the oldest hash of its row. The whole cache takes 512 KiB. A larger cache would not fit in the
+// CPU cache and would slow down every unlock.
 type recentUnlocks [1 << 13][8]uint64
 
 var recentUnlocksSeed = maphash.MakeSeed()
@@ -36,9 +37,9 @@ func (r *recentUnlocks) add(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// among returns those of an Unlock command's tokens that uid had already unlocked with an earlier
-// command. The released argument lists the tokens that the current command unlocked. It must be in
-// the same order as tokens.
+// among returns the tokens that uid had already unlocked before the current Unlock command. tokens
+// lists all tokens in the command. released lists those that the command itself unlocked, in the
+// same order.
 func (r *recentUnlocks) among(uid string, tokens, released []holdfast.Token) (found []holdfast.Token) {
 	for _, token := range tokens {
 		if len(released) > 0 && token == released[0] {

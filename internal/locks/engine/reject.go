@@ -7,12 +7,12 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// RejectLocally rejects a non-waiting Lock command without writing it to the log. That is possible
-// if the table would reject the command and stay unchanged, which is the common case for clients
-// that poll.
+// RejectLocally rejects a non-waiting Lock command without writing it to the log. A rejection that
+// leaves the table unchanged needs no log entry. Clients that poll for a held key cause many such
+// rejections.
 //
-// It returns false if the command must go through the log. It also returns false if the mutex is
-// busy, because the log is then faster than waiting.
+// RejectLocally returns false if the command must go through the log. It also returns false if the
+// mutex is busy, because writing to the log is faster than waiting for the mutex.
 func (e *Engine) RejectLocally(cmd *table.Command) (Result, bool) {
 	if cmd.Op != table.Lock || cmd.Wait || !e.mu.TryLock() {
 		return Result{}, false
@@ -28,8 +28,9 @@ func (e *Engine) RejectLocally(cmd *table.Command) (Result, bool) {
 	return Result{Status: table.Rejected, Blockers: e.blockers(blockers)}, true
 }
 
-// endPending reports whether a command that ends one of the blocking holds may be in flight. The
-// log must then order that command and the lock request.
+// endPending reports whether a command that ends one of the blocking holds may be in flight. If so,
+// the lock request must go through the log, which decides whether the request or that command comes
+// first.
 func (e *Engine) endPending(blockers []holdfast.Blocker) bool {
 	return slices.ContainsFunc(blockers, func(b holdfast.Blocker) bool { return !b.Waiting && e.clock.EndPending(b.Key, b.UID) })
 }

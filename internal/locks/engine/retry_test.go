@@ -83,7 +83,7 @@ func TestFailedRevocationIsRetried(t *testing.T) {
 				req := holdfast.LockRequest{UID: "c", Keys: holdfast.Keys("y"), Exp: time.Hour}
 				grant, err := f.Lock(ctx, req)
 				f.wantUnknown(lockAnswer{grant, err})
-				time.Sleep(gracePeriod + time.Second) // the log still refuses after the first period
+				time.Sleep(gracePeriod + time.Second) // the log still rejects commands after the first grace period
 				f.stopIntercepting()
 				want := 1
 				if reconnects {

@@ -21,9 +21,9 @@ func (s *Service) RevokeLater(uid string, tokens []holdfast.Token) {
 			s.revoke(uid, tokens)
 			return
 		}
-		// This process lost leadership and regained it, so it has a new lease clock. The new clock
-		// assumes that all older holds reached their owners. Only the old clock knows which of them
-		// did not and must be revoked.
+		// During the grace period, this process lost leadership and regained it. Its new lease
+		// clock assumes that every existing hold has reached its owner. Use the old clock instead,
+		// because only the old clock knows which holds were not delivered.
 		if undelivered := s.engine.undeliveredAt(counted, uid, tokens); len(undelivered) > 0 {
 			log.RevokeAtNextLeader(term, uid, func() []holdfast.Token { return undelivered })
 		}

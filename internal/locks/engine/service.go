@@ -24,9 +24,9 @@ import (
 // concurrent use and must apply each command at most once. A replicated log must apply the same
 // commands in the same order on every node.
 //
-// A log that stops waiting for a command, but later applies it with [Engine.Apply], must pass the
-// result to [Service.Abandon]. Otherwise the grant or queue position would stay behind without a
-// client.
+// Propose may time out, and the log may still apply the command later with [Engine.Apply]. The log
+// must then pass the result to [Service.Abandon]. Otherwise a grant or a queue position would
+// remain that no client knows about.
 type Log interface {
 	// Propose submits cmd, waits until it has been applied by [Engine.Apply], and returns the
 	// result. If ctx is done before cmd is submitted, the error is the cause of ctx. Any later
@@ -88,8 +88,10 @@ func (s *Service) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.
 	return storeapi.Do(ctx, s.StartLock, req)
 }
 
-// StartLock proposes the Lock command and leaves any wait in the queue to the returned Call. It
-// blocks in Log.Propose, so a store with a slow log must use [SendLock] instead.
+// StartLock proposes the Lock command and waits until it has been applied. If the request is
+// queued, StartLock returns a Call that waits for the grant.
+//
+// StartLock blocks in Log.Propose, so a store with a slow log must use [SendLock] instead.
 func (s *Service) StartLock(ctx context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -134,9 +136,9 @@ func (s *Service) lockCommand(req holdfast.LockRequest) table.Command {
 // interpret converts the result of a Lock command to one of three things: a grant, an error, or a
 // queue position at which the caller must wait.
 //
-// A rejected request normally yields an error. The exception is a rejected retry whose earlier
-// attempt is still queued. interpret then returns the queue position of that attempt, which the
-// caller must cancel before it reports the rejection.
+// A rejected request normally yields an error. However, the request may be a retry whose earlier
+// attempt is still queued. In that case interpret returns the queue position of the earlier
+// attempt. The caller must cancel the position before it reports the rejection.
 func (s *Service) interpret(ctx context.Context, req holdfast.LockRequest, r Result, err error) (holdfast.Grant, *queuePosition, error) {
 	switch {
 	case err != nil:
@@ -173,9 +175,9 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 		r, err := s.propose(ctx, cmd)
 		if len(grant.Tokens) > 0 {
 			// The earlier attempt was granted, but its TTL ran out before the grant could be
-			// delivered. Some of its holds may still exist, because an upgraded hold keeps the
-			// deadline of the shared hold if that is later. Revoke them. revoke keeps any hold that
-			// the new attempt has just granted again.
+			// delivered. Some of its holds may still exist: if the grant upgraded a shared hold
+			// with a later deadline, the hold kept that deadline. Revoke the leftover holds. This
+			// does not affect any hold that the new attempt has just been granted.
 			s.revoke(req.UID, grant.Tokens)
 		}
 		if err != nil {
@@ -190,18 +192,20 @@ func (s *Service) waitInQueue(ctx context.Context, req holdfast.LockRequest, q *
 	}
 }
 
-// errResubmit means that a wait in the queue ended with nothing to report to the client. Either the
-// leader changed, or the request was granted but expired before the grant could be delivered. The
-// caller must propose the Lock command again. If a grant expired, the caller must then revoke that
-// grant.
+// errResubmit means that a wait in the queue ended with nothing to report to the client. The caller
+// must propose the Lock command again. There are two causes:
+//   - The leader has changed.
+//   - The request was granted, but the grant expired before it could be delivered. The caller must
+//     revoke the expired grant after proposing the command again.
 var errResubmit = errors.New("the wait ended without a result")
 
 // waitForGrant waits until q is granted, the deadline passes, or ctx is done.
 //
-// It cleans up after a request that gives up (rule 9): it cancels the position unless other
-// requests wait there, and it revokes a grant that cannot be delivered.
+// If the request gives up, waitForGrant cleans up after it (rule 9). It cancels the queue position
+// if no other request is waiting there. If the position was granted but the client can no longer
+// receive the grant, it revokes the grant.
 //
-// If the grant has already expired, waitForGrant returns it together with errResubmit.
+// If the grant has already expired, waitForGrant returns the grant together with errResubmit.
 func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, deadline time.Time) (holdfast.Grant, error) {
 	select {
 	case <-q.done:
@@ -215,8 +219,8 @@ func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, deadline t
 		s.cancelAfterGrace(q)
 		return holdfast.Grant{}, storeapi.ErrMayReconnect
 	}
-	// stopped means that the wait may have been interrupted by a server shutdown. It is false if
-	// the client cancelled the request.
+	// stopped is false if the client cancelled the request. In every other case, a server shutdown
+	// may be what interrupted the wait.
 	stopped := !ended || holdfast.ErrorCode(context.Cause(ctx)) == holdfast.CodeUnavailable
 	if stopped && s.closing.Err() != nil && !q.isDone() {
 		// Keep the position, so that the client can claim it from the next leader.
@@ -250,13 +254,13 @@ func (s *Service) cancelAfterGrace(q *queuePosition) {
 	})
 }
 
-// afterGrace runs cleanUp in the background once the grace period (the time that clients get to
-// reconnect) has passed. Callers also use it to retry a failed command after a delay. If the
-// service stops first, cleanUp does not run, and the next leader cleans up instead.
+// afterGrace runs cleanUp in the background after the grace period, which is the time that clients
+// get to reconnect. It also serves as the delay before retrying a failed command. If the service
+// stops first, cleanUp does not run, and the next leader cleans up instead.
 func (s *Service) afterGrace(cleanUp func()) {
 	if s.closing.Err() != nil {
-		// The service has stopped. Service.Wait may already have returned, so nothing would wait
-		// for a new goroutine.
+		// The service has stopped, so do not start a goroutine. Service.Wait may already have
+		// returned, and the goroutine would outlive it.
 		return
 	}
 	s.background.Go(func() {
@@ -266,8 +270,11 @@ func (s *Service) afterGrace(cleanUp func()) {
 	})
 }
 
-// leaveQueue removes one request from q, and cancels the position if that was its last request. It
-// returns the grant if the position was granted first. Otherwise the error is one of:
+// leaveQueue removes one request from the queue position q. If no other request is waiting there,
+// it also cancels the position.
+//
+// The position may be granted before it can be cancelled, and leaveQueue then returns the grant.
+// Otherwise it returns one of these errors:
 //   - CodeLocked, if the request has left the queue;
 //   - errResubmit, if the position may still be queued at another leader;
 //   - the error of the Cancel command, marked as an unknown outcome.
@@ -290,8 +297,8 @@ func (s *Service) leaveQueue(ctx context.Context, q *queuePosition) (*table.Gran
 	case err != nil:
 		return nil, holdfast.Unknown(err)
 	case len(r.Blockers) == 0:
-		// The Cancel command did not find the request in the queue. If it had, it would have
-		// reported at least one blocker, because every queued request has one.
+		// The request was no longer in the queue. Every queued request has at least one blocker, so
+		// a Cancel command that finds the request always reports some.
 		return nil, errResubmit
 	}
 	return nil, holdfast.Locked(r.Blockers)
@@ -309,8 +316,8 @@ func (s *Service) revokeUndelivered(ctx context.Context, uid string, tokens []ho
 	return cause
 }
 
-// revoke revokes the holds of a grant, except those that another response delivers. If the command
-// fails, it is retried in the background.
+// revoke revokes the holds of a grant that did not reach its client. It keeps any hold that another
+// response reports to the owner. If the Revoke command fails, it is retried in the background.
 func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeResult {
 	log, replicated := s.log.(replicatedLog)
 	var term uint64
@@ -335,18 +342,20 @@ func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeRes
 	return result
 }
 
-// retryRevocation retries a failed Revoke command after the grace period. If leadership moves, it
-// hands the revocation to the next leader. clock and term are the lease clock and the leadership
-// term of the first attempt. A hold that its owner has renewed since then is not revoked.
+// retryRevocation retries the failed Revoke command undo after the grace period. If this process
+// loses leadership, it asks the next leader to revoke the holds instead. In both cases, a hold is
+// kept if its owner has renewed it since the first attempt.
+//
+// clock and term are the lease clock and the leadership term at the time of the first attempt.
 func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term uint64) {
 	if log, replicated := s.log.(replicatedLog); replicated {
 		log.RevokeAtNextLeader(term, undo.UID, func() []holdfast.Token { return s.engine.unconfirmed(undo, clock) })
 	}
 	s.afterGrace(func() {
 		if s.engine.currentClock() != clock {
-			// Stop retrying, because leadership has changed and the command may be out of date. The
-			// owner may have renewed the holds since the change. A renewal need not be written to
-			// the table, so the table could not detect it and would revoke holds that are in use.
+			// Leadership has changed, so stop retrying. The owner may have renewed the holds since
+			// the change, and a renewal does not always reach the table. The table would then see
+			// no reason to skip these holds, and would revoke them while they are in use.
 			return
 		}
 		if _, err := s.log.Propose(context.Background(), *undo); err != nil {
@@ -355,9 +364,11 @@ func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term 
 	})
 }
 
-// Abandon cleans up after a Lock or Extend command that was applied after its client had been told
-// that the outcome is unknown. It revokes the grant, or cancels the queue position, that the client
-// never learned about. It ignores other commands.
+// Abandon cleans up after a command that was applied too late. The command's client has already
+// been told that the outcome is unknown, and will never see the result r. The cleanup depends on r:
+//   - If the command granted or extended holds, Abandon revokes those that the owner has not
+//     received in any other response.
+//   - If the command queued a request, Abandon cancels the queue position.
 //
 // If the request was willing to wait, its client will retry and must not lose its place in the
 // queue. Abandon then delays the cleanup until the grace period has passed.

@@ -85,10 +85,13 @@ func (e *Engine) firstHolders(keys []string) []holdfast.Lock {
 	return locks
 }
 
-// getLarge is like [Engine.get] for a key with too many holders and waiters to copy while holding
-// the mutex. It reads them from a snapshot, and then adds their times, such as the remaining TTL,
-// in batches. Each batch runs inside one call of withLock. The times are zero for a hold or waiter
-// that has ended since the snapshot.
+// getLarge is like [Engine.get], but for a key with so many holders and waiters that copying them
+// would hold the mutex for too long. It works in two steps:
+//  1. It reads the holders and waiters from a snapshot, which does not need the mutex.
+//  2. It fills in their times, such as the remaining TTL. This step needs the mutex, so it runs in
+//     batches, with one call of withLock per batch.
+//
+// If a hold or waiter has ended since the snapshot, its times are zero.
 func (e *Engine) getLarge(key string, limit int, withLock func(read func())) holdfast.Lock {
 	lock := holdfast.Lock{Key: key}
 	var snapshot *table.Snapshot
@@ -121,9 +124,9 @@ func mapInBatches[A, B any](withLock func(read func()), list []A, convert func(*
 	return converted
 }
 
-// asOf returns a logical timestamp for the present, or zero if this process is not the leader. A
-// client can pass it back as holdfast.ForceRequest.AsOf to spare the holds that have been renewed
-// since. The caller must hold mu.
+// asOf returns a logical timestamp for the present moment, or zero if this process is not the
+// leader. A client can pass the timestamp back in holdfast.ForceRequest.AsOf. The forced release
+// then spares the holds that were renewed after that moment. The caller must hold mu.
 func (e *Engine) asOf() uint64 {
 	if e.clock == nil {
 		return 0
@@ -163,10 +166,11 @@ func (e *Engine) waiter(w *table.Waiter, now time.Time) holdfast.Waiter {
 	return waiter
 }
 
-// age returns the age of a hold or waiter that began under an earlier leader, at the Unix time
-// startMillis. The measured argument is how long this leader has observed it. age returns zero if
-// the start is unknown, or if the age is not greater than measured and so tells the client nothing
-// new.
+// age returns the age of a hold or waiter that began under an earlier leader. startMillis is its
+// start time in Unix milliseconds, and measured is how long this leader has observed it.
+//
+// The result is zero if the start time is unknown. It is also zero if the age does not exceed
+// measured, because the response already includes that duration.
 func (e *Engine) age(startMillis int64, measured time.Duration) time.Duration {
 	age := e.wallClock.now().Sub(time.UnixMilli(startMillis)).Truncate(time.Millisecond)
 	if startMillis == 0 || age <= measured {

@@ -24,9 +24,9 @@ func (e *Engine) Stats() stats.Locks {
 	return locks
 }
 
-// count adds the outcome of a command to the counters. versions is by how much the command advanced
-// the version counter. Each grant of new holds takes one version, so this is used as the number of
-// grants.
+// count adds the outcome of a command to the counters. versions is the number of fencing tokens
+// that the command used up. Each grant of new holds uses one token, so versions is also the number
+// of grants.
 func (e *Engine) count(op table.Op, out *table.Outcome, versions uint64) {
 	c := e.counts
 	if versions > 0 && op != table.RaiseVersion {
@@ -51,7 +51,8 @@ func (e *Engine) count(op table.Op, out *table.Outcome, versions uint64) {
 	}
 }
 
-// countPrefixes adds the waits that a command ended to the per-prefix counters.
+// countPrefixes updates the per-prefix wait times for the queued requests that a command granted or
+// cancelled.
 func (e *Engine) countPrefixes(now int64, out *table.Outcome) {
 	if len(e.counts.ByPrefix.All()) == 0 {
 		return

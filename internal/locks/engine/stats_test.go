@@ -63,7 +63,7 @@ func TestCounts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		lock("b", 0, "x") // a refusal is no grant
+		lock("b", 0, "x") // a rejected request does not count as a grant
 		counts("grants 1 extensions 0 releases 0 expiries 0 forced 0 deadlocks 0; holds 2 waiters 0")
 		lock("a", 0, "x") // held already
 		s.Extend(t.Context(), holdfast.ExtendRequest{UID: "a", Exp: time.Hour})

@@ -7,15 +7,15 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// ApplyAfterStepDown applies a command that this process proposed while it was the leader, but that
-// was committed after it lost leadership.
+// ApplyAfterStepDown applies a command that this process proposed as the leader, but that was
+// committed only after the process had lost leadership.
 //
-// For a Lock, Extend or Transact command, the Result is empty and the client must retry. This
-// process cannot report how long the holds will last, because another leader may already have
-// started their TTLs.
+// For a Lock, Extend or Transact command, r is empty and the client must retry. The new leader may
+// already have started the TTLs of the holds, so this process cannot tell the client how long they
+// will last.
 //
-// The second result lists the holds that the command created. This process never delivers them, but
-// a later leader may.
+// grants lists the holds that the command created. This process never delivers them to their
+// owners, but a later leader may.
 func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []table.Grant) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -44,8 +44,8 @@ func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []tabl
 	return r, grants
 }
 
-// Undelivered filters the grants that ApplyAfterStepDown returned, and keeps those that this
-// process has not delivered to their clients. The second result is false if it cannot tell, which
+// Undelivered takes grants that ApplyAfterStepDown returned, and returns those that this process
+// has not delivered to their clients. The second result is false if Undelivered cannot tell, which
 // happens in two cases:
 //   - This process is the leader again, so a later response could still deliver a grant.
 //   - The former lease clock, which recorded the deliveries, has been freed.

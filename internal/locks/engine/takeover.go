@@ -22,9 +22,10 @@ func (e *Engine) StartClock() {
 	go inherit()
 }
 
-// startClock replaces the lease clock. The caller must hold mu. The returned function adds the
-// existing holds to the new clock, and must be called without holding mu. Until it has added a
-// hold, that hold might not expire on time.
+// startClock replaces the lease clock with a new, empty clock. The caller must hold mu.
+//
+// The caller must then run inherit without holding mu. inherit adds the existing holds to the new
+// clock. A hold that has not been added yet might not expire on time.
 func (e *Engine) startClock() (inherit func()) {
 	version := e.table.Version()
 	e.inherited.version, e.inherited.position = version, e.table.LastPosition()
@@ -41,9 +42,9 @@ func (e *Engine) startClock() (inherit func()) {
 // takes a few tenths of a millisecond.
 const inheritBatch = 512
 
-// inheritHolds creates a lease in clock for each hold in s, shortest TTL first. After each batch it
-// sleeps for as long as the batch took, which leaves half of the time to requests. It returns early
-// if the clock is stopped or replaced.
+// inheritHolds adds every hold in the snapshot s to clock, shortest TTL first. It works in batches,
+// and sleeps after each batch for as long as the batch took. Requests can thus use the mutex for
+// half of the time. inheritHolds returns early if the clock is stopped or replaced.
 func (e *Engine) inheritHolds(clock *lease.Clock, s *table.Snapshot) {
 	type timed struct {
 		exp  time.Duration
@@ -66,9 +67,9 @@ func (e *Engine) inheritHolds(clock *lease.Clock, s *table.Snapshot) {
 			return
 		}
 		runtime.Gosched()
-		// Pause so that requests can take the mutex, but not beyond the earliest deadline in this
-		// batch. The remaining holds could be due soon after it, and cannot expire until they are
-		// added.
+		// Pause so that requests can take the mutex. End the pause at this batch's earliest
+		// deadline, however. Holds in later batches may be due soon after that deadline, and they
+		// cannot expire until they have been added.
 		time.Sleep(min(took, time.Until(start.Add(part[0].exp))))
 	}
 	e.withClock(clock, clock.AllInherited)

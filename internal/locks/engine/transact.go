@@ -61,9 +61,10 @@ func (s *Service) transactCommand(t *storeapi.Transaction) (table.Command, error
 	return cmd, nil
 }
 
-// recordChanges updates the lease clock for the existing holds that a Transact command changed. It
-// marks the holds as delivered, because an owner that changes a hold evidently knows about it. It
-// also applies any TTL that has become shorter.
+// recordChanges updates the lease clock for the existing holds that a Transact command changed:
+//   - It marks each hold as delivered, so that the hold is not revoked. An owner that changes a hold
+//     evidently knows about it.
+//   - It moves the hold's deadline earlier if the command shortened the TTL.
 func (e *Engine) recordChanges(cmd *table.Command) {
 	for i := range cmd.Changes {
 		if c := &cmd.Changes[i]; c.UID != "" && !c.Release && (c.Exp > 0 || c.NewNote != "") {

@@ -38,13 +38,13 @@ func TestRandomLogFailures(t *testing.T) {
 	}
 }
 
-// trial is a service with owners that send random requests. It is also the service's log, which
-// loses and delays commands; see Propose. For every second seed, the leader never changes and must
-// revoke every undelivered grant.
+// trial is a service with owners that send random requests. It also acts as the service's log, and
+// in that role loses and delays commands; see Propose. With every second seed, the leader never
+// changes, and must then revoke every undelivered grant.
 type trial struct {
 	*Service
 	changes    bool                     // the leadership changes
-	exp, grace time.Duration            // the shortest time to live of holds; the grace period
+	exp, grace time.Duration            // the shortest TTL of any hold; the grace period
 	slowest    time.Duration            // the longest time that a command takes to reach the table
 	modes      map[string]holdfast.Mode // by key: the mode of all requests, unless upgrades is set
 	upgrades   bool                     // requests have either mode, so that holds are upgraded

@@ -20,16 +20,18 @@ func (c *wallClock) now() time.Time {
 	return c.read.Add(since)
 }
 
-// ClockSteps measures by how much this machine's wall clock has been stepped, by comparing it with
-// the monotonic clock. After Start, it is safe for concurrent use.
+// ClockSteps measures jumps (steps) of this machine's wall clock, such as when an operator sets the
+// time. It detects them by comparing the wall clock with the monotonic clock. After Start, it is
+// safe for concurrent use.
 type ClockSteps struct {
 	start time.Time
 	wall  int64        // start in Unix milliseconds
 	total atomic.Int64 // last result of Total
 }
 
-// minClockStep is the smallest change, in milliseconds, that counts as a step. Time daemons make
-// smaller corrections, and the two clocks are never read at exactly the same instant.
+// minClockStep is the smallest jump of the wall clock, in milliseconds, that counts as a step.
+// Smaller differences are noise: time daemons make small corrections, and the wall clock and the
+// monotonic clock are never read at exactly the same instant.
 const minClockStep = 50
 
 // Start takes the reference reading of both clocks. Total returns 0 until Start is called.

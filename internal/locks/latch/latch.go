@@ -151,8 +151,9 @@ func (g *Guard) HasSuccessor() bool {
 	})
 }
 
-// Requeue gives up an acquired guard but keeps it queued, so that its request can be retried.
-// Guards with an earlier arrival time that had to queue behind g can now go first.
+// Requeue prepares g for a retry of its request. The guard is no longer acquired, but stays in its
+// queues at the place that its arrival time determines. While g was acquired, guards with an
+// earlier arrival time may have had to queue behind it. Those guards now go first.
 func (g *Guard) Requeue() {
 	m := g.manager
 	m.mu.Lock()

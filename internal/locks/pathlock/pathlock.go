@@ -20,9 +20,11 @@ type Lock struct {
 	paths []string       // relative to the root
 }
 
-// New returns the lock for paths, which are relative to root, the key of the whole tree. A path
-// containing * locks the directory that precedes the first wildcard. Paths inside another requested
-// path are dropped.
+// New returns the lock for the given paths. root is the key that stands for the whole tree, and the
+// paths are relative to it.
+//
+// A path that contains * locks the directory before the first wildcard. A path that lies inside
+// another requested path is already covered, and is dropped.
 func New(root string, paths []string) (Lock, error) {
 	if root == "" {
 		return Lock{}, holdfast.Invalid("path: the key of the root must not be empty")
@@ -30,7 +32,7 @@ func New(root string, paths []string) (Lock, error) {
 	if len(paths) == 0 {
 		return Lock{}, holdfast.Invalid("path: at least one path is needed")
 	}
-	locked := map[string]bool{} // by path
+	locked := map[string]bool{} // set of the requested paths, after cleaning
 	var cleaned []string
 	for _, path := range paths {
 		clean, err := clean(path)
@@ -105,7 +107,8 @@ func directoriesAbove(path string) (above []string) {
 // included.
 const maxNamed = 256
 
-// Note returns a note for the lock that lists its paths, followed by purpose if that is not empty.
+// Note returns the text to use as the lock's note. It lists the locked paths, followed by purpose
+// if purpose is not empty.
 func (l Lock) Note(purpose string) string {
 	note := ""
 	for i, path := range l.paths {

@@ -3,11 +3,13 @@ package storeapi
 import "context"
 
 // Call is a store operation that has been started and may not have finished. It is in one of three
-// states: if Receive is set, the store has accepted the operation and its outcome is pending; if
-// Wait is set, the operation may block for a long time; otherwise Result is final.
+// states:
+//   - Receive is set. The store has accepted the operation, and the outcome is pending.
+//   - Wait is set. The operation may block for a long time.
+//   - Neither is set. Result is final.
 //
-// If Receive or Wait is set, the caller must call it, directly or through [Call.Finish]. The
-// context passed to it may differ from the one that started the operation.
+// If Receive or Wait is set, the caller must call that function, directly or through [Call.Finish].
+// It may pass a different context than the one that started the operation.
 type Call[T any] struct {
 	Result T // valid only if Receive and Wait are both nil
 

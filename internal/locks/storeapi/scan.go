@@ -10,8 +10,11 @@ import (
 )
 
 // Locks yields the locks that match req and are in the scope, ordered by key. It stops after the
-// first error. It reads from service in pages of req.Limit locks. It skips excluded prefixes, and
-// reads at most one page under each of them, however many keys are there.
+// first error.
+//
+// Locks reads from service in pages of req.Limit locks. When a page ends inside an excluded prefix,
+// Locks jumps past that prefix. An excluded prefix therefore costs at most one page, however many
+// keys it contains.
 func (s Scope) Locks(ctx context.Context, service holdfast.Service, req holdfast.ListRequest) iter.Seq2[holdfast.Lock, error] {
 	return func(yield func(holdfast.Lock, error) bool) {
 		for cursor := s.Cursor(req.Prefix, req.After); !cursor.Done(); {
@@ -83,15 +86,16 @@ func (c *Cursor) Advance(lastKey string) {
 		c.ranges[top].afterKey = lastKey
 		return
 	}
-	// lastKey is under an excluded prefix, so skip the rest of that prefix. Longer prefixes inside
-	// it may be allowed, so push those to be read first.
+	// lastKey is under an excluded prefix, so continue this range after that prefix. The scope may
+	// still allow some longer prefixes inside the excluded prefix. Push ranges for those, so that
+	// they are read first.
 	c.ranges[top].afterKey = greatestKey(rule.Prefix)
 	c.push(rule.Prefix, lastKey)
 }
 
-// greatestKey returns an upper bound for the valid keys that begin with prefix. The bound also
-// begins with prefix. It is valid UTF-8 of the maximum key length, so that every server accepts it
-// as [holdfast.ListRequest.After].
+// greatestKey returns the highest possible key that begins with prefix. A listing that starts after
+// this key skips the whole prefix. The key is valid UTF-8 of the maximum key length, so that every
+// server accepts it as [holdfast.ListRequest.After].
 func greatestKey(prefix string) string {
 	// greatest[n] is the highest character that is valid in a key and takes n bytes in UTF-8.
 	greatest := [...]string{"", "~", "\u07FF", "\uFFFF", "\U0010FFFF"}

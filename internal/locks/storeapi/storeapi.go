@@ -43,17 +43,17 @@ type Store interface {
 	Jobs(ctx context.Context, req holdfast.JobsRequest, visible Scope) (holdfast.Jobs, error)
 
 	// Contention returns the wait times since the given time, grouped by key prefix. The zero time
-	// includes all recorded waits. The result has up to limit prefixes, each of which lies entirely
-	// within the given scope. Contention returns [ErrNoHistory] if the history is disabled.
+	// includes all recorded waits. The result has up to limit prefixes, and includes a prefix only
+	// if all of its keys are in the given scope. Contention returns [ErrNoHistory] if the history
+	// is disabled.
 	Contention(ctx context.Context, from time.Time, limit int, visible Scope) (holdfast.Contention, error)
 
 	// Sequence makes operations on the same hold run in the order of their arrival, even if
-	// different goroutines execute them. Call it when an operation by uid on keys or tokens
-	// arrives.
+	// different goroutines execute them. Call it as soon as an operation arrives, with the
+	// operation's owner and its keys or tokens.
 	//
-	// It returns two functions. The caller must run the operation with the context that the first
-	// function returns, and call the second when the operation has finished. Both functions are nil
-	// if the operation needs no ordering.
+	// The caller must run the operation with the context in(ctx), and must call end when the
+	// operation has finished. Both functions are nil if the operation needs no ordering.
 	Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func())
 
 	// Revoke undoes a grant that Lock has already returned, because the response did not reach the
@@ -78,9 +78,9 @@ type Store interface {
 	OnAnnouncement(answer func(ctx context.Context, message []byte) bool) (others bool)
 }
 
-// RevokeResult describes the state of a grant's holds after [Store.Revoke]. A higher value means
-// more certainty that nothing is held. The result for several holds is therefore the minimum of
-// their results.
+// RevokeResult describes the state of a grant's holds after [Store.Revoke]. The values are ordered
+// from RevokeUnknown to Revoked, so the combined result for several holds is the minimum of their
+// individual results.
 type RevokeResult uint8
 
 const (

@@ -44,19 +44,20 @@ type Transaction struct {
 	// tokens is finite, so the caller must check that Floor is plausible.
 	Floor uint64 `json:"floor,omitempty"`
 
-	// Keep means that the holds that the transaction creates may remain if the response is lost,
-	// instead of being revoked. It is meant for marker holds, whose only purpose is to show other
-	// clients that the transaction released its locks.
+	// Keep permits the store to keep the new holds if the response is lost, instead of revoking
+	// them. It is meant for marker holds. A marker hold protects nothing, and only shows other
+	// clients that the transaction has released its locks.
 	//
-	// Keep also lets a Raft store retry the transaction's releases in the background if the request
-	// fails, for example while there is no leader. The store does so only if every Update either
-	// releases or creates a hold.
+	// Keep has a second effect in a Raft store, if every Update either releases or creates a hold.
+	// When the request fails, for example while there is no leader, the store retries the releases
+	// in the background.
 	Keep bool `json:"keep,omitempty"`
 }
 
-// CheckSize rejects a transaction that is too large to be applied in one step. It also rejects a
-// transaction that creates more holds than one lock request may, because the new holds must be
-// revocable like an ordinary grant if the response is lost.
+// CheckSize returns an error in two cases:
+//   - The transaction is too large to be applied in one step.
+//   - It creates more holds than one lock request may. If the response is lost, the new holds are
+//     revoked like an ordinary grant, so they must stay within the limit for a grant.
 func (t *Transaction) CheckSize() error {
 	if len(t.Changes) > MaxChanges {
 		return holdfast.Invalid("a transaction with %d keys; at most %d are allowed", len(t.Changes), MaxChanges)
@@ -79,7 +80,7 @@ type TransactionResult struct {
 	Done   bool             `json:"done"`
 	Tokens []holdfast.Token `json:"tokens,omitempty"` // the new holds, in the order of Changes
 
-	// Queued lists the keys that the transaction could not lock although they were free, because a
-	// queued request is first in line for them. If Queued is not empty, Done is false.
+	// Queued lists the free keys that the transaction could not lock, because a queued request is
+	// first in line for them. If Queued is not empty, Done is false.
 	Queued []string `json:"queued,omitempty"`
 }

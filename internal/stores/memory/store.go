@@ -28,8 +28,8 @@ type Store struct {
 var _ storeapi.Store = (*Store)(nil)
 
 // New starts an empty store. Its fencing tokens start at the wall clock in microseconds, so that
-// they increase across restarts (rule 5); see [Store.VersionsGrow]. The optional historyBytes is
-// passed to [engine.Engine.SetHistoryLimit].
+// they increase across restarts (rule 5); see [Store.VersionsGrow]. The optional argument
+// historyBytes limits the size of the history; see [engine.Engine.SetHistoryLimit].
 func New(historyBytes ...int) *Store {
 	floor, certain := engine.FirstVersion()
 	s := &Store{engine: engine.New(floor), certain: certain}

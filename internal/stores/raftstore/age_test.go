@@ -7,7 +7,7 @@ import (
 	"holdfast"
 )
 
-// After a restart, a hold has its full time to live again, and is as old as before.
+// After a restart, a hold starts a full TTL again but keeps its age.
 func TestAgeOfHoldSurvivesRestart(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)

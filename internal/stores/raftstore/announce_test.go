@@ -32,7 +32,7 @@ func TestAnnouncementReachesAllOtherNodes(t *testing.T) {
 	}
 }
 
-// The node that has answered a grant may be a follower.
+// The node that sent a grant to the client may be a follower.
 func TestFollowerRevokesAnsweredGrant(t *testing.T) {
 	t.Parallel()
 	nodes := stableCluster(t, onDisk, "a", "b", "c")

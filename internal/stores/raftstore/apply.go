@@ -14,8 +14,8 @@ import (
 // encode serializes the commands of b as the data of one log entry.
 func (s *Store) encode(b *pendingEntry) []byte {
 	entry := disk.NewEntry(s.disk.Process, b.number, len(b.proposals))
-	// To save space, only the entry's first command stores the wall clock time and the total of
-	// that clock's jumps (Time and ClockSteps in table.Command).
+	// To save space, only the entry's first command stores Time and ClockSteps. The other commands
+	// get the same values when the entry is applied.
 	at, set := b.startedAt.UnixMilli(), b.clockSet
 	if b.floor != 0 {
 		entry.Add(&table.Command{Op: table.RaiseVersion, Floor: b.floor, Time: at, ClockSteps: set})
@@ -84,12 +84,12 @@ func appendTime(entry *raft.Log) int64 {
 	return entry.AppendedAt.UnixMilli()
 }
 
-// applyOwn applies an entry that this process proposed and completes its proposals.
+// applyOwn applies an entry that this process proposed, and completes the entry's proposals.
 //
-// If this node is no longer the leader, locks, extensions and transactions fail with an unknown
-// outcome, and their clients must retry at the new leader. Reporting success would be unsafe: the
-// new leader may have applied the entry and started its TTLs some time ago, so the holds could
-// already have expired there.
+// This node may have lost leadership since it proposed the entry. The new leader may then have
+// applied the entry some time ago and started the TTLs, so the holds could already have expired.
+// Reporting success would be unsafe. Locks, extensions and transactions therefore fail with an
+// unknown outcome, and their clients must retry at the new leader.
 func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 	leads := m.s.raft.State() == raft.Leader
 	now := b.startedAt.UnixMilli()
@@ -126,8 +126,9 @@ func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 
 // appendedAsLeader reports whether this node appended entry during its most recent term as leader.
 //
-// Apply normally finds the proposals of such an entry in memory. If it has to decode the entry
-// instead, the proposals have already failed, so no client has received the entry's grants.
+// Apply uses it to detect grants that no client has received. The proposals for this node's own
+// entries are normally still in memory. If Apply has to decode such an entry instead, the proposals
+// have already failed, and their clients never saw the entry's grants.
 func (m stateMachine) appendedAsLeader(entry *raft.Log) bool {
 	return m.s.peers != nil && entry.Term > 0 && entry.Term == m.s.term.Load()
 }

@@ -18,9 +18,9 @@ import (
 	"holdfast/internal/stores/raftstore/disk"
 )
 
-// restoreVersionGap is added to the last fencing token of a backup on restore. It exceeds the
-// number of tokens that the original service can have issued after the backup, so fencing tokens
-// keep increasing (rule 5).
+// restoreVersionGap keeps fencing tokens increasing across a restore (rule 5). The original service
+// may have issued more tokens after the backup was taken. A restore therefore advances the counter
+// by this amount, which is more tokens than the service can have issued.
 const restoreVersionGap = 1 << 40
 
 // Backup confirms that this node is the leader and writes its state to w; see [Store.Backup].
@@ -139,14 +139,15 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 // restoredVersion returns the value from which fencing tokens continue when a backup is restored at
 // the time now. lastVersion is the highest fencing token in the backup.
 //
-// The result is at least lastVersion plus restoreVersionGap, and at least the wall clock in
-// microseconds. It also includes half of the microseconds that have passed since the backup. A
-// later restore of the same backup therefore starts higher, and does not reissue the tokens of the
-// first restore.
+// The result is lastVersion plus restoreVersionGap, plus half of the microseconds that have passed
+// since the backup. If the wall clock in microseconds is higher, the result is the wall clock.
 //
-// Only half of the elapsed time is added, so that the wall clock eventually overtakes the result
-// for an old backup. The leader protects against a rollback of the disk by raising the counter to
-// the wall clock (see versions.go), which has no effect while the counter is ahead of the clock.
+// The elapsed time is added because the same backup may be restored twice. The second restore then
+// starts higher, and does not reissue the tokens of the first.
+//
+// Only half of the elapsed time is added, so that the wall clock eventually overtakes the sum. This
+// matters because the leader guards against a disk rollback by raising the counter to the wall
+// clock; see versions.go. That guard has no effect while the counter is ahead of the clock.
 func restoredVersion(lastVersion uint64, now time.Time) uint64 {
 	floor := lastVersion + restoreVersionGap
 	clock := now.UnixMicro()

@@ -11,12 +11,14 @@ import (
 )
 
 // A node that starts with an empty disk and no Join setting bootstraps a new cluster. However, the
-// node may have bootstrapped a cluster before and then lost its disk. A second cluster would grant
-// locks that the first has already granted to other owners. The members of an existing cluster keep
-// trying to connect to the node, so it listens for them before it bootstraps.
+// node may have bootstrapped a cluster before and then lost its disk. If it created a second
+// cluster, both clusters could grant the same lock to different owners.
 //
-// The existing cluster may be down or partitioned during that wait and connect only later. In that
-// case the new cluster shuts down, provided that it still has only one member.
+// To prevent that, the node listens on its peer port for a while before it bootstraps. The members
+// of an existing cluster keep trying to connect to the node, so it notices them during the wait.
+//
+// The existing cluster may be down or partitioned during the wait, and connect only later. The new
+// cluster then shuts down if it still has only one member; see handleOtherCluster.
 
 const (
 	// bootstrapTimeouts is how long a new node listens for an existing cluster before it creates
@@ -50,9 +52,11 @@ func (m *membership) bootstrap(ctx context.Context) (*disk.Identity, error) {
 	return identity, identity.Write(m.store.options.Dir)
 }
 
-// resumeBootstrap is called when the node that created its cluster restarts. As on the first start,
-// the node listens for an existing cluster before it continues, but only if its log is empty or
-// another cluster has contacted it as one of its members (Identity.ClaimedBy).
+// resumeBootstrap is called when the node that created its cluster restarts. Usually the node
+// continues immediately. In two cases it first listens for an existing cluster, as on its first
+// start:
+//   - Its log is empty.
+//   - Another cluster has contacted this node as one of its own members (Identity.ClaimedBy).
 func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) (*disk.Identity, error) {
 	if m.store.disk.Last > 0 && found.ClaimedBy == "" {
 		return found, nil
@@ -69,10 +73,11 @@ func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) 
 
 // checkNoCluster listens for an existing cluster and returns an error if one connects.
 //
-// If the data directory is empty and that cluster addresses this node by its ID, the node is a
-// member that has lost its disk. checkNoCluster then also writes an identity file that assigns the
-// directory to that cluster. The file keeps a later start from creating a second cluster: once the
-// existing cluster has removed the node, it stops connecting, so listening would not detect it.
+// If that cluster addresses this node by its ID and the data directory is empty, the node is a
+// member that has lost its disk. The operator will remove the node from the cluster, and the
+// cluster then stops connecting to it. A later start would hear nothing and create a second
+// cluster. To prevent that, checkNoCluster writes an identity file that assigns the directory to
+// the existing cluster.
 func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 	node, dir := m.store.options.Node, m.store.options.Dir
 	m.store.options.Logger.Info("listening for an existing cluster before creating a new one", "node", node.ID, "for", node.bootstrapWait().String())
@@ -102,8 +107,8 @@ func emptyVoterMessage(id, address string) string {
 		"choose another ID, or, if that node has lost its data, remove it first: holdfast cluster remove %[1]s", id, address)
 }
 
-// errTwoClusters returns the error for a node that has its own state and is claimed as a member by
-// a different cluster.
+// errTwoClusters returns the error for a node that belongs to two clusters: it has its own state,
+// but a different cluster also counts it as a member.
 func errTwoClusters(handshake *peers.Handshake, dir string) error {
 	return fmt.Errorf("two clusters have a node %s: node %s of cluster %s calls this one, which has created its own cluster in %s. "+
 		"Abandon one of them: stop the nodes of that cluster; or remove this node there (holdfast cluster remove %[1]s), "+
@@ -113,15 +118,17 @@ func errTwoClusters(handshake *peers.Handshake, dir string) error {
 // handleOtherCluster is called when a node of a different cluster connects. Usually it does
 // nothing: both clusters keep running and reject each other's connections.
 //
-// The exception is a node that belonged to the other cluster, lost its disk, and created a new
-// cluster only because the other one did not connect in time. Such a node must shut down, so
-// handleOtherCluster reports a fatal error through Store.Failed. It also records the other cluster
-// in the identity file, so that the next start listens for that cluster again. The node is
-// recognized by three conditions, which yieldsTo checks:
+// The exception is a cluster that was created by mistake. This node belonged to the other cluster
+// and lost its disk. The other cluster did not connect in time after the restart, so this node
+// bootstrapped a new cluster. yieldsTo recognizes the situation by three conditions:
 //
 //   - The handshake is addressed to this node's ID, so the other cluster counts it as a member.
 //   - This node bootstrapped its own cluster from an empty disk.
 //   - This node is still the only member of its own cluster.
+//
+// The node must then shut down, so handleOtherCluster reports a fatal error through Store.Failed.
+// It also records the other cluster in the identity file, so that the next start listens for that
+// cluster again.
 func (m *membership) handleOtherCluster(handshake *peers.Handshake) {
 	if !m.yieldsTo(handshake, m.identity) {
 		return

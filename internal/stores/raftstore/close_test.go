@@ -39,7 +39,7 @@ func TestCommandInFlightAtCloseIsAnsweredAsUnknown(t *testing.T) {
 	})
 }
 
-// Close does not wait forever for a command that raft never answers.
+// Close does not wait forever for a command that Raft never completes.
 func TestStoreClosesWithoutAnswerFromRaft(t *testing.T) {
 	s := open(t, t.TempDir())
 	p := &proposal{cmd: table.Command{Op: table.Expire}, done: make(chan outcome, 1)}

@@ -111,9 +111,9 @@ func (s *Store) handlePeerRequest(q peers.Request) peers.Response {
 		return s.members.isMember(q.ID)
 	case peers.OpTerm:
 		if !s.members.logHasAdmission() {
-			// The leader wants this node's term as evidence that no newer leader exists. A node
-			// that is still joining cannot give that evidence: it may have seen a later term before
-			// it lost its disk.
+			// The leader asks for this node's term to confirm that no newer leader exists. The term
+			// of a node that is still joining proves nothing. The node may have seen a later term,
+			// and then lost it along with its disk.
 			return peers.Response{Error: raftfix.ErrNotAdmitted.Error(), Retry: true}
 		}
 		return peers.Response{Term: s.raft.CurrentTerm()}

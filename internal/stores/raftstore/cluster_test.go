@@ -59,7 +59,7 @@ type cable struct {
 	peers.TCP
 	cut     atomic.Bool
 	refuses atomic.Bool // new connections fail, and existing ones stay open
-	silent  atomic.Bool // nodes that have connected to this one get no answers, but their connections stay open
+	silent  atomic.Bool // incoming connections stay open, but receive no responses
 }
 
 var errCut = errors.New("the cable is cut")
@@ -422,7 +422,7 @@ func TestStepDownSucceedsWhenAnotherNodeLeads(t *testing.T) {
 	})
 }
 
-// Raft does not answer while its disk hangs.
+// Raft does not complete a leadership transfer while its disk hangs.
 func TestStepDownTimesOut(t *testing.T) {
 	t.Parallel()
 	d := &badDisk{stall: make(chan struct{})}

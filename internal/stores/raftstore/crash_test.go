@@ -68,7 +68,8 @@ func workUntilKilled(dir string) {
 	select {}
 }
 
-// Rules 5 and 10, after a kill at any moment: answered locks are kept, and versions still grow.
+// After a kill at any moment, acknowledged locks are kept and fencing tokens still increase (rules
+// 5 and 10).
 func TestAnswersSurviveKill(t *testing.T) {
 	needs.Long(t)
 	rounds := *kills

@@ -43,8 +43,8 @@ func errDataDirLost() *holdfast.Error {
 	return holdfast.Unavailable(nil, "the data directory of this server was removed, moved, or covered by a mount; its log says what to do")
 }
 
-// blockedByLostDataDir reports whether cmd must be rejected because it would create holds after the
-// data directory was lost.
+// blockedByLostDataDir reports whether cmd must be rejected because the data directory has been
+// lost. Only commands that would create new holds are rejected.
 func (s *Store) blockedByLostDataDir(cmd *table.Command) bool {
 	return s.dataDirLost.Load() && (cmd.Op == table.Lock && !s.engine.HoldsAll(cmd) || cmd.Op == table.Transact && cmd.CreatesHolds())
 }

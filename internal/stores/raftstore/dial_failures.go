@@ -16,18 +16,19 @@ const (
 	dialProbeInterval = 5 * time.Second // how often a follower tests a new connection to the leader
 	dialRetryInterval = time.Second     // how soon the follower tries again if that connection fails
 
-	// dialFailuresUntilNotReady is how many times in a row a follower must fail to open a test
-	// connection to the leader before it reports itself as not ready. Fewer failures may only mean
-	// that the leader has just exited.
+	// dialFailuresUntilNotReady is the number of consecutive failed test connections after which a
+	// follower reports itself as not ready. One or two failures may only mean that the leader has
+	// just exited.
 	dialFailuresUntilNotReady = 3
 )
 
-// dialFailure holds the reason why new connections to other nodes fail while Raft's existing ones
-// still work. The reason is nil if new connections succeed.
+// dialFailure records why new connections to other nodes fail while Raft's existing connections
+// still work. reason is nil while new connections succeed.
 type dialFailure struct{ reason atomic.Pointer[string] }
 
-// setDialFailure records why new connections fail, or that they succeed if reason is empty. It logs
-// each transition, using effect to describe the consequences.
+// setDialFailure records the reason why new connections fail. An empty reason means that they
+// succeed. It logs when the failures start and when they stop. effect describes the consequences of
+// the failures for the log message.
 func (s *Store) setDialFailure(reason, effect string) {
 	before := s.dialFailure.reason.Load()
 	switch {

@@ -108,7 +108,7 @@ func TestTornTailIsRemoved(t *testing.T) {
 type tornLog struct {
 	dir, name string
 	size      int64
-	tokens    []holdfast.Token // of the holds whose requests were answered before
+	tokens    []holdfast.Token // the holds that had been acknowledged by then
 }
 
 // open opens a store with this log, and checks its holds.
@@ -349,7 +349,7 @@ func TestStalledDiskEndsTheStore(t *testing.T) {
 	}
 }
 
-// A single node answers reads while it waits for disk space.
+// A single node serves reads while it waits for disk space.
 func TestSingleNodeWaitsForDiskSpace(t *testing.T) {
 	t.Parallel()
 	const patience = 50 * time.Millisecond

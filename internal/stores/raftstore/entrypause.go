@@ -6,27 +6,32 @@ import (
 )
 
 const (
-	// slowWrite is the write latency at or above which a log entry pauses to collect more commands
-	// (see entryPause). The pause lasts half as long as a write, so on a faster disk it would end
-	// before the clients' next requests arrive.
+	// A disk counts as slow if a write takes at least slowWrite. Log entries then pause to collect
+	// more commands; see entryPause. A pause lasts half as long as a write. On a faster disk, the
+	// pause would be over before the clients' next requests arrive.
 	slowWrite = time.Millisecond
 
-	// stalledWrite limits how long a new log entry is held back, on a slow disk, while the previous
-	// entry is still being written.
+	// stalledWrite is the longest time that a new log entry waits for the previous entry's write to
+	// finish. Entries wait for this reason only on a slow disk.
 	stalledWrite = 100 * time.Millisecond
 
-	// maxPause limits the wait for clients, even after a very slow write.
+	// maxPause is the longest time that an entry pauses to collect commands, even after a very slow
+	// write.
 	maxPause = 20 * time.Millisecond
 
-	// maxMisses limits the backoff after pauses that collected too few commands. After such a
-	// pause, the next 2^misses entries are written without pausing, so at most 64 entries.
+	// maxMisses caps entryPause.misses. After a pause that collected too few commands, the next
+	// 2^misses entries do not pause. The cap limits that backoff to 64 entries.
 	maxMisses = 6
 )
 
-// entryPause delays the next log entry briefly, so that clients that have just received a response
-// can get their next request into it. Without the pause, clients on a slow disk split into two
-// groups that alternate, and every request waits for two writes. Pauses that collect too few
-// commands cause an exponential backoff.
+// entryPause reduces the latency of requests on a slow disk, by delaying each log entry briefly.
+//
+// A client that has just received a response usually sends its next request immediately. Without a
+// pause, that request just misses the next entry, and must wait for two writes instead of one. The
+// clients end up in two groups that take turns. The pause lets all of them share one entry.
+//
+// If a pause collects too few commands, the following entries skip the pause, with exponential
+// backoff.
 //
 // The zero value is ready for use. Only recordWrite may be called concurrently with other methods.
 type entryPause struct {
@@ -82,9 +87,8 @@ func (p *entryPause) next(queue <-chan *proposal, count int) *proposal {
 	return nil
 }
 
-// end finishes a pause and updates the backoff. count is the number of commands that the entry has
-// now. The pause counts as successful if at least half of the commands that it was waiting for have
-// arrived.
+// end finishes a pause and updates the backoff. count is the number of commands now in the entry.
+// The pause was successful if at least half of the awaited commands arrived during it.
 func (p *entryPause) end(count int) {
 	p.timeout.Stop()
 	p.timeout = nil

@@ -69,8 +69,9 @@ func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, firstAtte
 type retryState struct {
 	sequencer
 	unknown bool // an attempt has failed with an unknown outcome
-	// since is the time from which Options.Timeout is measured for retries. It starts as the
-	// request's arrival time, and is reset after each attempt that took longer than the timeout.
+	// since is when the retry period began. The request is retried until Options.Timeout after this
+	// time. The period begins when the request arrives. It begins again after any attempt that
+	// itself took longer than the timeout.
 	since time.Time
 }
 
@@ -81,10 +82,13 @@ func (a *retryState) shouldRetry(ctx context.Context, l leader, elapsed time.Dur
 	timeout := a.s.options.Timeout
 	apiErr, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || apiErr.Code != holdfast.CodeUnavailable {
-		// The result is final. Normally it is the leader's response, which also settles any earlier
-		// attempt whose outcome was unknown. If err only says that ctx was canceled, however, the
-		// leader has not responded, and the earlier outcome is still unknown. The exception is an
-		// attempt that ran for at least the timeout: we assume that it reached a leader.
+		// This result is final. It remains to decide whether an earlier attempt's outcome is still
+		// unknown:
+		//  - Normally the result is the leader's response, which settles that attempt too.
+		//  - If err only says that ctx was canceled, no leader has responded. The outcome is
+		//    still unknown.
+		//  - However, if the canceled attempt ran for at least the timeout, assume that it reached
+		//    a leader and settled the earlier attempt.
 		gaveUp := err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx))
 		return false, markUnknownIf(err, a.unknown && gaveUp && elapsed < timeout)
 	}
@@ -133,9 +137,11 @@ func (s *Store) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Gr
 	return s.resumeLock(ctx, req, time.Now(), nil)
 }
 
-// resumeLock sends a lock request to the leader and retries it if necessary. The request arrived at
-// startTime, and each attempt waits only for what remains of req.Wait. If firstAttempt is not nil,
-// the first attempt is already in flight, and firstAttempt waits for its result.
+// resumeLock sends a lock request to the leader and retries it if necessary. startTime is when the
+// request arrived. req.Wait counts from that time, so each retry waits only for the remainder.
+//
+// If the first attempt is already in flight, firstAttempt is a function that waits for its result.
+// Otherwise firstAttempt is nil.
 func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, startTime time.Time, firstAttempt func() (holdfast.Grant, error)) (holdfast.Grant, error) {
 	wait := req.Wait
 	r := request{arrived: startTime, idempotent: true, wait: wait, holds: latch.ForKeys(req.UID, req.Keys)}
@@ -188,8 +194,9 @@ func (s *Store) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (stor
 	}
 	var turn *latch.Guard
 	if s.peers != nil {
-		// Make later requests for these holds wait until this unlock has finished. Otherwise, if
-		// this node loses leadership, they could reach the next leader before the unlock does.
+		// Take a latch, so that later requests for these holds wait until this unlock has finished.
+		// If this node loses leadership, the unlock is retried at the next leader. Without the
+		// latch, a later request could get there first.
 		turn = s.latches.Enqueue(began, holds()...)
 	}
 	return storeapi.Call[[]string]{Receive: func(ctx context.Context) (unlock storeapi.Call[[]string], err error) {
@@ -280,8 +287,9 @@ func (s *Store) Watch(ctx context.Context, req holdfast.WatchRequest) (iter.Seq2
 				yield(holdfast.Event{}, failed)
 				return
 			}
-			// If no event was received before the stream broke, the new stream has no event ID to
-			// resume from and may have skipped events. Report a gap to the caller.
+			// The new stream resumes after the last event ID. If the old stream broke before its
+			// first event, there is no such ID, and events may have been missed. Report a gap to
+			// the caller.
 			if req.After == 0 && !yield(holdfast.Event{Type: holdfast.EventGap}, nil) {
 				return
 			}

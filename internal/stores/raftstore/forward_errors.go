@@ -9,22 +9,24 @@ import (
 )
 
 // When a lock request fails, an ordinary client cleans up in the background: it withdraws the
-// request or releases the keys. A nodeClient, which forwards requests on behalf of other owners,
-// must not do that. The owner may have retried through another node and may now hold those keys.
+// request or releases the keys. A nodeClient must not do that, because it forwards requests for
+// other owners. The owner may have retried through another node, and may now hold the very keys
+// that the cleanup would release.
 //
-// Instead, a nodeClient marks the errors whose outcome is unknown. The leader cleans up an
-// abandoned request when it notices the closed connection, or else the hold expires.
+// A nodeClient only marks the errors whose outcome is unknown, and leaves the cleanup to the
+// leader. The leader cleans up when it notices that the connection has closed. If it does not
+// notice, the hold expires.
 
-// forwardingTransport is the HTTP transport of a nodeClient. Its type tells the client library that
-// the requests are forwarded for other owners, so the library does not withdraw or release a failed
-// lock request in the background.
+// forwardingTransport is the HTTP transport of a nodeClient. The client library recognizes it by
+// the ForwardsRequests method, and then disables its background cleanup of failed lock requests.
 type forwardingTransport struct{ *http.Transport }
 
 var _ wire.ForwardingTransport = forwardingTransport{}
 
 func (forwardingTransport) ForwardsRequests() {}
 
-// lock forwards a lock request. If ctx is done, it still returns a grant that has just arrived.
+// lock forwards a lock request. If a grant arrives just as ctx is canceled, lock returns the grant
+// instead of an error.
 func (l *nodeClient) lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	grant, err := l.Client.Lock(ctx, req)
 	if unknown, ok := err.(*wire.OutcomeUnknownError); ok {
@@ -33,7 +35,8 @@ func (l *nodeClient) lock(ctx context.Context, req holdfast.LockRequest) (holdfa
 	return grant, cancellationError(ctx, err, false)
 }
 
-// Unlock forwards an unlock. The store retries it, in order with other requests for the same holds.
+// Unlock forwards an unlock once. Retries are left to the Store, which keeps them in order with
+// other requests for the same holds.
 func (l *nodeClient) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]string, error) {
 	keys, err := l.Client.Unlock(ctx, req)
 	return keys, cancellationError(ctx, err, true)
@@ -45,11 +48,11 @@ func (l *nodeClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (ho
 	return extension, cancellationError(ctx, err, true)
 }
 
-// cancellationError returns the error to report for a forwarded call that returned err. Its purpose
-// is to report why ctx was canceled, instead of the error that the cancellation produced.
+// cancellationError returns the error to report for a forwarded call that returned err.
 //
-// If err is nil, or the cause of ctx is not a *holdfast.Error, it returns err unchanged. Otherwise
-// it returns the cause of ctx, marked as an unknown outcome if outcomeUnknown is true.
+// If ctx was canceled with a *holdfast.Error as its cause, that cause explains the failure better
+// than err does. cancellationError then returns the cause, and marks it as an unknown outcome if
+// outcomeUnknown is true. In all other cases, and if err is nil, it returns err unchanged.
 func cancellationError(ctx context.Context, err error, outcomeUnknown bool) error {
 	cause, ok := context.Cause(ctx).(*holdfast.Error)
 	switch {

@@ -47,8 +47,9 @@ func TestForwardedRequestThatCannotBeWithdrawnIsUnknown(t *testing.T) {
 	}
 }
 
-// A client of a follower cancels its request. The answer may say that the request had no effect only if the leader has confirmed
-// that. The cause has the same type as errors from the leader.
+// A client cancels a request that it sent to a follower. The response may say that the request had
+// no effect only if the leader has confirmed that. The test cancels with a *holdfast.Error, which
+// the follower must not mistake for a response from the leader.
 func TestCancelledRequestIsUnknownUnlessLeaderHasConfirmed(t *testing.T) {
 	cancelled := &holdfast.Error{Code: holdfast.CodeCancelled, Message: "the request was withdrawn"}
 	for name, test := range map[string]struct {
@@ -156,8 +157,8 @@ func (c *slowConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// An owner cancels a request to a follower, and gets the same hold through another node. The late answer to the first request
-// must not make the follower release the hold.
+// An owner cancels a request to a follower, and gets the same hold through another node. The late
+// response to the first request must not make the follower release the hold.
 func TestFollowerReleasesNoLateGrant(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 3, false)
@@ -222,15 +223,16 @@ func TestWaiterFollowsTheLeader(t *testing.T) {
 			t.Fatal("the request still waits at the old leader")
 		}
 	}
-	leader.stop() // otherwise the others wait for its answers
+	leader.stop() // otherwise the other nodes would wait for its responses
 }
 
-// Another leader may have started the time to live of such a hold earlier, so it may have expired.
+// A former leader must not report a grant. The new leader may have started the hold's TTL earlier,
+// so the hold may already have expired.
 func TestFormerLeaderAnswersNoGrant(t *testing.T) {
 	a := newNode(t, "a", t.TempDir()).start()
 	a.options.Node.network.(*cable).cut.Store(true)
 	b := newNode(t, "b", t.TempDir(), a)
-	b.start() // it does not get in, and so does not lead
+	b.start() // b cannot join, so it never becomes the leader
 	for op, certain := range map[table.Op]bool{table.Lock: false, table.Extend: false, table.Unlock: true} {
 		p := &proposal{cmd: table.Command{Op: op, UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour}, done: make(chan outcome, 1)}
 		entry := newPendingEntry(uint64(op)+1<<40, []*proposal{p}, func() {})
@@ -254,7 +256,7 @@ func TestFormerLeaderDeliversNoGrantToWaiters(t *testing.T) {
 	a := newNode(t, "a", t.TempDir()).start()
 	a.options.Node.network.(*cable).cut.Store(true)
 	b := newNode(t, "b", t.TempDir(), a)
-	b.start() // it does not get in, and so does not lead
+	b.start() // b cannot join, so it never becomes the leader
 	held := b.engine.Apply(&table.Command{Op: table.Lock, UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour})
 	b.engine.Apply(&table.Command{Op: table.Lock, UID: "v", Keys: holdfast.Keys("x"), Exp: time.Hour, Wait: true})
 	p := &proposal{cmd: table.Command{Op: table.Unlock, UID: "u", Tokens: held.Tokens}, done: make(chan outcome, 1)}
@@ -270,7 +272,8 @@ func TestFormerLeaderDeliversNoGrantToWaiters(t *testing.T) {
 	}
 }
 
-// Data in flight to a former leader must not take effect after the new leader has answered the same request.
+// Data in flight to a former leader must not take effect after the new leader has responded to the
+// same request.
 func TestAbandonedRequestDoesNotArrive(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		network := raftsim.NewNetwork(1, 2)
@@ -358,8 +361,9 @@ func TestForwardingConnectionsEndAbruptly(t *testing.T) {
 	<-answered
 }
 
-// A paused node accepts connections, and never answers. When another node leads, requests are sent to it, and certainly had no
-// effect before.
+// A paused node accepts connections but never completes the handshake. When the client for that
+// node is closed, its requests must fail immediately and report that they had no effect. They can
+// then be sent to the new leader.
 func TestUnansweredDialEndsWithTheClient(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
@@ -462,7 +466,7 @@ func TestWhichRequestsAreRepeatedAtNextLeader(t *testing.T) {
 	}
 }
 
-// A former leader may still answer for a moment.
+// A former leader may still respond for a moment after the leader change.
 func TestConnectionsToFormerLeaderAreClosed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l := newNodeClient(peers.New(peers.Options{}), "a@a:1")

@@ -26,7 +26,8 @@ func TestLeadershipIsTransferredToNodeThatRuns(t *testing.T) {
 	}
 }
 
-// A node that does not answer takes only a part of the timeout, however long the election timeout is.
+// Waiting for an unresponsive node uses up only part of the transfer's timeout, however long the
+// election timeout is.
 func TestLeadershipIsTransferredWhileOneNodeIsSilent(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 3, false)

@@ -17,8 +17,9 @@ import (
 
 func (s *Store) historyFile() string { return filepath.Join(s.options.Dir, "history") }
 
-// readHistory loads the history file. It must run before the table is restored, so that the history
-// can recognize replayed commands that it already contains.
+// readHistory loads the history file. It must run before the table is restored. Some of the
+// commands that are replayed afterward are already in the file, and the history can skip them only
+// if the file has been loaded.
 func (s *Store) readHistory() {
 	if s.options.Dir == "" || s.options.HistoryBytes < 0 {
 		return

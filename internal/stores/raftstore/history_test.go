@@ -17,7 +17,7 @@ func past(t *testing.T, s *Store) holdfast.History {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.Now = time.Time{} // differs between two answers
+	h.Now = time.Time{} // differs from one response to the next
 	return h
 }
 
@@ -94,7 +94,7 @@ func TestHistoryBeginsAnewAfterAGap(t *testing.T) {
 	}
 }
 
-// Each node has the history with the same times, also after a change of leader.
+// Every node has the same history with the same times, even after a leader change.
 func TestEveryNodeHasTheHistory(t *testing.T) {
 	nodes := cluster(t, "a", "b", "c")
 	leader, others := leaderOf(t, nodes)

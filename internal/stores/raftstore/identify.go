@@ -63,12 +63,12 @@ func (m *membership) beginJoin(ctx context.Context) (*disk.Identity, error) {
 	return joining, joining.Write(m.store.options.Dir)
 }
 
-// checkCluster returns an error if --join leads to a different cluster than the one that the data
-// directory belongs to.
+// checkCluster returns an error if the data directory belongs to one cluster and --join leads to
+// another. If no server in --join responds, the check passes.
 //
-// If the node's own cluster has other members, the mismatch is only logged: the server in --join
-// may be a former member that lost its disk and bootstrapped a new cluster while the others were
-// down. The check also passes if no server responds.
+// If this node's cluster has other members, a mismatch is only logged, because the fault may lie
+// with the server in --join. That server may be a former member that lost its disk, and then
+// bootstrapped a new cluster while the other members were down.
 func (m *membership) checkCluster(ctx context.Context, found *disk.Identity) error {
 	if m.store.options.Node.Join == nil {
 		return nil
@@ -118,9 +118,9 @@ func (m *membership) clusterToJoin(ctx context.Context) (string, error) {
 	}
 }
 
-// othersAreWaiting reports whether every other server in --join has confirmed that it belongs to no
-// cluster and leaves bootstrapping to this node. An unreachable server might belong to a cluster,
-// so it makes the result false.
+// othersAreWaiting reports whether this node may bootstrap the cluster. Every other server in
+// --join must have confirmed that it belongs to no cluster and will not bootstrap one itself. If a
+// server is unreachable, the result is false, because that server might belong to a cluster.
 func (m *membership) othersAreWaiting(ctx context.Context) bool {
 	for _, other := range m.store.options.Node.JoinEach {
 		_, err := other.Cluster(ctx)

@@ -105,8 +105,8 @@ func TestGrantThatFormerLeaderHasNotDeliveredIsRevoked(t *testing.T) {
 	}
 }
 
-// Only after a node has stopped leading, it notices that a client has not received its grant. The next leader must revoke the
-// grant, unless either node has delivered it in a later answer.
+// A node loses leadership, and only then notices that a client has not received its grant. The next
+// leader must revoke the grant, except if either node has delivered it in a later response.
 func TestFormerLeaderPassesRevocationOn(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 3, false)
@@ -139,8 +139,8 @@ func TestFormerLeaderPassesRevocationOn(t *testing.T) {
 	})
 }
 
-// A leader waits for a client that has got no answer. In that time it stops leading, and leads again: its new lease clock does not know
-// which answers were lost.
+// A client gets no response, and the leader waits for it to retry. During the wait, the leader
+// loses leadership and regains it. Its new lease clock does not know which responses were lost.
 func TestUnansweredGrantIsRevokedByLeaderThatReturns(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 3, false)

@@ -41,8 +41,8 @@ func (l LocalLeader) InternalHandlers() map[string]http.HandlerFunc {
 	}
 }
 
-// update serves updatePath, which followers running release 6b439c89 use for changes that create no
-// new hold.
+// update serves updatePath. It exists for followers that run release 6b439c89, which send a
+// transaction to this path if the transaction creates no new hold.
 func (l LocalLeader) update(ctx context.Context, updates []storeapi.Update) (bool, error) {
 	t, err := l.Transact(ctx, storeapi.Transaction{Changes: updates, Keep: true})
 	return t.Done, err

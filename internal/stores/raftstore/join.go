@@ -14,15 +14,17 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// A node with an empty disk may be a former member that lost its data, and with it its votes and
-// the entries that it acknowledged. If it took part in Raft, acknowledged locks could be lost. It
-// therefore neither votes nor accepts entries until a leader has admitted it, and the leader admits
-// no empty node whose ID belongs to a voter (see rejectionReason). The admission is recorded in the
-// node's identity file.
+// A node with an empty disk may be a former member that has lost its data. Such a node has
+// forgotten its votes and the entries that it acknowledged. If it took part in Raft again,
+// acknowledged locks could be lost.
+//
+// A node with an empty disk therefore neither votes nor accepts entries until a leader has admitted
+// it. The leader rejects the node if a voter with the same ID already exists; see rejectionReason.
+// The node records its admission in its identity file.
 
 const (
-	// maxLagForVote is how many entries a node may be behind when it is promoted to voter. The
-	// backlog is small enough to apply quickly if the node is elected.
+	// maxLagForVote is how many entries a node may be behind the leader when it is promoted to
+	// voter. A voter can be elected, and must then be able to apply its backlog quickly.
 	maxLagForVote = 256
 
 	joinInterval    = 200 * time.Millisecond // delay between join requests
@@ -53,22 +55,24 @@ func (m *membership) recordAdmission(sinceIndex uint64) error {
 	return nil
 }
 
-// A newly admitted node neither starts elections nor votes until its log reaches the entry that
-// admitted it. The reason is that it receives the log from the beginning, and the early entries may
-// list a previous node with the same ID as a voter.
+// A newly admitted node may reuse the ID of a previous node that has been removed. The new node
+// receives the log from the beginning, so the early entries may list its ID as a voter. It
+// therefore neither starts elections nor votes until its log reaches the entry that admitted it.
 //
-// If it could start elections, Raft would treat such an early configuration as current. If the
-// previous node was the only voter, this node would elect itself as soon as the leader is silent.
+// Starting an election would be unsafe, because Raft treats the last configuration in the local log
+// as current. If the previous node was once the only voter, the new node would elect itself as soon
+// as the leader is silent.
 //
-// If it could vote, a candidate that is unaware of the previous node's removal would count the vote
-// as coming from the previous node. The candidate could then win without entries that the previous
-// node acknowledged, because this node may not have them yet.
+// Voting would be unsafe as well. A candidate that has missed the removal would count the vote as
+// coming from the previous node. But the new node may not yet have the entries that the previous
+// node acknowledged. The candidate could thus win the election without those entries.
 
 // disabledElectionTimeout is an election timeout so long that it never expires in practice.
 const disabledElectionTimeout = 1000 * time.Hour
 
-// logHasAdmission reports whether the local log has reached this node's admission entry. From that
-// entry on, a previous node with the same ID is no longer in the configuration.
+// logHasAdmission reports whether the local log has reached the entry that admitted this node.
+// Before that entry, this node's ID in the configuration may refer to a previous node with the same
+// ID.
 func (m *membership) logHasAdmission() bool {
 	since, admitted := m.admission()
 	return admitted && m.store.raft.LastIndex() >= since
@@ -88,7 +92,7 @@ func (m *membership) enableElections() bool {
 		c.ElectionTimeout = c.HeartbeatTimeout
 	})
 	if err != nil {
-		m.store.fail(err) // unexpected: an ordinary start uses the same timeouts
+		m.store.fail(err) // should not happen: these are the timeouts of an ordinary start
 	}
 	return err == nil
 }
@@ -151,9 +155,9 @@ func (m *membership) isVoter() bool {
 // joinTargets returns where to send a join request: the leader if it is known, and otherwise all
 // other members. If there is no target, the error explains why.
 func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
-	// Use the leader that Raft knows, unless this node's elections are still disabled. In that
-	// state Raft does not notice when its leader stops, so ask the servers in --join instead, if
-	// there are any.
+	// Prefer the leader that Raft knows. However, while this node's elections are disabled, Raft
+	// does not notice when that leader stops, so its information may be stale. In that state, ask
+	// the servers in --join for the leader instead, if there are any.
 	if leader, _ := m.store.raft.LeaderWithID(); leader != "" && (m.enableElections() || m.store.options.Node.Join == nil) {
 		return []raft.ServerAddress{leader}, nil
 	}
@@ -174,8 +178,9 @@ func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
 	if !m.enableElections() {
 		return nil, err
 	}
-	// This node may have changed its address, in which case the leader cannot reach it. Its log
-	// still lists the other members, so it can ask them even without --join.
+	// No leader is known, perhaps because this node's address has changed and the leader cannot
+	// reach it. The local log still lists the other members, so ask them directly. This works even
+	// without --join.
 	others := lists.Map(m.others(), func(member raft.Server) raft.ServerAddress { return member.Address })
 	if len(others) > 0 {
 		err = nil
@@ -186,9 +191,9 @@ func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
 // watchMembership periodically checks that this node is still a voting member. If the node has been
 // removed, watchMembership reports a fatal error through Store.Failed and returns false.
 //
-// It returns true if the node is a member but no longer a voter, and must therefore join again.
-// That happens when the log entry that promoted the node reached only a minority and was
-// overwritten by a later leader.
+// It returns true if the node must join again, because it is still a member but no longer a voter.
+// That can happen during a leader change: the log entry that promotes the node reaches only a
+// minority, and the next leader overwrites the entry.
 func (m *membership) watchMembership() (again bool) {
 	for timing.Sleep(m.store.ctx, removalInterval) {
 		if _, in := m.member(m.identity.ID); in && !m.isVoter() {

@@ -28,9 +28,9 @@ func (s *Store) watchLeadership() {
 			}
 		case <-dataDirLost:
 			dataDirLost = nil
-			// The data directory is gone, so waiting lock requests must not be granted. Stop
-			// serving as the leader and start again: takeOver drops all waiters when the directory
-			// is lost.
+			// The data directory is lost, so the waiting lock requests must not be granted. To drop
+			// them, stop serving as the leader and take over again. When the directory is lost,
+			// takeOver cancels all queued requests almost immediately.
 			if s.leading.Load() {
 				stop()
 				stop = s.takeOver()
@@ -46,11 +46,11 @@ func (s *Store) takeOver() (stop func()) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var done sync.WaitGroup
 	done.Go(func() {
-		defer s.leading.Store(false) // the stop function may have cleared it before it was set below
-		// Before serving, bring the table up to date by waiting for a Raft barrier. Every change
-		// that an earlier leader acknowledged is in the log, so it is in the table once the barrier
-		// has been applied. Each term needs its own barrier, because another node may have led
-		// since this node's previous term.
+		defer s.leading.Store(false) // needed if stop runs before the code below sets leading
+		// Bring the table up to date before serving. The log contains every change that an earlier
+		// leader acknowledged, and a Raft barrier waits until the whole log has been applied. Each
+		// term needs its own barrier, because another node may have been the leader since this
+		// node's previous term.
 		term, began := s.raft.CurrentTerm(), time.Now()
 		for {
 			err := s.barrier(ctx)
@@ -91,19 +91,21 @@ func (s *Store) takeOver() (stop func()) {
 	}
 }
 
-// failOnLogConflict fails the store after a snapshot from the leader conflicted with the tail of
-// the log. The tail was never committed and has been dropped, but Raft would behave as if it still
-// existed and reject all further entries. A restart clears that state.
+// failOnLogConflict reports a fatal error after a snapshot from the leader has conflicted with the
+// last entries of the log. Those entries were never committed and have been dropped. Raft still
+// believes that they exist, however, and would reject all further entries. Only a restart clears
+// that state.
 func (s *Store) failOnLogConflict(last, snapshot uint64) {
 	s.fail(fmt.Errorf("entries %d to %d of the log were never committed; restart this node", snapshot, last))
 }
 
-// leaderLogDelay debounces the log line about a leader change. A node with a full disk elects
-// itself several times per second.
+// leaderLogDelay is how long to wait before logging a leader change, so that rapid changes produce
+// only one log line. For example, a node with a full disk elects itself several times per second.
 const leaderLogDelay = 500 * time.Millisecond
 
-// watchLeader counts leader changes and reroutes requests after each one. It logs only other nodes'
-// leadership; takeOver logs this node's when it is ready to serve.
+// watchLeader counts leader changes and reroutes requests after each change. It logs a change only
+// if the new leader is another node, or if there is no leader. When this node becomes the leader,
+// takeOver logs that once the node is ready to serve.
 func (s *Store) watchLeader(self raft.ServerID) {
 	// Raft drops observations when the channel is full. One slot is enough, because the receiver
 	// looks up the current leader instead of using the observation.
@@ -149,8 +151,8 @@ func (s *Store) logLeader(self, lastLogged raft.ServerID) raft.ServerID {
 	return leader
 }
 
-// transferLeadership hands leadership to another node. It applies a timeout, because Raft never
-// completes the future if it shuts down during the transfer or its disk hangs.
+// transferLeadership hands leadership to another node. It needs its own timeout, because Raft never
+// completes the transfer's future if Raft shuts down in the meantime or the disk hangs.
 func (s *Store) transferLeadership(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.options.Timeout)
 	defer cancel()
@@ -161,8 +163,9 @@ func (s *Store) transferLeadership(ctx context.Context) error {
 	return awaitFuture(ctx, func() raft.Future { return s.raft.LeadershipTransferToServer(next.ID, next.Address) })
 }
 
-// successor returns the reachable voter that has applied the most entries. Raft's own choice is
-// based on replication progress alone and could be a node that has since died.
+// successor chooses the node to transfer leadership to: the reachable voter that has applied the
+// most entries. The choice is not left to Raft, because Raft considers only replication progress
+// and could pick a node that has since died.
 func (s *Store) successor(ctx context.Context) (next raft.Server, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, min(s.options.Node.electionTimeout(), s.options.Timeout/2)) // leave time for the transfer
 	defer cancel()
@@ -193,9 +196,9 @@ func (s *Store) barrier(ctx context.Context) error {
 	return awaitFuture(ctx, func() raft.Future { return s.raft.Barrier(s.options.Timeout) })
 }
 
-// When the leader's process exits, its operating system closes its connections and refuses new
-// ones. Followers detect that immediately and need not wait for the election timeout. The timeout
-// still covers a failure of the leader's machine or network.
+// When the leader's process exits, the operating system closes the leader's connections and rejects
+// new ones. Followers notice that immediately, so they need not wait for the election timeout. The
+// timeout is still needed when the leader's machine or network fails.
 
 // campaignIfLeaderExited is called when the connection to the node peerID has closed and cannot be
 // reopened. If that node was the leader and stays silent, this node starts an election. Voters

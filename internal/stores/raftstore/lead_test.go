@@ -78,7 +78,7 @@ func TestReadTimesOut(t *testing.T) {
 	})
 }
 
-// Raft answers nothing after its shutdown.
+// Raft completes no futures after its shutdown.
 func TestWaitForRaftEndsWithContext(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -10,10 +10,12 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// Nodes are upgraded one at a time, and all of them apply the same log, so the log must never
-// contain a command that some member does not understand. The table's level is its feature version.
-// The leader raises it only after every member has reported support for the new level, so an
-// unreachable member delays the change. Afterward, older releases can no longer join.
+// Nodes are upgraded one at a time, and all of them apply the same log. The log must therefore
+// never contain a command that some member does not understand.
+//
+// The table's feature level (table.Level) determines which commands are allowed. The leader raises
+// the level only after every member has reported that it supports the new level, so an unreachable
+// member delays the change. Once the level has been raised, older releases can no longer join.
 
 // knownLevel returns the highest feature level (see [table.Level]) that this node supports. The
 // node reports this level to its peers.
@@ -34,8 +36,9 @@ func (s *Store) minClusterLevel() table.Level {
 	return table.Level2
 }
 
-// failIfPeerTooOld fails the store if the response r shows that the given node supports less than
-// minClusterLevel. This release cannot interoperate with such a node.
+// failIfPeerTooOld reports a fatal error through Store.Failed if another node runs a release that
+// is too old to work with this one. r is that node's response, and the node is too old if r.Level
+// is below minClusterLevel.
 func (s *Store) failIfPeerTooOld(node string, r peers.Response) {
 	if r.Error == "" && r.Level < s.minClusterLevel() {
 		s.fail(fmt.Errorf("node %s runs a version of holdfast from before 6b439c89, and this one cannot run beside it: upgrade it to that version first, "+

@@ -100,7 +100,8 @@ func TestTransactionWhileAMemberIsAway(t *testing.T) {
 	}
 }
 
-// Releases before the last are not served: a node that starts beside one of them ends, and the others go on.
+// This release cannot run in a cluster with nodes of feature level 0. A node that starts in such a
+// cluster shuts down, and the older nodes keep running.
 func TestNodeEndsBesideAnOlderRelease(t *testing.T) {
 	nodes := clusterWith(t, func(o *Options) { o.reportLevel0, o.allowLevel0Peers = true, true }, "a", "b", "c")
 	_, others := leaderOf(t, nodes)

@@ -53,10 +53,12 @@ type byMember[T any] map[raft.ServerAddress]struct {
 	stop  context.CancelFunc
 }
 
-// update reconciles the map with members and returns their values in the same order. It calls
-// newValue to create the value for each new member. The context passed to newValue is canceled when
-// ctx is done, or when a later update omits the member because it was removed or changed its
-// address.
+// update makes the map contain exactly the given members, and returns their values in the order of
+// members.
+//
+// It calls newValue to create the value for each new member. The context that newValue receives is
+// canceled when a later update drops the member, or when ctx is done. A member whose address has
+// changed is dropped and added again.
 func (b *byMember[T]) update(ctx context.Context, members []raft.Server, newValue func(context.Context, raft.Server) T) []T {
 	left := *b
 	*b = make(byMember[T], len(members))
@@ -149,10 +151,11 @@ func (l LocalLeader) RemoveNode(ctx context.Context, id string) error {
 	return membershipError(l.s.members.change(func() raft.IndexFuture { return l.s.raft.RemoveServer(raft.ServerID(id), 0, changeTimeout) }))
 }
 
-// checkMajorityWithout returns an error unless a quorum of the remaining voters would be reachable
-// after removing node id. Without that quorum the change could not commit, and the cluster could
-// not even admit a replacement. The error is CodeUnavailable if the cluster already lacks a quorum,
-// and CodeInvalid if only the removal would leave it without one.
+// checkMajorityWithout checks that removing node id would leave a quorum of reachable voters.
+// Without a quorum, the removal could not commit, and the cluster could not even admit a
+// replacement node. The possible errors are:
+//   - CodeUnavailable, if the cluster already lacks a quorum;
+//   - CodeInvalid, if the cluster has a quorum now but would lose it through the removal.
 func (m *membership) checkMajorityWithout(ctx context.Context, id string) error {
 	voters := otherVoters(m.servers(), m.identity.ID)
 	replies := m.queryStates(ctx, voters)
@@ -254,8 +257,8 @@ func (m *membership) isUnreachable(member raft.Server) bool {
 	return err != nil
 }
 
-// isMember handles a request that asks whether node id is a member. Only a confirmed leader can
-// give an authoritative response.
+// isMember handles a request that asks whether node id is a member. It first confirms that this
+// node is still the leader, because any other node may have an outdated list of members.
 func (m *membership) isMember(id string) peers.Response {
 	if err := (replicatedLog{m.store}).Verify(m.store.ctx); err != nil {
 		return peers.Response{Error: "this node is not the leader", Retry: true}
@@ -269,9 +272,11 @@ func (m *membership) isMember(id string) peers.Response {
 	return peers.Response{Member: in}
 }
 
-// lock acquires the mutex for membership changes and returns a function that releases it. Callers
-// that only read the membership need it too, because the effect of a change in progress is
-// uncertain until the change finishes. lock returns nil if this node is not the leader.
+// lock acquires the mutex for membership changes and returns a function that releases it. It
+// returns nil if this node is not the leader.
+//
+// Callers that only read the membership need the mutex too. Raft's configuration already includes a
+// change that is in progress, but that change may still fail.
 func (m *membership) lock() (free func()) {
 	select {
 	case m.changing <- struct{}{}:

@@ -28,7 +28,7 @@ func TestNodeNeededForMajorityIsNotRemoved(t *testing.T) {
 	lock(t, leader, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("y"), Exp: time.Hour})
 }
 
-// While no majority answers, raft could not commit the change.
+// Raft could not commit the removal while no quorum is reachable.
 func TestNoNodeIsRemovedWithoutMajority(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t, "a", "b", "c")

@@ -76,9 +76,11 @@ func (l *nodeClient) close() {
 	l.Client.Close()
 }
 
-// resetOnClose makes c send a TCP reset when it is closed or the process is killed. The reset
-// discards unsent data. That matters because the request will be retried at another leader, and a
-// delayed copy must not take effect after that leader has responded.
+// resetOnClose makes c send a TCP reset when it is closed or the process is killed.
+//
+// When a connection to a former leader is closed, its request is retried at the new leader. After
+// an orderly close, the kernel would keep sending the original request. That delayed copy could
+// take effect after the new leader has responded. A reset discards the unsent data instead.
 func resetOnClose(c net.Conn) {
 	if secured, ok := c.(*tls.Conn); ok {
 		c = secured.NetConn()

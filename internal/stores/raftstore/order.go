@@ -13,8 +13,9 @@ import (
 // Requests from one owner for one key take effect in the order in which they arrived at this node.
 // Two mechanisms ensure that:
 //
-//  - The log orders commands. An extension normally bypasses the log, but goes through it while
-//    a command that may end or shorten the same hold is in flight; see pendingReleases.
+//  - The log orders commands. An extension normally bypasses the log, and so could overtake an
+//    earlier command that ends or shortens the same hold. While such a command is in flight, the
+//    extension goes through the log too; see pendingReleases.
 //  - A request that is forwarded, or that waits for a leader, takes a latch on its holds. It is
 //    not sent until earlier requests for those holds have completed; see sequencer.
 
@@ -30,8 +31,8 @@ func (e *pendingReleases) counter(uid, key string) *atomic.Int32 {
 	return &e[latch.NameOf(uid, key)%latch.Name(len(e))]
 }
 
-// add adds n to the counter of each hold that cmd may end or shorten. Revoke commands are skipped,
-// because the lease clock already tracks its own revocations and expiries.
+// add adds n to the counter of each hold that cmd may end or shorten. It ignores Revoke commands,
+// because the lease clock already tracks which holds are being revoked or expired.
 func (e *pendingReleases) add(cmd *table.Command, n int32) {
 	if cmd.Op == table.Extend || cmd.Op == table.Revoke {
 		return
@@ -47,9 +48,9 @@ func (e *pendingReleases) add(cmd *table.Command, n int32) {
 // contains reports whether a command in flight may end or shorten uid's hold on key.
 func (e *pendingReleases) contains(uid, key string) bool { return e.counter(uid, key).Load() > 0 }
 
-// queuedAfter is the time after which a lock request that waits for its keys is assumed to have
-// reached the leader's queue. The request's latch is then released, so that it does not block the
-// owner's later requests.
+// queuedAfter is how long a waiting lock request keeps its latch. The request may wait for its keys
+// for a long time, and must not block the owner's later requests for that long. After queuedAfter,
+// the request is assumed to have reached the leader's queue, and the latch is released.
 const queuedAfter = 100 * time.Millisecond
 
 // request describes how callLeader orders and retries a request.
@@ -61,14 +62,14 @@ type request struct {
 	// holds returns the holds that the request may change. It is nil if ordering does not matter.
 	holds latch.NamesFunc
 
-	// releases returns copies of the unlocks that the request consists of. If the request fails,
-	// they are retried in the background. The field is nil for a request that does anything other
-	// than release holds.
+	// releases returns copies of the request's unlocks, which are retried in the background if the
+	// request fails. It is set for an unlock, and for a transaction that has independentReleases.
+	// It is nil for all other requests.
 	releases func() []lateRelease
 }
 
-// mustWait reports whether an earlier request for any of the given holds is still registered in
-// s.latches. If so, a new request for those holds must wait for it, even if this node is the
+// mustWait reports whether a new request for the given holds must wait for an earlier request. That
+// is the case if an earlier request has a latch on any of the holds, even if this node is the
 // leader.
 func (s *Store) mustWait(holds latch.NamesFunc) bool {
 	return s.latches.AnyInUse() && s.latches.InUse(holds()...)
@@ -132,8 +133,9 @@ func (t *sequencer) take() {
 	t.guard, t.ownsGuard = t.s.latches.Enqueue(t.r.arrived, t.r.holds()...), true
 }
 
-// yield is called before the request is retried. It puts the request in line with the other
-// requests for the same holds: those that arrived earlier go first, and later ones wait for it.
+// yield is called before the request is retried. It queues the request's latch by arrival time,
+// among the latches of other requests for the same holds. Requests that arrived earlier can then go
+// first, and those that arrived later wait for the retry.
 func (t *sequencer) yield() {
 	if t.queued != nil {
 		t.queued.Stop()
@@ -150,9 +152,9 @@ func (t *sequencer) yield() {
 // end finishes a request whose last attempt returned err. It releases the request's latch and
 // returns the error to report to the caller.
 //
-// If the request is an unlock that failed because the leader was unavailable or ctx is done, end
-// starts a goroutine that keeps retrying it. Later requests for the same holds wait for that
-// goroutine.
+// An unlock may have failed because the leader was unavailable or ctx was canceled. The unlock
+// should take effect anyway, so end starts a goroutine that keeps retrying it. Later requests for
+// the same holds wait for that goroutine.
 func (t *sequencer) end(ctx context.Context, err error) error {
 	unavailable := holdfast.ErrorCode(err) == holdfast.CodeUnavailable
 	failed := unavailable || err != nil && ctx.Err() != nil

@@ -30,7 +30,8 @@ const (
 	unreachableAfter = 3 * time.Second
 
 	// quorumWarningDelay is how long voters may be unreachable before the leader warns that one
-	// more failure would lose the quorum. They may have been decommissioned without being removed.
+	// more failure would lose the quorum. The warning helps an operator who has decommissioned a
+	// node but forgotten to remove it from the cluster.
 	quorumWarningDelay = time.Minute
 
 	// quorumWarningInterval is how often the leader repeats its warning that one more failure would
@@ -135,9 +136,9 @@ func (m *membership) pingVoters() {
 	})
 }
 
-// ping pings a voter until ctx is done. It reuses one connection, because a node that only refuses
-// new connections is still reachable (see dial_failures.go). When the connection closes, ping
-// reconnects promptly to find out whether the voter's process has exited.
+// ping pings a voter until ctx is done. It keeps one connection open for all pings, so that a node
+// still counts as reachable if only new connections to it fail; see dial_failures.go. When the
+// connection closes, ping reconnects promptly to find out whether the voter's process has exited.
 func (m *membership) ping(ctx context.Context, v *voterHealth, node raft.ServerAddress) {
 	var conn *peers.RPCConn
 	defer func() { conn.Close() }()

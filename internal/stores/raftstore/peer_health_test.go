@@ -32,7 +32,8 @@ func takeDown(nodes ...*simNode) (back func()) {
 	}
 }
 
-// Without a majority, the refusal names the absent nodes. The log says when nodes become absent and return.
+// Without a quorum, the error names the unreachable nodes. The server log says when nodes become
+// unreachable and when they recover.
 func TestLostMajorityIsNamed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var log *logtest.Log

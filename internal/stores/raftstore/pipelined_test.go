@@ -72,7 +72,7 @@ func startUnlock(ctx context.Context, s *Store, req holdfast.UnlockRequest) func
 	return func() ([]string, error) { return unlock.Finish(ctx) }
 }
 
-// A former leader that refuses a request has changed nothing. So the request is sent again.
+// A request that a former leader rejects has had no effect, so it is retried.
 func TestRequestsSentToFormerLeaderAreRepeated(t *testing.T) {
 	for name, send := range map[string]func(context.Context, *Store) func() error{
 		"lock": func(ctx context.Context, s *Store) func() error {

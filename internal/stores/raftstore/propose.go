@@ -21,13 +21,13 @@ const (
 	queueLength      = 4096 // capacity of the command queue; callers block when it is full
 	maxEntryCommands = 512  // maximum number of commands in one entry
 
-	// maxEntryKeys is the number of keys at which an entry is full. It bounds the entry's size,
-	// because the log cannot read entries over 64 MiB.
+	// maxEntryKeys is the number of keys at which an entry counts as full. This limits the entry's
+	// size in bytes. The limit is needed because the log cannot read back entries over 64 MiB.
 	maxEntryKeys = 4096
 
-	// manyCommands is the smallest number of commands that makes a log entry "large". The results
-	// of a large entry are delivered in a separate goroutine, because delivering them takes longer
-	// than starting the goroutine.
+	// A log entry with at least manyCommands commands counts as large. A separate goroutine
+	// delivers the results of a large entry to their callers. For a smaller entry, starting the
+	// goroutine would take longer than delivering the results.
 	manyCommands = 16
 
 	// maxPendingEntries limits the log entries in progress. With two, one entry can be written to
@@ -49,8 +49,8 @@ type proposal struct {
 	done    chan outcome // buffered; receives exactly one outcome
 	applied outcome      // the state machine's result, set by applyOwn
 	tracked bool         // counted in Store.inFlight and Store.pendingReleases
-	// late is set if the proposal's entry took so long that Store.timeOut may be accessing the
-	// proposal concurrently. A late proposal must not be returned to the pool.
+	// late is set if the proposal's entry took so long that Store.timeOut may be running for it. A
+	// late proposal must not be returned to the pool, because timeOut may still access it.
 	late bool
 }
 
@@ -122,8 +122,9 @@ func (l replicatedLog) Propose(ctx context.Context, cmd table.Command) (engine.R
 			return r, nil
 		}
 	}
-	// Read the term before the table. If the term is the same after Verify, this node was the
-	// leader the whole time, so the table was current when rejectLocally read it.
+	// Read the term before rejectLocally reads the table, and compare it again after Verify. An
+	// unchanged term means that this node was the leader the whole time. The rejection was then
+	// based on an up-to-date table.
 	term := l.s.term.Load()
 	if r, rejected := l.s.rejectLocally(&cmd); rejected {
 		if err := l.Verify(ctx); err != nil {
@@ -142,8 +143,9 @@ func (l replicatedLog) Propose(ctx context.Context, cmd table.Command) (engine.R
 // rejectLocally reports whether a Lock command can be rejected from the current table, without a
 // log entry. It returns false while any command in flight might change the outcome.
 func (s *Store) rejectLocally(cmd *table.Command) (engine.Result, bool) {
-	// Check for commands in flight before reading the table. In the opposite order, a command
-	// applied between the two reads would appear in neither the table nor the count.
+	// Check for commands in flight first, and read the table second. In the opposite order, a
+	// command could be applied after the table was read and before inFlight is checked. Neither
+	// check would then see the command.
 	if s.inFlight.Load() > 0 {
 		return engine.Result{}, false
 	}
@@ -151,8 +153,11 @@ func (s *Store) rejectLocally(cmd *table.Command) (engine.Result, bool) {
 }
 
 // Send queues cmd for the log without waiting for the result. Commands take effect in the order in
-// which they were sent. Send returns nil if it would have to block or fail, for example to confirm
-// leadership; the caller must then use Propose.
+// which they were sent.
+//
+// Send returns nil if the command cannot be accepted immediately, and the caller must then use
+// Propose. For example, the queue may be full, or the command may need a round trip to confirm
+// leadership.
 func (l replicatedLog) Send(cmd table.Command) engine.SentCommand {
 	if !l.s.leading.Load() || l.s.blockedByLostDataDir(&cmd) {
 		return nil
@@ -201,10 +206,12 @@ func (s *Store) newProposal(cmd table.Command) *proposal {
 	}
 	p.cmd = cmd
 	p.state.Store(pending)
-	// Track every command except a Lock that does not wait. While any tracked command is in flight,
-	// rejectLocally is disabled, because that command might free a key. A Lock that does not wait
-	// never frees a key. If it were tracked, clients that poll for a held key would keep
-	// rejectLocally disabled, and each of their rejections would cost a log write.
+	// Count the command as in flight. That disables rejectLocally, because the command might free a
+	// key.
+	//
+	// The exception is a Lock that does not wait, which never frees a key. Clients that poll for a
+	// held key send such commands all the time. Counting them would keep rejectLocally disabled,
+	// and each rejection would cost a log write.
 	p.tracked = cmd.Op != table.Lock || cmd.Wait
 	if p.tracked {
 		s.inFlight.Add(1)
@@ -224,9 +231,9 @@ func (p *proposal) untrack() {
 
 // propose writes cmd to the log and returns the result of applying it.
 //
-// Once the command is queued, propose ignores ctx and waits for up to Options.Timeout. If the
-// client has disconnected and the command grants it a lock, the caller therefore still sees the
-// grant, and can revoke it before requesting another key.
+// Once the command is queued, propose ignores ctx and waits for up to Options.Timeout. The command
+// may grant a lock even though its client has disconnected. The caller must see that grant, so that
+// it can revoke the lock before it requests another key.
 func (s *Store) propose(ctx context.Context, cmd table.Command) (engine.Result, error) {
 	p := s.newProposal(cmd)
 	select {
@@ -255,8 +262,8 @@ func (s *Store) rejectQueuedIfStopped() {
 	}
 }
 
-// result returns the result and the error in out. It also returns p to the pool if nothing else can
-// refer to p.
+// result unpacks out, the outcome of p. It also returns p to the pool if no other goroutine can
+// still refer to p.
 func (s *Store) result(p *proposal, out outcome) (engine.Result, error) {
 	if p.state.Load() == completed && !p.late {
 		p.cmd, p.applied = table.Command{}, outcome{}
@@ -280,10 +287,11 @@ func (s *Store) respond(p *proposal, out outcome) {
 	}
 }
 
-// watchWrites detects log writes that take too long. If an entry has not been applied within
-// Options.Timeout, its commands fail with an unknown outcome, and the commands queued behind it are
-// rejected. If a disk write on the leader takes twice that long, watchWrites reports a fatal error
-// through Store.Failed, because Raft itself would not notice the stall.
+// watchWrites detects log writes that take too long. It reacts in two stages:
+//   - If an entry has not been applied within Options.Timeout, its commands fail with an unknown
+//     outcome. The commands that are queued behind the entry are rejected.
+//   - If a disk write on the leader takes twice that long, watchWrites reports a fatal error
+//     through Store.Failed. Raft itself would not notice the stall.
 func (s *Store) watchWrites() {
 	every := s.options.Timeout / 8
 	var watched, uncommitted disk.Stall
@@ -341,8 +349,9 @@ func errUnknown(cause error, format string, args ...any) error {
 // writeEntries batches queued commands into log entries. Commands that arrive while earlier entries
 // are being written form the next entry, so that they share one disk write.
 //
-// When the store closes, writeEntries waits for the entries in flight before it returns, because
-// Raft never completes an entry that it receives while shutting down.
+// When the store closes, writeEntries waits for the entries in flight before it returns. Close
+// shuts Raft down only after that, because Raft never completes an entry that it receives during
+// its shutdown.
 func (s *Store) writeEntries() {
 	defer s.rejectQueued(engine.ErrStopping())
 	defer close(s.writerDone)
@@ -352,12 +361,12 @@ func (s *Store) writeEntries() {
 	earlier.claim()
 	var pause entryPause
 	for {
-		// On a single node, Raft would write the next entry before it applies the previous one. In
-		// two cases it is faster to hold the next entry back until Raft starts applying the
-		// previous one:
-		//  - The previous entry is large. Applying it then overlaps with writing the next entry.
-		//  - The disk is slow. The clients of the previous entry then have time to get their next
-		//    requests into the next entry.
+		// On a single node, Raft writes a waiting entry before it applies the previous entry. It is
+		// sometimes faster to hold the next entry back until Raft starts applying the previous
+		// entry:
+		//  - If the previous entry is large, applying it then overlaps with writing the next entry.
+		//  - If the disk is slow, the clients of the previous entry get their responses first. Their
+		//    next requests can then join the next entry.
 		expected := 0
 		if many := len(earlier.proposals) >= manyCommands; s.peers == nil && (many || pause.slow()) {
 			var stalled <-chan time.Time
@@ -422,9 +431,9 @@ func (s *Store) awaitEntries(slots chan struct{}) {
 // gather collects the queued proposals for one log entry, starting with first.
 //
 // It tries to make the batch large, because a large entry costs no more to sync than a small one.
-// Clients that have just received a response are about to send their next request, so gather keeps
-// yielding the processor as long as more proposals arrive. On a slow disk it also waits briefly for
-// those clients; see entryPause.
+// When the queue is empty, more proposals are often about to arrive from clients that have just
+// received a response. gather therefore yields the processor and checks again, until no more
+// proposals arrive. On a slow disk it also waits briefly for those clients; see entryPause.
 func (s *Store) gather(first *proposal, pause *entryPause) []*proposal {
 	gathered := []*proposal{first}
 	keys := first.keys()
@@ -479,8 +488,8 @@ func (s *Store) completeEntry(b *pendingEntry, outcomeOf func(*proposal) outcome
 	b.onDone()
 }
 
-// rejectQueued fails all queued commands with err. The engine proposes its own commands, such as
-// expiries, again later.
+// rejectQueued fails all queued commands with err. This is also safe for commands that have no
+// client, such as Expire, because the engine proposes them again later.
 func (s *Store) rejectQueued(err error) {
 	for range len(s.queue) {
 		select {

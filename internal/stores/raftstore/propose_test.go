@@ -23,7 +23,8 @@ func TestAllKeysOfCommandCount(t *testing.T) {
 	}
 }
 
-// The log writes entries of any size, but cannot read very large ones: answered locks would be lost at the next start.
+// The log writes entries of any size, but cannot read back very large entries. The acknowledged
+// locks in such an entry would be lost at the next start.
 func TestEntryIsNoLargerThanLogCanRead(t *testing.T) {
 	t.Parallel()
 	s := &Store{queue: make(chan *proposal, queueLength), disk: &disk.Disk{}}
@@ -60,7 +61,8 @@ func TestOutcomeOfFailedEntry(t *testing.T) {
 	}
 }
 
-// While an old entry is applied, watchWrites may be about to time out its commands. That answer must not reach another request.
+// While an old entry is being applied, watchWrites may be about to time out its commands. If their
+// proposals were reused, the timeout error would reach another request.
 func TestProposalsOfLateEntryAreNotUsedAgain(t *testing.T) {
 	s := openInMemory(t)
 	for range 100 {

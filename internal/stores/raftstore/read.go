@@ -13,10 +13,12 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// Verify waits until the table is known to reflect every change acknowledged before the call, so
-// that a following read is linearizable. The leader applies each command before acknowledging it,
-// so it only has to confirm that it is still the leader. One round trip serves all calls that were
-// waiting when it started. A single node needs no round trip.
+// Verify waits until the table is known to contain every change that was acknowledged before the
+// call. A read that follows Verify is therefore linearizable.
+//
+// The leader applies each command before acknowledging it, so Verify only has to confirm that this
+// node is still the leader. That takes one round trip to the other voters, which all waiting calls
+// share. A single node needs no round trip.
 func (l replicatedLog) Verify(ctx context.Context) error {
 	if !l.s.leading.Load() {
 		return errNoLeader()
@@ -76,12 +78,16 @@ func (s *Store) checkLatest() error {
 	return e
 }
 
-// A leader that was partitioned or paused cannot know whether it has been replaced. Before it
-// responds without writing to the log, it therefore asks the other voters for their term. Suppose
-// that a majority responds to an RPC sent after the client's request arrived, and none reports a
-// later term. Then no newer leader existed when the request arrived, because an election needs a
-// majority (Ongaro's dissertation, section 6.4). VerifyLeader in hashicorp/raft is not sufficient,
-// because it counts responses to messages that were sent earlier.
+// A leader that was partitioned or paused may have been replaced without knowing it. It must rule
+// that out before it responds to a request without writing to the log. After the request has
+// arrived, the leader therefore asks the other voters for their current term.
+//
+// If a majority responds and none reports a later term, no newer leader existed when the request
+// arrived. A newer leader would have needed votes from a majority, so at least one of the
+// responding nodes would know its term (Ongaro's dissertation, section 6.4).
+//
+// VerifyLeader in hashicorp/raft cannot be used for this check. It also counts responses to
+// messages that were sent before the request arrived.
 
 // The requests for the voters' terms do not use Raft's connections, so they can fail while Raft
 // still works. That happens when the peers refuse new connections, for example because a
@@ -95,9 +101,10 @@ type confirmations struct {
 	nodes   byMember[*confirmer]
 	changed chan struct{} // closed when the next response or failure is recorded
 
-	// byEntry is set if too few voters responded to the last round of term requests. While it is
-	// set, confirmLeadership does not wait for their responses, and proves leadership by committing
-	// a barrier entry to the log instead. Only confirmLeadership uses the field.
+	// byEntry selects the fallback for confirming leadership. It is set if too few voters responded
+	// to the last round of term requests. While it is set, confirmLeadership commits a barrier
+	// entry to the log instead of waiting for the voters' responses. Only confirmLeadership uses
+	// the field.
 	byEntry bool
 }
 
@@ -120,8 +127,9 @@ const stateInterval = 20 * time.Millisecond
 var errNotConfirmed = errors.New("the other nodes are not responding")
 
 // confirmLeadership returns nil if this node is still the leader of the term in which it started
-// serving, and no other node had been elected before the call. In a cluster it must not be called
-// concurrently. On a single node it is safe for concurrent use.
+// serving. A nil result proves that no other node was elected before the call.
+//
+// In a cluster, calls must not overlap. On a single node, it is safe for concurrent use.
 func (s *Store) confirmLeadership() error {
 	term := s.term.Load()
 	if !s.leadsIn(term) {

@@ -72,8 +72,8 @@ func TestLeaderIsConfirmedByMajority(t *testing.T) {
 	others[1].options.Node.network.(*cable).cut.Store(false)
 }
 
-// A node leads again in a later term, and does not know yet that another node has led in between. It must not answer from its old
-// table.
+// A node becomes the leader again in a later term, and has not yet applied the entries of the
+// leader in between. It must not serve reads from its outdated table.
 func TestLeaderIsNotConfirmedByEarlierTerm(t *testing.T) {
 	s := open(t, t.TempDir())
 	req := holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x"), Exp: time.Hour}
@@ -112,7 +112,8 @@ func TestLeaderIsNotConfirmedByEarlierTerm(t *testing.T) {
 	}
 }
 
-// Later rounds may have begun before the answer.
+// A response counts for the round in which its request was sent, even if later rounds have started
+// since.
 func TestAnswerCountsForRoundOfItsQuestion(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()

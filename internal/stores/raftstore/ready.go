@@ -9,12 +9,13 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// Ready returns nil if this node is ready for traffic. Otherwise the error says why clients should
-// use other nodes and a rolling update should wait.
+// Ready returns nil if this node is ready for traffic. Otherwise it returns the reason why not.
+// Clients should then use other nodes, and a rolling update should wait.
 //
-// A follower that has just started can forward requests, but is not ready until it has caught up
-// with the leader's log. If it reported ready earlier, a rolling update would stop the next node,
-// and the cluster could not grant locks until this node had received the whole log.
+// A follower that has just started can already forward requests, but it is ready only after
+// catching up with the leader's log. The reason is that a rolling update stops the next node as
+// soon as this node is ready. The quorum then depends on this node, so the cluster could not grant
+// locks until this node had the whole log.
 func (s *Store) Ready(ctx context.Context) error {
 	if s.dataDirLost.Load() {
 		return errDataDirLost()
@@ -48,13 +49,15 @@ func (s *Store) CanServe(context.Context) error {
 const (
 	catchUpInterval = 50 * time.Millisecond
 
-	// catchUpGoalLifetime is how long catchUp aims for one log index before it asks the leader for
-	// a new one. After a leader change, the old index may never be committed.
+	// catchUpGoalLifetime is how long catchUp waits to reach the leader's last log index before it
+	// asks the leader for that index again. Asking again is necessary because, after a leader
+	// change, the entry at the old index may never be committed.
 	catchUpGoalLifetime = time.Second
 )
 
-// catchUp sets caughtUp once this node has applied everything that the cluster had committed at
-// some moment after the node started.
+// catchUp sets s.caughtUp once this node has caught up with the cluster after starting. It asks the
+// leader for its last log index, and waits until this node has applied that entry. A node that
+// becomes the leader has caught up too.
 func (s *Store) catchUp() {
 	var goal uint64
 	var asked time.Time

@@ -121,7 +121,8 @@ func TestNodeIsRemovedWhileItReadsTheLog(t *testing.T) {
 	})
 }
 
-// The log of a node may say that it is a voter, although the change is never committed. The node must then ask again.
+// A node's log may list the node as a voter although the promotion is never committed. The node
+// must then send another join request.
 func TestNodeWhoseVoteWasNotCommittedJoinsAgain(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 3, false)

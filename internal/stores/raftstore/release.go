@@ -13,11 +13,12 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
-// An unlock that has reached this node is retried until it takes effect, even if the leader dies, a
-// single node's disk is temporarily full, or the client disconnects. A retry cannot release a newer
-// hold by mistake, because the unlock names a fencing token and no later hold has the same one. If
-// an attempt had an unknown outcome and the retry finds that the hold has ended, the unlock counts
-// as successful.
+// Once an unlock has reached this node, the node keeps retrying it. It does so even if the leader
+// dies, a single node's disk is temporarily full, or the client disconnects.
+//
+// A retry cannot release a newer hold by mistake. The unlock names a fencing token, and no later
+// hold has the same token. A retry may also find that an earlier attempt with an unknown outcome
+// has already ended the hold. The unlock then counts as successful.
 
 // backgroundReleaseTimeout is how long a release is retried after its request has failed.
 const backgroundReleaseTimeout = 30 * time.Second
@@ -35,10 +36,12 @@ func isUnknown(err error) bool {
 	return ok && apiErr.OutcomeUnknown
 }
 
-// release sends an unlock to the leader and retries until it gets a response. If an earlier attempt
-// released some holds but its response was lost, their tokens are reported in req.Returned. If
-// firstAttempt is not nil, the first attempt is already in flight, and firstAttempt waits for its
-// result.
+// release sends an unlock to the leader and retries until it gets a response. An earlier attempt
+// may have released some holds even though its response was lost. The tokens of those holds are
+// reported in req.Returned.
+//
+// If the first attempt is already in flight, firstAttempt is a function that waits for its result.
+// Otherwise firstAttempt is nil.
 func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began time.Time, firstAttempt func() ([]string, error)) ([]string, error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -62,8 +65,8 @@ func (s *Store) releaseOnSingleNode(ctx context.Context, req holdfast.UnlockRequ
 	return s.release(ctx, req, began, func() ([]string, error) { return keys, err })
 }
 
-// detachedCopy returns a copy of req that is safe to use after the call has returned, when the
-// caller may reuse Tokens and read Returned.
+// detachedCopy returns a copy of req for retrying in the background. The copy shares no memory with
+// req, because the caller may reuse Tokens and read Returned once its call has returned.
 func detachedCopy(req holdfast.UnlockRequest) holdfast.UnlockRequest {
 	req.Tokens, req.Returned = slices.Clone(req.Tokens), nil
 	return req
@@ -72,8 +75,9 @@ func detachedCopy(req holdfast.UnlockRequest) holdfast.UnlockRequest {
 // lateRelease is an unlock that is retried in the background.
 type lateRelease struct {
 	holdfast.UnlockRequest
-	// If note is not empty, the request has one token, and its hold is released only if it still
-	// has this note. A different note may mean that the hold has a new owner.
+	// note is an optional precondition: the hold is released only if it still has this note. A
+	// different note may mean that the hold has a new owner. If note is set, the request has
+	// exactly one token.
 	note string
 }
 
@@ -87,12 +91,13 @@ func lateReleases(updates []storeapi.Update) []lateRelease {
 	return late
 }
 
-// releaseLater keeps retrying an unlock whose original request has failed, for up to
-// backgroundReleaseTimeout. turn is the unlock's latch, which makes later requests for the same
-// holds at this node wait.
+// releaseLater retries an unlock whose original request has failed, for up to
+// backgroundReleaseTimeout. turn is the unlock's latch. It makes this node's later requests for the
+// same holds wait for the unlock.
 //
-// arrivedAt is when the original request reached this node. A hold is not released if its owner has
-// renewed it through another node since then.
+// The latch cannot hold back requests at other nodes, so the owner may renew a hold there in the
+// meantime. The leader therefore keeps any hold that was renewed after arrivedAt, the time at which
+// the original request reached this node.
 func (s *Store) releaseLater(req lateRelease, arrivedAt time.Time, turn *latch.Guard) {
 	ctx, cancel := context.WithTimeout(s.ctx, backgroundReleaseTimeout)
 	defer cancel()

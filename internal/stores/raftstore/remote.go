@@ -43,10 +43,12 @@ type remoteLeader struct {
 
 // Lock forwards a lock request.
 //
-// If ctx is canceled with the cause storeapi.ErrMayReconnect, Lock returns, but the request stays
-// queued at the leader for the grace period so that the client can reconnect. A grant made during
-// that period is not revoked, because the owner may have learned of it through another node. If the
-// owner has not, the hold expires.
+// If ctx is canceled with the cause storeapi.ErrMayReconnect, Lock returns immediately. The request
+// stays queued at the leader for the grace period, so that the client can reconnect.
+//
+// The leader may grant the request during that period. The grant is not revoked, because the owner
+// may have received it by retrying through another node. If the owner has not received it, the hold
+// expires after its TTL.
 func (r remoteLeader) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
 	if req.Wait == 0 {
 		return r.lock(ctx, req)
@@ -86,9 +88,11 @@ func (r remoteLeader) Backup(ctx context.Context, w io.Writer) error {
 	return r.Client.Backup(ctx, w, "")
 }
 
-// Force forwards req to the leader. If req.MaxVersion is zero, Force sets it to "no limit".
-// Otherwise the client library would replace the zero with the key's current fencing token, and the
-// leader would release only the holds up to that token.
+// Force forwards req to the leader.
+//
+// A MaxVersion of zero means "no limit" here, but the client library would replace the zero with
+// the key's current fencing token. The leader would then release only the holds up to that token.
+// Force therefore replaces the zero with the highest possible value.
 func (r remoteLeader) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	req.MaxVersion = cmp.Or(req.MaxVersion, holdfast.VersionEnd)
 	return r.Client.Force(ctx, req)

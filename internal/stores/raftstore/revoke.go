@@ -17,10 +17,9 @@ import (
 // Revoke implements [storeapi.Store]: it takes back a grant whose response did not reach the
 // client.
 //
-// A hold must not be revoked if the client has learned of it from another response, and only the
-// leader that issued the grant knows whether that has happened. After a leader change, Revoke
-// therefore works only on the node that issued the grant. On other nodes, it leaves the holds to
-// expire.
+// A hold must not be revoked if the client has learned of it from another response. Only the leader
+// that issued the grant knows whether the client has. After a leader change, Revoke therefore works
+// only when it is called on that former leader. On any other node, it leaves the holds to expire.
 func (s *Store) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	if s.peers == nil {
 		return s.local.Revoke(ctx, uid, tokens)
@@ -82,12 +81,12 @@ const (
 // Term returns the most recent term in which this node served as the leader.
 func (l replicatedLog) Term() uint64 { return l.s.term.Load() }
 
-// RevokeAtNextLeader asks the next leader to revoke a grant that never reached its client. This
-// node made the grant as the leader of term.
+// RevokeAtNextLeader asks the next leader to revoke a grant that never reached its client. term is
+// the term in which this node made the grant.
 //
-// It waits in the background until this node no longer leads that term, and then calls unconfirmed
-// to get the holds to revoke. If this node still leads the term after stepDownTimeout, nothing is
-// sent, and the local engine retries the revocation itself.
+// The work happens in the background. It waits until this node is no longer the leader of term, and
+// then calls unconfirmed to get the holds to revoke. If this node is still the leader of term after
+// stepDownTimeout, nothing is sent. The local engine then retries the revocation itself.
 func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token) {
 	s := l.s
 	if s.peers == nil || s.ctx.Err() != nil {
@@ -105,21 +104,24 @@ func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed f
 	})
 }
 
-// revokeUnclaimed cleans up grants that no client was told about because this node lost leadership.
-// The grants come from a log entry that this node appended as the leader of term, but applied only
-// after stepping down. Their clients received either no response or an unknown outcome. As after a
-// server crash, the clients have the grace period to retry at any node. After that, revokeUnclaimed
-// asks the next leader to revoke the grants.
+// revokeUnclaimed cleans up grants that no client has received because this node lost leadership.
+// The node appended a log entry as the leader of term, stepped down, and only then applied the
+// entry. The clients of the entry's grants got either no response or an unknown outcome.
 //
-// A hold is never revoked once its owner knows about it, whichever node told the owner:
+// As after a server crash, these clients have the grace period to retry at any node. After that,
+// revokeUnclaimed asks the next leader to revoke the grants.
 //
-//   - This node can have reported such a hold only in a last-moment extension of all of an
-//     owner's holds. It keeps a record of such extensions, and does not revoke those holds.
-//   - The next leader keeps a hold once any of its responses has reported the hold, including a
-//     response to a forwarded request. If the owner retries only after the revocation, it gets a
-//     different fencing token or none.
-//   - Subsequent leaders never revoke the hold, because a predecessor may have reported it;
-//     see directlyFollowsTerm.
+// A hold must never be revoked once its owner knows about it. The owner can have learned of the
+// hold from three sources:
+//
+//   - This node. Just before stepping down, it may have served a request to extend all of the
+//     owner's holds, whose response includes the new hold. The node records such responses and does
+//     not revoke the holds in them.
+//   - The next leader. It keeps every hold that it has reported in a response, including responses
+//     to forwarded requests. An owner that retries only after the revocation gets a new fencing
+//     token, or no lock.
+//   - A later leader. From the second leader change on, no leader revokes the hold, because it
+//     cannot know what its predecessors have reported; see directlyFollowsTerm.
 func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
 	if len(grants) == 0 || s.ctx.Err() != nil {
 		return
@@ -168,8 +170,8 @@ func (s *Store) revokeInherited(q peers.Request) peers.Response {
 	if !s.leading.Load() {
 		return again
 	}
-	// Revoke nothing if another node led between the sender and this node. That leader may have
-	// told the owner about the holds.
+	// Revoke nothing if a third node was the leader after the sender and before this node. The
+	// third node may have told the owner about the holds.
 	if !s.directlyFollowsTerm(q.Term) {
 		return peers.Response{}
 	}
@@ -186,10 +188,11 @@ func (s *Store) revokeInherited(q peers.Request) peers.Response {
 	return peers.Response{}
 }
 
-// directlyFollowsTerm reports whether no other node served as the leader between formerTerm and
-// this node's current term. A leader commits an entry before it serves, so the log contains an
-// entry from every term that had a serving leader. The result is false if the log cannot prove the
-// succession.
+// directlyFollowsTerm reports whether this node is the first to serve as the leader since
+// formerTerm. The terms need not be consecutive, because a term may pass without a leader.
+//
+// The log shows which terms had a serving leader, because every leader commits an entry before it
+// serves. If the log no longer contains the necessary entries, the result is false.
 func (s *Store) directlyFollowsTerm(formerTerm uint64) bool {
 	term := s.term.Load()
 	if term <= formerTerm+1 {

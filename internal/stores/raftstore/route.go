@@ -15,9 +15,9 @@ type leaderRoute struct {
 	closed  bool          // forwarding has been shut down
 }
 
-// close stops all forwarding. It closes the connections to the leader with a TCP reset. The leader
-// takes a reset to mean that the clients may reconnect through another node, so it keeps the queue
-// positions of their waiting lock requests.
+// close stops all forwarding, and closes the connections to the leader with a TCP reset. A reset
+// tells the leader that the clients may reconnect through another node. The leader therefore keeps
+// the queue positions of their waiting lock requests.
 func (r *leaderRoute) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -28,9 +28,10 @@ func (r *leaderRoute) close() {
 	}
 }
 
-// retire stops using the current client and closes it after formerLeaderGrace. The delay lets a
-// node that has just stepped down respond to pending requests, and closing unblocks the requests to
-// a node that is unreachable. The caller must hold r.mu.
+// retire stops using the current client for new requests, and closes it after formerLeaderGrace.
+// The delay gives a node that has just stepped down time to respond to pending requests. If the
+// node is unreachable instead, closing the client unblocks those requests. The caller must hold
+// r.mu.
 func (r *leaderRoute) retire() {
 	if r.current == nil {
 		return

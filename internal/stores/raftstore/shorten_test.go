@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// A client of the Redis port may take a lock for a day, and then shorten it. A later leader restarts the time to live, and must
-// use the shorter one.
+// A Redis client may take a lock for a day and then shorten its TTL. A later leader restarts the
+// TTL, and must use the shorter value.
 func TestShorterTimeToLiveSurvives(t *testing.T) {
 	for name, test := range map[string]struct {
 		nodes int

@@ -36,7 +36,8 @@ var simMemberFaults = []simFault{
 		n.loseDisk(rng, true)
 		return func() { w.join(n) }
 	}},
-	// The node was not removed, so the cluster must refuse it, and it must not vote before that.
+	// The node has not been removed, so the cluster must reject it. The node must not vote in the
+	// meantime.
 	{"a node loses its disk", 700 * time.Millisecond, func(w *world, rng *rand.Rand) func() {
 		n := w.nodes[rng.IntN(w.size)]
 		n.loseDisk(rng, false)
@@ -96,7 +97,7 @@ func (w *world) remove(n *simNode, rng *rand.Rand) {
 		err := l.RemoveNode(ctx, n.id)
 		select {
 		case <-l.over:
-			return false // its answers may be lost
+			return false // the node has stopped, so its response may have been lost
 		default:
 		}
 		w.logEvent("removal of %s: %v", n.id, err)

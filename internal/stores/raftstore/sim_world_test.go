@@ -420,7 +420,7 @@ func askOnce[T any](ctx context.Context, c *simClient, ask func(context.Context,
 		value, err := ask(ctx, l.Store)
 		c.world.network.AwaitRunning(node.index)
 		select {
-		case <-l.over: // the process has ended before it could answer
+		case <-l.over: // the process exited before it could respond
 		default:
 			answered <- answer{value, err}
 		}

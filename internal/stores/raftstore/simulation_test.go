@@ -122,7 +122,7 @@ func inVirtualTime(t *testing.T, f func(*testing.T)) {
 		for stack := range strings.SplitSeq(string(stacks), "\n\n") {
 			head, _, _ := strings.Cut(stack, "\n")
 			known := strings.Contains(stack, "(*Raft).leadershipTransfer(") || strings.Contains(stack, "(*Raft).leaderLoop.func") ||
-				strings.Contains(stack, "(*deferError).Error(") // no goroutine answers it any more; see Close and handOver
+				strings.Contains(stack, "(*deferError).Error(") // a future that Raft never completes; see Close and transferLeadership
 			if strings.Contains(head, "synctest bubble") && !known {
 				t.Errorf("this goroutine is still running: %s", stack)
 			}

@@ -12,9 +12,9 @@ import (
 	"holdfast/internal/stores/raftstore/disk"
 )
 
-// BenchmarkSlowDisk compares lock+unlock pairs on a disk that takes some milliseconds for each write: with entries that wait for
-// the clients that were just answered, as entryPause decides, and with entries that never wait. Both run in turn. Each client
-// waits a moment before its next request, as over a network.
+// BenchmarkSlowDisk measures lock+unlock pairs on a disk that takes several milliseconds per write.
+// It alternates between two configurations: with entryPause, and with entries that never pause.
+// Each client waits a moment before its next request, to simulate network latency.
 func BenchmarkSlowDisk(b *testing.B) {
 	for _, write := range []time.Duration{3 * time.Millisecond, 10 * time.Millisecond} {
 		for _, n := range crowds {

@@ -32,9 +32,11 @@ func (s *Store) takeDueSnapshots() {
 	}
 }
 
-// snapshotNow takes a snapshot and compacts the log. For followers that are slightly behind, it
-// retains the newest entries since the previous snapshot, up to about a quarter of
-// Options.SnapshotBytes.
+// snapshotNow takes a snapshot and compacts the log.
+//
+// Compaction keeps the newest entries, so that a follower that is slightly behind can catch up from
+// the log. It keeps only entries written since the previous snapshot, and at most about a quarter
+// of Options.SnapshotBytes.
 func (s *Store) snapshotNow() error {
 	last, err := s.disk.Log.LastIndex()
 	newest, readErr := s.disk.NewestSnapshot()
@@ -79,8 +81,8 @@ type snapshot struct {
 	onDisk func(size int64) // records the snapshot's size; call it once the snapshot is durable
 
 	// writeHistory saves the lock history to its file. Persist must call it before closing the
-	// snapshot's sink, because Raft may then delete the log entries from which unsaved history
-	// would be rebuilt.
+	// snapshot's sink. Once the sink is closed, Raft may compact the log, and unsaved history could
+	// no longer be rebuilt from the log entries.
 	writeHistory func()
 }
 

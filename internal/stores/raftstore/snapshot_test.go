@@ -108,8 +108,9 @@ func TestFailedSnapshotIsRepeated(t *testing.T) {
 	}
 }
 
-// If raft had to remove all entries, and the disk refused that, raft would not answer. A snapshot may be due just after one from
-// another node has arrived.
+// Compaction must leave at least one entry. If Raft tried to delete all entries and the disk
+// failed, Raft would block until the deletion succeeded. The test takes two snapshots in a row,
+// because a snapshot may be due just after one has arrived from another node.
 func TestSnapshotLeavesPartOfLog(t *testing.T) {
 	s := openSmall(t, t.TempDir(), 0)
 	fill(t, s, "", 5)

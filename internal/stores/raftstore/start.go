@@ -65,8 +65,8 @@ func (s *Store) startSingleNode() error {
 // electNow makes the node at address start an election as soon as it is running, instead of waiting
 // for a heartbeat timeout.
 func electNow(address raft.ServerAddress, transport *raft.InmemTransport) {
-	// The transport allows a TimeoutNow call ten times its own timeout, so dividing by ten limits
-	// the call to singleNodeTimeout.
+	// The in-memory transport gives a TimeoutNow call ten times the configured timeout. Divide by
+	// ten, so that the call takes at most singleNodeTimeout.
 	_, caller := raft.NewInmemTransportWithTimeout("", singleNodeTimeout/10)
 	caller.Connect(address, transport)
 	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
@@ -80,8 +80,8 @@ func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 		return err
 	}
 	// Open the peer port before calling identify. identify writes the identity file, which assigns
-	// the directory to this node permanently, and that must not happen if the port cannot be
-	// opened.
+	// the directory to this node permanently. A start that fails to open the port must not have
+	// that effect.
 	s.peers = peers.New(peers.Options{
 		Address: node.PeerAddr, Listen: cmp.Or(node.PeerListen, node.PeerAddr), Logger: s.options.Logger,
 		Network: cmp.Or[peers.Network](node.network, peers.TCP{TLS: node.TLS}),

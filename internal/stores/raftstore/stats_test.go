@@ -91,7 +91,8 @@ func TestLeaderChangesAreCounted(t *testing.T) {
 	}
 }
 
-// Raft asks the log whether it refuses gaps, and the wrapper must not hide the answer.
+// Raft calls IsMonotonic to learn whether the log rejects gaps. The wrapper must pass on the result
+// of the underlying log.
 func TestMeasuredLogIsMonotonicLikeTheLog(t *testing.T) {
 	s := open(t, t.TempDir())
 	if inner, ok := any(s.disk.Logs).(raft.MonotonicLogStore); !ok || !inner.IsMonotonic() {

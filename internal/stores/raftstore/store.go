@@ -163,12 +163,13 @@ type Node struct {
 	// it, too, is waiting for a cluster to join. First must be set on at most one node.
 	First bool
 
-	// OnWaiting, if not nil, is called after each attempt to find the cluster to join. Its argument
-	// is true if the attempt failed and false if it succeeded.
+	// OnWaiting, if not nil, is called after each attempt to find the cluster to join. waits is
+	// true if the attempt failed, so that the node is still waiting for a cluster.
 	OnWaiting func(waits bool)
 
-	// MayBootstrap reports whether this is the only node with First set. It is called once every
-	// server in JoinEach is waiting. Nil skips the check.
+	// MayBootstrap is the last check before a node with First set bootstraps the cluster. It must
+	// report whether no other node has First set. It is called once every server in JoinEach is
+	// waiting for a cluster. Nil skips the check.
 	MayBootstrap func(ctx context.Context) bool
 
 	// ElectionTimeout is how long the leader may be silent before the followers elect a new one.
@@ -180,11 +181,13 @@ type Node struct {
 	// new connection, so certificates can be reloaded. Nil disables encryption and authentication.
 	TLS func() *tls.Config
 
-	// Serve starts an API server for service on listener, to handle the requests that other nodes
-	// forward. On shutdown, the store closes listener and then calls stop.
+	// Serve starts the API server for requests that other nodes forward. The server accepts
+	// connections from listener and passes the requests to service. On shutdown, the store closes
+	// listener and then calls stop.
 	//
-	// When a connection is reset, the server must cancel its requests with the cause
-	// [storeapi.ErrMayReconnect]. An orderly close means that the original client has disconnected.
+	// The server must distinguish how a connection ends. An orderly close means that the original
+	// client has disconnected. A TCP reset means that the client may reconnect. The server must
+	// then cancel the connection's requests with the cause [storeapi.ErrMayReconnect].
 	Serve func(service LocalLeader, listener net.Listener) (stop func())
 
 	network               peers.Network   // for tests; nil means TCP
@@ -336,8 +339,8 @@ func (s *Store) Close() error {
 	s.closeOnce.Do(func() {
 		s.Stop()
 		s.cancel()
-		// Raft never completes entries that are still unprocessed when it shuts down, so wait for
-		// them first. The wait is bounded because the disk may hang.
+		// Wait for the entries in flight before shutting down Raft. After its shutdown, Raft would
+		// never complete them. The wait has a timeout because the disk may hang.
 		select {
 		case <-s.writerDone:
 		case <-time.After(2 * s.options.Timeout):

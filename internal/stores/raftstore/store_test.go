@@ -220,7 +220,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 	}
 }
 
-// An extension is written only if it makes a time to live longer.
+// An extension is written to the log only if it increases a TTL.
 func TestExtensionsWriteNoEntry(t *testing.T) {
 	s := open(t, t.TempDir())
 	req := holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x"), Exp: time.Minute}
@@ -286,7 +286,7 @@ func contents(t *testing.T, s *Store) string {
 	return all
 }
 
-// Every command must get an answer, even during Close.
+// Every command must get a result, even during Close.
 func TestCommandsAreAnsweredWhileStoreCloses(t *testing.T) {
 	t.Parallel()
 	for range 30 {

@@ -12,9 +12,11 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// Transact implements [storeapi.Store]. A follower forwards the transaction to the leader. An
-// attempt with an unknown outcome is retried only if isRetryable allows it. If the request fails,
-// the releases that independentReleases selects are retried in the background, like an unlock.
+// Transact implements [storeapi.Store]. A follower forwards the transaction to the leader.
+//
+// After an attempt with an unknown outcome, the transaction is retried only if isRetryable allows
+// it. If the request finally fails, some of its releases may still be retried in the background,
+// like an unlock; see independentReleases.
 func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	r := request{arrived: time.Now(), idempotent: isRetryable(t.Changes), holds: latch.ForUpdates(t.Changes)}
 	if releases := independentReleases(&t); len(releases) > 0 {
@@ -35,31 +37,34 @@ func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.
 			return done, err
 		}
 	}
-	// Without this timeout, the call would retry forever while a live leader accepts no new
-	// connections.
+	// The leader may be alive but accept no new connections. Without this timeout, the call would
+	// then retry forever.
 	ctx, cancel := context.WithTimeout(ctx, 4*s.options.Timeout)
 	defer cancel()
 	return callLeader(ctx, s, r, call)
 }
 
 // isRetryable reports whether a transaction with these changes may be retried after an attempt with
-// an unknown outcome. It may if the current holds will show whether that attempt succeeded.
+// an unknown outcome.
 //
-// A transaction never takes effect twice, because it changes the values that it compares. However,
-// a changed note does not show who changed it: two clients may both increment a counter from 1 to
-// 2. A transaction that replaces a note is therefore retryable only if it also creates a hold. That
-// hold's owner is unique, and shows whose transaction took effect.
+// A retry never applies a transaction twice. If the first attempt took effect, it changed the
+// values that the retry compares, so the retry fails. The store must then tell from the current
+// holds whether the first attempt succeeded; see resolveEarlierAttempt.
+//
+// A changed note cannot show that, because it does not show who changed it. For example, two
+// clients may both try to increment a counter from 1 to 2. A transaction that replaces a note is
+// therefore retryable only if it also creates a hold. The new hold has a unique owner, which shows
+// whose transaction took effect.
 func isRetryable(changes []storeapi.Update) bool {
 	replaces := func(u storeapi.Update) bool { return u.UID != "" && u.NewNote != "" }
 	return slices.ContainsFunc(changes, storeapi.Update.CreatesHold) || !slices.ContainsFunc(changes, replaces)
 }
 
-// independentReleases returns the releases in t that are safe to retry in the background, without
-// the rest of t, after t has failed with an unknown outcome.
+// independentReleases returns the releases in t that may take effect without the rest of t. If t
+// fails with an unknown outcome, these releases are retried in the background.
 //
-// It returns nil unless t only releases holds and creates holds that signal those releases to other
-// clients (see Transaction.Keep). If t also compares another key or changes another hold, its
-// releases must not take effect on their own.
+// The releases are independent only if all other changes in t create marker holds; see
+// Transaction.Keep. If t also compares another key or changes another hold, the result is nil.
 func independentReleases(t *storeapi.Transaction) []storeapi.Update {
 	if !t.Keep {
 		return nil
@@ -76,10 +81,12 @@ func independentReleases(t *storeapi.Transaction) []storeapi.Update {
 	return releases
 }
 
-// resolveEarlierAttempt determines the outcome of t after one attempt had an unknown outcome and
-// the retry failed its comparison. Either the earlier attempt took effect, or another client
-// changed the keys first. If the current state matches the effect of t, the transaction succeeded.
-// Otherwise the outcome remains unknown.
+// resolveEarlierAttempt finds out whether an earlier attempt of t took effect. It is called when
+// that attempt had an unknown outcome, and the retry then found that its preconditions no longer
+// hold. There are two explanations: the earlier attempt changed the keys, or another client did.
+//
+// If the keys are now in the state that t would have produced, the transaction succeeded. Otherwise
+// the outcome remains unknown.
 func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transaction) (storeapi.TransactionResult, error) {
 	keys := lists.Map(t.Changes, func(u storeapi.Update) string { return u.Token.Key })
 	var states []holdfast.Lock
@@ -98,8 +105,8 @@ func resolveEarlierAttempt(ctx context.Context, l leader, t *storeapi.Transactio
 			return taken && h.UID == t.Owner || h.UID == u.UID && h.Version == u.Token.Version && (u.Release || h.Note == cmp.Or(u.NewNote, u.Note))
 		})
 		switch {
-		// This change only required the key to be free. The key's current state says nothing about
-		// the earlier attempt, because another client may have locked the key since.
+		// This Update only required the key to be free, and did not change it. Ignore the key,
+		// because another client may have locked it since the earlier attempt.
 		case u.UID == "" && !taken:
 		case (held >= 0) == u.Release:
 			return storeapi.TransactionResult{}, errEarlierAttempt()
@@ -136,12 +143,12 @@ func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (sto
 	return result, err
 }
 
-// transactAsUpdate sends t to the leader as a plain update (updatePath). It is the fallback when
-// the leader runs the older release 6b439c89 and has rejected t with errNoTransactions.
+// transactAsUpdate sends t to the leader as a plain update (updatePath). It is the fallback for a
+// leader that runs the older release 6b439c89 and has rejected t with errNoTransactions.
 //
-// Such a leader still accepts updates of existing holds. Redis clients can therefore renew and
-// release their locks while one node is down during a rolling upgrade. It does not apply several
-// updates atomically, so t must contain exactly one change.
+// Such a leader still accepts updates of existing holds. The fallback thus lets Redis clients renew
+// and release their locks while one node is down during a rolling upgrade. The older leader does
+// not apply several updates atomically, so t must contain exactly one change.
 func (r remoteLeader) transactAsUpdate(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
 	if len(t.Changes) != 1 || t.Changes[0].UID == "" || t.Floor > 0 {
 		return storeapi.TransactionResult{}, holdfast.Unavailable(nil,

@@ -12,8 +12,8 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// If the first attempt of a transaction gets no answer, the second one is refused. The state then shows that the first attempt
-// has succeeded.
+// The response to a transaction's first attempt is lost, and the retry fails its preconditions. The
+// current holds then show that the first attempt succeeded.
 func TestOutcomeOfTransactionWithoutAnswer(t *testing.T) {
 	s, err := Open(t.Context(), Options{Dir: t.TempDir()})
 	if err != nil {

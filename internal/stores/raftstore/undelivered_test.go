@@ -55,7 +55,7 @@ func TestIsolatedLeaderAnswersNothing(t *testing.T) {
 	})
 }
 
-// The owner got the answer that the outcome is unknown.
+// The owner has already been told that the outcome is unknown.
 func TestLateGrantIsRevoked(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 1, true)
@@ -82,7 +82,7 @@ func TestLateGrantIsRevoked(t *testing.T) {
 	})
 }
 
-// The owner extends all its holds in the meantime, and gets no answer to that either.
+// The owner extends all its holds in the meantime, and gets no response to the extension either.
 func TestLateGrantIsRevokedAfterExtension(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, 1, 1, true)

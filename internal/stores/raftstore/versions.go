@@ -11,24 +11,25 @@ import (
 )
 
 // Fencing tokens (versions) must keep increasing even if a disk, or a whole virtual machine, is
-// rolled back to an earlier state (rule 5). The service grants fewer than a million locks per
-// second, so every token issued before the rollback is below the current wall clock in
-// microseconds.
+// rolled back to an earlier state (rule 5). A rollback also resets the token counter, so the leader
+// regularly raises the counter to its wall clock in microseconds. The service grants fewer than a
+// million locks per second, so the counter grows more slowly than this clock. Every token issued
+// before the rollback is therefore below the current clock value.
 //
-// The leader therefore raises the token counter to its wall clock in the first entry of its term,
-// and again whenever at least a second has passed. The RaiseVersion command is prepended to an
-// entry that is being written anyway, so it precedes every grant and costs no extra write.
+// The leader raises the counter in the first entry of its term, and again whenever at least a
+// second has passed. It does so by prepending a RaiseVersion command to an entry that is being
+// written anyway. The command thus precedes every grant and costs no extra write.
 
 const (
-	// raiseInterval is how often, at most, the leader raises the fencing token counter to its wall
-	// clock within one term. Raising it once per term would not be enough: a virtual machine that
-	// is rolled back together with its memory continues in the same term, and only its wall clock
-	// shows that time has passed.
+	// raiseInterval is the minimum time between two raises of the fencing token counter within one
+	// term. One raise per term would not be enough. A virtual machine can be rolled back together
+	// with its memory, and then continues in the same term. Only its wall clock shows that time has
+	// passed.
 	raiseInterval = time.Second
 
 	// maxClockLead is how far the wall clock may be ahead of the last log entry's time and still be
-	// trusted. The fencing token counter is not raised to a clock that is further ahead, because
-	// that clock may be wrong and the counter can never be lowered again.
+	// trusted. A clock that is further ahead may be wrong, so the fencing token counter is not
+	// raised to it. Such a mistake would be permanent, because the counter can never be lowered.
 	maxClockLead = 365 * 24 * time.Hour
 )
 
@@ -50,9 +51,9 @@ type versionRaise struct {
 	floor uint64
 }
 
-// applied is called for each log entry that is applied. It remembers when the entry was appended,
-// so that later clock readings can be checked for plausibility. If floor is not zero, applied also
-// records that the entry raised the fencing token counter to floor.
+// applied must be called for each log entry that is applied. It remembers when the entry was
+// appended, which plausible later compares with the wall clock. If the entry raised the fencing
+// token counter, floor is the value that it raised the counter to. Otherwise floor is zero.
 func (v *versions) applied(entry *raft.Log, floor uint64) {
 	if floor != 0 {
 		v.lastRaise.Store(&versionRaise{entry.Term, floor})
@@ -62,16 +63,17 @@ func (v *versions) applied(entry *raft.Log, floor uint64) {
 	}
 }
 
-// plausible reports whether the wall clock reading now, in Unix milliseconds, can be trusted. It
-// may be at most maxClockLead after the time of the last entry or the build time of this binary,
-// whichever is later. Without a valid entry time, every reading is plausible.
+// plausible reports whether the wall clock reading now, in Unix milliseconds, can be trusted. The
+// reference point is the time of the last entry or the build time of this binary, whichever is
+// later. A reading is plausible if it is at most maxClockLead after that point. If no valid entry
+// time is known, every reading is plausible.
 func (v *versions) plausible(now int64) bool {
 	latest := v.latest.Load()
 	return latest < firstRelease || now <= max(latest, engine.BuildTime().UnixMilli())+maxClockLead.Milliseconds()
 }
 
-// floorAt returns the value to which an entry must raise the fencing token counter if it is written
-// at the time now. It returns zero if no raise is due.
+// floorAt decides whether a log entry that is written at the time now must raise the fencing token
+// counter. It returns the value to raise the counter to, or zero if no raise is due.
 func (s *Store) floorAt(now time.Time) uint64 {
 	v, clock := &s.versions, now.UnixMicro()
 	last := v.lastRaise.Load()
@@ -93,8 +95,8 @@ func (s *Store) floorAt(now time.Time) uint64 {
 	return 0
 }
 
-// outOfVersions reports whether cmd must be rejected because it could need a fencing token and none
-// are left.
+// outOfVersions reports whether cmd must be rejected because the fencing tokens are used up. Only
+// commands that could need a new token are rejected.
 func (s *Store) outOfVersions(cmd *table.Command) bool {
 	return (cmd.Op == table.Lock || cmd.Op == table.Transact) && s.engine.OutOfVersions()
 }

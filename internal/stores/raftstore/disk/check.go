@@ -14,9 +14,11 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// check verifies the newest snapshot and every log entry, and sets Members and Last. Starting with
-// damaged data would produce a table that contradicts earlier responses. A torn write at the end of
-// the log is not damage: it was never acknowledged, and opening the log has already removed it.
+// check verifies the newest snapshot and every log entry, and sets d.Members and d.Last. The store
+// must not start from damaged data, because its table could then contradict earlier responses.
+//
+// A torn write at the end of the log does not count as damage. That write was never acknowledged,
+// and opening the log has already removed it.
 func (d *Disk) check(options Options) error {
 	newest, err := d.NewestSnapshot()
 	if err != nil {
@@ -57,10 +59,13 @@ func (d *Disk) check(options Options) error {
 	return nil
 }
 
-// dropConflicting clears the log if it cannot continue from snapshot: it ends before the snapshot's
-// index or has a different term at that index. A crash between installing the leader's snapshot and
-// clearing the log leaves this state. A log that is too short would reject the next entries as a
-// gap, and entries after a term mismatch were never committed.
+// dropConflicting clears the log if the log is inconsistent with snapshot. When a follower installs
+// the leader's snapshot, it saves the snapshot and then clears its log. A crash between the two
+// steps leaves an outdated log, in one of two states:
+//   - The log ends before the snapshot's index. It would reject the next entries, because they
+//     would leave a gap.
+//   - The log has a different term at the snapshot's index. The entries from that index on were
+//     never committed.
 func (d *Disk) dropConflicting(snapshot *raft.SnapshotMeta) error {
 	first, err := d.Log.FirstIndex()
 	last, lastErr := d.Log.LastIndex()

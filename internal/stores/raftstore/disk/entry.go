@@ -11,15 +11,16 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// EntryVersion is the format version of a log entry. An entry that raises the table's feature level
-// ([table.Level]) is written with version EntryVersion + level, so that binaries without support
-// for that level reject the log. The layout is:
+// EntryVersion is the format version of a log entry. The layout of an entry is:
 //
 //	1 byte     format version
 //	8 bytes    random ID of the process that wrote the entry
 //	uvarint    sequence number of the entry within that process
 //	commands   each a uvarint length and a message; see table.AppendCommand
 //	4 bytes    CRC-32C of all preceding bytes, little endian
+//
+// An entry that raises the table's feature level ([table.Level]) has the format version
+// EntryVersion + level instead. A binary that does not support the level therefore rejects the log.
 const EntryVersion = 1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

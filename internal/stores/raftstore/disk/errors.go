@@ -15,9 +15,10 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Damaged returns an error which says that err has made path unusable, with advice for the
-// operator. Environmental causes, such as a full disk, get specific advice. Any other cause is
-// treated as corruption, which means that this node's state is lost.
+// Damaged returns the error for a file or directory at path that cannot be used because of err. The
+// message includes advice for the operator. If the cause lies in the environment, such as a full
+// disk, the advice is specific to that cause. Any other cause is treated as corruption, which means
+// that this node's state is lost.
 func Damaged(path string, err error) error {
 	if errors.Is(err, table.ErrNewer) {
 		return fmt.Errorf("%s cannot be used: %w", path, err)

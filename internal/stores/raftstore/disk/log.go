@@ -12,11 +12,13 @@ import (
 // Log wraps Raft's log store to measure write latency, expose stalled writes, and signal when a
 // snapshot is due.
 //
-// Raft triggers snapshots by entry count, regardless of size. A busy store writes entries of about
-// 40 KB, so the default of 65,536 entries would fill 2 GiB and take minutes to replay. Log
-// therefore also signals a snapshot when the log has grown by the size of the previous snapshot.
-// With that rule, a restart reads about equal amounts of log and snapshot data, and snapshots take
-// about 2% as much time as writing entries.
+// Raft takes a snapshot after a fixed number of entries, regardless of their size. A busy store
+// writes entries of about 40 KB, so the default of 65,536 entries would fill 2 GiB and take minutes
+// to replay.
+//
+// Log therefore adds a rule based on size: a snapshot is due when the log has grown by the size of
+// the previous snapshot. A restart then reads about as much log data as snapshot data. Taking the
+// snapshots costs about 2% of the time spent writing entries.
 type Log struct {
 	raft.LogStore
 	WriteBegan atomic.Int64     // start of the current write in Unix nanoseconds; zero if idle
@@ -25,9 +27,9 @@ type Log struct {
 	Grown      atomic.Int64     // bytes of entry data since the last snapshot
 	Due        chan struct{}    // signaled when a snapshot is due; buffered
 
-	// Jitter scales the growth at which a snapshot is due. Each process picks its own value, so
-	// that the nodes of a cluster, whose logs are identical, do not all take snapshots at the same
-	// time.
+	// Jitter is a factor that Limit applies to its result. All nodes of a cluster have the same
+	// log, so they would all take their snapshots at the same time. To avoid that, each process
+	// picks its own factor.
 	Jitter float64
 
 	limit    int64        // upper bound of Limit, in bytes
@@ -85,8 +87,9 @@ func (l *Log) grow(entries []*raft.Log) {
 	}
 }
 
-// SnapshotTaken must be called when a snapshot is captured. The caller must call onDisk with the
-// snapshot's size in bytes once it is durable.
+// SnapshotTaken must be called at the moment when a snapshot is captured. Once the snapshot is
+// durable, the caller must call onDisk with its size in bytes. onDisk subtracts the entries that
+// the snapshot covers from Grown.
 func (l *Log) SnapshotTaken() (onDisk func(size int64)) {
 	included := l.Grown.Load()
 	return func(size int64) {
@@ -104,9 +107,11 @@ type Stall struct {
 	seen    time.Duration
 }
 
-// Observe returns for how long the current operation has been running, as far as the calls of
-// Observe have seen it. It must be called about once per interval, with the current time.
-// operationID identifies the running operation, and is zero if there is none.
+// Observe takes one sample and returns how long the current operation has been running. operationID
+// identifies that operation, and is zero if none is running.
+//
+// Observe must be called about once per interval, with the current time. If two calls are further
+// apart, the process was probably paused, so at most two intervals of the gap are counted.
 func (s *Stall) Observe(operationID int64, now time.Time, interval time.Duration) time.Duration {
 	if operationID == 0 || operationID != s.current {
 		s.current, s.seen = operationID, 0

@@ -32,11 +32,11 @@ func BeginRestore(dir string) error {
 	return nil
 }
 
-// EndRestore durably removes the mark that BeginRestore set. If it returns an error, the mark may
-// reappear after a power failure and prevent startup.
+// EndRestore durably removes the marker file that BeginRestore created. If it returns an error, the
+// file may reappear after a power failure and prevent startup.
 //
-// When running as root, EndRestore also gives the files the owner of dir, which is assumed to be
-// the user that the server runs as.
+// When running as root, EndRestore also changes the owner of all files to the owner of dir. It
+// assumes that the server runs as that user.
 func EndRestore(dir string) error {
 	if err := chownToDirOwner(dir); err != nil {
 		return err

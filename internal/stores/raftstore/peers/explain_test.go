@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/access/certs"
 )
 
-// Either side may refuse a certificate. The error on the other side then has another type.
+// Either side may reject a certificate. The two sides then get errors of different types.
 func TestExplainNamesCause(t *testing.T) {
 	authority := func() certs.Pair {
 		made, err := certs.NewCA("test", time.Now().Add(-time.Hour), 2*time.Hour)

@@ -9,9 +9,11 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// A node normally finds its peers at the addresses in its log, and reports a change of its own
-// address to the leader. If so many addresses change at once that no quorum can connect, there is
-// no leader to report to. Each node then asks the servers in --join for their current peer
+// A node normally finds its peers at the addresses in its log. When a node's own address changes,
+// it reports the new address to the leader.
+//
+// That fails if so many addresses change at once that no quorum can connect, because there is then
+// no leader to report to. In that case, each node asks the servers in --join for their current peer
 // addresses.
 
 const findInterval = time.Second

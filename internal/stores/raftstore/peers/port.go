@@ -185,9 +185,11 @@ func (p *Port) logRejection(conn net.Conn, reason string) {
 	}
 }
 
-// raftConn is an incoming Raft connection. Port.Close closes it and then waits until Raft has
-// closed it as well. Raft's own shutdown does not wait for its connection handlers, so one could
-// otherwise process a heartbeat after the disk has been closed.
+// raftConn is an incoming Raft connection that Port.Close can wait for.
+//
+// Raft's shutdown does not wait for its connection handlers, so a handler could process a heartbeat
+// after the disk has been closed. To prevent that, Port.Close closes the connection and waits until
+// Raft's handler has also called Close on it.
 type raftConn struct {
 	net.Conn
 	unhook func() bool

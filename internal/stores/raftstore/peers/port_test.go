@@ -23,7 +23,7 @@ func TestGreetingIsChecked(t *testing.T) {
 		"holdfast/1 raft C n2 n1": "",
 		"holdfast/1 api C n2 n1":  "",
 		"holdfast/1 ask C n2 n1":  "",
-		"holdfast/1 ask C n1 n1":  "", // a joining node whose ID is in use: the leader refuses it
+		"holdfast/1 ask C n1 n1":  "", // a joining node whose ID is in use; the leader rejects it later
 		"holdfast/1 raft D n2 n1": "node n1 is of cluster C, not of D",
 		"holdfast/1 raft C n2 n3": "this is node n1, not n3",
 		"holdfast/1 raft C n2 -":  "this is node n1, not -",
@@ -59,7 +59,7 @@ func TestHTTPClientLearnsThatItHasTheWrongPort(t *testing.T) {
 	}
 }
 
-// Any program that reaches the port can cause refusals.
+// Any program that can reach the port can cause rejections.
 func TestRefusalsDoNotFillTheLog(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var text strings.Builder

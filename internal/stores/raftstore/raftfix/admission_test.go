@@ -9,7 +9,8 @@ import (
 
 func isAdmitted() (uint64, bool) { return 0, true }
 
-// Every message must get an answer, and be read to its end: otherwise the sender would wait.
+// Every message must be read to its end and get a response. Otherwise the sender would keep
+// waiting.
 func TestNodeThatIsNotAdmittedRefusesMessages(t *testing.T) {
 	for _, admitted := range []bool{false, true} {
 		m := &Transport{options: Options{Admission: func() (uint64, bool) { return 0, admitted }}}

@@ -6,12 +6,12 @@ import "github.com/hashicorp/raft"
 // snapshot. It also limits the commit index of req; see capCommitIndex.
 //
 // When a follower's responses are lost, the leader resends entries that the follower may have
-// compacted in the meantime. hashicorp/raft v1.7.3 then responds that it lacks the preceding entry.
-// The leader backs up further and further, and finally resends its first entry forever.
+// compacted in the meantime. Raft checks that the follower has the entry before the resent ones.
+// hashicorp/raft v1.7.3 does not find a compacted entry, and rejects the message. The leader then
+// tries earlier and earlier entries, and finally resends its first entry forever.
 //
-// To prevent that, the returned request makes Raft skip its check of the preceding entry. This is
-// safe because entries in a snapshot are committed, so every leader that Raft still accepts has the
-// same entries.
+// To prevent that, the returned request makes Raft skip the check. This is safe because the entries
+// in a snapshot are committed. Every leader whose term Raft still accepts has the same entries.
 //
 // Raft may compact more of the log concurrently and reject the request after all. The leader then
 // retries.
@@ -31,9 +31,10 @@ func (t *Transport) withoutCompacted(req *raft.AppendEntriesRequest) *raft.Appen
 	if n := len(rest.Entries); n > 0 {
 		known = rest.Entries[n-1].Index
 	}
-	// Let the follower commit only entries that are known to match the leader's log; see
-	// capCommitIndex. All entries up to the index known do match: those in the snapshot are
-	// committed, and Raft compares the remaining ones with the message.
+	// The follower may commit only entries that are known to match the leader's log; see
+	// capCommitIndex. The variable known is the index of the last such entry. Entries in the
+	// snapshot match because they are committed, and Raft compares the later entries with the
+	// message.
 	rest.LeaderCommitIndex = min(req.LeaderCommitIndex, known)
 	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0 // makes Raft skip its check of the preceding entry
 	return &rest
@@ -41,12 +42,12 @@ func (t *Transport) withoutCompacted(req *raft.AppendEntriesRequest) *raft.Appen
 
 // capCommitIndex limits the commit index of req to the last entry that the follower is known to
 // share with the leader. That is the last entry in the message, or the preceding entry if the
-// message is empty ("index of last new entry" in figure 2 of the Raft paper).
+// message is empty. Figure 2 of the Raft paper calls it the "index of last new entry".
 //
-// hashicorp/raft v1.7.3 commits up to the end of the follower's log instead. The log may end with
-// an uncommitted entry from a former leader. The follower would apply that entry and skip the
-// committed one that later replaces it, and two owners would hold one key with the same fencing
-// token.
+// hashicorp/raft v1.7.3 commits up to the end of the follower's log instead. But the log may end
+// with an uncommitted entry from a former leader, and the follower would apply that entry. When the
+// committed entry for the same index arrived, the follower would skip it as already applied. Two
+// owners could then hold one key with the same fencing token.
 func capCommitIndex(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	covered := req.PrevLogEntry + uint64(len(req.Entries))
 	if req.LeaderCommitIndex <= covered {

@@ -14,9 +14,11 @@ import (
 // awaitRaft waits until Raft has handled all earlier messages. It does so by sending Raft an empty
 // message and waiting for the error response.
 //
-// It must be called before hasSnapshot. Otherwise hasSnapshot could find that the log lacks the
-// entries of an offered snapshot just before Raft appends them, and installing the snapshot would
-// then discard those entries and any newer ones.
+// It must be called before hasSnapshot, to prevent this race:
+//  1. Raft has received new entries, but has not appended them yet.
+//  2. hasSnapshot finds that the log lacks the entries of the offered snapshot.
+//  3. Raft appends the entries, which may go beyond the snapshot.
+//  4. Raft installs the snapshot and discards the whole log, including the newer entries.
 func (t *Transport) awaitRaft() {
 	resp := make(chan raft.RPCResponse, 1)
 	select {
@@ -31,9 +33,11 @@ func (t *Transport) awaitRaft() {
 }
 
 // hasSnapshot reports whether this node already has the contents of the snapshot that the leader
-// offers in req. That is the case if the node has applied an equal or newer snapshot, or if its log
-// contains the snapshot's last entry and hence all earlier ones. The caller must pass the snapshot
-// to Raft only if hasSnapshot returns false and no error.
+// offers in req. The node has them in two cases:
+//   - It has applied the same snapshot or a newer snapshot.
+//   - Its log contains the snapshot's last entry, and hence all earlier entries.
+//
+// The caller may pass the snapshot to Raft only if hasSnapshot returns false and no error.
 func (t *Transport) hasSnapshot(req *raft.InstallSnapshotRequest) (bool, error) {
 	term, err := t.options.Terms.GetUint64(KeyCurrentTerm)
 	if err != nil || req.Term < term {
@@ -67,9 +71,11 @@ func (t *Transport) hasSnapshot(req *raft.InstallSnapshotRequest) (bool, error) 
 
 var errConflict = errors.New("the end of this node's log was never committed; the node must restart")
 
-// newestApplied returns the newest snapshot that this node's state includes, or nil. A snapshot
-// from the leader is stored before Raft restores it. The restore can fail, for example for lack of
-// file descriptors, and the node then needs the snapshot again.
+// newestApplied returns the newest snapshot that has been applied to this node's state, or nil.
+//
+// A snapshot on disk has not necessarily been applied. Raft first stores a snapshot from the leader
+// and then restores it, and the restore can fail, for example for lack of file descriptors. The
+// leader must then send that snapshot again.
 func (t *Transport) newestApplied() (*raft.SnapshotMeta, error) {
 	metas, err := t.options.Snapshots.List()
 	if err != nil {
@@ -84,10 +90,11 @@ func (t *Transport) newestApplied() (*raft.SnapshotMeta, error) {
 	return nil, nil
 }
 
-// acceptSnapshot responds to the leader as if its snapshot had been installed, without installing
-// it. It is used when this node already has the snapshot's contents. If this node has not seen the
-// leader's term yet, the response is a failure, and the leader retries after a heartbeat has
-// announced the term.
+// acceptSnapshot handles a snapshot whose contents this node already has. It tells the leader that
+// the snapshot was installed, without installing it.
+//
+// If this node has not seen the leader's term yet, acceptSnapshot reports a failure instead. The
+// node learns the term from the next heartbeat, and the leader's retry then succeeds.
 func (t *Transport) acceptSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	respond(rpc, func() (any, error) {
 		term, err := t.options.Terms.GetUint64(KeyCurrentTerm)

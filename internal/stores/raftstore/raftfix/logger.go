@@ -11,8 +11,8 @@ import (
 )
 
 // Logger returns an hclog.Logger that forwards the errors of Raft and raft-wal to logger as
-// warnings. Each message is logged at most once per node and repeatInterval, because Raft reports
-// an unreachable node several times per second.
+// warnings. Raft reports an unreachable node several times per second, so the same message about
+// the same node is logged at most once per repeatInterval.
 func Logger(logger *slog.Logger) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{
 		Name: "raft", Level: hclog.Error, DisableTime: true, Output: slog.NewLogLogger(logger.Handler(), slog.LevelWarn).Writer(),
@@ -28,8 +28,10 @@ type repeatFilter struct {
 	logged map[string]time.Time // keyed by message and node
 }
 
-// isRepeated reports whether to suppress a message: either it was logged for the same node within
-// repeatInterval, possibly with a different error, or it describes a normal event.
+// isRepeated reports whether to suppress a message. It suppresses two kinds:
+//   - Messages that were already logged for the same node within repeatInterval, even if the
+//     attached error was different.
+//   - Messages about ErrNotAdmitted, which is not a real problem.
 func (f *repeatFilter) isRepeated(_ hclog.Level, message string, args ...any) bool {
 	if strings.Contains(fmt.Sprint(args...), ErrNotAdmitted.Error()) {
 		return true // expected while a node is joining

@@ -15,17 +15,19 @@ var errDeposed = errors.New("this node no longer leads in that term")
 // errLaterTerm is the response to a message whose entries have a later term than its sender.
 var errLaterTerm = errors.New("the message has entries of a later term than its leader's")
 
-// A deposed leader must stop sending entries, or it can corrupt a follower's log.
+// A deposed leader must stop sending entries, or it can corrupt a follower's log. In hashicorp/raft
+// v1.7.3, the leader runs a replication goroutine for each follower, and this can happen:
 //
-// In hashicorp/raft v1.7.3, the leader runs a replication goroutine for each follower. The
-// goroutine reads entries one by one without a lock, and can outlive the leadership by up to 15 s.
-// If the next leader replaces the tail of this node's log in that time, one message can mix old and
-// new entries. A follower that has not seen the new term accepts that message. Later leaders
-// compare only the follower's last entry, which matches, so they never repair the wrong entries
-// before it.
+//  1. The node loses leadership, but the goroutine keeps running for up to 15 s.
+//  2. The goroutine builds a message by reading entries one by one, without a lock.
+//  3. Meanwhile the next leader replaces the tail of this node's log, so the message mixes old and
+//     new entries.
+//  4. A follower that has not seen the new term accepts the message.
+//  5. Later leaders compare only the follower's last entry, which matches. They never repair the
+//     wrong entries before it.
 //
 // The transport therefore sends a message only if the message's term is still the term on disk.
-// Raft persists a new term before it changes the log for the next leader, so an unchanged term
+// Raft persists a new term before it changes the log for the next leader. An unchanged term thus
 // proves that the whole message was read from the old log.
 
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
@@ -89,9 +91,11 @@ func (p leaderPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-// Pipeline wraps a Raft pipeline and closes it if a send blocks for longer than MessageTimeout. In
-// hashicorp/raft v1.7.3, the goroutine that consumes responses exits when the follower reports a
-// newer term. The sender then waits forever for a free slot, and Shutdown waits for the sender.
+// Pipeline wraps a Raft pipeline and closes it if a send blocks for longer than MessageTimeout.
+//
+// This prevents a hang in hashicorp/raft v1.7.3. When a follower reports a newer term, the
+// goroutine that consumes the pipeline's responses exits. The pipeline fills up, and the sender
+// waits forever for a free slot. Raft's Shutdown then waits forever for the sender.
 type Pipeline struct{ raft.AppendPipeline }
 
 func (p Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
@@ -122,9 +126,9 @@ func shorten(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// HasLaterTerm reports whether the Raft message command refers to an entry whose term is later than
-// the sender's term. No legitimate leader has such an entry. The message therefore comes from a
-// deposed leader that runs an older release, which lacks the check in maySend.
+// HasLaterTerm reports whether command, a Raft message, refers to an entry whose term is later than
+// the sender's term. No legitimate leader has such an entry, so the sender must be a deposed
+// leader. Only older releases send such messages, because they lack the check in maySend.
 func HasLaterTerm(command any) bool {
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:

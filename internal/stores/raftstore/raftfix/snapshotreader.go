@@ -12,9 +12,10 @@ var errSnapshotStalled = errors.New("the leader has stopped in the middle of a s
 
 // snapshotReader reads a snapshot from the leader and fails if no data arrives for MessageTimeout.
 //
-// hashicorp/raft v1.7.3 reads snapshots without a deadline, in the same goroutine that votes and
-// campaigns. A paused leader's kernel keeps the connection alive, so this node would be stuck for
-// the whole pause. In a three-node cluster, that leaves no quorum to elect a new leader.
+// hashicorp/raft v1.7.3 reads snapshots without a deadline, in the goroutine that also votes and
+// starts elections. If the leader's process is paused during the transfer, its kernel keeps the
+// connection alive. This node would then be unable to vote for the whole pause. In a three-node
+// cluster, the one remaining node cannot elect a new leader.
 type snapshotReader struct {
 	*io.PipeReader
 	sender *io.PipeWriter
@@ -26,9 +27,11 @@ func (r snapshotReader) Read(p []byte) (int, error) {
 	return r.PipeReader.Read(p)
 }
 
-// limitStalls returns rpc with its data wrapped in a snapshotReader. It holds back Raft's response
-// until the whole snapshot has been consumed, because the transport starts reading the next message
-// as soon as it has the response.
+// limitStalls returns rpc with its data wrapped in a snapshotReader.
+//
+// It also delays Raft's response until all snapshot data has been read from the connection. The
+// network transport starts reading the next message as soon as it has the response, so no snapshot
+// data may be left at that point.
 func (t *Transport) limitStalls(rpc raft.RPC) raft.RPC {
 	reader, sender := io.Pipe()
 	read := make(chan struct{})

@@ -16,13 +16,13 @@ var KeyVoteTerm, KeyVoteCandidate = []byte("LastVoteTerm"), []byte("LastVoteCand
 
 // stableStore wraps the store for Raft's term and vote. It fixes two problems.
 //
-// Raft panics if it cannot write its term. A full disk may recover, so stableStore retries the
-// write. Meanwhile the node neither votes nor leads, which is safe.
+// First, Raft panics if it cannot write its term. A full disk may recover, so stableStore retries
+// the write. Meanwhile the node neither votes nor leads, which is safe.
 //
-// A vote consists of a term and a candidate, and hashicorp/raft v1.7.3 writes the term first. A
-// crash between the writes would pair the new term with the previous candidate, and Raft would vote
-// for that candidate without comparing logs. stableStore writes the candidate first, which is
-// harmless while it is paired with an old term.
+// Second, hashicorp/raft v1.7.3 saves a vote in two writes: the term, and then the candidate. A
+// crash between the writes leaves the new term with the candidate of the previous vote. After the
+// restart, Raft would vote for that candidate without comparing logs. stableStore therefore writes
+// the candidate first. A crash then leaves the new candidate with an old term, which is harmless.
 type stableStore struct {
 	raft.StableStore
 	closing  context.Context
@@ -58,9 +58,9 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 
 // mustWrite calls write until it succeeds. It runs on Raft's main goroutine.
 //
-// If the store shuts down first (closing is done), mustWrite must not return: Raft cannot continue
-// without the write, and might panic on an error. mustWrite exits the goroutine instead, which was
-// about to be shut down anyway.
+// The store may shut down (closing is done) before the write has succeeded. mustWrite cannot return
+// in that case, because Raft cannot continue without the write and might panic on an error. It
+// calls runtime.Goexit instead. The goroutine was about to be shut down anyway.
 func mustWrite(closing context.Context, logger *slog.Logger, write func() error) {
 	if durable.Retry(closing, logger, write) != nil {
 		runtime.Goexit()

@@ -16,12 +16,13 @@ const errKeyNotFound = "not found"
 // IsMissing reports whether err, returned by a stable store, means that the key does not exist.
 func IsMissing(err error) bool { return err != nil && err.Error() == errKeyNotFound }
 
-// Terms wraps Raft's stable store. It caches the term on disk and keeps the heartbeat handler from
-// changing it.
+// Terms wraps Raft's stable store. It keeps Raft's heartbeat handler from changing the current
+// term, and it caches the term that is on disk.
 //
 // Raft handles heartbeats outside its main goroutine, so that a slow disk does not delay them. In
-// hashicorp/raft v1.7.3 both goroutines can write a term at once, and the older term wins if its
-// write finishes last. The node could then lead in an earlier term than it was elected in.
+// hashicorp/raft v1.7.3, the heartbeat handler and the main goroutine can each write a term at the
+// same time. If the write of the older term finishes last, the term is rolled back. The node could
+// then act as the leader of an earlier term than the one in which it was elected.
 type Terms struct {
 	raft.StableStore
 	lock chan struct{} // mutex held while writing the term or handling a heartbeat
@@ -48,8 +49,9 @@ func (t *Terms) SetUint64(key []byte, value uint64) error {
 		return t.StableStore.SetUint64(key, value)
 	}
 	if value == t.term.Load() {
-		// The term is unchanged, so there is nothing to write. Taking the lock here could deadlock:
-		// Raft's heartbeat handler stores the unchanged term while withTerm holds the lock.
+		// The term is unchanged, so there is nothing to write. Return without taking the lock, to
+		// avoid a deadlock. Raft's heartbeat handler runs inside withTerm, which already holds the
+		// lock, and the handler stores the unchanged term.
 		return nil
 	}
 	t.lock <- struct{}{}
@@ -73,8 +75,9 @@ func (t *Terms) withTerm(term uint64, f func()) bool {
 	return true
 }
 
-// SetHeartbeatHandler registers Raft's fast path for heartbeats. Only heartbeats of the current
-// term take it; all others are passed to Raft's main goroutine.
+// SetHeartbeatHandler registers handle, Raft's fast path for heartbeats. Only heartbeats of the
+// current term are passed to handle. Heartbeats of any other term go to Raft's main goroutine; see
+// Terms for the reason.
 func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.Network.SetHeartbeatHandler(func(rpc raft.RPC) {
 		req, ok := rpc.Command.(*raft.AppendEntriesRequest)

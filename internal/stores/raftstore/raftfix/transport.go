@@ -43,8 +43,8 @@ type Options struct {
 	Admission func() (since uint64, admitted bool)
 
 	// Conflict is called when a snapshot from the leader shows that the last entries of this node's
-	// log were never committed. The uncommitted entries run from the index snapshot to the index
-	// last. Raft cannot continue without a restart.
+	// log were never committed. The arguments are log indexes: the uncommitted entries start at
+	// snapshot and end at last. Raft cannot continue without a restart.
 	Conflict func(last, snapshot uint64)
 
 	// CommitStalled reports whether this leader has been unable to commit for too long. It may be
@@ -153,9 +153,10 @@ func (t *Transport) Campaign() {
 	}
 }
 
-// respond replies to rpc in place of Raft, with the response that the function resp returns. If rpc
-// carries snapshot data, respond first reads and discards the data. It does that in a new
-// goroutine, because the sender may stall.
+// respond replies to rpc without involving Raft. It calls resp to get the response.
+//
+// If rpc carries snapshot data, the data must be read and discarded first. respond does that in a
+// new goroutine, because the sender may stall.
 func respond(rpc raft.RPC, resp func() (any, error)) {
 	if rpc.Reader == nil {
 		rpc.Respond(resp())

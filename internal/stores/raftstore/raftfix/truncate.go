@@ -11,20 +11,20 @@ import (
 // apply them without reading the disk. It is small because an entry can take megabytes.
 const cachedEntries = 16
 
-// NewLog wraps Raft's log store with a cache. Failed writes whose errors Raft would mishandle are
-// retried until closing is done.
+// NewLog wraps Raft's log store with a cache. The wrapper also retries some failed writes until
+// closing is done, because Raft would mishandle their errors; see truncatedLog.
 func NewLog(closing context.Context, logger *slog.Logger, log raft.LogStore) (raft.LogStore, error) {
 	return raft.NewLogCache(cachedEntries, &truncatedLog{LogStore: log, closing: closing, logger: logger})
 }
 
-// truncatedLog retries the failed writes after which hashicorp/raft v1.7.3 would carry on in an
-// inconsistent state. Raft is blocked during the retries. There are two cases:
+// truncatedLog retries two kinds of failed writes, and blocks Raft in the meantime. After either
+// failure, hashicorp/raft v1.7.3 would continue in an inconsistent state:
 //
-//   - Raft clears the log after installing a snapshot. If that fails, the log rejects the next
-//     entries as a gap.
-//   - Raft truncates conflicting entries and then fails to write their replacements. It still
-//     treats the truncated entries as the end of the log (a comment in its appendEntries admits
-//     this) and rejects all further entries.
+//   - Raft clears the log after installing a snapshot. If clearing fails, the old entries remain.
+//     The log then rejects the next entries, because they would leave a gap.
+//   - Raft truncates conflicting entries and then writes their replacements. If that write fails,
+//     Raft still treats the truncated entries as the end of the log, and rejects all further
+//     entries. A comment in its appendEntries function admits this.
 type truncatedLog struct {
 	raft.LogStore
 	closing   context.Context
@@ -60,7 +60,8 @@ func (l *truncatedLog) DeleteRange(first, last uint64) error {
 	return nil
 }
 
-// StoreLogs writes entries. It retries only if they replace a truncated tail.
+// StoreLogs writes entries. If the tail of the log has just been truncated, the entries are its
+// replacement, and StoreLogs retries a failed write. Otherwise it returns the error.
 func (l *truncatedLog) StoreLogs(entries []*raft.Log) error {
 	write := func() error { return l.LogStore.StoreLogs(entries) }
 	if !l.truncated {

@@ -6,14 +6,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// knownVoter returns the ID of any voter in this node's configuration, or candidate if there is
-// none. The transport puts that ID into incoming vote requests instead of the real candidate's ID,
-// so that Raft does not reject a candidate just because it is unknown.
+// knownVoter helps this node vote for a candidate that it does not know. It returns the ID of some
+// voter in this node's configuration, or candidate if there is none. The transport puts that ID
+// into an incoming vote request, instead of the real candidate's ID.
 //
-// hashicorp/raft v1.7.3 votes only for candidates in its own configuration. A node that was down
-// does not know the members that joined meanwhile, so a running quorum might be unable to elect a
-// leader. A vote should depend only on the candidate's term and log (Ongaro's dissertation, section
-// 4.1).
+// A vote should depend only on the candidate's term and log (Ongaro's dissertation, section 4.1).
+// However, hashicorp/raft v1.7.3 votes only for candidates in its own configuration. A node that
+// was down does not know the members that joined in the meantime, and would not vote for them. The
+// cluster might then be unable to elect a leader, even though a quorum is running.
 func (t *Transport) knownVoter(candidate []byte) []byte {
 	if r := t.raft.Load(); r != nil {
 		for _, member := range r.GetConfiguration().Configuration().Servers {
@@ -25,16 +25,20 @@ func (t *Transport) knownVoter(candidate []byte) []byte {
 	return candidate
 }
 
-// silentLeader returns the leader's address if this follower has not heard from it for an election
-// timeout, and "" otherwise. The transport uses it to let the follower vote as soon as that timeout
-// has passed.
+// silentLeader returns the leader's address if this follower has not heard from the leader for an
+// election timeout. Otherwise it returns "". The transport uses the result to speed up failover.
 //
 // A follower rejects vote requests while it has a leader, so that a reconnecting node cannot depose
-// a healthy leader. It should stop rejecting them after one election timeout of silence (Ongaro's
-// dissertation, section 4.2.3), but hashicorp/raft v1.7.3 checks only at random intervals and can
-// take three timeouts. Raft makes an exception for a vote request that is part of a leadership
-// transfer, and for a pre-vote request from the current leader. When the leader is silent, the
-// transport rewrites incoming requests to fit those exceptions. Raft still compares terms and logs.
+// a healthy leader. It should start voting again after one election timeout of silence (Ongaro's
+// dissertation, section 4.2.3). However, hashicorp/raft v1.7.3 checks for silence only at random
+// intervals, and can take three timeouts to notice.
+//
+// Raft does consider two kinds of requests even while it has a leader:
+//   - a vote request that is part of a leadership transfer;
+//   - a pre-vote request from the current leader.
+//
+// When the leader is silent, the transport rewrites incoming requests to look like these two kinds.
+// Raft still compares terms and logs before it votes.
 func (t *Transport) silentLeader() raft.ServerAddress {
 	r := t.raft.Load()
 	if r == nil || r.State() != raft.Follower || time.Since(r.LastContact()) < r.ReloadableConfig().HeartbeatTimeout {

@@ -11,7 +11,8 @@ import (
 )
 
 // logFiles returns the file system for the log's segments. raft-wal v0.4.2 syncs the directory
-// after creating or deleting a file, which fails on Windows.
+// after creating or deleting a file, which fails on Windows. On Windows, the returned file system
+// therefore skips directory syncs.
 func logFiles() types.VFS {
 	if durable.SyncsDirs {
 		return syncedFiles{fs.New()}

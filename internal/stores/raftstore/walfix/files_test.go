@@ -19,8 +19,8 @@ import (
 	"holdfast/internal/test/raftsim"
 )
 
-// Locks are answered when their entry is written. A killed process loses no write, so only a power cut would show that an entry
-// was not synced.
+// A lock is acknowledged as soon as its entry has been written, so the write must include a sync.
+// Killing the process loses no writes, so only a power failure would reveal a missing sync.
 func TestEachEntryIsSyncedBeforeItCountsAsWritten(t *testing.T) {
 	dir := t.TempDir()
 	var synced []byte // the beginning of the file that was synced last

@@ -131,9 +131,11 @@ func readData(file io.Reader) (data []byte, err error) {
 }
 
 // hasCompleteWrite distinguishes corruption from a write that a crash interrupted. rest is segment
-// data that starts with an incomplete write, and hasCompleteWrite reports whether a complete write
-// follows it. If one does, the data is corrupt: a write starts only after the previous one is
-// durable, so a crash can interrupt only the last write.
+// data that starts with an incomplete write. The result is true if a complete write follows the
+// incomplete write.
+//
+// A true result means that the data is corrupt. Each write starts only after the previous write is
+// durable, so a crash can leave only the last write incomplete.
 func hasCompleteWrite(rest []byte) bool {
 	r := bufio.NewReader(nil)
 	for at := frameHeader; at+frameHeader <= len(rest); at += frameHeader {

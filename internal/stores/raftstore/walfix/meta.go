@@ -36,10 +36,13 @@ type metaStore struct {
 
 // CommitState persists the list of segments.
 //
-// When a segment is full, raft-wal v0.4.2 seals it, records the seal and starts the next segment.
-// If recording the seal fails, raft-wal keeps using the sealed segment, which rejects all entries
-// until a restart. CommitState therefore retries that write until it succeeds. Other metadata
-// writes may safely fail, because raft-wal makes them before the change that they record.
+// When a segment is full, raft-wal v0.4.2 seals it, records the seal in the metadata, and starts
+// the next segment. If recording the seal fails, raft-wal keeps using the sealed segment, which
+// rejects all entries until a restart. CommitState therefore retries a write that records a seal
+// until it succeeds.
+//
+// Other metadata writes need no retry. raft-wal makes them before the change that they record, so a
+// failure leaves the log as it was.
 func (m *metaStore) CommitState(state types.PersistentState) error {
 	write := m.write
 	if write == nil {
@@ -103,9 +106,9 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	if complete.index == 0 {
 		return state, nil
 	}
-	// The last segment's file is sealed (closed to further entries), but a crash kept that from
-	// being recorded in the metadata. raft-wal would neither append to the segment nor start a new
-	// one, so record the seal and add the next segment here.
+	// The last segment's file is sealed (closed to further entries), but the process crashed before
+	// it recorded the seal in the metadata. In this state, raft-wal would neither append to the
+	// segment nor start a new segment. Record the seal and add the next segment here.
 	newest.SealTime, newest.IndexStart, newest.MaxIndex = time.Now(), uint64(complete.index), newest.BaseIndex+uint64(complete.entries)-1
 	state.Segments = append(state.Segments, types.SegmentInfo{
 		ID: state.NextSegmentID, BaseIndex: newest.MaxIndex + 1, MinIndex: newest.MaxIndex + 1,
@@ -117,8 +120,8 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 }
 
 // zeroRange durably overwrites length bytes at offset in the named file with zeros. It is used to
-// erase a write that a crash left incomplete. If that write was sealing the segment, raft-wal would
-// otherwise take its remains for a complete seal.
+// erase an incomplete write. That write may have been the segment's seal, and raft-wal would
+// mistake a partial seal for a complete seal.
 func zeroRange(name string, offset, length int) error {
 	file, err := os.OpenFile(name, os.O_WRONLY, 0)
 	if err != nil {

@@ -13,10 +13,12 @@ import (
 
 // segmentFiler creates and opens the log's segment files.
 //
-// raft-wal v0.4.2 records a new segment before creating its file. If the disk is full, the log then
-// rejects all entries until it is reopened, or writes them to a file that is later deleted. Create
-// therefore succeeds even if it cannot create the file. Appends retry the creation, and fail until
-// there is space.
+// raft-wal v0.4.2 records a new segment in its metadata before it creates the file, and does not
+// recover if the creation fails on a full disk. The log then rejects all entries until it is
+// reopened, or writes them to a file that is later deleted.
+//
+// Create therefore reports success even if it cannot create the file. Each append tries to create
+// the file again, and fails until there is space.
 type segmentFiler struct {
 	types.SegmentFiler
 	dir string
@@ -70,11 +72,14 @@ func (s segmentFiler) Delete(base, id uint64) error {
 // tailSegment is the last file of the log, to which entries are appended. If the file could not be
 // created yet, it behaves like an empty segment.
 //
-// tailSegment also recovers from a failure to seal the segment, that is, to write the index that
-// closes it. raft-wal seals the segment before it deletes entries from the end of the log, and
-// v0.4.2 treats a failed seal as written. The segment would then reject all entries, a second seal
-// would succeed without writing anything, and the next start would find a corrupt log. After a
-// failed seal, the next write therefore erases the partial seal and reopens the file.
+// tailSegment also recovers from a failed seal. To seal a segment is to write the index that closes
+// it, which raft-wal does before it deletes entries from the end of the log. If that write fails,
+// raft-wal v0.4.2 still treats the segment as sealed, with three consequences:
+//   - The segment rejects all entries.
+//   - A second attempt to seal it succeeds without writing anything.
+//   - The next start finds a corrupt log.
+//
+// After a failed seal, the next write therefore erases the partial seal and reopens the file.
 type tailSegment struct {
 	filer      segmentFiler
 	info       types.SegmentInfo
@@ -83,8 +88,8 @@ type tailSegment struct {
 	sealFailed bool                                // the last ForceSeal failed and must be undone
 }
 
-// writer returns the segment's writer, creating or repairing the file first if necessary. raft-wal
-// never writes from two goroutines at once.
+// writer returns the segment's writer. If necessary, it first creates the file or erases a failed
+// seal. It needs no mutex, because raft-wal never writes from two goroutines at once.
 func (t *tailSegment) writer() (types.SegmentWriter, error) {
 	current := t.current.Load()
 	if current == nil {

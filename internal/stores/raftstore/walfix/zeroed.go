@@ -13,10 +13,11 @@ const zeroAhead = 256 << 10
 
 var zeros [zeroAhead]byte
 
-// zeroedFiles is a file system whose files are filled with zeros ahead of the write position.
+// zeroedFiles is a file system that speeds up appends by filling each file with zeros ahead of the
+// write position. The file contents are the same with or without it.
+//
 // raft-wal only preallocates space, so the first write to each block also has to update file system
 // metadata. On ext4, appending and syncing 12 KB took 200 µs without zeroing and 145 µs with it.
-// The file contents are the same either way.
 type zeroedFiles struct{ types.VFS }
 
 func (z zeroedFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
