@@ -47,9 +47,10 @@ func (c *Conn) change(apply func()) {
 func (c *Conn) MarkHandled() { c.change(c.markHandled) }
 
 // markHandled clears c.readTicket, so that other requests stop waiting for the input read so far.
-// It does nothing if the last read filled its buffer, because the rest of the same request may
-// still be in the kernel. That exception ends after Options.Span bytes, so that a client cannot
-// delay others forever.
+//
+// If the last read filled its buffer, the rest of the same request may still be in the kernel.
+// markHandled then keeps the ticket. It does so for at most Options.Span bytes, so that a client
+// cannot delay others forever.
 func (c *Conn) markHandled() {
 	if !c.filled || c.taken >= c.tracker.options.Span {
 		c.readTicket, c.taken = 0, 0
@@ -63,9 +64,9 @@ func (c *Conn) Suspend() { c.change(func() { c.suspended++ }) }
 // Resume undoes one call of Suspend.
 func (c *Conn) Resume() { c.change(func() { c.suspended-- }) }
 
-// SetBusy records whether the server has paused reading c in order to wait for the results of c's
-// earlier requests. While c is busy, other requests do not wait for its input, unless its client
-// has closed the connection.
+// SetBusy records whether c is busy, which means that the server has stopped reading c until c's
+// earlier requests have finished. Other requests normally do not wait for the input of a busy
+// connection. They do wait if its client has closed the connection.
 func (c *Conn) SetBusy(busy bool) { c.change(func() { c.busy = busy }) }
 
 // HungUp reports whether the client had half-closed the connection when the tracker last polled it.

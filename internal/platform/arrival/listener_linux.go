@@ -63,16 +63,17 @@ func (l *listener) Accept() (net.Conn, error) {
 	t.mu.Lock()
 	ticket := l.source.readTicket
 	if err != nil {
-		// Accept may keep failing for a long time. Stop other requests from waiting for the
-		// connections that remain in the accept queue.
+		// Accept may keep failing for a long time, and the connections in the accept queue cannot
+		// be served meanwhile. Stop other requests from waiting for them.
 		t.release(&l.source)
 	}
 	t.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	// If the accept queue is now empty, hasConnection stops other requests from waiting for the
-	// listener. Do that before returning, because the next Accept may come much later.
+	// Other requests wait for the listener while its accept queue has connections. The queue may be
+	// empty now, so call hasConnection to update the tracker. The update cannot be left to the next
+	// Accept, which may come much later.
 	defer l.hasConnection(uintptr(l.source.fd))
 	tracked, err := newSocket(t, accepted.(*net.TCPConn), ticket)
 	if err != nil {

@@ -17,8 +17,9 @@ type socket struct {
 	reading, writing transfer
 }
 
-// transfer contains the arguments and results of a read or write. They are fields so that the
-// callback for syscall.RawConn is allocated only once.
+// transfer holds the arguments and results of a read or write. syscall.RawConn takes a callback,
+// and a closure over local variables would be allocated on every call. With the values in fields,
+// the callback is allocated only once.
 type transfer struct {
 	mu      sync.Mutex
 	attempt func(fd uintptr) (done bool)
@@ -27,8 +28,8 @@ type transfer struct {
 	err     error
 }
 
-// newSocket starts tracking c. Any input that c has already received is placed in the arrival order
-// at the given ticket.
+// newSocket starts tracking c. c may already have received input while it was in the accept queue.
+// ticket is the place of that input in the arrival order.
 func newSocket(t *Tracker, c *net.TCPConn, ticket uint64) (*socket, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -69,8 +70,8 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 	t.mu.Lock()
 	c.markHandled()
 	if first && t.options.Ordered && c.oldest() == 0 {
-		// t.hold below would make an epoll call, which is wasted if there is no input. That is
-		// usually so on the first attempt of a Read, so peek at the socket before calling it.
+		// The first attempt of a Read usually finds no input. In that case the epoll call in t.hold
+		// below would be wasted, so peek at the socket first.
 		t.update(&c.source)
 		t.mu.Unlock()
 		_, _, r.err = syscall.Recvfrom(int(fd), r.buffer[:1], syscall.MSG_PEEK)
@@ -80,8 +81,8 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 		t.mu.Lock()
 	}
 	t.hold(&c.source)
-	// Until the read returns, pretend that it filled the buffer. A concurrent MarkHandled then does
-	// nothing, instead of marking the input that is being read as handled.
+	// Another goroutine may call MarkHandled during the read. That call must not mark the new input
+	// as handled. MarkHandled does nothing if c.filled is set, so set it until the read returns.
 	c.filled = true
 	ticket := c.readTicket
 	t.mu.Unlock()

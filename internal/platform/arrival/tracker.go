@@ -19,9 +19,9 @@ const (
 
 // Options configure a [Tracker].
 type Options struct {
-	// Span keeps a client that sends continuously from delaying other requests forever. It is the
-	// number of bytes that a connection may read while keeping its ticket (its place in the arrival
-	// order). It must be at least the size of the largest request that others have to wait for.
+	// Span keeps a client that sends continuously from delaying other requests forever. A
+	// connection keeps its ticket (its place in the arrival order) until it has read Span bytes.
+	// Span must be at least the size of the largest request that others have to wait for.
 	Span int
 
 	// Ordered makes the tracker issue tickets in the order in which the input arrived, as
@@ -58,8 +58,8 @@ func (t *Tracker) Waiting() int {
 	return len(t.waiters)
 }
 
-// Cancelled returns how often the tracker has stopped waiting for some input, because that input
-// was still unhandled after the timeout [Patience].
+// Cancelled returns how often the tracker has given up on some input. It gives up when the input is
+// still unhandled after a request has waited for the timeout [Patience].
 func (t *Tracker) Cancelled() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -138,12 +138,12 @@ func (t *Tracker) poll() {
 	})
 }
 
-// hold records that input is about to be read from s, so that other requests keep waiting for that
-// input after it has left the kernel. It moves the input's ticket from s.unreadTicket to
+// hold records that input is about to be read from s. Other requests then keep waiting for that
+// input after it has left the kernel. hold moves the input's ticket from s.unreadTicket to
 // s.readTicket, or issues a new ticket if s has none.
 //
-// It must be called before the read. Otherwise there would be a moment at which neither the kernel
-// nor the tracker knows of the input.
+// hold must be called before the read. The read removes the input from the kernel, so a later call
+// would leave a moment in which the input is not tracked at all.
 func (t *Tracker) hold(s *source) {
 	if t.options.Ordered && s.oldest() == 0 {
 		t.poll()

@@ -14,18 +14,19 @@ const (
 	// several are active, the CPU has better things to do than spin.
 	othersIdle = 5 * time.Millisecond
 
-	// sleepEvery keeps a polling connection from starving the others when GOMAXPROCS is 1. The Go
-	// scheduler then checks other connections for input only while the polling goroutine is
-	// blocked, so every 64th read blocks instead of polling. That is about once every 2 ms.
+	// sleepEvery keeps a polling connection from starving the others when GOMAXPROCS is 1. With a
+	// single CPU, the Go scheduler checks other connections for input only while the polling
+	// goroutine is blocked. Every 64th read therefore blocks instead of polling, which is about
+	// once every 2 ms.
 	sleepEvery = 64
 
 	// maxMisses caps pollPolicy.misses, so that at most 64 reads in a row skip polling.
 	maxMisses = 9
 )
 
-// lastActive identifies the connection that most recently received data, by its pollPolicy. Its
-// since field is the time from which no other connection has received any, in nanoseconds since the
-// process started.
+// lastActive tracks whether a single connection has been receiving all data. policy identifies the
+// connection that received data most recently. since is when that connection took over from another
+// one, in nanoseconds since the process started.
 var lastActive struct {
 	policy atomic.Pointer[pollPolicy]
 	since  atomic.Int64
@@ -33,10 +34,12 @@ var lastActive struct {
 
 var start = time.Now()
 
-// Listener wraps l so that a read busy-polls for up to maxPoll if the previous read on that
-// connection completed within maxPoll. This avoids waking a sleeping CPU and goroutine, which takes
-// about 50 µs on a virtual machine. Polling costs at most maxPoll of CPU time per message, and
-// nothing when messages are further apart. If maxPoll is not positive, Listener returns l.
+// Listener wraps l so that reads busy-poll while a client is sending in quick succession. Polling
+// avoids waking a sleeping CPU and goroutine, which takes about 50 µs on a virtual machine.
+//
+// A read polls for up to maxPoll, and only if the previous read on the same connection completed
+// within maxPoll. Polling therefore costs at most maxPoll of CPU time per message, and nothing when
+// messages are further apart. If maxPoll is not positive, Listener returns l.
 func Listener(l net.Listener, maxPoll time.Duration) net.Listener {
 	if maxPoll <= 0 {
 		return l
@@ -67,7 +70,7 @@ type pollPolicy struct {
 	polling   bool // the current read polls
 
 	// Polling backs off when it keeps timing out. That happens if the sender needs the CPU on which
-	// the reader is spinning, so that data arrives only while the reader sleeps.
+	// the reader is spinning. The sender then cannot send anything until the reader stops polling.
 	misses int // unsuccessful polls minus successful ones, from 0 to maxMisses
 	skip   int // number of upcoming reads that will not poll
 }

@@ -106,9 +106,11 @@ func (p *parser) read(text string, line int) int {
 	return len(text) - len(rest)
 }
 
-// ignore records a line that is not an assignment. A line of the form "NAME:value", without a
-// space, was probably meant as one. For such a line, ignore stores an error as the value of NAME,
-// unless an earlier line has set NAME.
+// ignore records a line that is not an assignment.
+//
+// A line of the form "NAME:value" was probably meant as an assignment, but lacks the space after
+// the colon. If no earlier line has set NAME, ignore reports the mistake by storing an error as the
+// value of NAME.
 func (p *parser) ignore(text string, line int) {
 	if name, rest := scanName(text); name != "" && strings.HasPrefix(rest, ":") {
 		if _, set := p.file.Values[name]; !set {

@@ -73,9 +73,10 @@ func scanSeparator(text string) (rest string, ok bool) {
 // scanQuoted scans a quoted value at the start of text and returns the text after the closing
 // quote. Backslashes stay in the value.
 //
-// A closing quote must be the last thing on its line, apart from a comment. scanQuoted considers
-// each matching quote up to and including the first one without a backslash before it, and picks
-// the last that meets this condition. A value can therefore end in a backslash, as in "C:\data\".
+// A closing quote must be the last thing on its line, apart from a comment. The search for it
+// passes over quotes that follow a backslash, and stops at the first quote that does not. Of all
+// the quotes seen, the last one that ends its line closes the value. That may be a quote after a
+// backslash, so a value can end in a backslash, as in "C:\data\".
 func scanQuoted(text string) (value, rest string, ok bool) {
 	if text == "" || !isQuote(text[0]) {
 		return "", "", false
@@ -113,9 +114,11 @@ func unquotedValue(line string) string {
 }
 
 // WithoutComment removes the trailing comment from an unquoted value, and reports whether there was
-// one. A "#" starts a comment if whitespace precedes it. At the very start of the value, it does so
-// only if whitespace or nothing follows it. In a value with several lines, a comment is removed
-// only if no further line follows it.
+// one.
+//
+// A "#" starts a comment if it comes after whitespace. A "#" at the very start of the value starts
+// a comment if whitespace or the end of the value follows it. If the value has several lines, only
+// a comment that extends to the end of the value is removed.
 func WithoutComment(value string) (plain string, commented bool) {
 	if rest, found := strings.CutPrefix(value, "#"); found {
 		// The comment must not be followed by another line. A newline directly after the "#" does

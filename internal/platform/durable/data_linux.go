@@ -25,8 +25,9 @@ var SyncData = func(file *os.File) error {
 }
 
 // control calls sync once with the descriptor of file. Unlike [os.File.Sync], it does not retry
-// after EINTR. A file system may report a failed writeback with any error code, and the kernel
-// reports it only once, so a retry would succeed even though the data is lost.
+// after EINTR, because a retry could hide lost data. A file system may report a failed writeback
+// with any error code, including EINTR. The kernel reports that failure only once, so the retry
+// would succeed.
 func control(file *os.File, sync func(fd int) error) error {
 	conn, err := file.SyscallConn()
 	if err != nil {
@@ -47,8 +48,8 @@ func control(file *os.File, sync func(fd int) error) error {
 // goroutine's processor to another thread. On a fast disk, that handoff costs more than the rest of
 // the call. Without writeOut, throughput drops by up to 25%.
 //
-// No error may be ignored, not even EPERM or EINVAL, because it could report a failed writeback
-// that fdatasync will not report again.
+// The caller must treat every error as a failed sync, even EPERM or EINVAL. The error could stand
+// for a failed writeback, which fdatasync will not report again.
 func writeOut(fd int) error {
 	if !hasSyncFileRange() {
 		return nil // the caller's fdatasync writes the pages itself
@@ -61,6 +62,6 @@ const writeAndWait = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRI
 var syncFileRange = unix.SyncFileRange // replaced by tests
 
 // hasSyncFileRange reports whether the sync_file_range system call exists and this container may
-// use it. The test call passes an invalid descriptor. On a real file it could return a writeback
-// error, which the kernel reports only once and which would then be lost.
+// use it. The test call passes an invalid descriptor, and expects EBADF. A test on a real file
+// could swallow a writeback error, because the kernel reports such an error only once.
 var hasSyncFileRange = sync.OnceValue(func() bool { return syncFileRange(-1, 0, 0, writeAndWait) == unix.EBADF })

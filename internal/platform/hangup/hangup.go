@@ -30,9 +30,10 @@ func Ended(c net.Conn) bool {
 const ReceiptTime = 10 * time.Second
 
 // Received returns how many bytes have reached the client of c, which must have a [Counter]. It
-// waits until the client has acknowledged all data or the connection is reset. If the number cannot
-// be determined, it returns the number of bytes written ([Sent]). It must be called after reading
-// EOF or an error, and before the server closes its side.
+// must be called after a read has returned EOF or an error, and before the server closes its side.
+//
+// Received waits until the client has acknowledged all data or the connection is reset. If it
+// cannot determine the number, it returns the number of bytes written ([Sent]).
 //
 // If the client resets the connection without closing it first, all written data counts as
 // received. TCP acknowledgements are unreliable in that case, because the client may have read data

@@ -139,7 +139,8 @@ func TestClientThatOnlyClosedItsSendingSideIsThere(t *testing.T) {
 	}
 }
 
-// A client may close the connection after the first of several answers.
+// The client closes the connection after the first of several responses. Only that response counts
+// as received.
 func TestReceivedCountsWhatReachedTheClient(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux counts")

@@ -26,9 +26,9 @@ func deliveryOf(s syscall.RawConn) (delivery, bool) {
 		d.acknowledged = info.Unacked == 0 && info.Notsent_bytes == 0
 		return d, true
 	}
-	// The connection was either reset or shut down normally. info.Unacked cannot tell us whether
-	// data was lost, because a reset empties the send queue and so also makes it zero. Compare the
-	// bytes acknowledged with the bytes sent instead.
+	// The connection was either reset or shut down normally. Only a reset can have lost data.
+	// info.Unacked is zero in both cases, because a reset empties the send queue. Compare the bytes
+	// acknowledged with the bytes sent instead.
 	d.acknowledged = info.Notsent_bytes == 0 && info.Bytes_acked >= info.Bytes_sent-info.Bytes_retrans
 	d.reset = !d.acknowledged
 	return d, true

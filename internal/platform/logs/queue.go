@@ -39,9 +39,11 @@ type Queue struct {
 	report  func(out io.Writer, lines uint64)
 }
 
-// NewQueue returns a queue that writes to out. When writing resumes after lines were dropped, the
-// queue calls the report function with the number of dropped lines. That function should write one
-// short line to the writer that it is given. The writer accepts the line even if the queue is full.
+// NewQueue returns a queue that writes to out.
+//
+// When writing resumes after lines were dropped, the queue calls report with a writer and the
+// number of dropped lines. report should write one short line to that writer. The line is accepted
+// even if the queue is full.
 func NewQueue(out io.Writer, report func(out io.Writer, lines uint64)) *Queue {
 	q := &Queue{out: out, wake: make(chan struct{}, 1), report: report}
 	go q.write()
@@ -63,9 +65,9 @@ type importantWriter struct{ q *Queue }
 func (l importantWriter) Write(line []byte) (int, error) { return l.q.add(line, maxQueued+reserve) }
 
 // unlimited is a writer that queues a line even if the queue is full. It is used only for the
-// message that says how many lines were dropped, because that number would be lost if the message
-// were dropped too. These messages cannot pile up, because each is queued only after other lines
-// have been written out.
+// message that says how many lines were dropped. If that message were dropped too, the number would
+// be lost. These messages cannot pile up, because each is queued only after other lines have been
+// written out.
 type unlimited struct{ q *Queue }
 
 func (u unlimited) Write(line []byte) (int, error) { return u.q.add(line, math.MaxInt) }

@@ -16,12 +16,14 @@ import (
 )
 
 const (
-	// busyInterval is the time between load checks on a single CPU. Together with maxBusy, it limits
+	// busyInterval is the time between load checks while the process runs on a single CPU. The
+	// process returns to all CPUs after maxBusy checks at full load. The two constants thus limit
 	// how long a rising load or a long computation can delay requests.
 	busyInterval = 20 * time.Millisecond
 
-	// idleInterval is the upper limit to which the interval doubles while the server is idle.
-	// Without the backoff, the checks would account for most of an idle server's CPU time.
+	// idleInterval is the longest time between load checks on a single CPU. While the server is
+	// idle, the interval doubles until it reaches this limit. Without the backoff, the checks would
+	// account for most of an idle server's CPU time.
 	idleInterval = 400 * time.Millisecond
 
 	// allInterval is the time between load checks on all CPUs.

@@ -11,8 +11,9 @@ const (
 	// idleLoad is the load below which requests rarely have to wait for each other.
 	idleLoad = 0.05
 
-	// minPause and maxPause bound the time on all CPUs before the next attempt to use a single CPU.
-	// The pause doubles after each attempt that lasted less than minAttempt.
+	// minPause and maxPause bound how long the process stays on all CPUs before it tries a single
+	// CPU again. The pause doubles each time the process has to give up a single CPU within
+	// minAttempt.
 	minPause   = time.Second
 	maxPause   = time.Minute
 	minAttempt = 10 * time.Second
@@ -27,11 +28,13 @@ type loadLimits struct {
 // limitsFor returns the thresholds for a machine with the given number of CPUs.
 func limitsFor(cpus int) loadLimits {
 	if cpus > 2 {
-		// The other CPUs are probably idle, so switch before requests queue up for the single one.
+		// The other CPUs are probably idle, so switch to all CPUs early, before requests start to
+		// queue up.
 		return loadLimits{full: 0.7, low: 1}
 	}
-	// The kernel and other processes need the second CPU. A load of 1.2 on two CPUs may fit on one,
-	// because it includes the cost of the wake-ups.
+	// On a machine with two CPUs, the kernel and other processes need the second one, so stay on a
+	// single CPU for as long as possible. The low limit can exceed 1 because part of the load on
+	// two CPUs is the cost of waking threads. That cost disappears on a single CPU.
 	return loadLimits{full: 0.97, low: 1.2}
 }
 

@@ -13,8 +13,8 @@ const pollInterval = time.Second
 
 // Files is a set of watched files and their last known state.
 type Files struct {
-	// Replaced, if not nil, is called when a bind-mounted file has been replaced on the host, so
-	// that the container still sees the old content.
+	// Replaced, if not nil, is called when a bind-mounted file has been replaced on the host. Such
+	// a change cannot be reloaded, because the container keeps seeing the old content.
 	Replaced func(name string)
 
 	// Again forces a reload: each signal makes [Files.Watch] call its reload callback, even if no
@@ -25,9 +25,12 @@ type Files struct {
 	infos []os.FileInfo // parallel to names; nil for a missing file
 }
 
-// Stat records the current state of the named files, against which [Files.Watch] later detects
-// changes. Call it before first reading the files. Otherwise a change between that read and Stat,
-// such as an access token revoked during startup, would go unnoticed.
+// Stat records the current state of the named files. [Files.Watch] later compares the files with
+// this state.
+//
+// Call Stat before reading the files for the first time. In the opposite order, a change between
+// the read and Stat would go unnoticed. An access token that is revoked during startup would then
+// stay valid.
 func Stat(names ...string) *Files {
 	f := &Files{names: names, Again: make(chan os.Signal, 1)}
 	f.stat()

@@ -12,8 +12,8 @@ import (
 // Encoding is a text encoding that [Detect] recognizes.
 type Encoding int
 
-// The encodings that [Detect] can return. It cannot tell legacy code pages such as Windows-1252
-// from UTF-8, because they have no byte-order mark, and returns UTF8 for them.
+// These are the encodings that [Detect] can return. Text in a legacy code page such as Windows-1252
+// has no byte-order mark, so Detect reports it as UTF8.
 const (
 	UTF8 Encoding = iota
 	UTF16LE

@@ -175,8 +175,9 @@ func (s *recording) Transact(ctx context.Context, t storeapi.Transaction) (store
 	return s.Store.Transact(ctx, t)
 }
 
-// A release may go on in the background for a while. It must name the value that it has read, or else it could end a lock that another
-// client takes over by then.
+// A release may continue in the background for a while, and another client may take over the lock
+// in that time. The release must therefore name the value that it has read, so that it cannot end
+// the other client's lock.
 func TestReleaseNamesTheValue(t *testing.T) {
 	store := &recording{Store: newMemory(t)}
 	c := dial(t, serve(t, store, Options{}))

@@ -52,7 +52,7 @@ func blockingPop(waitKeys keySpec, pop func(tx *txn, keys []string) (reply, erro
 				select {
 				case <-woken:
 					if hangup.Ended(s.input.conn) {
-						return nilArray, holdfast.UnlockRequest{} // the client has disconnected, so leave the element for another
+						return nilArray, holdfast.UnlockRequest{} // the client has disconnected; leave the element for the next client
 					}
 					result, _ = try()
 				case <-time.After(pollInterval):

@@ -13,9 +13,9 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// TestRealClients runs what real clients of Redis do with locks: each is taken,
-// refused, extended and released, and expires. Debian's packages of PHP and Ruby
-// bring the clients; see script/needs.sh.
+// TestRealClients runs real Redis client libraries against the server. Each one acquires a lock,
+// fails to acquire a held lock, renews and releases a lock, and lets a lock expire. The PHP and
+// Ruby libraries come from Debian packages; see script/needs.sh.
 func TestRealClients(t *testing.T) {
 	needs.Packages(t, "python3-redis", "python3-celery", "php-cli", "php-redis", "php-symfony-lock", "ruby", "ruby-redis")
 	address := serve(t, newMemory(t), Options{})

@@ -6,21 +6,24 @@ import (
 	"time"
 )
 
-// Programs often use a sorted set in which each member's score is its expiry time, and compare the
-// scores with the result of TIME. The wall clocks of servers differ, and a member must not expire
-// early because a different server handled TIME. Each sorted set therefore has its own clock, which
-// reads the same on all servers. The clock starts at the wall-clock time of the server that creates
-// the set. It advances with the age of the lock that stores the set, which the leader measures.
+// Programs often use a sorted set in which each member's score is its expiry time. They compare the
+// scores with the result of TIME. The wall clocks of servers differ, so a member could expire early
+// if a different server handled TIME.
 //
-// The clock is stored in the lock's value as START+AGE, where START is the time of the grant and
-// AGE is the age of the lock when the value was written, both in ms. A new leader measures the age
-// from zero again, so the clock then continues from START+AGE. It can fall behind but never runs
-// ahead.
+// To prevent that, each sorted set has its own clock, which reads the same on all servers. The
+// clock starts at the wall-clock time of the server that creates the set. From there it advances
+// with the age of the lock that stores the set. The leader measures that age.
+//
+// The clock is stored in the lock's value as START+AGE, both in ms. START is the time of the grant,
+// and AGE is the age of the lock when the value was written. A new leader measures the age from
+// zero again, so the clock then continues from START+AGE. The clock can fall behind, but it never
+// runs ahead.
 
 func (tx *txn) now() time.Time { return time.Now().Add(tx.clockOffset()) }
 
-// clockOffset returns how far the clock of the first sorted set that tx has read is ahead of the
-// wall clock, or 0 if tx has read none.
+// clockOffset returns the difference between a sorted set's clock and the wall clock. The result is
+// positive if the set's clock is ahead. clockOffset uses the first sorted set that tx has read, and
+// returns 0 if there is none.
 func (tx *txn) clockOffset() time.Duration {
 	for _, e := range tx.entries {
 		if now, known := e.clock(); known {

@@ -21,9 +21,9 @@ type command struct {
 type keySpec int
 
 const (
-	// noKey means that no argument is a key. If such a command still depends on locks, as KEYS
-	// does, session.step must set step.anyKey for it, so that it runs after the connection's
-	// earlier commands.
+	// noKey means that no argument is a key. Some such commands still depend on locks, as KEYS
+	// does. They must run after the connection's earlier commands, so session.step has to set
+	// step.anyKey for them.
 	noKey keySpec = iota
 	firstIsKey
 	allAreKeys

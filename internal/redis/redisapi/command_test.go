@@ -304,7 +304,8 @@ func TestTransaction(t *testing.T) {
 		EXEC                   → -ERR EXEC without MULTI`)
 }
 
-// A command that is refused inside a transaction or a script changes nothing, although the others are carried out.
+// A command that is rejected inside a transaction or a script changes nothing. The other commands
+// still take effect.
 func TestRefusedCommandChangesNothing(t *testing.T) {
 	store := newMemory(t)
 	if _, err := store.Lock(t.Context(), lockRequest("web", "http", "")); err != nil {
@@ -388,7 +389,7 @@ func TestProtocolErrorSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// A command that exists is not refused as missing.
+// The lists of unsupported commands must not contain a command that the server implements.
 func TestMissingCommandsAreMissing(t *testing.T) {
 	for name := range strings.FieldsSeq(dataCommands + " " + clusterCommands) {
 		if _, known := commands[name]; known || handlers[name].run != nil {

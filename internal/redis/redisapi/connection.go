@@ -33,9 +33,9 @@ type connection struct {
 	out      []byte // replies to be written
 	received int    // number of commands read so far
 
-	// deadlineFor identifies the command that the read deadline applies to, so that fill sets the
-	// deadline only once per command. It is the command's number, counting from 1, or 0 if there is
-	// no deadline.
+	// deadlineFor is the number of the command that the current read deadline is for, counting from
+	// 1. It is 0 if there is no deadline. A command can arrive in several reads, and fill uses
+	// deadlineFor to set the deadline only on the first of them.
 	deadlineFor int
 
 	grants   delivery.Ledger
@@ -106,9 +106,11 @@ func (c *connection) begin() error {
 	return nil
 }
 
-// readBatch waits for a command and returns it together with those that arrived with it. On error,
-// it also returns the commands that preceded the error. When it reads a command that may block, it
-// first executes the earlier commands, so that their replies are not delayed.
+// readBatch waits for a command, and returns it together with any further commands that have
+// already arrived. After an error, it still returns the commands that came before the error.
+//
+// A command that may block must not delay the replies to earlier commands. When readBatch reads
+// such a command, it runs the earlier commands itself and starts a new batch.
 func (c *connection) readBatch() ([]*job, error) {
 	var batch []*job
 	for len(batch) < maxBatch && !c.quit {
@@ -138,8 +140,9 @@ func (c *connection) readBatch() ([]*job, error) {
 	return batch, nil
 }
 
-// fill reads more input. It allows Options.RequestTime for completing a partially received command,
-// and for authenticating.
+// fill reads more input. The read has no deadline while an authenticated client is idle. A client
+// has Options.RequestTime to authenticate, and the same time to finish a command that it has
+// started to send.
 func (c *connection) fill() error {
 	timed := 0
 	switch {
@@ -157,8 +160,8 @@ func (c *connection) fill() error {
 		c.conn.SetReadDeadline(until)
 		if c.server.stopped.Err() != nil {
 			// The server is shutting down. Shutdown interrupts reads by setting a deadline in the
-			// past, and SetReadDeadline above may just have overwritten that deadline, so fail the
-			// read here.
+			// past, but SetReadDeadline above may just have overwritten that deadline. Fail the
+			// read here instead.
 			return os.ErrDeadlineExceeded
 		}
 	}
@@ -170,13 +173,15 @@ func (c *connection) fill() error {
 	return c.reader.fill()
 }
 
-// hasMore reports whether input that follows the current batch has been read from the socket.
+// hasMore reports whether the server has already read more input from the socket than the current
+// batch.
 func (c *connection) hasMore() bool {
 	if len(c.reader.rest) == 0 && c.server.options.TLS != nil && c.input.arrivals != nil {
-		// The TLS layer may have buffered input that it has not returned yet. Fetch that input,
-		// with the outbox paused so that the read cannot block on the socket. The error can be
-		// ignored: it normally means that nothing is buffered, and a real error recurs in the next
-		// call of fill.
+		// The TLS layer may have read input from the socket without returning it yet. Fetch that
+		// input now. Pausing the outbox keeps this read from blocking on the socket.
+		//
+		// The error can be ignored. It normally means that nothing was buffered, and a real error
+		// occurs again in the next call of fill.
 		c.outbox.paused = true
 		_ = c.reader.fill()
 		c.outbox.paused = false

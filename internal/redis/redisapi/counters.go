@@ -47,7 +47,7 @@ func increment(tx *txn, args []string) (reply, error) {
 	}
 	if tx.token != 0 && e.noTTL && !e.incremented {
 		if result.(int64) > int64(tx.token) {
-			return nil, errChanged // the counter has passed tx.token, so another client has a higher token; retry
+			return nil, errChanged // another client has raised the counter above tx.token; retry with a new token
 		}
 		result, e.value = int64(tx.token), strconv.FormatUint(tx.token, 10)
 	}
@@ -118,13 +118,13 @@ func (tx *txn) incrementsCounter() bool {
 	return slices.ContainsFunc(tx.entries, func(e *entry) bool { return e.incremented && e.exists && e.noTTL })
 }
 
-// incrementsToken reports whether tx uses a counter as a fencing token. That is assumed if tx has
-// run INCR on a counter without a TTL and also acquires or renews a lock.
+// incrementsToken reports whether tx appears to use a counter as a fencing token. It assumes so if
+// tx runs INCR on a counter without a TTL, and also acquires or renews a lock.
 //
-// A script that limits the number of owners also fits this description: it increments a counter,
-// and acquires its lock if the count is small. finish tells the two kinds apart by running the
-// script again with INCR returning a fencing token, which is a very large number. If the script
-// then acquires no lock, its counter is treated as an ordinary one.
+// A script that limits the number of owners looks the same: it increments a counter, and acquires
+// its lock if the count is small. To tell the two apart, finish runs the script again. This time
+// INCR returns a fencing token, which is a very large number. A script that limits its owners then
+// acquires no lock, and its counter is treated as an ordinary one.
 func (tx *txn) incrementsToken() bool {
 	return tx.incrementsCounter() &&
 		slices.ContainsFunc(tx.entries, func(e *entry) bool { return !e.counted && (e.change() == acquired || e.change() == renewed) })
@@ -133,10 +133,12 @@ func (tx *txn) incrementsToken() bool {
 // versionLockTTL is the TTL of the temporary lock that newToken acquires.
 const versionLockTTL = 30 * time.Second
 
-// maxTokenLead limits how far a fencing token may exceed the latest lock version or the version
-// that corresponds to the current time, whichever is higher. A higher token raises the version
-// counter. Without a limit, a client could set its counter to a huge value and use up the finite
-// range of versions.
+// maxTokenLead keeps a client from using up the finite range of lock versions. If a fencing token
+// is higher than all versions, the service raises its version counter to that token. A client could
+// abuse that by setting its own counter to a huge value.
+//
+// A token may therefore be at most maxTokenLead above the current version. The current version is
+// the latest lock version or the version that corresponds to the current time, whichever is higher.
 const maxTokenLead = 1 << 16
 
 // newToken returns a fencing token for the counters that tx has incremented. The token is normally

@@ -36,7 +36,8 @@ func TestCounters(t *testing.T) {
 		DECRBY endless x          → -ERR value is not an integer or out of range`)
 }
 
-// A plain counter counts. One that a script raises while it takes a lock has versions, also after it has ended.
+// A counter that a script increments while it acquires a lock is a fencing token. Its values are
+// lock versions, so they keep increasing even after the counter has been deleted.
 func TestFencingTokensGrowAfterTheEndOfTheirCounter(t *testing.T) {
 	store := newMemory(t)
 	c := dial(t, serve(t, store, Options{}))
@@ -113,7 +114,8 @@ func TestFencingTokensGrowAfterRefusedLocks(t *testing.T) {
 	}
 }
 
-// A counter that limits the owners of a lock is no token, also if the script sets no time to live for it.
+// A counter that limits the owners of a lock is not treated as a fencing token, even if the script
+// gives it no TTL.
 func TestCounterLimitsOwners(t *testing.T) {
 	c := dial(t, serve(t, newMemory(t), Options{}))
 	const limited = `local n = redis.call("incr", KEYS[1])

@@ -88,8 +88,9 @@ func (s *stopped) held(t *testing.T, key string) bool {
 	return held
 }
 
-// A client that has closed the connection while the server stood still gets no lock. One that has closed its sending
-// side does, and so does one that has closed the connection after the answer.
+// A client that closes its connection while the server is stalled gets no lock. A client that
+// closes only its sending side does get the lock, and keeps it if it closes the connection after
+// the reply.
 func TestLockForClientThatHasLeftIsReleased(t *testing.T) {
 	for _, overTLS := range []bool{false, true} {
 		s := newStopped(t)
@@ -154,8 +155,9 @@ func TestOnlyRequestsForLocksEndWithTheConnection(t *testing.T) {
 	}
 }
 
-// A program may use one value for all its connections. If one of them was closed before the answer, and the program then
-// extends the lock over another one, it has the lock.
+// A program may use the same value on all its connections. One connection acquires a lock and
+// closes before the reply arrives. If the program then renews the lock over another connection,
+// revoking the undelivered grant must not end the lock.
 func TestLockThatWasExtendedSinceStays(t *testing.T) {
 	store := newMemory(t)
 	server := New(store, Options{})
@@ -178,7 +180,8 @@ func TestLockThatWasExtendedSinceStays(t *testing.T) {
 	}
 }
 
-// A client may read the answer for its lock, and not those behind it.
+// A client reads the reply that grants a lock, and disconnects without reading the later replies.
+// It keeps that lock, but not the lock in a reply that it never received.
 func TestLockStaysWhoseAnswerWentOut(t *testing.T) {
 	store := newMemory(t)
 	address := serve(t, store, Options{})
@@ -201,11 +204,11 @@ func TestLockStaysWhoseAnswerWentOut(t *testing.T) {
 	c.expect("GET early", "me")
 }
 
-// A client may send a long pipeline before it reads the first answer.
+// A client may send a long pipeline before it reads the first reply.
 func TestPipelineIsReadBeforeItsAnswersAre(t *testing.T) {
 	needs.Long(t)
 	c := dial(t, serve(t, newMemory(t), Options{NonBlocking: true}))
-	const commands = 30_000 // more than the system has room for, and their answers, too
+	const commands = 30_000 // neither the commands nor their replies fit in the socket buffers
 	text := strings.Repeat("x", 1000)
 	var all [][]string
 	for range commands {
@@ -224,7 +227,7 @@ func TestPipelineIsReadBeforeItsAnswersAre(t *testing.T) {
 	}
 }
 
-// The answers that are kept for clients are limited, for each and for all together.
+// The queued replies are limited in size, both per client and for all clients together.
 func TestUnreadAnswersAreLimited(t *testing.T) {
 	for _, test := range []struct {
 		others int64 // bytes that are kept for other clients

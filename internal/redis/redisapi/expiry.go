@@ -18,13 +18,14 @@ import (
 //   - When an existing lock loses its TTL, a no-TTL mark is added to its note.
 //
 // A mark can be stale. Servers built from commit 6b439c89 or earlier do not know the mark for
-// hashes, sorted sets, sets and lists, and leave it in place when they set a TTL. A mark is
-// therefore trusted only if the lock's age and remaining TTL add up to at least the implicit TTL.
+// hashes, sorted sets, sets and lists. When such a server sets a TTL, it leaves the mark in place.
+// hasNoTTL therefore checks the mark against the lock's lifetime, which is its age plus its
+// remaining TTL. It trusts the mark only if the lifetime is at least the implicit TTL.
 const (
 	noTTLOffset = 7 * time.Millisecond
-	// persistOffset is added to the implicit TTL when a lock loses its TTL but keeps its value, as
-	// with PERSIST. The distinct TTL lets redisEvents tell this case from a SET without a TTL, and
-	// so avoid sending subscribers a "set" event.
+	// persistOffset lets redisEvents tell PERSIST from a SET without a TTL. Both give the lock the
+	// implicit TTL, but only SET may send subscribers a "set" event. Commands such as PERSIST,
+	// which remove the TTL and keep the value, therefore add persistOffset to the implicit TTL.
 	persistOffset   = time.Millisecond
 	noTTLTolerance  = 2 * time.Millisecond // rounding error allowed when recognizing the implicit TTL
 	markedTolerance = time.Second          // measurement error allowed for a lock with the no-TTL mark
@@ -37,13 +38,15 @@ const (
 )
 
 // These expressions handle the no-TTL mark in the note of a structure (a hash, sorted set, set or
-// list). The mark is one ASCII character that is percent-encoded although it needs no encoding, so
-// servers of all versions decode the note to the same value. needlessEscape matches the mark, and
-// beforeMark matches the text that precedes its place.
+// list). To mark a structure, the server percent-encodes one ASCII character that needs no
+// encoding. Servers of all versions decode the marked note to the same value. needlessEscape
+// matches the mark, and beforeMark matches the text before the character to encode.
 //
-// Structures cannot be marked with noTTLSuffix, because that requires Base64, which would leave
-// less room for members. Unlike other keys, they are marked even when they are new, because a busy
-// server may not measure their TTL precisely enough to recognize noTTLOffset.
+// Structures cannot use noTTLSuffix as their mark. The suffix requires Base64, which would leave
+// less room for members.
+//
+// Unlike other keys, a structure is marked even when it is new. A busy server may not measure a
+// structure's TTL precisely enough to recognize the implicit TTL.
 var (
 	needlessEscape = regexp.MustCompile(`%(?:2[1-46-9A-F]|3[0-9A-CEF]|[4-6][0-9A-F]|7[0-9A-E])`)
 	beforeMark     = regexp.MustCompile(`^redis-(?:zset \S+|hash|set|list) (?:%..|[ =]|[^!-~])*`)
@@ -84,10 +87,11 @@ func hasNoTTLMark(note string) bool {
 	return strings.HasPrefix(note, noteMark) && strings.HasSuffix(note, noTTLSuffix) || isStructure(note) && needlessEscape.MatchString(note)
 }
 
-// newNote returns the note in which e.value is stored. If the key has no TTL, the note may carry a
-// mark that says so; see the top of this file. The mark is omitted if the note has no room for it.
-// For a structure, the mark is a percent-encoded ASCII character, so it is also omitted if the
-// members contain no such character.
+// newNote returns the note in which e.value is stored. If the key has no TTL, the note may also
+// carry the no-TTL mark; see the top of this file.
+//
+// The mark is omitted if the note has no room for it. It is also omitted from a structure whose
+// members have no suitable ASCII character to percent-encode.
 func (e *entry) newNote() string {
 	switch marked := e.noTTL && (e.exp != 0 || hasNoTTLMark(e.note)); {
 	case marked && isStructure(e.value):
@@ -101,9 +105,9 @@ func (e *entry) newNote() string {
 	return noteOf(e.value)
 }
 
-// renewStructures renews every structure without a TTL that tx has written. Structures such as the
-// owners of a semaphore thus live for as long as they are used. Plain locks are not renewed, so
-// that they expire if their owner dies.
+// renewStructures keeps structures without a TTL alive for as long as clients use them. An example
+// is the set of a semaphore's owners. Each time tx writes such a structure, its implicit TTL starts
+// again. Plain locks are not renewed in this way, because they must expire if their owner dies.
 func (tx *txn) renewStructures() {
 	for _, e := range tx.entries {
 		if e.held && e.exists && e.noTTL && e.exp == 0 && (e.value != e.before || e.written) && isStructure(e.value) {

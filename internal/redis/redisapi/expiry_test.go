@@ -8,8 +8,9 @@ import (
 	"holdfast/internal/locks/storeapi"
 )
 
-// A group or a semaphore without an end stays while clients change it. What only reads it, is refused or waits does not keep it, and
-// nothing keeps a lock: its owner may have died.
+// A structure without a TTL, such as a group or a semaphore, is renewed each time a client changes
+// it. Commands that only read, that are rejected or that wait do not renew it. A plain lock is
+// never renewed in this way, because its owner may have died.
 func TestChangeRenewsWhatHasNoEnd(t *testing.T) {
 	store := &recording{Store: newMemory(t)}
 	s := New(store, Options{})

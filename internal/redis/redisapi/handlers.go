@@ -106,15 +106,15 @@ func authenticate(s *session, _ *job, args []string) reply {
 }
 
 // logIn authenticates the session with an access token. It returns nil on success, and an error
-// reply otherwise. name must be the token's name, empty, or "default", which client libraries send
-// if no user is configured.
+// reply otherwise. name must be the token's name, the empty string, or "default". Client libraries
+// send "default" if no user is configured.
 func (s *session) logIn(name, token string) reply {
 	if s.server.options.Keyring == nil {
 		return nil
 	}
 	caller := s.server.options.Keyring.Token(token)
 	if caller == nil || name != "default" && name != "" && name != caller.Name() {
-		// A failed login is answered after a delay. Other connections must not wait for this
+		// The reply to a failed login is delayed. Other connections must not wait for this
 		// connection's commands during that delay.
 		s.input.arrivals.Suspend()
 		s.server.attempts.Delay(s.remote.String(), s.server.options.Logger, nil, s.server.ctx.Done())

@@ -11,40 +11,45 @@ import (
 // Server. Without a tracker, a command can overtake one that arrived earlier on another connection
 // but has not been read yet.
 func NewTracker() *arrival.Tracker {
-	// Span is set to the 16 KiB that Redis reads from a client at a time. It bounds how much of one
-	// client's pipeline other clients may have to wait for.
+	// Span limits how much of one client's pipeline the other clients may have to wait for. The
+	// value is the 16 KiB that Redis reads from a client at a time.
 	return arrival.NewTracker(arrival.Options{Span: 16 << 10, Ordered: true})
 }
 
-// input lets other connections wait for the commands that this connection has received. A command
-// that acquires a lock must not overtake an earlier command that may change a held lock, so it
-// waits until the earlier command has queued for the latches of its keys; see order.go. input
-// tracks whether this connection has any such commands that have not queued yet.
+// input lets other connections wait for the commands that this connection has received.
 //
-// There is one exception. A command may be stuck behind an earlier command of its own connection,
-// which is waiting for the store. Other connections do not wait for a stuck command, because every
-// client that pipelines would then add the time of its commits to the latency of all other clients.
-// They do wait for a stuck command if its client has closed the connection.
+// A command that acquires a lock must not overtake an earlier command that may change a held lock.
+// It therefore waits until the earlier command has queued for the latches of its keys; see
+// order.go. input tracks which of this connection's commands have not queued yet.
+//
+// There is one exception. In a pipeline, a command can be stuck behind an earlier command that is
+// waiting for the store. Other connections do not wait for the stuck command. If they did, one
+// client's pipeline would add the time of its commits to the latency of all other clients. If the
+// client has closed the connection, however, they do wait for its stuck commands.
 type input struct {
 	conn     net.Conn      // nil in some tests
 	arrivals *arrival.Conn // nil if the connection is not tracked
 
 	caughtUp atomic.Bool // catchUp has already run since the last read from the socket
-	// unqueued counts the jobs of the current batch that have yet to queue for their latches, plus
-	// one if more input has been read after the batch. Other connections stop waiting for this one
-	// when the count reaches zero.
+	// unqueued counts what other connections are still waiting for. Each job of the current batch
+	// counts as one until it has queued for its latches. Input that has been read beyond the batch
+	// counts as one more. When unqueued reaches zero, other connections stop waiting for this
+	// connection.
 	unqueued atomic.Int32
 
-	// starting counts the jobs that have started but have not yet queued for their latches. It is
-	// used to detect when the connection is merely waiting for its running jobs: whileBusy
-	// subtracts one for as long as it waits, so the count becomes negative once all started jobs
-	// have queued. At that point the connection is marked as busy, and other connections stop
-	// waiting for its remaining commands.
+	// starting detects when this connection has nothing to do but wait for its running jobs. It
+	// counts the jobs that have started but have not yet queued for their latches. whileBusy
+	// subtracts one more for as long as it waits.
+	//
+	// A negative count therefore means that whileBusy is waiting and that all started jobs have
+	// queued. The connection is then marked as busy, and other connections stop waiting for its
+	// remaining commands.
 	starting atomic.Int32
 }
 
-// expect records how many jobs of batch other connections have to wait for. It must be called
-// before batch runs. moreInput reports whether input that follows the batch has already been read.
+// expect must be called before batch runs. It counts the jobs of batch that other connections have
+// to wait for; see the field unqueued. moreInput reports whether the server has already read input
+// beyond the batch.
 func (i *input) expect(batch []*job, moreInput bool) {
 	var unqueued int32
 	if moreInput {
@@ -88,9 +93,10 @@ func (i *input) started() {
 	}
 }
 
-// whileBusy calls wait, which must block until all started jobs have finished. Once those jobs have
-// queued for their latches, and until wait returns, the connection is marked as busy. Other
-// connections do not wait for the commands of a busy connection; see [input].
+// whileBusy calls wait, which must block until all started jobs have finished. Meanwhile, it marks
+// the connection as busy, so that other connections do not wait for its remaining commands; see
+// [input]. The mark is set as soon as all started jobs have queued for their latches, and is
+// cleared when wait returns.
 func (i *input) whileBusy(wait func()) {
 	i.started()
 	wait()

@@ -13,9 +13,9 @@ import (
 	"holdfast/internal/redis/redislua"
 )
 
-// client implements CLIENT, which libraries use to identify themselves when they connect. TRACKING
-// is rejected, because a client that received OK would rely on invalidation messages that are never
-// sent.
+// client implements CLIENT, which libraries use to identify themselves when they connect. It
+// rejects CLIENT TRACKING. This server never sends invalidation messages, and a client that
+// received OK would rely on them.
 func client(s *session, _ *job, args []string) reply {
 	switch word := strings.ToUpper(args[0]); {
 	case word == "SETNAME" && len(args) == 2:

@@ -13,15 +13,17 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// This file implements keyspace notifications. Redis publishes each change on two channels: one
-// such as __keyspace@0__:job, where the message is the event, and one such as
-// __keyevent@0__:expired, where the message is the key. Here the notifications describe locks,
-// including those acquired over HTTP. A client receives them only for keys that it is permitted to
-// lock.
+// This file implements keyspace notifications. Redis publishes each change on two channels:
+//
+//   - a channel for the key, such as __keyspace@0__:job, where the message is the event
+//   - a channel for the event, such as __keyevent@0__:expired, where the message is the key
+//
+// Here the notifications describe locks, including those acquired over HTTP. A client receives them
+// only for keys that it is permitted to lock.
 //
 // The server watches the service's events while any client subscribes to these channels. It may
-// miss events, for example after a leader change. It then sends "del" to the subscribers of a
-// single key if that key is free, and disconnects the subscribers that follow more than one key.
+// miss events, for example after a leader change. A subscriber of a single key then receives "del"
+// if that key is free. A subscriber of more than one key is disconnected.
 const (
 	keyspacePrefix = "__keyspace@"
 	keyeventPrefix = "__keyevent@"
@@ -87,10 +89,11 @@ func keyeventChannel(database int, event string) string {
 	return keyeventPrefix + strconv.Itoa(database) + "__:" + event
 }
 
-// locks returns the names of the locks whose notifications s receives, provided that s is limited
-// to a single Redis key, as the pattern __keyspace@*__:job is. The result has one name for each
-// database that s matches. If s covers more than one key, names is nil. canMatch is false if no
-// notification can ever match s.
+// locks determines which locks s receives notifications for.
+//
+// If s covers a single Redis key, names contains that key's lock name in each database that s
+// matches. An example is the pattern __keyspace@*__:job. If s covers more than one key, names is
+// nil. canMatch is false if no notification can ever match s.
 func (s subscription) locks() (names []string, canMatch bool) {
 	begin, key, complete := strings.Cut(s.name, ":")
 	if s.pattern && !complete {
@@ -111,8 +114,11 @@ func (s subscription) locks() (names []string, canMatch bool) {
 	return names, canMatch
 }
 
-// mayFollowKeys returns an error if the subscription can never receive a notification, or if it
-// names a single key that caller is not permitted to lock.
+// mayFollowKeys checks whether caller may make a subscription to keyspace notifications. It returns
+// an error in two cases:
+//
+//   - No notification can ever match the subscription.
+//   - The subscription is for a single key, and caller is not permitted to lock that key.
 func mayFollowKeys(caller *auth.Caller, to subscription) error {
 	locks, canMatch := to.locks()
 	if !canMatch {
@@ -220,9 +226,9 @@ func (k *keyspace) notify(name, event string) {
 	k.broker.deliver(message{channel: keyeventChannel(database, event), text: key, lock: name})
 }
 
-// catchUp is called after the watch may have missed events. For each key that a client subscribes
-// to individually, it sends a "del" notification if the key is now free, so that a client waiting
-// for the release does not wait forever.
+// catchUp is called after the watch may have missed events. A client may be waiting for a release
+// that was among them, and must not wait forever. catchUp therefore checks each key that a client
+// subscribes to individually, and sends a "del" notification if the key is now free.
 func (k *keyspace) catchUp(ctx context.Context) {
 	for _, name := range k.broker.keysToCheck() {
 		if lock, err := k.service.Get(ctx, name); err == nil && len(lock.Holders) == 0 {

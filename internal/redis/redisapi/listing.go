@@ -98,10 +98,11 @@ func (tx *txn) listed(prefix string) ([]listedLock, error) {
 // plainNames is the set of lock names that are not encoded; see keyMark.
 var plainNames = storeapi.Scope{{Prefix: keyMark, Allowed: false}, {Prefix: "", Allowed: true}}
 
-// appendListed appends to locks the held locks whose names start with namePrefix. Names that start
-// with keyMark are skipped unless namePrefix starts with keyMark too; these are encoded names,
-// which include all keys of databases other than 0. prefix is the Redis key prefix that corresponds
-// to namePrefix, and is used only in an error message.
+// appendListed appends to locks the held locks whose names start with namePrefix. prefix is the
+// corresponding prefix of the Redis keys, and is used only in an error message.
+//
+// Encoded lock names, which start with keyMark, are included only if namePrefix starts with keyMark
+// too. Without that rule, a listing of database 0 would also read the keys of all other databases.
 func (tx *txn) appendListed(locks []listedLock, namePrefix, prefix string) ([]listedLock, error) {
 	var scope storeapi.Scope
 	if !strings.HasPrefix(namePrefix, keyMark) {
@@ -125,12 +126,12 @@ func (tx *txn) appendListed(locks []listedLock, namePrefix, prefix string) ([]li
 
 const globChars = `*?[\` // the metacharacters of glob patterns
 
-// literalPrefix returns the part of pattern before its first glob metacharacter, which is a prefix
-// of every matching key.
+// literalPrefix returns the part of pattern before its first glob metacharacter. Every key that
+// matches pattern starts with this prefix.
 //
-// The prefix also stops before a byte that is not valid UTF-8, because it would otherwise map to
-// the wrong lock names. At the end of a prefix, such a byte is percent-encoded. In a complete key,
-// the same byte may start a valid character, which is not encoded.
+// The prefix also stops before any byte that is not valid UTF-8. In a matching key, that byte may
+// be the start of a valid multibyte character. The byte would then be percent-encoded in the prefix
+// but not in the key's lock name, and the listing would miss the lock.
 func literalPrefix(pattern string) string {
 	end := strings.IndexFunc(pattern, func(r rune) bool { return strings.ContainsRune(globChars, r) || r == utf8.RuneError })
 	if end < 0 {

@@ -80,9 +80,9 @@ func (s *session) lockRequest(args, keys []string) (holdfast.LockRequest, error)
 	return holdfast.LockRequest{UID: owner, Keys: holdfast.Keys(keys...), Exp: exp, Wait: wait, Note: noteOf(value)}.Normal()
 }
 
-// lockInQueue acquires the keys of req. It stops waiting after req.Wait, when the client
-// disconnects, or when the server shuts down. The request may then stay in the queue for up to
-// keepPosition.
+// lockInQueue acquires the keys of req. It returns without them if req.Wait passes, the client
+// disconnects, or the server shuts down. After it has returned, the request may stay in the queue
+// for up to keepPosition, so that a retry keeps its place.
 func (a *access) lockInQueue(req holdfast.LockRequest) (holdfast.Grant, error) {
 	s := a.server
 	if req.Wait == 0 {

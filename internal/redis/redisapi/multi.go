@@ -25,9 +25,9 @@ func (e *entry) sameAs(other *entry) bool {
 	return e.uid == other.uid && e.version == other.version && e.before == other.before
 }
 
-// hasRead reports whether tx has read the same lock states as an earlier attempt, whose entries are
-// previousReads. Every lock in previousReads must have been read by tx too, with the same owner,
-// version and value. The result is false if previousReads is empty.
+// hasRead reports whether tx found the locks unchanged since an earlier attempt. previousReads
+// holds the entries that the earlier attempt read. The result is true if tx has read each of those
+// locks too, and found the same owner, version and value. It is false if previousReads is empty.
 func (tx *txn) hasRead(previousReads []*entry) bool {
 	return len(previousReads) > 0 && !slices.ContainsFunc(previousReads, func(previous *entry) bool {
 		e := tx.cached(previous.key)
@@ -136,9 +136,9 @@ func execute(s *session, j *job, _ []string) reply {
 		}
 		s.replyMode.next()
 		if all, done := result.(list); done && mode.silent() {
-			// Replies were suppressed when EXEC started, but a queued CLIENT REPLY ON may have
-			// enabled them. Send the replies of the commands from that one on individually, instead
-			// of as an array.
+			// CLIENT REPLY had turned replies off when EXEC started, so EXEC sends no array. But
+			// the transaction may contain CLIENT REPLY ON. That command and the ones after it do
+			// get replies, which are sent one by one.
 			j.silent = len(all) == 0
 			result = multiReply(all)
 		}

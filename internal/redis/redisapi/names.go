@@ -101,9 +101,12 @@ func valueOf(note string) string {
 	return note
 }
 
-// uidMark appears in the UID of every lock acquired over the Redis protocol, after any prefix that
-// the client's access token requires. It distinguishes these locks from locks acquired over HTTP,
-// whose notes are not Redis values, and which a Redis client must not release by accident.
+// uidMark distinguishes locks acquired over the Redis protocol from locks acquired over HTTP. It
+// appears in the UID of every lock that a Redis client acquires, after any prefix that the client's
+// access token requires.
+//
+// The distinction matters for two reasons. The note of an HTTP lock is not a Redis value, and a
+// Redis client must not release an HTTP lock by accident.
 const uidMark = "redis-client/"
 
 func takenByRedisClient(uid string) bool { return strings.Contains(uid, uidMark) }

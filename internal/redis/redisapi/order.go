@@ -13,30 +13,33 @@ import (
 	"holdfast/internal/platform/monotonic"
 )
 
-// Redis runs commands in the order in which they arrive, across all connections. Programs rely on
-// that. For example, a program sends a release without waiting for the reply, and then acquires the
-// same lock with the same value over another connection. If the release ran second, it would end
-// the new lock. This server reads its connections concurrently, so it protects such programs with
-// three rules:
+// Redis runs commands in the order in which they arrive, across all connections, and programs rely
+// on that. For example, a program sends a release without waiting for the reply. It then acquires
+// the same lock with the same value over another connection. If the release ran second, it would
+// end the new lock.
 //
-//  1. A command that can change a held lock holds a latch on its keys, from its first read until
-//     its change has been applied. Commands that only try to acquire a lock wait for the latch,
-//     but not for each other.
-//  2. A command that acquires, renews or confirms a lock yields: it waits until the commands that
-//     reached the server before it have queued for the latch (see input.go), and then goes last.
-//  3. Among commands that yield, those whose client has closed the connection go first. Otherwise
-//     the one that sets the latest expiry goes last. An abandoned command therefore cannot
-//     shorten a newer lock.
+// This server reads its connections concurrently, so it has to restore the order itself. Each key
+// has a latch, which is an in-memory lock with a queue. There are three rules:
 //
-// None of the commands that these rules reorder has been replied to, so any order among them is
+//  1. A command that can change a held lock takes the latches of its keys. It keeps them from its
+//     first read until its change has been applied. Commands that only try to acquire a lock wait
+//     for the latches, but not for each other.
+//  2. A command that acquires, renews or confirms a lock yields to the commands that reached the
+//     server before it. It waits until they have queued for their latches (see input.go), and then
+//     runs after them.
+//  3. If several commands yield, those whose client has closed the connection run first. The others
+//     run in the order of the expiry that they set, earliest first. An abandoned command therefore
+//     cannot shorten a newer lock.
+//
+// These rules reorder only commands that have not been replied to yet, so any order among them is
 // valid.
 
 // latchTimeout limits how long a command waits for a latch.
 const latchTimeout = 3 * time.Second
 
 // effect classifies what a command can do to locks. The zero value is invalid, so that each command
-// has to declare its effect: a command mistaken for a read would skip the latch and be allowed in
-// read-only scripts.
+// has to declare its effect. If the default were reads, a forgotten declaration would let a writing
+// command skip the latches and run in read-only scripts.
 type effect int
 
 const (
@@ -63,14 +66,14 @@ func (e effect) with(args []string) effect {
 // three rules at the top of this file.
 type order struct {
 	latches latch.Manager
-	// yielding queues the commands that have let earlier commands go first (rule 2), in the order
-	// that rule 3 gives them.
+	// yielding is the queue of the commands that have let earlier commands go first (rule 2 at the
+	// top of this file). Rule 3 determines their order.
 	yielding latch.Manager
 
-	// begun counts, per key, the commands that have acquired the key's latch and can change a held
-	// lock. A command that lets others go first (see yield) reads the counts before and after it
-	// waits. If they differ, the locks that it has read may have changed. Keys are mapped to
-	// counters by hash.
+	// begun lets a command find out whether its locks may have changed while it waited in yield. It
+	// holds a counter for each key, selected by hash. A command that can change a held lock
+	// increments the counters of its keys once it has their latches. yield compares the counters
+	// before and after its wait.
 	begun [1 << 10]atomic.Uint32
 }
 
@@ -81,13 +84,13 @@ type ticket struct {
 	values  []string     // the arguments of a script; see reliesOnLock
 	names   []latch.Name // the latches of the command's keys; nil if the command needs no ordering
 	changes bool         // whether the command can change a held lock
-	guard   *latch.Guard // its place in the latch queues; nil if no later command has to wait for it
+	guard   *latch.Guard // the command's place in the latch queues; nil if it blocks no later command
 	yielded bool         // whether yield has been called
 	rank    *latch.Guard // position in order.yielding; nil unless yield had to wait
 }
 
-// begin waits for earlier commands that name any of the keys of st, which is the step that j runs.
-// The caller must call end on the returned ticket.
+// begin waits for the earlier commands that use any of the same keys as j. st is the step that j
+// runs, and lists those keys. The caller must call end on the returned ticket.
 func (o *order) begin(ctx context.Context, from *input, j *job, st step) ticket {
 	t := ticket{order: o, from: from, values: st.values, changes: st.effect == changes}
 	if len(st.keys) == 0 || st.effect == reads {
@@ -113,8 +116,8 @@ func (o *order) counter(name latch.Name) *atomic.Uint32 {
 	return &o.begun[name%latch.Name(len(o.begun))]
 }
 
-// count increments the order.begun counter of each of the command's keys. Commands that are waiting
-// in yield thereby learn that this command may change those keys.
+// count signals that this command may change its keys, by incrementing their counters in
+// order.begun. Other commands check those counters when they return from waiting in yield.
 func (t *ticket) count() {
 	for _, name := range t.names {
 		t.order.counter(name).Add(1)
@@ -137,9 +140,9 @@ func (t *ticket) enqueue() {
 	}
 }
 
-// await waits until the command has acquired the latches of its keys, for at most latchTimeout.
-// After a timeout, the command runs without them, and only the lock service's own, weaker ordering
-// applies.
+// await waits until the command has acquired the latches of its keys. After latchTimeout, it gives
+// up and lets the command run without them. The lock service still orders the command then, but
+// with weaker guarantees than the rules in this file.
 func (t *ticket) await(ctx context.Context) {
 	if t.guard == nil {
 		return
@@ -176,15 +179,16 @@ func (t *ticket) yield(ctx context.Context, ttl time.Duration) bool {
 		stepBack()
 	}
 
-	// This command has released its latches to let earlier commands run, so queue for them again.
-	// By the time they are acquired, every earlier command has either run or is itself waiting in
-	// order.yielding.
+	// This command has released its latches to let earlier commands run. Queue for the latches
+	// again, behind those commands. When this command's turn comes, each of them has either
+	// finished or is waiting in order.yielding too.
 	t.enqueue()
 	t.await(ctx)
 	if !t.rank.IsFirst() {
 		t.releaseLatch()
-		// A command ahead of this one in order.yielding may be waiting for this connection's input
-		// to be handled. Suspend that wait, so that the two commands do not block each other.
+		// This command is about to wait for the ones ahead of it in order.yielding. One of them may
+		// itself be waiting for this connection's unhandled input, and the two would block each
+		// other. Suspend tells other commands not to wait for that input.
 		t.from.arrivals.Suspend()
 		_ = t.rank.Acquire(ctx, latchTimeout) // proceed after a timeout, as in await
 		t.from.arrivals.Resume()
@@ -210,9 +214,10 @@ func (t *ticket) end() {
 
 // reliesOnLock reports whether the client will assume that it holds a lock once tx has succeeded.
 // That is the case if tx acquires or renews a lock. It is also the case if tx is a script that only
-// checks ownership: it changes nothing, and finds that a lock's value is one of its arguments.
+// checks ownership. Such a script changes nothing, and reads a lock whose value equals one of the
+// script's arguments.
 //
-// ttl is the shortest TTL that tx sets. It is zero if tx also releases a lock, or changes one
+// ttl is the shortest TTL that tx sets. It is zero if tx also releases a lock, or changes a lock
 // without setting a TTL.
 func (tx *txn) reliesOnLock(arguments []string) (ttl time.Duration, relies bool) {
 	changed, confirmed := false, false

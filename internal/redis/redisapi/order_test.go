@@ -47,8 +47,8 @@ func (s *slowFirstGet) Get(ctx context.Context, key string) (holdfast.Lock, erro
 	return s.Store.Get(ctx, key)
 }
 
-// A program releases a lock, gets no answer in time, and takes the lock again over another connection. The late release
-// must not end that lock.
+// A program releases a lock, times out waiting for the reply, and acquires the lock again over
+// another connection. The late release must not end the new lock.
 func TestLateReleaseEndsNoLockTakenSince(t *testing.T) {
 	for name, again := range takings {
 		t.Run(name, func(t *testing.T) {

@@ -15,17 +15,19 @@ import (
 const (
 	maxUnread    = 64 << 20         // bytes of replies queued for one client
 	maxUnreadAll = 256 << 20        // bytes of replies queued for all clients
-	writeTimeout = 40 * time.Second // how long a client with queued replies may neither read nor send
+	writeTimeout = 40 * time.Second // how long a client with queued replies may go without reading or sending
 )
 
 // outbox wraps a client's socket, below TLS, so that a client that does not read cannot block the
-// server indefinitely. Some clients send a long pipeline before they read any reply. Usually the
-// kernel accepts a write immediately. If it does not, unblock moves the data to a queue, which a
-// goroutine writes in the background until it is empty.
+// server indefinitely. Some clients send a long pipeline before they read any reply.
 //
-// Write blocks while the queue is full, which stops the server from reading more commands. While
-// the combined queues of all clients are full, Write blocks until this client has read its queued
-// replies.
+// Usually the kernel accepts a write immediately. If a write blocks instead, the watchdog calls
+// unblock, which moves the remaining data to a queue. A background goroutine then writes the queue
+// to the socket.
+//
+// The queues are limited in size. While this client's queue is full, Write blocks, which stops the
+// server from reading more of its commands. There is also a limit on the queues of all clients
+// together. At that limit, Write blocks until this client has read its queued replies.
 type outbox struct {
 	net.Conn
 	hangup.Counter
@@ -157,7 +159,8 @@ func (o *outbox) flush() {
 	o.changed.Broadcast()
 }
 
-// push writes p to the socket. It fails if the client neither reads nor sends for writeTimeout.
+// push writes p to the socket. It fails if the client goes for writeTimeout without reading or
+// sending anything.
 func (o *outbox) push(p []byte) error {
 	for {
 		o.received.Store(false)

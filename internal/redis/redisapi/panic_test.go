@@ -14,7 +14,8 @@ import (
 	"holdfast/internal/test/logtest"
 )
 
-// A panic ends the server for everyone, unless the goroutine recovers it that reads or carries out the command.
+// An unrecovered panic would crash the server for all clients. Every goroutine that reads or
+// executes a command must therefore recover from panics.
 func TestPanicFailsOnlyItsCommand(t *testing.T) {
 	var log logtest.Log
 	options := Options{Logger: slog.New(slog.NewJSONHandler(&log, nil)), Outage: func() time.Duration { panic("on purpose") }}

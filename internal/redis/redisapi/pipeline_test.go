@@ -36,7 +36,7 @@ func TestPipelinedTransactionSeesTheCommandsBefore(t *testing.T) {
 	for _, test := range []struct {
 		name     string
 		commands [][]string
-		want     string // the last answer
+		want     string // the last reply
 	}{
 		{"EXEC", [][]string{{"SET", "job", "me", "NX", "PX", "30000"}, {"MULTI"}, {"DEL", "job"}, {"EXEC"}}, "[1]"},
 		{"WATCH", [][]string{{"SET", "job", "me", "NX", "PX", "30000"}, {"WATCH", "job"}, {"MULTI"}, {"GET", "job"}, {"EXEC"}}, "[me]"},

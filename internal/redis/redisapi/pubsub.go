@@ -22,8 +22,9 @@ const (
 
 type message struct {
 	channel, text string
-	// lock is the lock that a keyspace notification is about. It is empty for other messages, which
-	// every subscriber of the channel may receive.
+	// lock is set only in keyspace notifications, and names the lock that has changed. A subscriber
+	// receives the notification only if it is permitted to acquire that lock. If lock is empty,
+	// every subscriber of the channel may receive the message.
 	lock string
 }
 

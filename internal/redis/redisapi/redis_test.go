@@ -17,7 +17,8 @@ func dialRedis(t *testing.T) *testClient {
 	return dial(t, redistest.Start(t).Addr())
 }
 
-// Every answer is the same as that of Redis, also to mistakes.
+// The server's replies match those of a real Redis, including the error replies to invalid
+// commands.
 func TestAnswersAreThoseOfRedis(t *testing.T) {
 	redis, ours := dialRedis(t), dial(t, serve(t, newMemory(t), Options{}))
 	for line := range strings.Lines(`
@@ -182,8 +183,8 @@ func TestAnswersAreThoseOfRedis(t *testing.T) {
 	}
 }
 
-// Random commands on a few keys are answered as by Redis, but for those that are refused because they would take a lock
-// away from its owner.
+// Random commands on a few keys get the same replies as from a real Redis. The exceptions are
+// commands that would take a lock away from its owner, which this server rejects.
 func TestRandomCommandsAreAnsweredAsByRedis(t *testing.T) {
 	redis, ours := dialRedis(t), dial(t, serve(t, newMemory(t), Options{}))
 	random := rand.New(rand.NewPCG(38, 1))

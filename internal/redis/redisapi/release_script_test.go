@@ -2,7 +2,8 @@ package redisapi
 
 import "testing"
 
-// Whether a script is recognized or evaluated, its answers are the same.
+// The release script returns the same replies whether the server takes the fast path or evaluates
+// the script.
 func TestReleaseScriptsAnswerAsWritten(t *testing.T) {
 	c := dial(t, serve(t, newMemory(t), Options{}))
 	const release = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end`

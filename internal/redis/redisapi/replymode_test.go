@@ -11,8 +11,9 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// CLIENT REPLY does what it does in Redis. But Redis counts the commands of a transaction that it does not answer, so that
-// a client takes a later answer for one of them.
+// CLIENT REPLY behaves as in Redis, with one exception. In the reply to EXEC, Redis includes
+// suppressed replies in the length of the array. A client then mistakes a later reply for an
+// element of the array. This server does not count suppressed replies.
 func TestClientReply(t *testing.T) {
 	ours, redis := serve(t, newMemory(t), Options{}), redistest.Start(t).Addr()
 	for _, test := range []struct{ commands, want string }{ // without want: as Redis

@@ -89,8 +89,9 @@ type job struct {
 	waits    bool // the command may block
 	barrier  bool // the job runs after all earlier commands, and before the next command is read
 
-	// needsLatch is set while the job can change a held lock but has not yet queued for the latches
-	// of its keys. Commands on other connections may be waiting for it to queue; see [input].
+	// needsLatch is set if the job can change a held lock. It is cleared once the job has queued
+	// for the latches of its keys. Until then, commands on other connections may have to wait for
+	// the job; see [input].
 	needsLatch bool
 }
 
@@ -208,9 +209,10 @@ func (s *session) withRetries(j *job, st step) func() (reply, holdfast.UnlockReq
 		for range maxAttempts {
 			*tx = txn{access: access, database: database, blind: st.blind, attempt: known}
 			result, err := reply(nil), tx.prefetch(st.keys)
-			// Run the step even if prefetch has failed, unless the service is unavailable. Any
-			// other error, such as a missing permission for one key, matters only if the step
-			// actually uses that key, and in that case the step gets the same error itself.
+			// If prefetch has failed because the service is unavailable, give up. After any other
+			// error, run the step anyway. The error may concern a single key, such as a missing
+			// permission, and the step may never use that key. If the step does use the key, it
+			// gets the same error itself.
 			if holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 				result, err = st.run(tx)
 			}
@@ -230,9 +232,9 @@ func (s *session) withRetries(j *job, st step) func() (reply, holdfast.UnlockReq
 	}
 }
 
-// errUnknown reports that a change may or may not have been made. It has its own code so that
-// clients raise an exception and do not retry: phpredis returns false for ERR, which looks like a
-// held lock, and go-redis retries after TRYAGAIN.
+// errUnknown reports that a change may or may not have been made. Clients should raise an exception
+// for it and not retry, and neither of the usual codes achieves that. For ERR, phpredis returns
+// false, which a program takes to mean that the lock is held. After TRYAGAIN, go-redis retries.
 const errUnknown = errorReply("UNKNOWN the outcome of the command is not known: the lock may still be held")
 
 // toErrorReply converts err to an error reply for a Redis client.

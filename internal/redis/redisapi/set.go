@@ -86,7 +86,7 @@ func checkValue(value string) error {
 		len(value), holdfast.MaxNote, maxBytes)
 }
 
-// maxBytes is the greatest length at which every value fits in a note, even if it needs Base64.
+// maxBytes is the length up to which any value fits in a note, even a value that needs Base64.
 const maxBytes = (holdfast.MaxNote - len(noteMark)) / 4 * 3
 
 func set(tx *txn, args []string) (reply, error) {
@@ -134,8 +134,10 @@ func set(tx *txn, args []string) (reply, error) {
 }
 
 // heldByAnother reports whether setting e to value would overwrite another client's lock. Two cases
-// do not count as overwriting: the value is unchanged, which is how an owner renews its lock, or
-// the txn has already read the value, and so has had the chance to check the owner.
+// do not count as overwriting:
+//
+//   - The value stays the same. That is how an owner renews its lock.
+//   - The txn has already read the value, so it has had the chance to check the owner.
 func (e *entry) heldByAnother(value string) bool { return e.held && !e.compared && e.value != value }
 
 func setNX(tx *txn, args []string) (reply, error) {
@@ -190,8 +192,9 @@ func setAll(command string, ifAbsent bool) func(*txn, []string) (reply, error) {
 	}
 }
 
-// getSet implements GETSET key value. It may overwrite another client's value, because some
-// programs take over a lock whose value shows that it is stale.
+// getSet implements GETSET key value. Unlike a plain SET, it is allowed to overwrite another
+// client's value. Some programs use it to take over a lock after the lock's value has shown it to
+// be stale.
 func getSet(tx *txn, args []string) (reply, error) { return set(tx, []string{args[0], args[1], "GET"}) }
 
 func getDel(tx *txn, args []string) (reply, error) {

@@ -189,8 +189,8 @@ type rangeOptions struct {
 	offset, count                      int // set if limited is true
 }
 
-// read parses words into o. BYSCORE and REV are accepted only for ZRANGE itself, because the
-// variants imply them in their names.
+// read parses words into o. It accepts BYSCORE and REV only for ZRANGE itself. Variants such as
+// ZREVRANGE express these options in the command name instead.
 func (o *rangeOptions) read(words []string) error {
 	unnamed := *o == rangeOptions{}
 	for ; len(words) > 0; words = words[1:] {

@@ -30,13 +30,15 @@ const (
 	plainText = "string"
 )
 
-// jobQueues matches the writes that the job queues Sidekiq, Resque, RQ and Celery make before they
-// enqueue their first job, or when they schedule one. The server rejects these writes. Otherwise
-// jobs that are small enough would be stored as the value of a lock, and would be lost when the
-// lock expires.
+// jobQueues detects a job queue that has been pointed at this server by mistake. The server rejects
+// the matching writes. If it accepted them, small jobs would be stored as the value of a lock, and
+// would be lost when the lock expires.
 //
-// The expression is matched against "TYPE KEY FIRST-MEMBER". The first member distinguishes a job
-// schedule, whose members are JSON objects, from a semaphore that happens to use the same key.
+// The expression covers Sidekiq, Resque, RQ and Celery. It matches the write that they make before
+// enqueuing their first job, and the write that schedules a job.
+//
+// It is matched against "TYPE KEY FIRST-MEMBER". The first member is needed because a semaphore may
+// happen to use the same key as a job schedule. Only the schedule has JSON objects as its members.
 var jobQueues = regexp.MustCompile(`^set (.*:)?queues |^set _kombu\.binding\.|^zset (.*:)?schedule \{`)
 
 const errWrongType = errorReply("WRONGTYPE Operation against a key holding the wrong kind of value")
@@ -130,8 +132,8 @@ func (tx *txn) setMembers(e *entry, kind string, members []member) error {
 		// counts as acquiring a lock, like SET NX.
 		e.claimed = kind == hash || kind == sortedSet
 		if kind == listType {
-			// Wake the blocked clients. They block only on empty lists, so only a new list needs
-			// this.
+			// Wake the clients that are blocked on this list. Clients block only while a list is
+			// empty, so only the creation of a list has to wake them.
 			tx.messages = append(tx.messages, message{channel: pushChannel + e.key})
 		}
 	}

@@ -123,7 +123,7 @@ func TestStructuresAreRefused(t *testing.T) {
 	c.expect("EXISTS count", "0")
 }
 
-// The same random commands have the same answers from Redis.
+// Random commands on structures get the same replies from this server as from a real Redis.
 func TestStructuresAnswerLikeRedis(t *testing.T) {
 	theirs, ours := dial(t, redistest.Start(t).Addr()), dial(t, serve(t, newMemory(t), Options{}))
 	random := rand.New(rand.NewPCG(1, 2))

@@ -219,8 +219,9 @@ func (s *session) subscribe(to subscription) error {
 	}
 	r.broker.mu.Lock()
 	defer r.broker.mu.Unlock()
-	// Check the permission while holding broker.mu. If the auth file changes after this check,
-	// checkPermissions is then certain to see the new subscription.
+	// Check the permission while holding broker.mu, because the auth file may be reloaded right
+	// after the check. checkPermissions then has to wait for the mutex, and so is certain to see
+	// the new subscription.
 	err := s.maySubscribe(to)
 	if followsKeys && (err != nil || r.broker.table(to.pattern)[to.name][r]) {
 		r.broker.keyspace.end() // undo keyspace.begin above, because no subscription is added
@@ -241,8 +242,9 @@ func (s *session) maySubscribe(to subscription) error {
 	return mayReceive(s.caller, to)
 }
 
-// mayReceive returns an error unless caller has the lock permission for the channel's name. A
-// pattern requires that permission for all names that start with its literal prefix.
+// mayReceive returns an error if caller may not receive the messages of a subscription. A channel
+// requires the lock permission for the channel's name. A pattern requires that permission for all
+// names that start with the pattern's literal prefix.
 func mayReceive(caller *auth.Caller, to subscription) error {
 	switch {
 	case strings.HasPrefix(to.name, "__key") && to.followsKeys():

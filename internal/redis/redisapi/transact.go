@@ -8,15 +8,19 @@ import (
 	"holdfast/internal/platform/lists"
 )
 
-// transact applies the changes of tx in one atomic call of the service, provided that nothing it
-// has read has changed. toCompare are the entries that were only read, toAcquire the free keys to
-// lock, and toChange the held locks to renew or release.
+// transact applies the changes of tx in one atomic call of the service. The call succeeds only if
+// the locks that tx has read are still unchanged. The entries are passed in three groups:
+//
+//   - toCompare: keys that tx has only read
+//   - toAcquire: free keys to lock
+//   - toChange: held locks to renew or release
 func (tx *txn) transact(toCompare, toAcquire, toChange []*entry) error {
 	ctx := tx.lockCtx
 	if !slices.ContainsFunc(toAcquire, (*entry).isLock) && slices.ContainsFunc(toChange, (*entry).isLock) && !slices.ContainsFunc(toChange, (*entry).hasNewOwner) {
-		// The txn changes a held lock but acquires none: any keys that it creates are counters or
-		// markers (see isLock). Commit it even if the client has disconnected, because the client
-		// may retry its script and look for those keys.
+		// The txn changes a held lock and acquires no new one. Any keys that it creates are only
+		// counters or markers (see isLock). Commit it even if the client has disconnected. The
+		// client may retry its script, and will then look for those keys to learn whether the first
+		// attempt succeeded.
 		ctx = tx.ctx
 	}
 	t := storeapi.Transaction{Owner: tx.newUID(), Keep: ctx == tx.ctx}
@@ -51,8 +55,8 @@ func (tx *txn) transact(toCompare, toAcquire, toChange []*entry) error {
 // under another key, to record the release or to wake a waiting client.
 func (e *entry) isLock() bool { return !e.counted && (e.held || e.claimed) }
 
-// hasNewOwner reports whether e is a held structure that has grown, which is taken to mean that it
-// has gained an owner.
+// hasNewOwner reports whether the txn appears to add an owner to e. Lock libraries list the owners
+// of a lock in a structure, so any growth of an existing structure counts as a new owner.
 func (e *entry) hasNewOwner() bool {
 	return e.exists && e.held && !e.counted && valueType(e.value) != plainText && len(e.value) > len(e.before)
 }

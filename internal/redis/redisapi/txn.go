@@ -22,8 +22,8 @@ type access struct {
 	caller *auth.Caller // nil until the client has authenticated
 	client string       // used in UIDs: the name from CLIENT SETNAME, or else the address
 
-	// lockCtx is the context for requests that acquire a lock, and is canceled when the client
-	// disconnects. All other requests use ctx, so they complete even then.
+	// lockCtx is the context for requests that acquire a lock. It is canceled when the client
+	// disconnects. All other requests use ctx, so they complete even after a disconnect.
 	ctx, lockCtx context.Context
 }
 
@@ -83,24 +83,26 @@ type txn struct {
 type attempt struct {
 	snapshot map[string]holdfast.Lock // the states of several keys, read atomically
 
-	// token is the fencing token that INCR returns in this txn, in place of the counter's next
-	// value. It is zero if the txn uses no counter as a fencing token; see newToken.
+	// token is the fencing token that INCR returns in this txn instead of the counter's next value;
+	// see newToken. It is zero if the txn does not use a counter as a fencing token.
 	token uint64
 
-	// floorKey is set if token is higher than every version that the service has issued, and names
-	// the counter that made it so high. The commit must then raise the service's version counter to
-	// token, so that later tokens are higher still.
+	// floorKey is usually empty. It is set if a counter was already ahead of the service's lock
+	// versions. token is then taken from the counter, and floorKey is the counter's key. The commit
+	// must raise the service's version counter to token, or later tokens would be lower.
 	floorKey string
 
-	// tokenBlockedReads holds the entries read by an earlier attempt in which INCR returned a
-	// fencing token and the script then acquired no lock. Such a script probably uses its counter
-	// to limit the number of owners; see incrementsToken. As long as later attempts read the same
-	// lock states, INCR therefore increments the counter normally.
+	// tokenBlockedReads remembers that the script's counter is probably not a fencing token; see
+	// incrementsToken. In an earlier attempt, INCR returned a fencing token, and the script then
+	// acquired no lock. tokenBlockedReads holds the entries that the earlier attempt read. Later
+	// attempts let INCR count normally, provided that they find those locks unchanged.
 	tokenBlockedReads []*entry
 
-	// rejected contains the keys that earlier attempts could not acquire. The value is false if the
-	// key had a holder. It is true if the key was reserved for a queued request, in which case a
-	// read may show the key as free.
+	// rejected contains the keys that earlier attempts could not acquire. The value gives the
+	// reason:
+	//
+	//   - false: the key had a holder.
+	//   - true: the key was reserved for a queued request. A read may show such a key as free.
 	rejected map[string]bool
 }
 
@@ -166,8 +168,8 @@ func (tx *txn) loadName(key string) (*entry, error) {
 // prefetch reads a snapshot of keys, which the txn is about to access.
 func (tx *txn) prefetch(keys []string) error {
 	if len(keys) < 2 || len(keys) > holdfast.MaxKeys || tx.entries != nil || tx.snapshot != nil {
-		// No snapshot is needed or possible, so the keys are read one by one. isTorn later detects
-		// whether those reads may be inconsistent.
+		// A snapshot is unnecessary or impossible here, so the keys will be read one by one. isTorn
+		// later checks whether those separate reads may be inconsistent.
 		return nil
 	}
 	return tx.readSnapshot(keys)
@@ -191,10 +193,13 @@ func (tx *txn) readSnapshot(keys []string) error {
 	return nil
 }
 
-// isTorn reports whether the result of tx may rest on an inconsistent view of its keys, because the
-// keys were read at different times and nothing will validate those reads. A commit normally
-// validates them, but no commit takes place if tx changes nothing or if its commands have failed
-// with an error reply. err is the error of the commands.
+// isTorn reports whether tx may have seen an inconsistent view of its keys. err is the error of its
+// commands.
+//
+// Keys that are read one by one can change between the reads. The commit normally detects that,
+// because it checks every read again. But there is no commit if tx changes nothing, or if its
+// commands have failed with an error reply. In those cases nothing validates the separate reads,
+// and isTorn returns true.
 func (tx *txn) isTorn(err error) bool {
 	if tx.separateReads == 0 || len(tx.entries) < 2 || len(tx.entries) > holdfast.MaxKeys {
 		return false
@@ -278,8 +283,8 @@ func (e *entry) remove() error {
 	return nil
 }
 
-// checkWritable returns an error if e is locked over HTTP or reserved for a waiter, because Redis
-// clients must not change such a key.
+// checkWritable returns an error if Redis clients must not change the key of e. That is the case if
+// the key is locked over HTTP, or reserved for a waiter.
 func (e *entry) checkWritable() error {
 	switch {
 	case !e.held || takenByRedisClient(e.uid):

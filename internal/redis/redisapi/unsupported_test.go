@@ -56,7 +56,7 @@ func TestOtherDataIsRefusedWithAdvice(t *testing.T) {
 	c.expect("ZADD semaphore:queues 1795398381500 a1b2", "1")
 }
 
-// Answers of Redis 7.2.
+// The expected replies are those of Redis 7.2.
 func TestRankWithScore(t *testing.T) {
 	c := dial(t, serve(t, newMemory(t), Options{}))
 	for _, protocol := range []string{"2", "3"} {

@@ -8,17 +8,19 @@ import (
 	"holdfast/internal/platform/hangup"
 )
 
-// Most commands finish immediately. A single watchdog goroutine monitors the connections whose
-// commands do not, for two reasons: a client that does not read its replies must not stop the
-// server from reading its commands, and no lock should be granted to a client that has closed its
-// connection.
+// Most commands finish immediately. A single watchdog goroutine looks after the connections whose
+// commands take longer. It has two jobs:
+//
+//   - It interrupts a write that is blocked because the client is not reading its replies. The
+//     server can then continue to read that client's commands.
+//   - It detects a client that has closed its connection, so that the client is granted no lock.
 
 const (
 	checkInterval = 50 * time.Millisecond
-	// eagerChecks limits how often the watchdog probes a connection for a disconnect. Once a
-	// command has been running for eagerChecks watchdog checks, its connection is probed only on
-	// every tenth check, because probing thousands of clients that wait for a lock would be
-	// expensive.
+	// eagerChecks limits how often the watchdog probes a connection for a disconnect. Thousands of
+	// clients may be waiting for a lock, and probing all of them on every check would be expensive.
+	// After a command has been running for eagerChecks checks, its connection is probed only on
+	// every tenth check.
 	eagerChecks = 10
 
 	// halfClosedTime is how long a command may keep running after its client has closed its sending

@@ -59,9 +59,11 @@ func (s *scope) find(name string) *value {
 	return nil
 }
 
-// evaluator is the state of one run of a script. As in text/template, errors unwind by panicking. A
-// script can catch a panic with pcall if its value is an [Error] or a [*luaError], but not if its
-// value is of type [aborted]. Run converts all three to errors.
+// evaluator is the state of one run of a script.
+//
+// As in text/template, errors unwind by panicking. The panic value is an [Error], a [*luaError] or
+// an [aborted]. A script can catch the first two with pcall, but not the third. Run converts all
+// three to errors.
 type evaluator struct {
 	do     Do
 	steps  int

@@ -2,7 +2,7 @@ package redislua
 
 import "testing"
 
-// FuzzScript checks that no script can do harm, or go on for long.
+// FuzzScript checks that no script can cause a panic or run for a long time.
 func FuzzScript(f *testing.F) {
 	for _, seed := range []string{
 		`if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`,

@@ -19,9 +19,11 @@ func (e *evaluator) startOf(args []value, text string) int {
 	return max(1, position(text, e.integerOr(at(args, 2), 1))) - 1
 }
 
-// values returns the captures of a match, or the whole match if the pattern has no captures. A
-// capture whose closing parenthesis is missing normally raises an error. If m.lazy is set, the
-// error is returned in place of that capture, as a *luaError that checkCapture raises later.
+// values returns the captures of a match, or the whole match if the pattern has no captures.
+//
+// A capture that lacks its closing parenthesis normally raises an error. If m.lazy is set, values
+// raises nothing and returns a *luaError as the value of that capture. checkCapture raises the
+// error later, if the capture is used.
 func (m *matcher) values(begin, end int) []value {
 	if len(m.captures) == 0 {
 		m.e.allocate(16)
@@ -45,8 +47,9 @@ func (m *matcher) values(begin, end int) []value {
 	return values
 }
 
-// checkCapture takes one result of matcher.values. It raises the result if it is the error for an
-// unfinished capture, and returns it unchanged otherwise.
+// checkCapture must be applied to a result of matcher.values before that result is used. If the
+// capture is unfinished, checkCapture raises the deferred error. Any other capture is returned
+// unchanged.
 func checkCapture(capture value) value {
 	if failure, failed := capture.(*luaError); failed {
 		panic(failure)

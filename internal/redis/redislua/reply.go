@@ -21,9 +21,11 @@ func (e Error) Error() string { return string(e) }
 func Errorf(format string, args ...any) Error { return Error("ERR " + fmt.Sprintf(format, args...)) }
 
 // Unsupportedf returns an Error with the code UNSUPPORTED, for a Redis feature that this server
-// lacks. The usual code ERR would mislead programs that use the PHP client phpredis. That client
-// returns false for ERR, which programs take to mean that the lock is held, whereas it throws an
-// exception for other codes.
+// lacks.
+//
+// The usual code ERR would mislead programs that use the PHP client phpredis. For ERR, phpredis
+// returns false, which programs take to mean that the lock is held. For other codes it throws an
+// exception.
 func Unsupportedf(format string, args ...any) Error {
 	return Error("UNSUPPORTED " + fmt.Sprintf(format, args...))
 }

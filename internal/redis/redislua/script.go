@@ -44,8 +44,8 @@ type Script struct {
 // the release itself.
 //
 // Each space in the expression matches any amount of white space, including none. The expression
-// thus also matches scripts that lack required white space, but that is harmless because they fail
-// to compile.
+// therefore also matches invalid text such as "ifredis.call". That is harmless, because such a
+// script fails to compile.
 var releaseScript = regexp.MustCompile("^" + strings.ReplaceAll(
 	` if redis\.call \( ["'](get|GET)["'] , KEYS \[ 1 \] \) == ARGV \[ 1 \] then `+
 		`return redis\.call \( ["'](del|DEL)["'] , KEYS \[ 1 \] \) (else return 0 end|end return 0) `,

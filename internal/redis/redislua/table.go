@@ -39,8 +39,8 @@ func (t *table) set(key, to value) {
 	}
 }
 
-// append adds item to the end of t.items. If t.fields has values for the integer keys that follow,
-// append moves them to t.items too, so that the sequence stays in one place.
+// append adds item to the end of t.items. t.fields may already hold values for the next integer
+// keys. append moves those values to t.items too, so that the whole sequence stays in t.items.
 func (t *table) append(item value) {
 	for item != nil {
 		t.items = append(t.items, item)

@@ -49,9 +49,9 @@ func setTimeouts(option *rueidis.ClientOption, timeout time.Duration) {
 	option.Dialer.Timeout = timeout / 2
 	option.Dialer.KeepAlive = timeout / 4 // rueidis also uses this value as its PING interval
 	option.Sentinel.Dialer = option.Dialer
-	// Many calls share each connection, so a call that times out must not close the connection for
-	// the others. rueidis keeps it open only if pipelining is enabled and the connection's timeout
-	// is longer than the call's.
+	// Many calls share each connection, so a call that times out must not close the connection.
+	// rueidis keeps the connection open only under two conditions: pipelining is enabled, and the
+	// connection's timeout is longer than the call's.
 	option.ConnWriteTimeout = timeout * 3 / 2
 	option.AlwaysPipelining = true
 	option.DisableRetry = true // callers decide whether to retry
@@ -159,15 +159,17 @@ func (c *Conn) ObserveError(err error) {
 // that the next [Conn.LeaveFormerPrimary] reconnects.
 func (c *Conn) MarkFormerPrimary() { c.onFormerPrimary.Store(true) }
 
-// reconnectInterval is the minimum time between two attempts to leave a former primary.
+// reconnectInterval is the minimum time between two reconnects by [Conn.LeaveFormerPrimary].
 const reconnectInterval = 500 * time.Millisecond
 
-// LeaveFormerPrimary reconnects if a connection has been found to lead to a former primary, or if
-// [Conn.FollowURL] has found a new one. It must be called periodically.
+// LeaveFormerPrimary reconnects if the primary has changed. A change is detected by
+// [Conn.ObserveError], [Conn.MarkFormerPrimary] or [Conn.FollowURL]. LeaveFormerPrimary must be
+// called periodically.
 //
-// After a failover, the same host name may lead to the new primary, but the demoted server does not
-// close its connections. rueidis uses several connections, so only some calls may be affected. With
-// Sentinel or a cluster, rueidis finds the primary itself, and LeaveFormerPrimary does nothing.
+// After a failover, the same host name may lead to the new primary. But the demoted server does not
+// close its connections, so they keep leading to it. rueidis uses several connections, so only some
+// calls may be affected. With Sentinel or a cluster, rueidis finds the primary itself, and
+// LeaveFormerPrimary does nothing.
 func (c *Conn) LeaveFormerPrimary(ctx context.Context) {
 	if !c.option.ForceSingleClient || !c.onFormerPrimary.Load() || time.Since(c.reconnectedAt) < reconnectInterval {
 		return

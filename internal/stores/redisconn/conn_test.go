@@ -43,7 +43,7 @@ func TestLeavesReplicaThoughOtherCallsSucceed(t *testing.T) {
 	}
 }
 
-// A replica may refuse all commands that read while it has no connection to its primary.
+// A replica may reject all reads while it is disconnected from its primary.
 func TestLeavesReplicaWithoutPrimary(t *testing.T) {
 	first, second := redistest.Start(t, "--replica-serve-stale-data", "no"), redistest.Start(t)
 	proxy := redistest.NewProxy(t, first)
@@ -63,7 +63,8 @@ func TestLeavesReplicaWithoutPrimary(t *testing.T) {
 	}
 }
 
-// An operator promotes a replica and moves the name, while the old primary goes on.
+// An operator promotes a replica and points the host name at it, while the old primary keeps
+// running.
 func TestFollowsURLToPromotedReplica(t *testing.T) {
 	first := redistest.Start(t)
 	second := redistest.StartReplica(t, first, 0)

@@ -14,12 +14,12 @@ import (
 const followPeriod = 2 * time.Second
 
 // FollowURL periodically checks whether the host of a single-server URL now leads to a different
-// primary, until ctx is done. If it does, FollowURL calls onMoved, and the next
-// [Conn.LeaveFormerPrimary] reconnects.
+// primary. If so, it calls onMoved, and the next [Conn.LeaveFormerPrimary] reconnects. FollowURL
+// runs until ctx is done.
 //
-// The check is needed because a former primary may not know that it has been replaced, in which
-// case it keeps its connections open and continues to accept writes. The check uses a separate
-// connection, so that subscribers miss no events while the primary is unchanged.
+// The check is needed because a former primary may not know that it has been replaced. It then
+// keeps its connections open and continues to accept writes. The check opens a separate connection
+// instead of reconnecting, so that subscribers miss no events while the primary is unchanged.
 func (c *Conn) FollowURL(ctx context.Context, log *slog.Logger, timeout time.Duration, onMoved func()) {
 	if !c.option.ForceSingleClient {
 		return // rueidis finds the primary through Sentinel or the cluster

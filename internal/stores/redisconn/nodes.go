@@ -8,10 +8,12 @@ import (
 	"net/netip"
 )
 
-// nodeDialer returns a TLS dial function for cluster nodes, sentinels, and the primary that the
-// sentinels report. By default these servers announce IP addresses, whereas their certificates
-// contain host names. When dialing an IP address, the function therefore also accepts a certificate
-// for any of the given hosts, which are those in the URL.
+// nodeDialer returns a TLS dial function for servers whose addresses come from Redis itself:
+// cluster nodes, sentinels, and the primary that the sentinels report.
+//
+// By default these servers announce IP addresses, whereas their certificates contain host names.
+// When the function dials an IP address, it therefore also accepts a certificate for any name in
+// hosts. hosts are the host names in the Redis URL.
 func nodeDialer(hosts []string) func(context.Context, string, *net.Dialer, *tls.Config) (net.Conn, error) {
 	return func(ctx context.Context, address string, dialer *net.Dialer, config *tls.Config) (net.Conn, error) {
 		host, _, err := net.SplitHostPort(address)

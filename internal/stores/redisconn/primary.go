@@ -21,18 +21,18 @@ const (
 	// maxPrimaryDials limits the connection attempts in one search for the primary.
 	maxPrimaryDials = 20
 
-	// searchPause is how long the dialer stops searching for the primary after a search has found
-	// only replicas. The pause limits the load on Redis, because each search opens many
-	// connections.
+	// searchPause limits the load on Redis while there is no primary, because each search opens
+	// many connections. After a search has found only replicas, the dialer connects without
+	// searching for this long.
 	searchPause = time.Second
 
 	// maxHelloReply limits the size of the reply to HELLO, in bytes.
 	maxHelloReply = 64 << 10
 )
 
-// primaryDialer connects to the primary behind an address that also leads to replicas, such as a
-// Kubernetes Service for all pods of a Redis. The client library opens several connections, at any
-// time, and each of them must lead to the primary.
+// primaryDialer connects to the primary through an address that also leads to replicas. An example
+// is a Kubernetes Service that covers all Redis pods. rueidis may open a new connection at any
+// time, so the dialer checks the role on every connection.
 type primaryDialer struct {
 	credentials func(rueidis.AuthCredentialsContext) (rueidis.AuthCredentials, error)
 	lastFailure atomic.Pointer[time.Time] // when a search last found only replicas
@@ -48,9 +48,11 @@ func newPrimaryDialer(option rueidis.ClientOption) *primaryDialer {
 	return d
 }
 
-// dial connects to address repeatedly until it reaches the primary, and returns that connection. If
-// it reaches only replicas, or if a server does not reveal its role, dial returns a new connection
-// without checking the role. The caller then gets any error from Redis itself.
+// dial connects to address repeatedly until it reaches the primary, and returns that connection.
+//
+// dial gives up if it reaches only replicas, or if a server does not reveal its role. It then
+// returns a new connection without checking the role. If that connection leads to a replica, the
+// caller finds out from Redis's error replies.
 func (d *primaryDialer) dial(ctx context.Context, address string, dialer *net.Dialer, config *tls.Config) (net.Conn, error) {
 	connect := dialer.DialContext
 	if config != nil {

@@ -31,9 +31,9 @@ var remedies = []struct{ prefix, remedy string }{
 }
 
 // firstConnectError wraps a connection error that occurred before any connection to Redis had
-// succeeded. The distinction decides which fix is suggested. If Redis closes the connection or
-// stays silent on first contact, the URL scheme (redis or rediss) is probably wrong. After an
-// earlier success, the same symptom indicates an outage.
+// succeeded. remedyFor suggests a different fix for such an error. If Redis closes the connection
+// or stays silent on first contact, the URL scheme (redis or rediss) is probably wrong. If an
+// earlier connection has worked, the same symptom indicates an outage.
 type firstConnectError struct {
 	error
 	tls bool // the URL asks for TLS

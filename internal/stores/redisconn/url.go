@@ -79,8 +79,9 @@ func parseURL(text string) (rueidis.ClientOption, error) {
 // plainWord matches text that could be a URL scheme or a parameter name.
 var plainWord = regexp.MustCompile(`^[A-Za-z_+-]{0,32}$`)
 
-// quoteWord quotes a part of the URL for an error. It omits anything but a plain word, since a
-// mistake in the URL can move a part of the password there.
+// quoteWord quotes a part of the URL for an error message. A mistake in the URL can put a piece of
+// the password into any part. quoteWord therefore shows text only if it is a plain word, and an
+// ellipsis otherwise.
 func quoteWord(text string) string {
 	if !plainWord.MatchString(text) {
 		return `"…"`

@@ -57,9 +57,11 @@ func (s *Store) Announce(ctx context.Context, message []byte) bool {
 		return false
 	}
 	handled := false
-	// Wait for a response from each receiver except this server, which subscribes to the channel
-	// too. In a Redis Cluster the number of receivers can be too low, because PUBLISH counts only
-	// the subscribers that are connected to the node that runs it.
+	// Wait for a response from every other server. The number of receivers includes this server,
+	// which subscribes to the channel too.
+	//
+	// In a Redis Cluster, the number can be too low. PUBLISH counts only the subscribers that are
+	// connected to the node that runs the command.
 	for range receivers - 1 {
 		select {
 		case response := <-responses:
@@ -83,8 +85,8 @@ func (s *Store) publish(ctx context.Context, channel, text string) (receivers in
 	return message.AsInt64()
 }
 
-// receiveAnnouncements passes the announcements of other servers to the handler, and publishes its
-// responses, until ctx is done.
+// receiveAnnouncements runs until ctx is done. It passes each announcement from another server to
+// the handler, and sends the handler's response back to that server.
 func (s *Store) receiveAnnouncements(ctx context.Context) {
 	s.conn.Subscribe(ctx, s.announceChannel(), func() {}, func(message string) {
 		from, rest, _ := strings.Cut(message, " ")

@@ -32,7 +32,8 @@ func TestAnnouncementReachesAllOtherServers(t *testing.T) {
 	}
 }
 
-// The same request may be sent twice before the first answer. Its hold must stay if one answer is lost, and end if both are.
+// An owner may send the same request twice before the first response arrives. The hold must remain
+// if one response is lost, and must end if both are.
 func TestGrantOfTwoAnswersIsRevokedWhenBothAreLost(t *testing.T) {
 	t.Parallel()
 	s := openOver(t, redistest.Start(t).URL())
@@ -63,8 +64,9 @@ func TestGrantOfTwoAnswersIsRevokedWhenBothAreLost(t *testing.T) {
 	}
 }
 
-// The owner has sent the same request to two servers. The hold must end when both grants are given up, before or after their
-// answers, and not earlier.
+// The owner has sent the same request to two servers. The hold must end when both clients have
+// given up the grant, and not earlier. It does not matter whether they give up before or after
+// their responses.
 func TestGrantOfTwoServersEndsWhenBothAreGivenUp(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -128,8 +130,9 @@ func TestGrantOfTwoServersEndsWhenBothAreGivenUp(t *testing.T) {
 	}
 }
 
-// One of two servers claims the grant, and the client of the other one disconnects before its answer. If the first server revokes
-// the grant, the hold must end.
+// Two servers wait for the same grant. The first server claims it, and the client of the second
+// server disconnects before its response. If the first server then revokes the grant, the hold must
+// end.
 func TestGrantEndsWhenOneServerRevokesAndTheOtherLeaves(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
@@ -172,8 +175,8 @@ func TestGrantEndsWhenOneServerRevokesAndTheOtherLeaves(t *testing.T) {
 	}
 }
 
-// An owner asks twice for an upgrade, and gives up both grants. Redis does not count the answers with an upgraded hold, so the
-// server does not know whether a hold remains.
+// An owner requests an upgrade twice, and gives up both grants. Redis does not count the responses
+// that deliver an upgraded hold, so the server cannot know whether a hold remains.
 func TestRevocationOfRepeatedUpgradeIsUncertain(t *testing.T) {
 	t.Parallel()
 	s := openOver(t, redistest.Start(t).URL())

@@ -11,8 +11,8 @@ import (
 // This file builds script arguments. The arguments of the batch script are derived from those of
 // the lock and unlock scripts, so a request means the same whether it is sent alone or in a batch.
 
-// argsBeforeAsks is the number of fixed arguments of lock.lua. They are followed by a mode and a
-// key for each requested key.
+// argsBeforeAsks is the number of fixed arguments of lock.lua. After these come two arguments for
+// each requested key: the mode and the key itself.
 const argsBeforeAsks = 5
 
 // lockArgs returns the arguments of lock.lua for a request that does not wait.

@@ -67,8 +67,8 @@ func (s *Store) sendInBatch(lock bool, args []string) (fastReply, error) {
 		go s.sendBatches()
 	}
 	b.mu.Unlock()
-	// This wait needs no timeout, because every batch succeeds or fails by the deadline of its
-	// first request.
+	// This wait needs no timeout, because each batch has one. A batch succeeds or fails by the
+	// deadline of its first request.
 	<-r.done
 	return r.reply, r.err
 }
@@ -93,9 +93,10 @@ func (s *Store) sendBatches() {
 			args = appendToBatch(args, r.lock, r.args)
 		}
 		reply, err := s.runBatch(batch, args)
-		// counter reconstructs the value of Redis's version counter at the time of each request in
-		// the batch. The last element of the reply is the value before the batch, and each grant
-		// raises it.
+		// The result of an unlock includes the value that Redis's version counter had at that
+		// moment. The batch script reports the counter only once: the last element of the reply is
+		// the value before the batch. The loop below derives the later values from the versions of
+		// the grants.
 		counter := int64(0)
 		if err == nil {
 			counter, err = reply[len(batch)].AsInt64()
@@ -108,9 +109,10 @@ func (s *Store) sendBatches() {
 			if r.lock {
 				counter = max(counter, r.reply.number)
 			} else if r.reply.number == fastReleased {
-				// Replace the status code with the version counter, as an unbatched unlock returns
-				// it. Use at least firstCounter: if an operator has deleted the counter in Redis,
-				// its value would be mistaken for a status code.
+				// An unbatched unlock returns the version counter instead of a status code, so make
+				// this reply look the same. The counter can be as low as a status code if an
+				// operator has deleted it in Redis. Using at least firstCounter keeps the two
+				// apart.
 				r.reply.number = max(counter, firstCounter)
 			}
 			close(r.done)
@@ -122,9 +124,9 @@ func (s *Store) sendBatches() {
 func (s *Store) runBatch(batch []*fastRequest, args []string) ([]rueidis.RedisMessage, error) {
 	w := batch[0].window
 	if now := time.Now(); now.Sub(w.start) > w.sharedFor {
-		// The request has waited in the queue for so long that Redis might reject the script as
-		// late. Keep the window's deadline, but recompute the range of Redis time in which the
-		// script may start.
+		// The first request has spent some time in the queue, so its time window may close before
+		// the script reaches Redis. Compute a new range of Redis time in which the script may
+		// start. The deadline of the call stays the same.
 		later := *w
 		s.setTimes(&later, now, false)
 		w = &later
@@ -155,11 +157,12 @@ func (s *Store) runBatch(batch []*fastRequest, args []string) ([]rueidis.RedisMe
 	return reply, err
 }
 
-// takeBatch moves requests from the queue to batch and returns it. Requests that Redis could no
-// longer run in time fail immediately. The caller must hold s.batcher.mu.
+// takeBatch moves requests from the queue to batch, and returns batch. A request that is too close
+// to its deadline is not added, and fails immediately. The caller must hold s.batcher.mu.
 //
-// A batch runs in the window of its first request. If that window has almost closed, the batch
-// includes only requests that share it, so that no request fails because of another's deadline.
+// The whole batch runs in the time window of its first request. If that window is about to close,
+// takeBatch adds only requests that have the same window. Later requests wait for the next batch,
+// so that they do not fail because of an older request's deadline.
 func (s *Store) takeBatch(batch []*fastRequest) []*fastRequest {
 	b := &s.batcher
 	for len(b.queue) > 0 && len(batch) < maxBatch {

@@ -13,20 +13,22 @@ import (
 )
 
 // A script can reach Redis late, after Redis has stalled or the network has failed. By then the
-// client may have received an error, or the server that sent the script may have died, so the
-// script must no longer take effect. Every script that changes holds therefore carries a window,
-// which is a range of Redis time, and does nothing if it runs outside that window
-// (lua/in_time.lua). The server reports an unknown outcome only after the window has closed.
+// client may have received an error, or the server that sent the script may have died. Such a
+// script must no longer take effect.
+//
+// Every script that changes holds therefore carries a window, which is a range of Redis time.
+// Outside its window, the script does nothing (lua/in_time.lua). The server reports an unknown
+// outcome only after the window has closed.
 
 const (
-	// maxStartDelay limits how late a script may start. The first attempt must start within
-	// maxStartDelay plus two round trips of being sent. If it starts later, it does nothing, and
-	// the server resends it with a window that lasts until the call's deadline. Keeping the first
-	// window short means that a script almost never takes effect after its server has died.
+	// maxStartDelay keeps the window of a first attempt short, so that a script almost never takes
+	// effect after its server has died. Once the script is sent, Redis must start it within
+	// maxStartDelay plus two round trips. A script that starts later does nothing. The server then
+	// resends the script with a window that lasts until the call's deadline.
 	maxStartDelay = 100 * time.Millisecond
 
-	// clockMargin is how far the Redis clock can jump, in either direction, without causing a
-	// script to be wrongly rejected or wrongly accepted by the check of its time window.
+	// clockMargin is a safety margin at both ends of a script's time window. The Redis clock can
+	// jump by this much, in either direction, and the window check still gives the right result.
 	clockMargin = 100 * time.Millisecond
 )
 
@@ -38,10 +40,12 @@ type redisClock struct {
 	at        int64 // when the bounds were computed; see Store.micros
 }
 
-// observe records a reading of the Redis clock, which Redis took at some moment between the local
-// times sentAt and receivedAt. If the reading is consistent with the previous bounds, it narrows
-// them. Otherwise the clock has been set or belongs to another machine, and the previous bounds are
-// discarded.
+// observe updates the estimate with a new reading of the Redis clock. Redis took the reading at
+// some moment between the local times sentAt and receivedAt.
+//
+// A reading that agrees with the previous bounds narrows them. A reading that disagrees means that
+// the clock has been set, or that Redis has moved to another machine. In that case observe discards
+// the previous bounds.
 func (c *redisClock) observe(reading, sentAt, receivedAt int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,15 +56,17 @@ func (c *redisClock) observe(reading, sentAt, receivedAt int64) {
 	c.known, c.low, c.high, c.at = true, low, high, receivedAt
 }
 
-// bounds returns c.low and c.high, widened by the drift that may have accumulated by the local time
-// now. Clocks are assumed to drift apart by less than 0.1%. The caller must hold c.mu.
+// bounds returns c.low and c.high as of the local time now. The two clocks drift apart, so the
+// bounds widen by 0.1% of the time since c.at. The actual drift is assumed to be smaller. The
+// caller must hold c.mu.
 func (c *redisClock) bounds(now int64) (low, high int64) {
 	drift := max(0, now-c.at) / 1000
 	return c.low - drift, c.high + drift
 }
 
 // window is the period in which the scripts of a call may run. Calls that start at about the same
-// time share a window, because a timer per call would cost as much as the rest of the call.
+// time share one window, and with it one timer. Creating a timer for each call would cost as much
+// as the rest of the call.
 type window struct {
 	ctx       context.Context // done after Options.Timeout
 	start     time.Time
@@ -70,8 +76,9 @@ type window struct {
 	from, to string // limits in Redis time (µs), formatted as script arguments
 }
 
-// window returns the window for a call that starts now. Its deadline is Options.Timeout from now,
-// or up to an eighth sooner if the window is shared.
+// window returns the time window for a call that starts now. A new window has a deadline of
+// Options.Timeout from now. The call may instead join a recent window, which shortens its timeout
+// by at most one eighth.
 func (s *Store) window() *window {
 	w := s.sharedWindow.Load()
 	if w == nil || time.Since(w.start) > w.sharedFor {
@@ -94,8 +101,8 @@ func (s *Store) setTimes(w *window, now time.Time, retry bool) {
 	c := &s.clock
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// Without an estimate of the Redis clock, send an empty window. Redis rejects the script as
-	// late, and its reply contains the current time.
+	// If this server has not read the Redis clock yet, it cannot compute a window. Send an empty
+	// one. Redis then rejects the script as late, and includes its current time in the reply.
 	if !c.known {
 		w.from, w.to = "0", "0"
 		return
@@ -143,8 +150,9 @@ func (s *Store) historyClock() history.Timestamp {
 	return m
 }
 
-// retryWindow returns the window for retrying a script that ran outside w, either because it
-// arrived late or because the Redis clock was set. It returns nil if the call has no time left.
+// retryWindow returns a new window for resending a script that Redis rejected as being outside w.
+// That happens if the script arrived late, or if the Redis clock was set. retryWindow returns nil
+// if the call has no time left.
 func (s *Store) retryWindow(w *window, reply []rueidis.RedisMessage, sent time.Time) *window {
 	f := fields{reply[1:]}
 	s.observeClock(f.number(), sent)

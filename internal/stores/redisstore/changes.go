@@ -23,11 +23,11 @@ import (
 type changeLog struct {
 	mu                sync.Mutex
 	current, previous []change // the last two generations, in reply order
-	older             []change // changes from earlier generations; rotate has dropped their grants
+	older             []change // changes from earlier generations, except grants; see rotate
 	rotatedAt         int64    // when current last became previous
-	// confirmedAt is the send time of the last heartbeat that aged the log; see expire. The age of
-	// a change is measured up to this time instead of the present, so changes do not age during an
-	// outage.
+	// confirmedAt is the point in time at which the age of a change is measured. It is the send
+	// time of a heartbeat that Redis has acknowledged; see expire. No heartbeat succeeds during an
+	// outage, so changes do not age then.
 	confirmedAt int64
 	// replayedAt is when toReplay last collected the changes to replay after a failover. A script
 	// that was sent before then may have run on the old primary.
@@ -37,8 +37,9 @@ type changeLog struct {
 	replicatedUntil int64       // the new primary has every change acknowledged before this time
 }
 
-// heartbeat identifies one heartbeat of this server. If a Redis has the heartbeat, it also has
-// every change that was acknowledged before the heartbeat was sent.
+// heartbeat identifies one heartbeat of this server. After a failover, it shows how far replication
+// had progressed. If the new primary has received a heartbeat, it has also received every change
+// that Redis acknowledged before that heartbeat was sent.
 type heartbeat struct {
 	sent  int64
 	clock int64 // Redis time in µs, as stored in the sorted set "present"
@@ -47,7 +48,7 @@ type heartbeat struct {
 // change describes what one script did to one hold.
 type change struct {
 	kind        changeKind
-	requestedAt int64 // when the request was first sent, so the change happened no earlier
+	requestedAt int64 // when the request was first sent; a lower bound on the time of the change
 	repliedAt   int64
 	hold        holdfast.Hold // the changed hold; its Mode is not set for a renewal
 	revocation  *[]string     // arguments of revoke.lua, if kind is revoked
@@ -83,8 +84,8 @@ const (
 	// revocation ended.
 	revoked
 
-	// withdrawn marks a grant that must not be replayed, because it was undelivered or its hold is
-	// known to be gone.
+	// withdrawn marks a grant that must not be replayed. Either the grant never reached its client,
+	// or its hold is known to have ended.
 	withdrawn
 )
 
@@ -99,9 +100,10 @@ const (
 	grantRetention = 10 * time.Second
 	maxChanges     = 1 << 15
 
-	// changeRetention is how long changes other than grants are kept. It is longer than
-	// grantRetention because one server may grant a hold and another server end it. For as long as
-	// the first server can replay the grant, the second must be able to replay the end.
+	// changeRetention is how long changes other than grants are kept. It must be longer than
+	// grantRetention. Suppose that one server grants a hold and a second server ends it. If the
+	// second server forgot the end while the first still had the grant, a replay would bring the
+	// hold back.
 	changeRetention = 3 * grantRetention
 
 	maxHeartbeats = int(changeRetention / heartbeatPeriod)
@@ -110,9 +112,12 @@ const (
 // grants reports whether replaying a change of this kind can create a hold.
 func (k changeKind) grants() bool { return k == granted || k == regranted }
 
-// add records the changes of a script that was sent at sentAt and whose reply arrived at repliedAt.
-// If a post-failover replay has started since the script was sent, the changes have missed that
-// replay. In that case add records nothing and returns false.
+// add records the changes that one script has made. sentAt is when the script was sent, and
+// repliedAt is when its reply arrived.
+//
+// A failover may have happened in between, and this server may already have collected the changes
+// to replay. The script's changes are then too late for that replay, so add records nothing and
+// returns false.
 func (c *changeLog) add(sentAt, repliedAt int64, all ...change) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -133,9 +138,11 @@ func (c *changeLog) add(sentAt, repliedAt int64, all ...change) bool {
 	return true
 }
 
-// rotate starts a new generation of the log. The current generation becomes the previous one, and
-// the changes of the previous one, except grants, move to c.older. rotate returns the slice that
-// held the previous generation, so that the caller can reuse its memory. The caller must hold c.mu.
+// rotate starts a new generation of the log. The changes in c.previous move to c.older, except for
+// grants, which are dropped. Then c.current becomes c.previous.
+//
+// rotate returns the old c.previous, so that the caller can reuse its memory. The caller must hold
+// c.mu.
 func (c *changeLog) rotate(now int64) (spare []change) {
 	for i := range c.previous {
 		if kind := c.previous[i].kind; !kind.grants() && kind != withdrawn {
@@ -160,9 +167,9 @@ func (c *changeLog) expire(beat heartbeat) {
 	}
 	c.heartbeats = append(c.heartbeats, beat)
 	if c.replayedAt > 0 && beat.sent-c.replayedAt < grantRetention.Microseconds() {
-		// Keep all changes for now, because this server has recently replayed changes to a new
-		// primary. That primary's replicas may not have received them yet, so a second failover
-		// could lose them again.
+		// This server has recently replayed its changes to a new primary. The replicas of that
+		// primary may not have received them yet, so a second failover could lose them again. Keep
+		// all changes for now.
 		return
 	}
 	c.confirmedAt = beat.sent
@@ -177,9 +184,9 @@ func (c *changeLog) expire(beat heartbeat) {
 	}
 }
 
-// foundHeartbeat records which of this server's heartbeats was the last to reach the new primary.
-// clock is the Redis time of that heartbeat. The new primary has all changes that precede the
-// heartbeat, so the next call of toReplay omits them.
+// foundHeartbeat is called after a failover. clock is the Redis time of this server's last
+// heartbeat that the new primary has received. The new primary also has all changes from before
+// that heartbeat, so the next call of toReplay omits them.
 func (c *changeLog) foundHeartbeat(clock int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -197,10 +204,10 @@ func (c *changeLog) toReplay(counter uint64, now int64) []change {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.replayedAt = now
-	// Compute cutoff, the time before which no change needs to be replayed. Replication preserves
-	// order, so if the new primary has received a heartbeat or a grant, it also has every change
-	// that Redis acknowledged before that heartbeat or grant was sent. cutoff is the latest such
-	// send time.
+	// Changes that Redis acknowledged before cutoff need no replay, because the new primary already
+	// has them. That follows from replication preserving order: a primary that has received a
+	// heartbeat or a grant has also received everything before it. cutoff is therefore the send
+	// time of the latest heartbeat or grant that the new primary has.
 	cutoff := c.replicatedUntil
 	shortened := map[holdfast.Token]int64{}
 	c.each(func(change *change) {
@@ -249,8 +256,8 @@ func (c *changeLog) grantedKeys() []string {
 	return keys
 }
 
-// forgetGrants excludes from replay the grants of the given keys that were acknowledged before
-// cutoff.
+// forgetGrants keeps the grants of the given keys from being replayed. It affects only grants that
+// Redis acknowledged before the time cutoff.
 func (c *changeLog) forgetGrants(keys map[string]bool, cutoff int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -283,10 +290,12 @@ func (c *changeLog) withdraw(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// delivered reports whether this server has delivered to a client the grant whose new holds have
-// the given version. Redis normally knows this too, because a server claims each grant in Redis
-// before delivering it. After a failover, however, the new primary may have the grant but not the
-// claim.
+// delivered reports whether this server has delivered a grant to a client. version identifies the
+// grant: it is the version of the holds that the grant created.
+//
+// Normally Redis knows which grants were delivered, because a server claims each grant in Redis
+// before delivering it. After a failover, however, the new primary may have received the grant but
+// not the claim.
 func (c *changeLog) delivered(version string) (found bool) {
 	n, _ := strconv.ParseUint(version, 10, 64)
 	c.mu.Lock()
@@ -312,9 +321,11 @@ func (c *changeLog) each(do func(*change)) {
 }
 
 // recordChanges adds the changes of a script to the change log. The script was sent at sentAt, and
-// its reply has just arrived. recordChanges returns false if this server has started a
-// post-failover replay since sentAt. That replay did not include the changes, so the new primary
-// may lack them.
+// its reply has just arrived.
+//
+// recordChanges returns false if a failover has happened since sentAt, and this server has already
+// started its replay. The script's changes are not part of that replay, so the new primary may lack
+// them.
 func (s *Store) recordChanges(sentAt time.Time, all ...change) bool {
 	return s.changes.add(s.micros(sentAt), s.micros(time.Now()), all...)
 }
@@ -322,9 +333,10 @@ func (s *Store) recordChanges(sentAt time.Time, all ...change) bool {
 // recordOrReplay logs the changes of a script so that they survive the next failover. sentAt is
 // when the script was sent.
 //
-// If a replay has started since then, the reply may have come from the old primary, and the replay
-// did not include the changes. recordOrReplay then replays them itself. If that fails, for example
-// because another owner has acquired one of the keys, it returns an error with an unknown outcome.
+// A failover may also have happened while the script was in flight. The script may then have run on
+// the old primary, and its reply may have arrived too late for this server's replay. In that case
+// recordOrReplay sends the changes to the new primary itself. That can fail, for example if another
+// owner has acquired one of the keys. recordOrReplay then returns an error with an unknown outcome.
 func (s *Store) recordOrReplay(sentAt time.Time, all ...change) error {
 	ctx := s.window().ctx
 	for i := range all {
@@ -340,9 +352,9 @@ func (s *Store) recordOrReplay(sentAt time.Time, all ...change) error {
 		switch {
 		case err != nil:
 			return holdfast.Unknown(err)
-		// The new primary could not apply one of the changes. Report an unknown outcome instead of
-		// a failure, because the change did take effect on the old primary, where another client
-		// may have seen it.
+		// The new primary could not apply one of the changes. But the change did take effect on the
+		// old primary, and another client may have seen it there. The outcome is therefore unknown,
+		// and must not be reported as a plain failure.
 		case reply.lost > 0:
 			return holdfast.Unknown(errRestoring)
 		case reply.state == "open":
@@ -355,12 +367,15 @@ func (s *Store) recordOrReplay(sentAt time.Time, all ...change) error {
 }
 
 // recordGrant adds a grant to the change log, so that it survives a failover; see recordOrReplay.
-// If that fails, recordGrant revokes the grant and returns an error, and the caller must not
+// If that fails, recordGrant revokes the grant and returns an error. The caller must then not
 // deliver the grant.
 //
-// requestedAt is when req was first sent to Redis, and sentAt is when the script that returned the
-// grant was sent. newVersion is the version of the holds that the grant created, or 0 if it created
-// none; claim.lua calls this value "fresh".
+// requestedAt is when req was first sent to Redis. sentAt is when the script that returned the
+// grant was sent.
+//
+// newVersion is the version of the holds that the grant created, which claim.lua calls "fresh". It
+// is 0 if the grant created no holds. It is negative if Redis did not report it (see uncounted),
+// and all holds are then logged as new.
 func (s *Store) recordGrant(req *holdfast.LockRequest, tokens []holdfast.Token, newVersion int64, requestedAt, sentAt time.Time) error {
 	all := make([]change, len(tokens))
 	for i, token := range tokens {
@@ -388,9 +403,9 @@ func changesOf(kind changeKind, uid string, tokens []holdfast.Token, exp time.Du
 	return all
 }
 
-// recordEnds adds to the change log that the given holds have ended. It returns false if a failover
-// has happened since the script that ended them was sent, in which case the holds may still exist
-// on the new primary.
+// recordEnds records in the change log that the given holds have ended. sent is when the script
+// that ended them was sent. recordEnds returns false if a failover has happened since then. The
+// holds may then still exist on the new primary.
 func (s *Store) recordEnds(sent time.Time, holds []history.Ended) bool {
 	var all []change
 	for i := range holds {
@@ -400,9 +415,11 @@ func (s *Store) recordEnds(sent time.Time, holds []history.Ended) bool {
 	return s.recordChanges(sent, all...)
 }
 
-// recordRelease adds to the change log that every hold in req has ended, including holds that had
-// already expired. If a failover has happened since the unlock was sent, the new primary may still
-// have the holds, so recordRelease sends the unlock again.
+// recordRelease records in the change log that every hold in req has ended. That includes holds
+// that had already expired.
+//
+// sent is when the unlock was sent. If a failover has happened since then, the new primary may
+// still have the holds. In that case recordRelease sends the unlock again.
 func (s *Store) recordRelease(sent time.Time, req holdfast.UnlockRequest) error {
 	req.Returned = nil
 	for !s.recordChanges(sent, changesOf(ended, req.UID, req.Tokens, 0, "")...) {
@@ -422,9 +439,10 @@ func (s *Store) recordRevocation(sent time.Time, args []string) bool {
 
 func changeOfRevocation(args []string) change { return change{kind: revoked, revocation: &args} }
 
-// forgetFlushed asks Redis which of the keys in the change log are free, and excludes the grants of
-// those keys from future replays. FLUSHALL ends holds without telling any server, and a replay
-// after a later failover must not bring those holds back.
+// forgetFlushed keeps a replay from bringing back holds that FLUSHALL has removed. FLUSHALL ends
+// holds without telling any server, so their grants stay in the change log. forgetFlushed asks
+// Redis which of the granted keys are now free, and excludes the grants of those keys from future
+// replays.
 func (s *Store) forgetFlushed(ctx context.Context) error {
 	began := s.micros(time.Now())
 	free := map[string]bool{}

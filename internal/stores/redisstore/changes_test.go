@@ -14,7 +14,8 @@ func (c *changeLog) addOne(kind changeKind, key string, version uint64, asked, a
 	return c.add(asked, answered, change{kind: kind, requestedAt: asked, hold: holdfast.Hold{Key: key, Version: version}})
 }
 
-// Redis has the grant of b. So it also has all that was answered before b was asked for, but perhaps not the end of a.
+// The new primary has the grant of b, so it also has every change that was acknowledged before b
+// was requested. The end of a was acknowledged later, and may be missing.
 func TestChangesSinceVersion(t *testing.T) {
 	var c changeLog
 	c.addOne(granted, "old", 1, 10, 20)

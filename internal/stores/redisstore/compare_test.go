@@ -21,8 +21,9 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// TestScriptsMatchTable sends the same random commands to the scripts and to the lock table, and compares answers, grants, events
-// and the whole state. Only versions and queue positions differ. The clock of the scripts moves only when the test moves it.
+// TestScriptsMatchTable sends the same random commands to the scripts and to the lock table. It
+// compares the results, the grants, the events and the whole state. Only versions and queue
+// positions may differ. The scripts use a fake clock that the test controls.
 func TestScriptsMatchTable(t *testing.T) { compare(t, false, false) }
 
 // TestScriptsMatchTableInSmallSteps does the same with scripts whose limits for a single step are two, so that they need many
@@ -52,7 +53,8 @@ func compare(t *testing.T, smallSteps, mixed bool) {
 			source = strings.ReplaceAll(source, "PAGE = 1000", "PAGE = 1")
 			source = strings.ReplaceAll(source, "MANY = 1000", "MANY = 1")
 		}
-		// The table leaves it to the engine to find out that all answers with a hold are lost; the conformance suite tests that.
+		// The scripts detect that all responses for a hold were lost, but the table leaves that to
+		// the engine. Disable the check here; the conformance suite covers it.
 		source = strings.ReplaceAll(source, "if allLost(", "if false and allLost(")
 		return strings.ReplaceAll(source, "call('PUBLISH', KEYS[2],", "call('RPUSH', P .. 'published',")
 	}
@@ -590,7 +592,7 @@ func (p *pair) extend() {
 			left = here
 		}
 	}
-	if got.Exp > left || got.Exp < left-time.Second { // the answer may have been slow
+	if got.Exp > left || got.Exp < left-time.Second { // the reply may have been slow
 		p.t.Fatalf("%s extends %v: the remaining time is %v, the table says %v", uid, tokens, got.Exp, left)
 	}
 	p.compareEvents(out.Events)
@@ -679,7 +681,7 @@ func (p *pair) leave() {
 		if status(reply) != want {
 			p.t.Fatalf("leave %d: got %v, want %s", position, reply, want)
 		}
-		if reason != "gone" { // otherwise the answer has no blockers
+		if reason != "gone" { // the reply to "gone" lists no blockers
 			p.compareBlockers(out.Blockers, reply[1:])
 		}
 	case reason == "look" && status(reply) != statusWaiting, reason == "gone" && status(reply) != statusGone:

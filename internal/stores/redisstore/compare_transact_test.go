@@ -25,7 +25,7 @@ func (p *pair) transact() {
 		if holds := p.table.Key(key).Holds; len(holds) > 0 && p.draw("as free", 12) > 0 {
 			h := holds[p.draw("hold", len(holds))]
 			if p.versions[h.Version] == 0 {
-				continue // no answer has had this version yet
+				continue // no reply has contained this version yet
 			}
 			u.UID, u.Token.Version, u.Note = h.UID, h.Version, h.Note
 			u.Release = p.draw("release", 3) == 0

@@ -54,7 +54,8 @@ func put(t testing.TB, s *Store, uid, want string, keys ...holdfast.Ask) {
 	}
 }
 
-// A refusal names some blockers. For that, the script must not read all holds of a key.
+// A rejection lists a few of the blocking holds. The script must find them without reading all
+// holds of the key.
 func TestRefusalReadsFewOfManyHolds(t *testing.T) {
 	s, work := counting(t, "decodeHold(name, uid, record, from)")
 	shared := holdfast.Ask{Key: "k", Mode: holdfast.Shared, Limit: crowd}

@@ -23,7 +23,8 @@ import (
 // Its queue position or grant is then reserved for Options.GracePeriod before it is removed or
 // revoked.
 
-// addTask adds one to s.tasks and returns true, unless the store is stopping.
+// addTask registers a task that Close must wait for. If the store is stopping, addTask registers
+// nothing and returns false.
 func (s *Store) addTask() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,8 +35,8 @@ func (s *Store) addTask() bool {
 	return true
 }
 
-// afterGracePeriod calls f in the background after Options.GracePeriod. If the store stops before
-// then, f is called immediately. Its argument reports whether the store has stopped.
+// afterGracePeriod calls f(false) in the background after Options.GracePeriod. If the store stops
+// earlier, it calls f(true) at that moment instead.
 func (s *Store) afterGracePeriod(f func(closed bool)) {
 	if !s.addTask() {
 		f(true)
@@ -46,9 +47,9 @@ func (s *Store) afterGracePeriod(f func(closed bool)) {
 		select {
 		case <-s.after(s.options.GracePeriod):
 			f(false)
-			// Check for expired holds now. If f has revoked an upgrade from shared to exclusive,
-			// the owner's earlier shared hold has been restored, and that hold may expire before
-			// the next heartbeat.
+			// f may have revoked an upgrade from shared to exclusive, which gives the owner its
+			// shared hold back. That hold may expire before the next heartbeat, so run a round of
+			// maintenance now to learn its expiry.
 			s.expiresIn(0)
 		case <-s.closing:
 			f(true)
@@ -136,9 +137,13 @@ func revocation(uid, asks string, reply []rueidis.RedisMessage) []string {
 	return args
 }
 
-// uncounted is the value that claim.lua returns in place of the version of the new holds when a
-// grant must not be revoked. That is the case if other servers also deliver the grant and Redis has
-// not counted those responses, because the owner may have received one of them.
+// uncounted marks a grant that must not be revoked. claim.lua returns this value instead of the
+// version of the new holds.
+//
+// An owner can wait for the same grant at several servers, and each of them sends a response. Redis
+// normally counts these responses, and ends the hold only when all of them have been revoked. If
+// Redis has not counted them, revoking one could end a hold that the owner has received from
+// another server.
 const uncounted = "-1"
 
 // setGrant stores a claimed grant in w. sentAt is when the claim was sent, and the clients argument
@@ -164,11 +169,12 @@ func (q *waiters) setGrant(w *waiter, reply []rueidis.RedisMessage, sentAt time.
 	}
 }
 
-// revokeInBackground revokes the grant of w on behalf of a request that was counted as a recipient
-// of the grant but will not deliver it.
+// revokeInBackground revokes the grant of w on behalf of one request. That request was counted as a
+// recipient of the grant, but will not deliver the grant to its client.
 //
-// It may be called only during lockWaiting. lockWaiting is itself registered in Store.tasks, so
-// Close cannot finish waiting for the tasks before the revocation has been added to them.
+// revokeInBackground may be called only while lockWaiting is running. It adds a task to
+// Store.tasks, which is safe only as long as Close cannot finish waiting for that group.
+// lockWaiting guarantees this, because it is one of the tasks itself.
 func (q *waiters) revokeInBackground(w *waiter) {
 	q.store.tasks.Go(func() { _, _ = q.store.revokeGrant(w.uid, w.tokens) })
 }
@@ -188,10 +194,11 @@ func (s *Store) revokeUndelivered(ctx context.Context, args []string) error {
 
 // cancellationError returns the error for a request that left the queue because ctx is done.
 //
-// If the server canceled ctx, and not the client, the error reports an unknown outcome. The client
-// is then still connected and acts on the error, so the error must not claim that the request is
-// gone. It may not be: if the other servers have recently declared this server dead, Redis still
-// reserves the request's queue position or its grant.
+// If the client canceled ctx, the error is simply the cause of the cancellation. If the server
+// canceled ctx, the client is still connected and will act on the error. The error then reports an
+// unknown outcome, because the request may still exist in Redis. That happens if the other servers
+// have recently declared this server dead: Redis then reserves the request's queue position or
+// grant.
 func cancellationError(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	if holdfast.ErrorCode(cause) == holdfast.CodeUnavailable {
@@ -201,8 +208,10 @@ func cancellationError(ctx context.Context) error {
 }
 
 // revoke runs revoke.lua with args to revoke an undelivered grant. If Redis does not reply, revoke
-// returns an error with an unknown outcome and retries in the background. The script is idempotent:
-// it ends only the versions that args name, and only if no other response delivers them.
+// returns an error with an unknown outcome, and retries in the background.
+//
+// Retrying is safe because the script is idempotent. It ends only holds that have the versions in
+// args, and it keeps any hold that another response also delivers.
 func (s *Store) revoke(args []string) (storeapi.RevokeResult, error) {
 	args = append(slices.Clone(args), rand.Text()) // a unique ID, by which Redis recognizes a retry of this revocation
 	sent := time.Now()
@@ -216,8 +225,8 @@ func (s *Store) revoke(args []string) (storeapi.RevokeResult, error) {
 	if status(reply) != "certain" {
 		return storeapi.RevokeUnknown, nil
 	}
-	// The revocation succeeded, but revoke.lua does not report whether the owner still has any of
-	// the holds. Assume that it does, which is the safer result.
+	// The revocation succeeded. The owner may still have some of the holds, for example from an
+	// earlier grant, but revoke.lua does not report that. StillHeld is the safer assumption.
 	return storeapi.StillHeld, nil
 }
 

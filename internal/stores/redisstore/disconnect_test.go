@@ -18,7 +18,7 @@ type claiming struct {
 	waiter     *waiter
 	disconnect context.CancelCauseFunc
 	answer     chan error
-	repeated   chan error // answers to the same request, sent again
+	repeated   chan error // results of the retries of the same request
 }
 
 var errDisconnected = errors.New("the client has disconnected")
@@ -51,7 +51,7 @@ func startClaim(t *testing.T, more int, before func(*Store)) *claiming {
 		defer c.s.waiters.mu.Unlock()
 		return c.waiter.requests == 1+more
 	})
-	time.Sleep(time.Duration(more) * 250 * time.Millisecond) // until they have an answer from Redis
+	time.Sleep(time.Duration(more) * 250 * time.Millisecond) // wait until Redis has replied to the retries
 	unlock(t, c.other, "a", a.Tokens[0])
 	redistest.Eventually(t, "b claims its grant", func() bool { return len(c.waiter.claiming) == 1 })
 	return c
@@ -125,8 +125,9 @@ func upgradeUndelivered(t *testing.T, s *Store) (revocationArgs []string) {
 	return revocation("b", "x\x00x", reply)
 }
 
-// The shared hold does not keep the time to live of the upgrade. If others wait for its end, all servers with
-// waiters get a message, and do not have to wait for their next heartbeat.
+// When an upgrade is revoked, the restored shared hold has its own TTL again, not the TTL of the
+// upgrade. If requests are waiting for the hold, Redis tells their servers when it expires. They
+// need not wait for their next heartbeat.
 func TestSharedHoldExpiresAfterRevokedUpgrade(t *testing.T) {
 	t.Parallel()
 	s := openOver(t, redistest.Start(t).URL())

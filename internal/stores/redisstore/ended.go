@@ -15,9 +15,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// argReturnRecords is the optional argument that makes the unlock and batch scripts return the
-// records of the holds that they release. The history needs a record only if the hold was granted
-// by another server or before this one started.
+// argReturnRecords is an optional argument of the unlock and batch scripts. It makes them return
+// the stored record of each hold that they release. The history needs these records for holds that
+// this server does not know: those granted by another server, or before this server started.
 const argReturnRecords = "tell"
 
 // fastReply is the reply of lock_fast.lua or unlock_fast.lua.
@@ -75,8 +75,9 @@ func readRecord(key, record string, now int64) (*table.HistoryRecord, bool) {
 	if numbers[32]%2 == 1 {
 		p.Mode = holdfast.Shared
 	}
-	// If the hold was upgraded from shared to exclusive, the stored start time is still that of the
-	// shared hold. The version is the time of the latest grant in µs, so use it if it is later.
+	// An upgrade from shared to exclusive does not change the stored start time, but it does assign
+	// a new version. A version is the time of its grant in µs, so use the version as the start time
+	// if it is later.
 	p.Since = max(p.Since, int64(p.Version/1000))
 	// Versions can run ahead of the Redis clock, so a start time derived from a version can be in
 	// the future. In that case, use the time of the last renewal instead.
@@ -116,12 +117,11 @@ func (s *Store) readRecords(reply []rueidis.RedisMessage, keyOf func(i int) stri
 	return ended, nil
 }
 
-// followEnds records in the history the holds that end without a call to this server, such as
-// expired ones. It runs until ctx is done, and calls the function subscribed once the subscription
-// is active.
+// followEnds tells the history about holds that end without a call to this server, for example by
+// expiring. It runs until ctx is done. It calls subscribed as soon as it is receiving messages.
 //
-// Redis publishes these ends to all servers; see the function "ending" in lua/head.lua. Scripts
-// from commit 7561f031 or earlier do not publish them.
+// Redis publishes the end of each such hold to all servers; see the function "ending" in
+// lua/head.lua. Scripts from commit 7561f031 or earlier do not publish these messages.
 func (s *Store) followEnds(ctx context.Context, subscribed func()) {
 	if !s.past.Enabled() {
 		subscribed()

@@ -71,8 +71,8 @@ func (s *Store) addWatcher(ctx context.Context) error {
 		w.done.Go(func() {
 			s.conn.Subscribe(run, s.keys[1], func() {
 				w.mu.Lock()
-				// Call raiseFloor before Interrupt. raiseFloor reads the feed's next event ID,
-				// which may be reset when the interrupted feed resumes.
+				// Call raiseFloor before interrupting the feed. raiseFloor needs the feed's next
+				// event ID, and the feed may reset that ID when it resumes.
 				s.raiseFloor()
 				w.mu.Unlock()
 				s.feed.Interrupt()
@@ -101,10 +101,9 @@ func (s *Store) addWatcher(ctx context.Context) error {
 	return err
 }
 
-// startNow adjusts req so that a new watch receives only events that happen from now on. It sets
-// req.After to the ID of the last event that Redis has published, unless req.After is already set.
-// That event may still be on its way to this server, so startNow also waits until Store.feed has
-// received it.
+// startNow makes a new watch skip all past events. If req.After is not set, startNow sets it to the
+// ID of the last event that Redis has published. That event may still be on its way to this server,
+// so startNow also waits until Store.feed has received it.
 func (s *Store) startNow(ctx context.Context, req holdfast.WatchRequest) (holdfast.WatchRequest, error) {
 	now, err := s.tick(ctx, "0")
 	if err != nil {
@@ -154,10 +153,13 @@ func (s *Store) removeWatcher() {
 	s.watch.last = time.Now()
 }
 
-// eventSettings returns the two arguments of tick.lua that control events. linger (WATCHERS) is the
-// time in ms for which Redis should keep publishing events, and floor (FLOOR) is the lowest ID that
-// the next event may have. eventSettings also cancels the subscription to events if there has been
-// no watcher for eventsLinger.
+// eventSettings returns the two arguments of tick.lua that control events:
+//
+//   - linger (WATCHERS) is how many ms Redis should keep publishing events.
+//   - floor (FLOOR) is the lowest ID that the next event may have.
+//
+// If there has been no watcher for eventsLinger, eventSettings also cancels the subscription to
+// events.
 func (s *Store) eventSettings() (linger string, floor uint64) {
 	w := &s.watch
 	w.mu.Lock()
@@ -174,7 +176,8 @@ func (s *Store) eventSettings() (linger string, floor uint64) {
 	return millis(10 * heartbeatPeriod), w.floor
 }
 
-// raiseFloor ensures that no later event reuses an ID that this server's watchers have seen. The
+// raiseFloor raises s.watch.floor above all event IDs that this server's watchers have seen. Each
+// tick sends the floor to Redis, so Redis does not reuse those IDs even if it has lost data. The
 // caller must hold s.watch.mu.
 func (s *Store) raiseFloor() {
 	if w := &s.watch; w.synced {

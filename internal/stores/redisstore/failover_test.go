@@ -88,7 +88,8 @@ func TestPlainURLFindsNewPrimary(t *testing.T) {
 	wantGrant(t, "b is granted", reply) // the subscription has also moved
 }
 
-// A call has its whole timeout, and a late answer does not break the connection that other calls use.
+// While Redis is stalled, a call waits for its whole timeout. A reply that arrives too late does
+// not break the connection, which other calls share.
 func TestRedisStalls(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
@@ -153,8 +154,8 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 	t.Logf("after %v", time.Since(began))
 }
 
-// A replica may have old data, and a server may be connected to one for a moment after a failover. The replica must refuse every
-// call, even if its script writes nothing.
+// After a failover, a server may be connected to a replica for a moment, and the replica's data may
+// be stale. The replica must reject every call, even one whose script writes nothing.
 func TestReplicaIsNotRead(t *testing.T) {
 	primary := redistest.Start(t)
 	s := bare(t, primary, "here")

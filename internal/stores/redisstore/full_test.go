@@ -10,8 +10,9 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// A full Redis must refuse new holds in every script. Owners keep their holds, and the server stays ready: otherwise a load
-// balancer would send it no requests.
+// When Redis is out of memory, every script must reject new holds. Owners keep their existing
+// holds. The server stays ready, because a load balancer would otherwise stop sending it their
+// requests.
 func TestFullRedisRefusesNewHolds(t *testing.T) {
 	for _, watched := range []bool{false, true} {
 		t.Run(fmt.Sprint("watched: ", watched), func(t *testing.T) {

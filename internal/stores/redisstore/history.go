@@ -11,9 +11,10 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// The history is not stored in Redis, because that would add writes to every lock. Instead, each
-// server keeps in memory the locks that its own clients have acquired and released. Current holds
-// are read from Redis, so they include those of all servers.
+// The history is not stored in Redis, because that would add Redis writes to every lock operation.
+// Instead, each server keeps its own history in memory, which covers the locks that its own clients
+// have acquired and released. Current holds are read from Redis, so they include the holds granted
+// by other servers.
 
 // addToHistory records the outcome of a lock request. queuedAt is when the request joined the
 // queue. It is zero if the request was never queued or is still in the queue.
@@ -54,8 +55,8 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	if err != nil {
 		return holdfast.History{}, err
 	}
-	// A request with ByKey set is answered from this server's history alone. The result omits
-	// current holds, because querying Redis for each key would be too slow.
+	// If ByKey is set, the result comes from this server's history alone. It omits current holds,
+	// because querying Redis for each key would be too slow.
 	if req.ByKey {
 		s.past.Sweep()
 		h, err := s.past.ReadByKey(req, visible.Allows, func(string, func(*table.HistoryRecord)) {})

@@ -284,7 +284,8 @@ func TestHistoryOfARevokedUpgrade(t *testing.T) {
 	}
 }
 
-// An owner has asked twice, and one of the two answers is lost.
+// An owner has sent the same request twice, and one of the two responses is lost. The history must
+// not show the hold as ended.
 func TestHistoryOfAGrantThatAnotherAnswerHasDelivered(t *testing.T) {
 	s := openOver(t, redistest.Start(t).URL())
 	lock(t, s, "a", "x", time.Hour)

@@ -36,9 +36,11 @@ func (s *Store) Jobs(ctx context.Context, req holdfast.JobsRequest, visible stor
 	return summary, nil
 }
 
-// scanCurrent returns a function that iterates over the current holds on the keys that start with
-// prefix and are in the scope visible. The function yields the holds on the first maxListedForJobs
-// such keys in Redis, and also every hold that was granted through this server.
+// scanCurrent returns a function that iterates over the current holds of some keys. Those keys
+// start with prefix and are in the scope given by visible. The function combines two sources:
+//
+//   - the holds that were granted through this server, and
+//   - the holds in Redis, but only those of the first maxListedForJobs keys.
 func (s *Store) scanCurrent(ctx context.Context, prefix string, visible storeapi.Scope) (jobs.Scan, error) {
 	var listed []holdfast.PastHold
 	keys := 0
@@ -95,9 +97,11 @@ func (s *Store) annotateRuns(ctx context.Context, page *holdfast.History, visibl
 func (s *Store) JobCounter() *jobs.Counter { return s.past.JobCounter() }
 
 // JobStats returns the metrics of job runs for each key prefix that is configured in
-// [Store.JobCounter]. A successful run leaves behind a lock that records its completion. The first
-// call scans Redis for these locks, so a run from before this server started is known only if its
-// lock still exists at that time.
+// [Store.JobCounter].
+//
+// A successful run leaves behind a lock that records its completion. The first call of JobStats
+// scans Redis for these locks, to learn about runs from before this server started. A run whose
+// lock has already expired by then is missed.
 func (s *Store) JobStats(ctx context.Context) []jobs.Stats {
 	return s.JobCounter().Read(func(prefix string) (jobs.Scan, error) { return s.scanCurrent(ctx, prefix, nil) })
 }

@@ -8,7 +8,7 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// A lock tells when its owner was last heard of, and when it should extend its hold.
+// The state of a lock includes when its owner last renewed it, and when the next renewal is due.
 func TestOwnersAreHeardOf(t *testing.T) {
 	server := redistest.Start(t)
 	s := openQuick(t, server.URL())

@@ -79,7 +79,7 @@ func TestLateUnlockEndsNoNewerLock(t *testing.T) {
 	}
 }
 
-// A lost unlock must take effect when Redis answers again.
+// A lost unlock must take effect once Redis is reachable again.
 func TestLostUnlockIsRepeated(t *testing.T) {
 	t.Parallel()
 	s, other, proxy := behindProxy(t)
@@ -96,7 +96,8 @@ func TestLostUnlockIsRepeated(t *testing.T) {
 	redistest.Eventually(t, "door and key are free", func() bool { return len(holders(t, other, "door"))+len(holders(t, other, "key")) == 0 })
 }
 
-// The answer to a transaction is lost, so its owner does not know of the new hold, which must end. The released key stays free.
+// The reply to a transaction is lost, so the owner never learns of the hold that the transaction
+// created. That hold must end. The key that the transaction released stays free.
 func TestNewHoldOfALostTransactionEnds(t *testing.T) {
 	t.Parallel()
 	s, other, proxy := behindProxy(t)
@@ -116,8 +117,8 @@ func TestNewHoldOfALostTransactionEnds(t *testing.T) {
 	redistest.Eventually(t, "to is free", func() bool { return len(holders(t, other, "to")) == 0 })
 }
 
-// A lock request is delayed in the network. Its client asks again, gets the lock, and unlocks it. Then the first request arrives,
-// and must not be granted.
+// A lock request is delayed in the network. Its client retries, gets the lock, and unlocks it. Then
+// the first request arrives, and must not be granted.
 func TestLateLockRequestIsNotGranted(t *testing.T) {
 	t.Parallel()
 	for name, wait := range map[string]time.Duration{"without a wait": 0, "with a wait": time.Minute} {
@@ -150,8 +151,8 @@ func TestRequestOfDeadServerIsNotGranted(t *testing.T) {
 	}
 }
 
-// Redis stands still for most of the time that calls wait for it. All of them are answered in that time: those that were sent, those
-// that waited to be sent with others, and those that arrived later.
+// Redis stalls for most of the call timeout. All calls must still succeed: those that were already
+// sent, those that were waiting for a batch, and those that arrived later.
 func TestShortStallRefusesNoRequest(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
@@ -223,14 +224,15 @@ func TestClientGivesUpWhileRedisIsSilent(t *testing.T) {
 	}
 }
 
-// Redis grants a request, and its answer is lost. The grant is revoked, unless the owner has asked again.
+// Redis grants a request, but its reply is lost. The grant is revoked. If the owner has retried the
+// request in the meantime, the hold remains.
 func TestGrantWithLostAnswerIsRevoked(t *testing.T) {
 	t.Parallel()
 	one, two := holdfast.Keys("x"), holdfast.Keys("x", "y")
 	for name, test := range map[string]struct {
 		keys           []holdfast.Ask
 		batched, again bool
-		waits          bool // the request waits until another owner unlocks, so that the claim gets no answer
+		waits          bool // the request waits for another owner's unlock, so the lost reply is that of the claim
 	}{
 		"one key":             {keys: one},
 		"several keys":        {keys: two},
@@ -302,7 +304,8 @@ func TestGrantWithLostAnswerIsRevoked(t *testing.T) {
 	}
 }
 
-// An owner asks again for its hold, and the answer is lost. The hold stays until its first answer is given up, too.
+// An owner requests a hold that it already has, and the second reply is lost. The hold remains
+// until the first grant is revoked too.
 func TestLostSecondAnswerKeepsNoHold(t *testing.T) {
 	t.Parallel()
 	s, other, proxy := behindProxy(t)

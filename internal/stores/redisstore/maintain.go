@@ -97,9 +97,13 @@ func (s *Store) setUnavailable(err error) {
 	}
 }
 
-// tickAll connects if necessary, advances the lease clock, starts a new term if the Redis process
-// has changed, and runs tick until no work is due. All of this works even if Redis is out of
-// memory, in which case errFull is Redis's out-of-memory error.
+// tickAll does one round of maintenance in Redis:
+//
+//  1. It connects, if necessary.
+//  2. It advances the lease clock, and starts a new term if the Redis process has changed.
+//  3. It calls tick until no more work is due.
+//
+// These steps succeed even if Redis is out of memory. errFull is then Redis's out-of-memory error.
 func (s *Store) tickAll(ctx context.Context) (errFull, err error) {
 	age := "0"
 	if now := time.Now(); now.Sub(s.agedAt) >= heartbeatPeriod {
@@ -120,8 +124,8 @@ func (s *Store) tickAll(ctx context.Context) (errFull, err error) {
 		s.readName(ctx)
 	}
 	for {
-		// Reset nextExpiry before the script runs. Resetting it afterwards would discard any expiry
-		// that a concurrent call of expiresIn reports while the script is running.
+		// Reset nextExpiry before running the script, not after. While the script runs, another
+		// goroutine may call expiresIn, and a later reset would discard that expiry.
 		s.nextExpiry.Store(math.MaxInt64)
 		now, err := s.tick(ctx, age)
 		if err != nil {
@@ -207,8 +211,9 @@ func (s *Store) removeHeartbeat() {
 	}
 }
 
-// expiresIn schedules the next round of maintenance for at most ms milliseconds from now, typically
-// because a hold expires then. It ignores negative values.
+// expiresIn ensures that the next round of maintenance starts within ms milliseconds. Callers
+// typically pass the time until a hold expires, or 0 to request a round immediately. A negative
+// value is ignored.
 func (s *Store) expiresIn(ms int64) {
 	if ms < 0 {
 		return

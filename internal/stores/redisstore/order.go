@@ -8,13 +8,15 @@ import (
 	"holdfast/internal/locks/latch"
 )
 
-// Redis runs scripts in order of arrival, but a server uses several connections and delays some
-// scripts for batching. An unlock whose client has disconnected could therefore reach Redis after
-// the same owner's next lock request, and end the new hold.
+// Redis runs scripts in order of arrival, but a server does not send them in order. It uses several
+// connections, and delays some scripts for batching. Suppose that an owner sends an unlock,
+// disconnects, and then locks the same key again. The unlock could reach Redis second, and would
+// end the new hold.
 //
-// To prevent that, a call that can end or shorten holds acquires a latch on them. The latch is
-// released when Redis has replied or the script's window has closed (callwindow.go), even if the
-// client disconnects earlier. Later calls by the same owner for the same keys wait for the latch.
+// To prevent that, a call that can end or shorten holds first acquires a latch (an in-memory lock)
+// on them. Later calls by the same owner for the same keys wait for the latch. The call releases
+// the latch when Redis has replied or the script's window has closed (callwindow.go). It does not
+// release the latch early if the client disconnects.
 
 // Sequence implements [storeapi.Store].
 func (s *Store) Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func()) {
@@ -27,10 +29,11 @@ func (s *Store) Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Toke
 	return guard.Attach, guard.Release
 }
 
-// acquireLatch queues a call for the latch that orders the calls on the given holds, and returns
-// the call's guard. mayEnd says whether the call can end the holds. A call that cannot end them
-// needs the latch only if an earlier call holds it or is waiting for it. If the call does not need
-// the latch, acquireLatch returns nil.
+// acquireLatch puts a call in the queue for the latch of the given holds, and returns the call's
+// guard. It returns nil if the call does not need the latch.
+//
+// mayEnd says whether the call can end the holds. If it can, the call always needs the latch. Any
+// other call needs the latch only if an earlier call is holding the latch or waiting for it.
 func (s *Store) acquireLatch(mayEnd bool, holds latch.NamesFunc) *latch.Guard {
 	if !mayEnd && !s.latches.AnyInUse() {
 		return nil

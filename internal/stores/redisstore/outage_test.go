@@ -203,8 +203,9 @@ func TestUnlockInBatchInFullRedis(t *testing.T) {
 	}
 }
 
-// If Redis no longer has a waiter, it may have been granted, and the hold may have expired. If the repeated request is refused,
-// the answer must not say that the request had no effect.
+// A waiter can disappear from Redis because it was granted and the hold has expired. The server
+// then resends the request. If Redis rejects the resent request, the error must not claim that the
+// request had no effect.
 func TestOutcomeIsUnknownAfterWait(t *testing.T) {
 	t.Parallel()
 	for name, wait := range map[string]time.Duration{"in time": time.Minute, "too late": 3 * time.Second} {
@@ -240,7 +241,8 @@ func TestOutcomeIsUnknownAfterWait(t *testing.T) {
 	}
 }
 
-// The clock of Redis may be set back, or be behind after a failover. Durations must not become negative.
+// The Redis clock can jump backward, either because it is set or after a failover. Durations must
+// not become negative.
 func TestClockSetBack(t *testing.T) {
 	server := redistest.Start(t)
 	s := bare(t, server, "here")
@@ -269,7 +271,8 @@ func TestVersionsContinueAfterMove(t *testing.T) {
 	}
 }
 
-// A server that was disconnected from Redis must not answer a grant that has expired in the meantime.
+// A grant expires while its server is disconnected from Redis. After reconnecting, the server must
+// not deliver that grant.
 func TestExpiredGrantIsNotClaimed(t *testing.T) {
 	server := redistest.Start(t)
 	s, other := bare(t, server, "cut"), bare(t, server, "other")
@@ -356,8 +359,8 @@ func TestEventsLostInFailover(t *testing.T) {
 	}
 }
 
-// While Redis hangs, each of very many requests must get its answer in time, and a request that was not sent by then must not be
-// sent later.
+// While Redis hangs, thousands of requests must all fail promptly. A request that fails without
+// having been sent must not be sent later.
 func TestManyRequestsWhileRedisHangs(t *testing.T) {
 	server := redistest.Start(t)
 	s := openQuick(t, server.URL())
@@ -413,7 +416,7 @@ func TestCallsDuringClose(t *testing.T) {
 	}
 }
 
-// If the connection is closed before the answer to a request, the outcome is unknown.
+// If the connection is closed while a request is waiting for its reply, the outcome is unknown.
 func TestCloseDuringRequest(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)

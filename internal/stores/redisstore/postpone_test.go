@@ -177,7 +177,8 @@ func TestRestartWhileHoldsArePostponed(t *testing.T) {
 	}
 }
 
-// An owner has asked three times, and all of the answers are withdrawn after a restart of Redis.
+// An owner has sent the same request three times. After a restart of Redis, all three grants are
+// revoked. The hold must end with the last revocation.
 func TestPostponedHoldEndsWithItsLastAnswer(t *testing.T) {
 	server := redistest.Start(t)
 	s := bare(t, server, "before")

@@ -141,8 +141,9 @@ func (s *Store) page(ctx context.Context, req holdfast.ListRequest) (holdfast.Pa
 			if err != nil {
 				return holdfast.Page{}, err
 			}
-			// A key can take several scripts to read, and its state may change between them. Skip
-			// the key if it has become free, or if req.UID no longer holds it or waits for it.
+			// Reading a key can take several scripts, and the key may change between them. Skip a
+			// key that has become free. Also skip a key that req.UID has stopped holding or waiting
+			// for.
 			free := len(lock.Holders)+len(lock.Waiters) == 0
 			ownerLeft := busyOwner && lock.QueueLength == 0 && !involves(lock, req.UID)
 			if !free && !ownerLeft {
@@ -180,9 +181,11 @@ func (s *Store) awaitedKeys(ctx context.Context, uid, prefix string) ([]string, 
 	return slices.Compact(keys), nil
 }
 
-// appendAwaited appends to args the next keys that list.lua should read. These are at most limit of
-// the given keys, which must be sorted, starting with the first key after cursor. They are preceded
-// by the script's REST argument, which is "1" if more keys remain and "0" otherwise.
+// appendAwaited appends to args the next batch of keys for list.lua to read. keys must be sorted.
+// The batch starts at the first key after cursor, and has at most limit keys.
+//
+// Before the batch, appendAwaited appends the script's REST argument. It is "1" if more keys follow
+// the batch, and "0" otherwise.
 func appendAwaited(args, keys []string, cursor string, limit int) []string {
 	first, found := slices.BinarySearch(keys, cursor)
 	if found {
@@ -265,9 +268,9 @@ func addHolders(lock *holdfast.Lock, held *fields) {
 			Exp: held.millis(), Held: held.millis(), Note: held.text(), Heard: held.millis(),
 		}
 		exp := held.millis()
-		// Due is the time until the owner's next renewal, which is expected a third of the TTL
-		// after the last one. Zero would mean "unknown", so a renewal that is due right now is
-		// reported as 1 ms overdue.
+		// Due is the time until the owner's next renewal. Owners are expected to renew each time a
+		// third of the TTL has passed. A Due of zero means "unknown", so a renewal that is due
+		// right now is reported as 1 ms overdue.
 		h.Due = cmp.Or((exp/3 - h.Heard).Truncate(time.Millisecond), -time.Millisecond)
 		lock.Holders = append(lock.Holders, h)
 	}

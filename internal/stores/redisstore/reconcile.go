@@ -17,8 +17,12 @@ func (s *Store) reconcileSoon() {
 }
 
 // reconcile repairs differences between this server's waiters and its queue positions in Redis.
-// They can diverge when a wake-up message is lost, when Redis loses its data, when other servers
-// declare this one dead, or when the reply to a queued request is lost.
+// Differences arise in these cases:
+//
+//   - A wake-up message is lost.
+//   - Redis loses its data.
+//   - The other servers declare this server dead.
+//   - Redis queues a request, but its reply is lost.
 func (q *waiters) reconcile(ctx context.Context) {
 	orphans, missing, ok := q.compare(ctx)
 	// Wake the waiters that Redis has lost. Each one tries to claim its grant, learns that it is no
@@ -51,7 +55,8 @@ func (q *waiters) reconcile(ctx context.Context) {
 	}
 }
 
-// orphan is a queue position that Redis assigns to this server, but that has no local waiter.
+// orphan is a queue position that Redis lists for this server, although no request here waits for
+// it.
 type orphan struct {
 	ticket, position string
 	claimed          bool // this server has delivered the position's grant, but Redis does not know that
@@ -59,8 +64,11 @@ type orphan struct {
 }
 
 // positions lists this server's queue positions in Redis; see lua/positions.lua. The result has
-// three consecutive elements per position: the ticket, the position itself, and the version of the
-// holds that its grant created, which is empty if it has not been granted.
+// three consecutive elements per position:
+//
+//  1. the ticket,
+//  2. the position itself, and
+//  3. the version of the holds that the grant created, or "" if there is no grant yet.
 func (q *waiters) positions(ctx context.Context) (all []rueidis.RedisMessage, err error) {
 	for cursor := "0"; ; {
 		reply, err := q.store.run(ctx, q.store.scripts.positions, q.store.id, cursor)
@@ -77,12 +85,12 @@ func (q *waiters) positions(ctx context.Context) (all []rueidis.RedisMessage, er
 }
 
 // compare finds the differences between this server's waiters and its queue positions in Redis.
-// found lists the positions that have no local waiter, and missing contains copies of the waiters
-// that Redis does not have. compare also wakes the waiters that Redis has granted, in case their
-// wake-up message was lost.
+// found lists the positions that only Redis has. missing contains copies of the waiters that only
+// this server has. compare also wakes each waiter that Redis has granted, in case the wake-up
+// message was lost.
 //
-// ok is false if Redis did not reply. It is also false if the store has stopped, because a stopped
-// store must leave its positions in Redis for clients that reconnect.
+// ok is false if Redis did not reply, or if the store has stopped. A stopped store must not clean
+// up its positions, because their clients may reconnect to another server.
 func (q *waiters) compare(ctx context.Context) (found []orphan, missing []waiter, ok bool) {
 	q.mu.Lock()
 	if q.store.stopping() {

@@ -8,9 +8,11 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// replySlots is a pool of the hash fields in which Redis saves the replies of scripts that can
-// grant holds; see lua/keep.lua. A slot serves one script at a time, so the pool grows to about the
-// number of scripts in flight.
+// replySlots is a pool of replySlot values. Each script that can grant holds saves a copy of its
+// reply in a slot; see lua/keep.lua. If the reply is lost, the server fetches the copy and revokes
+// the grants.
+//
+// A slot serves one script at a time, so the pool grows to about the number of scripts in flight.
 type replySlots struct {
 	mu     sync.Mutex
 	free   []*replySlot
@@ -18,9 +20,10 @@ type replySlots struct {
 	newest int64 // the highest version seen in any reply
 }
 
-// replySlot is a field of a Redis hash in which a script saves a copy of its reply. Fields are
-// reused, so each reply is saved together with the value of calls, which counts the uses of the
-// field. The server can thus tell the reply that it wants from one left by an earlier script.
+// replySlot is a field of a Redis hash in which a script saves a copy of its reply.
+//
+// Slots are reused, so a slot may still contain the reply of an earlier script. To detect that,
+// calls counts the uses of the slot, and each reply is saved together with the current count.
 type replySlot struct {
 	field string
 	calls int
@@ -49,9 +52,8 @@ func (p *replySlots) put(free *replySlot, reply rueidis.RedisMessage) {
 	p.free = append(p.free, free)
 }
 
-// noteVersion raises p.newest, the highest version that this server has seen, to version. It is
-// needed only for replies that were not saved in a slot, because put records the versions of the
-// others.
+// noteVersion records a version that this server has seen, by raising p.newest if necessary. Call
+// it for scripts that do not use a slot. For scripts that do, put records the versions.
 func (p *replySlots) noteVersion(version int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,8 +66,8 @@ func (p *replySlots) newestVersion() int64 {
 	return p.newest
 }
 
-// newestVersion returns the highest version in a reply that contains a grant. Versions are larger
-// than all other numbers in such a reply.
+// newestVersion returns the highest version in a reply that contains a grant. It simply picks the
+// largest integer, because versions are larger than all other numbers in such a reply.
 func newestVersion(reply rueidis.RedisMessage) (newest int64) {
 	if reply.IsInt64() {
 		newest, _ = reply.AsInt64()
@@ -93,10 +95,12 @@ func (s *Store) runSavingReply(ctx context.Context, w *window, script *script, a
 	return reply, nil, err
 }
 
-// revokeLost revokes the grants of a script whose reply never reached this server. As soon as Redis
-// is reachable, it fetches the copy of the reply that Redis saved in slot. It passes the copy to
-// the revocations function, which must return the arguments of revoke.lua for each grant in it. If
-// slot is nil, revokeLost does nothing.
+// revokeLost revokes the grants of a script whose reply never reached this server. It does nothing
+// if slot is nil.
+//
+// The work happens in the background. As soon as Redis is reachable, revokeLost fetches the copy of
+// the reply from slot and passes it to revocations. That function must return the arguments of
+// revoke.lua for each grant in the reply.
 func (s *Store) revokeLost(slot *replySlot, revocations func(reply rueidis.RedisMessage) [][]string) {
 	if slot == nil {
 		return

@@ -142,7 +142,7 @@ func TestClientFindsReservedPosition(t *testing.T) {
 	}
 }
 
-// After a refusal, the earlier request must not be granted.
+// If a retry is rejected, the reserved position of the earlier request must not be granted later.
 func TestRefusalEndsReservation(t *testing.T) {
 	r := reserved(t)
 	if _, err := r.repeat(); holdfast.ErrorCode(err) != holdfast.CodeLocked {

@@ -11,19 +11,20 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// After a failover, the new primary may lack the most recent changes, so each server replays its
-// own changes before any other script runs (see term.go). To give the servers time for that, Redis
-// grants nothing during a fixed pause after the failover, and extends the pause for as long as some
-// server is making progress with its replay. It waits only briefly for a server that does not
-// respond (lua/term.lua). When the pause is over, each server asks Redis to grant those of its
-// waiting requests that are no longer blocked.
+// After a failover, the new primary may lack the most recent changes. Each server therefore replays
+// its own changes before any other script runs (see term.go).
+//
+// To give the servers time, Redis grants nothing during a fixed pause after the failover. It
+// extends the pause while any server is making progress with its replay, but it waits only briefly
+// for a server that is silent (lua/term.lua). After the pause, each server asks Redis to check its
+// waiting requests again, and to grant the ones that are no longer blocked.
 
 // restoration is the state of the transition from one term to the next. Only maintain uses it.
 type restoration struct {
 	next      *term           // the latest term into which this server has replayed its changes
 	pastTerms map[string]bool // names of earlier terms
 	lost      []change
-	reached   int64 // the time that the lease clock had reached before the failover (estimated, in µs)
+	reached   int64 // estimated time of the lease clock when its script was replaced, in µs
 	late      bool  // Redis resumed granting locks before this server finished its replay
 	evaluate  bool  // reconcile still has to call waiters.evaluate for the new term
 
@@ -33,18 +34,19 @@ type restoration struct {
 	replayed  int    // how many of the changes in r.lost Redis has received
 	tooLate   int64  // how many of the replayed changes arrived too late for Redis to apply them
 
-	// missedRedis is set once this server has found Redis unavailable. From then on, an empty Redis
-	// does not imply a new installation: Redis may have restarted, and other servers may be about
-	// to replay their changes.
+	// missedRedis is set once this server has found Redis unavailable. Until then, the server takes
+	// an empty Redis to be a new installation. After an outage, Redis may instead be empty because
+	// it has restarted, and other servers may be about to replay their changes.
 	missedRedis bool
 }
 
 // replayBatch is the number of changes or waiters sent in one script call.
 const replayBatch = 100
 
-// openTerm confirms that the Redis process of the current term is still the primary. If it is not,
-// openTerm replays this server's changes, and starts the next term once all servers have replayed
-// theirs.
+// openTerm ensures that a term is open, so that calls can run. Usually it only confirms that the
+// Redis process of the current term is still the primary. After a failover or a restart, it replays
+// this server's changes. It then starts the next term as soon as all servers have finished their
+// replays.
 func (s *Store) openTerm(ctx context.Context) error {
 	for began := time.Now(); time.Since(began) < heartbeatPeriod; {
 		sent := time.Now()
@@ -76,8 +78,8 @@ func (s *Store) openTerm(ctx context.Context) error {
 }
 
 // restore replays to Redis the changes that a failover may have lost. name is the name of the new
-// term. open reports whether Redis has stopped waiting for the replays of all servers, and so
-// grants locks again.
+// term. open reports whether Redis grants locks again. It is false while Redis is still waiting for
+// other servers to replay their changes.
 func (s *Store) restore(ctx context.Context, name string) (open bool, err error) {
 	r, step := &s.restoration, "last"
 	if r.next == nil && !r.missedRedis {
@@ -136,8 +138,8 @@ func (s *Store) replayChanges(ctx context.Context, name string) (done bool, err 
 	return true, nil
 }
 
-// beginTerm makes s.restoration.next the current term, which unblocks all calls. sentAt is when the
-// last heartbeat was sent.
+// beginTerm makes s.restoration.next the current term, which unblocks all calls. sentAt is the send
+// time of the last check that found the term's Redis process to be the primary.
 func (s *Store) beginTerm(sentAt time.Time) {
 	r := &s.restoration
 	r.next.confirmed.Store(s.micros(sentAt))
@@ -149,9 +151,9 @@ func (s *Store) beginTerm(sentAt time.Time) {
 		switch c := &r.lost[i]; {
 		case c.kind == revoked:
 			s.retryRevoke(*c.revocation)
-		// The change ended a hold, but Redis had already resumed granting locks when it was
-		// replayed. The owner may have requested the hold again in the meantime, so use
-		// retryUnlock, which releases the hold only if the owner has not.
+		// This change ended a hold, but its replay came too late: Redis was already granting locks
+		// again. The owner may have requested the same hold in the meantime. retryUnlock checks for
+		// that, and releases the hold only if there was no such request.
 		case c.kind == ended && r.late:
 			token := holdfast.Token{Key: c.hold.Key, Version: c.hold.Version}
 			s.retryUnlock(holdfast.UnlockRequest{UID: c.hold.UID, Tokens: []holdfast.Token{token}}, s.start.Add(time.Duration(c.requestedAt)*time.Microsecond), false)
@@ -169,9 +171,9 @@ type termState struct {
 	heartbeat int64 // time of this server's latest heartbeat in Redis; set only by step "first"
 }
 
-// runTerm calls lua/term.lua, which replays the given changes into the term called name. step says
-// how far this server's replay has progressed, such as "first" or "last"; the script lists the
-// values.
+// runTerm calls lua/term.lua to replay the given changes into the term called name. step tells the
+// script how far this server's replay has progressed. The script documents the values, which
+// include "first" and "last".
 func (s *Store) runTerm(ctx context.Context, name, step string, changes []change) (termState, error) {
 	reached, previous := int64(0), ""
 	if step == "first" {
@@ -225,9 +227,9 @@ func (q *waiters) restore(ctx context.Context, term string) error {
 	return nil
 }
 
-// evaluate asks Redis to grant those of this server's waiting requests that are no longer blocked.
-// It is called after a failover. Without it, such a request would keep waiting until the next
-// change to one of its keys.
+// evaluate asks Redis to check this server's waiting requests again, and to grant the ones that are
+// no longer blocked. It is called after a failover. Without this check, an unblocked request would
+// keep waiting until the next change to one of its keys.
 func (q *waiters) evaluate(ctx context.Context) error {
 	var positions []string
 	q.mu.Lock()

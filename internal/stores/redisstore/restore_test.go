@@ -228,7 +228,8 @@ func TestExpiredHoldDoesNotReturn(t *testing.T) {
 	wantHeld(t, s, "long")
 }
 
-// The answer with a grant was lost, and the owner has asked again at another server. After a failover, only that one knows the hold.
+// The reply that contains a grant is lost, and the owner retries at a second server. After a
+// failover, only the second server knows the hold, and it must restore the hold.
 func TestHoldSurvivesWithoutItsFirstAnswer(t *testing.T) {
 	t.Parallel()
 	primary := redistest.Start(t)
@@ -276,7 +277,8 @@ func TestLateServerCountsLostLocks(t *testing.T) {
 	}
 }
 
-// Two servers have answered the same request. One of the answers was lost, and its server repeats the revocation after a failover.
+// Two servers have granted the same request. One response was lost, and its server replays the
+// revocation after a failover. The hold must remain, because the other response was delivered.
 func TestDeliveredHoldIsNotRevokedAfterFailover(t *testing.T) {
 	t.Parallel()
 	primary := redistest.Start(t)
@@ -294,7 +296,8 @@ func TestDeliveredHoldIsNotRevokedAfterFailover(t *testing.T) {
 	wantHeld(t, s, "k")
 }
 
-// Clients give up around a failover: a hold stays as long as one of its answers was delivered, and no longer.
+// Clients give up their grants before and after a failover. A hold must remain exactly as long as
+// some client still has a grant for it.
 func TestGivenUpHoldsEndAfterFailover(t *testing.T) {
 	t.Parallel()
 	primary := redistest.Start(t)
@@ -327,7 +330,8 @@ func TestGivenUpHoldsEndAfterFailover(t *testing.T) {
 	}
 }
 
-// A server repeats an answer to a request that was sent before a failover. But the new Redis has granted it, and has counted the answer.
+// A request is sent before a failover, but runs on the new primary, which counts its response. The
+// server cannot know that, and replays the grant. Redis must not count the response a second time.
 func TestAnswerOfThisTermIsNotCountedTwice(t *testing.T) {
 	t.Parallel()
 	s := openOver(t, redistest.Start(t).URL())

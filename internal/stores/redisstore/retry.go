@@ -10,17 +10,17 @@ import (
 // has since requested again.
 
 const (
-	// maxRetryAge is how long a task is retried. Redis keeps its copies of script replies for
-	// equally long (see tick.lua), because a task may need such a copy to revoke a grant whose
-	// reply was lost.
+	// maxRetryAge is how long a task is retried. A task that revokes a grant after a lost reply
+	// needs the copy of that reply in Redis. Redis therefore keeps these copies for the same time;
+	// see tick.lua.
 	maxRetryAge = 10 * time.Minute
 
 	// retryInterval is the delay before each attempt of a task, including the first.
 	retryInterval = 250 * time.Millisecond
 
 	// maxRetryTasks limits the number of unfinished tasks. At the limit, new tasks are dropped and
-	// old ones are kept. The old ones matter more: in an outage, only the earliest scripts are
-	// likely to have reached Redis and to have left something to clean up.
+	// old ones are kept. In an outage, usually only the earliest scripts reach Redis, so the oldest
+	// tasks are the most likely to have something to clean up.
 	maxRetryTasks = 10_000
 )
 
@@ -62,8 +62,9 @@ func (s *Store) retryInBackground(run func() error) {
 
 // runRetries is the worker of s.retries. It returns when the queue is empty.
 //
-// Once the store has stopped, each task gets one last attempt without delay. The first failure
-// discards the remaining tasks, because they would fail too and Close would wait for each timeout.
+// Once the store has stopped, each task gets one last attempt without delay. If one of these
+// attempts fails, runRetries discards the remaining tasks. They would fail too, and Close would
+// have to wait for each of them to time out.
 func (s *Store) runRetries() {
 	defer s.tasks.Done()
 	for more := true; more; {
@@ -90,12 +91,12 @@ func (q *retryQueue) front() retryTask {
 	return q.tasks[0]
 }
 
-// finishAttempt handles the result err of running the first task in the queue. It removes the task.
-// If the task failed and has not expired, it is appended again, at the back so that it cannot block
-// the other tasks.
+// finishAttempt removes the first task from the queue after an attempt to run it. err is the result
+// of the attempt. A task that failed and has not expired goes to the back of the queue, so that it
+// cannot block the other tasks.
 //
-// more reports whether any tasks remain. If it is false, the worker goroutine must exit, because
-// adding a task to an empty queue starts a new worker.
+// more reports whether any tasks remain. If none do, the worker goroutine must exit, because adding
+// a task to an empty queue starts a new worker.
 func (q *retryQueue) finishAttempt(err error) (more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

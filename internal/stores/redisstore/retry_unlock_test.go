@@ -13,9 +13,10 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// An owner unlocks its shared hold, and gets no answer. It locks the key again, and asks for an upgrade, which it gives up. The
-// server repeats the unlock between these steps. The owner must keep the shared hold only if it has asked for it since the
-// unlock.
+// An owner unlocks its shared hold, and gets no response. It may then lock the key again. Next it
+// requests an upgrade, and gives that upgrade up. Just before the upgrade is revoked, the server
+// retries the unlock. The owner must keep the shared hold only if it locked the key again after the
+// first unlock.
 func TestRepeatedUnlockSparesSharedHoldTakenAgain(t *testing.T) {
 	t.Parallel()
 	for name, again := range map[string]bool{"taken again": true, "not taken again": false} {
@@ -50,8 +51,9 @@ func TestRepeatedUnlockSparesSharedHoldTakenAgain(t *testing.T) {
 	}
 }
 
-// A client has disconnected, and Redis has refused its unlock. The owner locks the keys again at once, so early that the server
-// cannot distinguish the times by its estimate of the clock of Redis.
+// A client has disconnected, and Redis has rejected its unlock. The owner immediately locks the
+// keys again. The server's estimate of the Redis clock is too coarse to tell which request came
+// first. The retry of the unlock must still leave the holds alone.
 func TestRepeatedUnlockSparesHoldsTakenAgainAtOnce(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
@@ -64,7 +66,7 @@ func TestRepeatedUnlockSparesHoldsTakenAgainAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.clock.mu.Lock()
-	s.clock.high += 10 * time.Second.Microseconds() // the estimate is this inexact after a slow answer
+	s.clock.high += 10 * time.Second.Microseconds() // a slow reply makes the estimate this inexact
 	s.clock.mu.Unlock()
 	server.Do("SET", "{holdfast}:loading", "1")
 	if _, err := s.Unlock(&leaving{Context: t.Context()}, holdfast.UnlockRequest{UID: "me", Tokens: grant.Tokens}); err == nil || outcomeUnknown(err) {

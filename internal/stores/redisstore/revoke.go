@@ -18,14 +18,16 @@ func (s *Store) Revoke(_ context.Context, uid string, tokens []holdfast.Token) (
 	return s.revokeGrant(uid, tokens)
 }
 
-// newHoldsOnly restricts a revocation to the holds that the revoked grant created, so that it can
-// be replayed on a new primary. args and the result are arguments of revoke.lua, and counter is the
-// new primary's version counter. The result is nil if the grant created no holds, or if the new
-// primary never received the grant.
+// newHoldsOnly prepares a revocation for replay on a new primary. args and the result are arguments
+// of revoke.lua, and counter is the new primary's version counter.
 //
-// A grant can also include holds that the owner already had, and those must be left alone. For each
-// hold, Redis counts the responses that deliver it, and a revocation decrements that count. The new
-// primary may never have counted the revoked response, so its count would become too low.
+// A grant can contain both new holds and holds that the owner already had. The result revokes only
+// the new holds. It is nil if there are none, or if the new primary never received the grant.
+//
+// The older holds must be left alone because of how revocation works. Redis counts the responses
+// that deliver each hold, and a revocation decrements that count. The new primary may never have
+// counted the revoked response. The count would then become too low, and could end a hold that is
+// in use.
 func newHoldsOnly(args []string, counter uint64) []string {
 	fresh, _ := strconv.ParseUint(args[3], 10, 64)
 	if fresh == 0 || fresh > counter {
@@ -42,8 +44,8 @@ func newHoldsOnly(args []string, counter uint64) []string {
 	return args
 }
 
-// revokeGrant ends the holds that a grant of tokens created, unless another response delivers them
-// too.
+// revokeGrant revokes one response that granted tokens to uid. It ends the holds that the grant
+// created, but keeps any hold that another response also delivers.
 func (s *Store) revokeGrant(uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	info := s.grantInfos.withdraw(uid, tokens)
 	switch {
@@ -62,22 +64,27 @@ func (s *Store) revokeGrant(uid string, tokens []holdfast.Token) (storeapi.Revok
 		versions[i] = strconv.FormatUint(token.Version, 10)
 		newest = max(newest, token.Version)
 	}
-	// revoke.lua needs the version of the holds that the grant created. If there are any, they have
-	// the highest version among the tokens. If there are none, passing that version is still safe:
-	// Redis tracks which holds have been requested again or renewed, and so recognizes a hold that
-	// the owner already had.
+	// revoke.lua needs the version of the holds that the grant created, so pass the highest version
+	// among the tokens. If the grant created any holds, they have that version.
+	//
+	// If the grant created none, the version belongs to a hold that the owner already had. That is
+	// still safe. Redis tracks which holds have been requested again or renewed, so it does not
+	// mistake that hold for a new one.
 	return s.revoke([]string{uid, encodeAsks(asks), strings.Join(versions, " "), strconv.FormatUint(newest, 10)})
 }
 
 // grantInfos stores what revokeGrant needs to know about a grant besides its tokens. Few grants
 // need an entry.
 //
-// One case is a grant that this server delivers to several clients, which all waited for the same
-// queue position. Redis counts the responses that deliver each hold, but the server claims the
-// grant only once, so Redis counts one response for all these clients. The server counts the
-// additional clients in grantInfo.spare. When clients withdraw, only the last of them decrements
-// the count in Redis. All responses carry the same tokens, so it does not matter which client is
-// last, or whether the owner also received the tokens in another response.
+// One example is a grant for several clients of the same owner that waited at this server for the
+// same queue position. Redis counts the responses that deliver each hold, and ends the hold when
+// all of them have been revoked. But this server claims the grant only once, so Redis counts a
+// single response for all these clients.
+//
+// The server therefore counts the additional clients itself, in grantInfo.spare. A client that
+// withdraws decrements spare, and only the last client decrements the count in Redis. All responses
+// carry the same tokens, so it does not matter which client is last. Nor does it matter whether the
+// owner also received the tokens in another response.
 type grantInfos struct {
 	mu     sync.Mutex
 	grants map[string]grantInfo // by grantID
@@ -85,7 +92,7 @@ type grantInfos struct {
 }
 
 type grantInfo struct {
-	spare     int      // recipients of the grant beyond the one that Redis has counted
+	spare     int      // number of recipients that Redis has not counted; see grantInfos
 	uncounted bool     // the grant must not be revoked; see the constant uncounted
 	upgrade   []string // arguments of revoke.lua if the grant upgraded a hold, otherwise nil
 	at        time.Time
@@ -125,9 +132,9 @@ func (a *grantInfos) add(uid string, tokens []holdfast.Token, info grantInfo) {
 	}
 }
 
-// withdraw records that one recipient of a grant has given it up, by decrementing the grant's spare
-// count if that count is positive. It returns the grant's entry as it was before the decrement, or
-// the zero value if there is no entry.
+// withdraw records that one recipient has given up a grant. It decrements the grant's spare count,
+// if that count is positive. It returns the grant's entry from before the decrement, or the zero
+// value if there is no entry.
 func (a *grantInfos) withdraw(uid string, tokens []holdfast.Token) grantInfo {
 	a.mu.Lock()
 	defer a.mu.Unlock()

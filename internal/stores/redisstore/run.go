@@ -57,9 +57,10 @@ func (s *Store) runAny(ctx context.Context, script *script, args []string) (ruei
 }
 
 // runWithin runs a script that changes holds. The script takes effect only if Redis starts it
-// within the time window w, and runWithin returns when Redis has replied or the window has closed.
-// Canceling ctx does not interrupt the call; it only stops runWithin from resending a script that
-// arrived late.
+// within the time window w. runWithin returns when Redis has replied or the window has closed.
+//
+// Canceling ctx does not interrupt the call. Its only effect is that runWithin does not resend a
+// script that Redis has rejected as late.
 func (s *Store) runWithin(ctx context.Context, w *window, script *script, args []string) (rueidis.RedisMessage, error) {
 	caller := ctx
 	for {

@@ -16,10 +16,11 @@ func (s *Store) ServiceName() string {
 	return ""
 }
 
-// readName reads the service name from Redis, and writes it if it is missing. It runs on every
-// heartbeat so that the name is restored after a loss of data; otherwise the next server to start
-// would choose a new name and appear to belong to a different service. Errors are ignored, because
-// the next heartbeat retries.
+// readName reads the service name from Redis, and writes the name if it is missing.
+//
+// It runs on every heartbeat, because Redis may lose its data at any time. If no running server
+// restored the name, the next server to start would choose a new one. That server would then appear
+// to belong to a different service. readName ignores errors, because the next heartbeat retries.
 func (s *Store) readName(ctx context.Context) {
 	client := s.conn.Client()
 	if client == nil {

@@ -10,8 +10,9 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// Several clients of an owner send the same request. Two of them wait at the same queue position, and each of the others gets its
-// answer from its own script. The hold must end when the last client gives up its grant, in any order.
+// Several clients of one owner send the same request. Two of them wait at the same queue position.
+// Each of the others gets the grant directly from its own script call. The hold must end when the
+// last client gives up its grant, in any order.
 func TestHoldLastsUntilAllClientsGiveUp(t *testing.T) {
 	t.Parallel()
 	s := openOver(t, redistest.Start(t).URL())
@@ -60,8 +61,9 @@ func startClients(t *testing.T, s *Store, n int) (waiting []<-chan error) {
 	return waiting
 }
 
-// All clients that have waited for a grant give it up at the same time. Redis counts them as one answer, so a client with another
-// answer must keep the hold.
+// All clients that have waited for a grant give it up at the same time. Redis has counted one
+// response for all of them, so its count must drop by only one. Another client has received the
+// grant separately, and must keep the hold.
 func TestClientsThatGiveUpAtOnceLeaveTheHoldToAnother(t *testing.T) {
 	t.Parallel()
 	s := openOver(t, redistest.Start(t).URL())
@@ -95,8 +97,9 @@ func TestClientsThatGiveUpAtOnceLeaveTheHoldToAnother(t *testing.T) {
 	}
 }
 
-// A client repeats a request for which another client of its owner waits, and Redis grants the request before the script runs.
-// The script has its own answer, so the first client must not keep the grant of the waiting client.
+// One client of an owner is waiting, and a second client sends the same request. Redis grants the
+// waiting request before the second client's script runs. The second client gets its grant from
+// that script, so it must give up its share of the waiter's grant.
 func TestClientAnsweredDirectlyDoesNotKeepGrantOfWaiter(t *testing.T) {
 	t.Parallel()
 	s := openOver(t, redistest.Start(t).URL())
@@ -105,7 +108,7 @@ func TestClientAnsweredDirectlyDoesNotKeepGrantOfWaiter(t *testing.T) {
 	asking := s.waiters.attach(request{"b", "x\x00x"}) // as lockWaiting does before it sends the script
 	unlock(t, s, "holder", held)
 	wantGrant(t, "the client that has waited", waiting)
-	token := lock(t, s, "b", "x", time.Minute) // the answer to the script
+	token := lock(t, s, "b", "x", time.Minute) // the reply to the second client's script
 	if !s.waiters.detach(asking) {
 		t.Fatal("the waiter has no grant")
 	}
@@ -121,7 +124,8 @@ func TestClientAnsweredDirectlyDoesNotKeepGrantOfWaiter(t *testing.T) {
 	redistest.Eventually(t, "x is free", func() bool { return len(holders(t, s, "x")) == 0 })
 }
 
-// A shared hold was delivered in two answers, and its upgrade is revoked. The two answers must still count.
+// A shared hold was delivered in two responses, and then an upgrade of the hold is revoked. Redis
+// must still count both responses.
 func TestAnswersCountAfterRevokedUpgrade(t *testing.T) {
 	t.Parallel()
 	s := openOver(t, redistest.Start(t).URL())

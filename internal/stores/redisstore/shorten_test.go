@@ -10,7 +10,8 @@ import (
 	"holdfast/internal/test/servicetest"
 )
 
-// Redis stores the deadline of a hold. So a shorter time to live survives the server that has set it, and a restart of Redis.
+// Redis stores the deadline of a hold. A shortened TTL therefore survives both a crash of the
+// server that set it and a restart of Redis.
 func TestShorterTimeToLiveSurvives(t *testing.T) {
 	server := redistest.Start(t, "--appendonly", "yes", "--appendfsync", "always")
 	first := openKillable(t, server.URL())
@@ -32,7 +33,8 @@ func TestShorterTimeToLiveSurvives(t *testing.T) {
 	}
 }
 
-// The history has the time to live at the end of a hold, so that "expired early" can be explained afterwards.
+// The history records the TTL that a hold had when it ended. That explains afterwards why a hold
+// seems to have expired early.
 func TestHistoryHasShorterTimeToLive(t *testing.T) {
 	s := openOver(t, redistest.Start(t).URL())
 	for _, change := range []func(*holdfast.Token) (bool, error){

@@ -10,8 +10,9 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// While Redis hangs, many requests without an answer may be queued. A server that has to remove very many of them must still send
-// heartbeats, so that its other waiters keep their queue positions.
+// After Redis has hung, its queues may contain many requests that have already failed at the
+// server. The server must keep sending heartbeats while it removes them, or its other waiters would
+// lose their queue positions.
 func TestServerWithManyOrphansStaysAlive(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
@@ -47,7 +48,7 @@ func TestServerWithManyOrphansStaysAlive(t *testing.T) {
 	}
 }
 
-// The exp in an answer does not include the time that the answer took from Redis.
+// The TTL in a response is reduced by the time that the reply took to arrive from Redis.
 func TestExpExcludesTimeOfAnswer(t *testing.T) {
 	t.Parallel()
 	const late = 300 * time.Millisecond

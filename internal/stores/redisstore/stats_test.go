@@ -23,7 +23,7 @@ func TestStats(t *testing.T) {
 	if _, err := ask(one, "a", 0, "y", "z"); err != nil {
 		t.Fatal(err)
 	}
-	ask(other, "b", 0, "x") // refused
+	ask(other, "b", 0, "x") // rejected
 	one.Extend(t.Context(), holdfast.ExtendRequest{UID: "a"})
 	one.Extend(t.Context(), holdfast.ExtendRequest{UID: "a", Tokens: []holdfast.Token{token, {Key: "z", Version: 1}}})
 	ask(other, "b", 10*time.Millisecond, "y") // timed out

@@ -13,14 +13,15 @@ import (
 )
 
 // A term is the period during which one Redis process is the primary. Each process is given a lease
-// script with a unique text (see lease.go), and the SHA-1 of that script is the name of the term.
+// script with a unique text (see lease.go). The SHA-1 of that script is the name of the term.
 //
-// The other scripts embed the name of the term in their first line, so their SHA-1 is different in
-// each term. After a failover or a restart, the new process does not know these scripts, and
-// therefore rejects the calls of every server, regardless of how the server is connected. A server
-// loads the scripts for the new term once the locks have been restored; see restore.go.
+// Terms keep servers from using a new primary before its locks have been restored. The other
+// scripts contain the name of the term in their first line, so their SHA-1 is different in each
+// term. After a failover or a restart, the new process does not know these scripts. It therefore
+// rejects the calls of every server, regardless of how the server is connected. A server switches
+// to the scripts of the new term once the locks have been restored; see restore.go.
 type term struct {
-	name string             // empty between terms, when Redis may lack locks and all calls wait
+	name string             // empty between terms; all calls then wait, because Redis may lack locks
 	sums map[*script]string // the SHA-1 of each script
 
 	// confirmed is when this server last verified that the term's Redis process is still the
@@ -33,10 +34,12 @@ type term struct {
 }
 
 const (
-	// confirmedFor is how long a server may run scripts before it must verify again that its term
-	// is still the current one. Redis cannot be relied on to reject the scripts of an old term:
-	// after two failovers, the original primary may be the primary again, and it still knows those
-	// scripts. A server that noticed neither failover must not keep running them.
+	// confirmedFor is how long a server may run scripts before it must check again that its term is
+	// the current one.
+	//
+	// A new primary normally rejects the scripts of an old term, but there is an exception. After
+	// two failovers, the original primary may be the primary again, and it still knows the old
+	// scripts. Without the check, a server that noticed neither failover would keep running them.
 	confirmedFor = 2 * heartbeatPeriod
 
 	termPause = 5 * time.Millisecond // polling interval while waiting for a term
@@ -50,18 +53,21 @@ func (s *Store) newTerm(name string) *term {
 	return t
 }
 
-// text returns the source of script with a first line that contains the name of the term. That line
-// also makes the script return immediately if it is called without keys. Where SCRIPT LOAD is not
-// available, EVAL can therefore load the script without executing the rest of it.
+// text returns the source of script for the term t. It adds a first line that contains the name of
+// the term.
+//
+// The added line also makes the script return immediately if it is called without keys. That lets
+// load use EVAL where SCRIPT LOAD is not available: Redis caches the script, but runs only its
+// first line.
 func (t *term) text(script *script) string {
 	return "if #KEYS == 0 then return 0 end -- " + t.name + "\n" + script.source
 }
 
 var errRestoring = holdfast.Unavailable(nil, "Redis has restarted or was replaced, and the servers are replaying their last changes")
 
-// inMaintenance is a context key that marks the Redis calls made by the background loop,
-// Store.maintain. While no term is open, these calls fail instead of waiting for the next term,
-// because that loop is what opens it.
+// inMaintenance is a context key that marks the Redis calls of the background loop, Store.maintain.
+// While no term is open, these calls fail instead of waiting for the next term. That loop is what
+// opens the next term, so it would be waiting for itself.
 type inMaintenance struct{}
 
 // termOfCall is a context key whose value is a *termRecord. A caller sets it to learn in which term
@@ -180,13 +186,13 @@ func (s *Store) noTermError() error {
 	return errRestoring
 }
 
-// load loads the given scripts into Redis for the term t. It first confirms that the Redis process
-// of t is still the primary, and ends the term instead of loading if it is not. Unless reload is
-// set, load does nothing if scripts[0] is already loaded.
+// load loads the given scripts into Redis for the term t. If scripts[0] is already loaded and
+// reload is false, it does nothing.
 //
-// The confirmation and the scripts must reach the same process, so they are sent over one dedicated
-// connection. Calls of load are serialized, so that concurrent calls do not each open such a
-// connection.
+// load first confirms that the Redis process of t is still the primary. If the primary has changed,
+// load ends the term and loads nothing. The confirmation and the scripts must reach the same
+// process, so they are sent over one dedicated connection. Calls of load run one at a time, so that
+// they do not each open such a connection.
 func (s *Store) load(ctx context.Context, client rueidis.Client, t *term, reload bool, scripts ...*script) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -182,7 +182,7 @@ func sentinelURL(sentinels []*redistest.Server) string {
 	return "redis+sentinel://" + strings.Join(hosts, ",") + "/main"
 }
 
-// When a sentinel does not answer, the store asks another one.
+// When a sentinel does not respond, the store asks another one.
 func TestFailoverWhileSentinelHangs(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()

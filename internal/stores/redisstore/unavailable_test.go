@@ -158,7 +158,7 @@ func TestScriptFlush(t *testing.T) {
 	}
 }
 
-// When Redis hangs, answers come in time and say that the outcome is unknown.
+// When Redis hangs, calls fail within their timeout and report an unknown outcome.
 func TestRedisHangs(t *testing.T) {
 	server := redistest.Start(t)
 	s := openQuick(t, server.URL())
@@ -178,7 +178,7 @@ func TestRedisHangs(t *testing.T) {
 	redistest.Eventually(t, "b is not queued", func() bool { return !isQueued(t, s, "b", "x") })
 }
 
-// If Redis refuses a command, the message must say why.
+// If Redis rejects a command, the error message must say why.
 func TestRedisRefuses(t *testing.T) {
 	t.Parallel()
 	t.Run("wrong password", func(t *testing.T) {
@@ -441,7 +441,8 @@ func TestWaitersOfLongDeadServerAreRemoved(t *testing.T) {
 	redistest.Eventually(t, "b has left the queue", func() bool { return !isQueued(t, s, "b", "x") })
 }
 
-// A hold expires on time for waiters at another server, also when the server of its owner has ended.
+// A hold expires on time for waiters at another server, even if the server that granted the hold
+// has crashed.
 func TestExpiryIsNoticedByOtherServers(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)

@@ -9,7 +9,8 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// Versions are exact as JSON numbers below 2^53. If the counter in Redis is there, new locks are refused; owners keep what they hold.
+// Versions must stay below 2^53 to be exact as JSON numbers. Once the counter in Redis reaches that
+// limit, new locks are rejected. Owners keep their existing holds.
 func TestVersionsEnd(t *testing.T) {
 	server := redistest.Start(t)
 	s := openQuick(t, server.URL())
@@ -46,7 +47,8 @@ func TestVersionsEnd(t *testing.T) {
 	lock(t, s, "c", "other", time.Minute)
 }
 
-// Redis is set back to an earlier state, as after a restored backup. Versions still grow.
+// Redis is rolled back to an earlier state, as when a backup is restored. Versions must still
+// increase.
 func TestVersionsGrowAfterRedisWasSetBack(t *testing.T) {
 	t.Parallel()
 	for name, ahead := range map[string]time.Duration{"by the clock": 0, "ahead of the clock": 24 * time.Hour} {

@@ -37,7 +37,7 @@ type waiter struct {
 
 	// Guarded by waiters.mu.
 	requests    int                    // number of requests that are waiting
-	timedOut    int                    // requests that have timed out, but whose last check may still find a grant
+	timedOut    int                    // number of timed-out requests that are checking for a last-moment grant
 	position    string                 // position in the queue; empty until known
 	lastRequest *holdfast.LockRequest  // the latest request; set together with position
 	since       time.Time              // when the first request arrived
@@ -90,9 +90,9 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 
 	deadline := time.Now().Add(req.Wait)
 	timeout := time.After(req.Wait)
-	// queued records whether Redis has queued the request. Any error after that point is reported
-	// as an unknown outcome, because Redis may have granted the request in the meantime, and the
-	// hold may even have expired already.
+	// queued records whether Redis has queued the request. From then on, every error is reported as
+	// an unknown outcome. Redis may have granted the request in the meantime, and the hold may even
+	// have expired already.
 	queued := false
 	for {
 		w := q.attach(request{req.UID, encodeAsks(req)})
@@ -122,8 +122,9 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 		if !q.setPosition(w, &req, reply) {
 			continue
 		}
-		// Called without changes, recordChanges only reports whether a failover has happened since
-		// the script was sent. If one has, the new primary may have lost this queue position.
+		// Check whether a failover has happened since the script was sent, because the new primary
+		// may have lost this queue position. With no changes to record, recordChanges does only
+		// that check.
 		if !q.store.recordChanges(sent) {
 			q.store.reconcileSoon()
 		}
@@ -138,7 +139,8 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 			return holdfast.Grant{}, err
 		case outcome != statusGone:
 			q.mu.Lock()
-			sent := w.claimedAt // use the time of the claim, which another request of this waiter may have sent
+			// Use the send time of the claim. Another request of this waiter may have sent it.
+			sent := w.claimedAt
 			q.mu.Unlock()
 			return q.store.readGrant(reply, req, began, sent)
 		// Redis no longer has the waiter, and the wait time is over. Make one last attempt, without
@@ -197,12 +199,12 @@ func (q *waiters) end(w *waiter) {
 	delete(q.byTicket, w.ticket)
 }
 
-// setPosition stores in w the queue position that lock.lua returned in reply, and reports whether
+// setPosition stores in w the queue position that lock.lua returned in reply. It reports whether
 // the request can wait on w.
 //
-// The request cannot wait on w if w ended while the script was running, unless w ended with a grant
-// for this very position. When it cannot, setPosition detaches the request from w and returns
-// false, and the caller must resend the request.
+// While the script was running, another request of the same waiter may have ended w. If w ended
+// with a grant for the same position, this request shares the grant. If w ended in any other way,
+// setPosition detaches the request and returns false. The caller must then resend the request.
 func (q *waiters) setPosition(w *waiter, req *holdfast.LockRequest, reply []rueidis.RedisMessage) bool {
 	position, _ := reply[1].ToString()
 	if ms, err := reply[2].AsInt64(); err == nil {
@@ -345,8 +347,8 @@ func (q *waiters) claim(ctx context.Context, w *waiter) (string, []rueidis.Redis
 	case status == statusGranted:
 		q.setGrant(w, reply, sent, w.requests+w.timedOut)
 		q.end(w)
-	// Keep waiting if there is no grant yet, or if the reply is outdated because a retried request
-	// has given w another queue position.
+	// Keep waiting if there is no grant yet. Also keep waiting if a retry has given w a new queue
+	// position while the script was running, because the reply is about the old position.
 	case status == statusWaiting || w.position != position:
 		return statusWaiting, nil, nil
 	default:
@@ -378,10 +380,11 @@ func (w *waiter) outcome() (string, []rueidis.RedisMessage, error) {
 	return statusGranted, w.grant, nil
 }
 
-// leave detaches a request from w, and removes w from the queue if it has no other requests. reason
-// is "gone" if the client has disconnected, and "over" if the wait has timed out. After a timeout,
-// the returned reply contains the grant if Redis made one at the last moment, and otherwise lists
-// what blocks the request.
+// leave detaches a request from w. If that was the last request, it also removes w from the queue
+// in Redis. reason is "gone" if the client has disconnected, and "over" if the wait has timed out.
+//
+// Redis may grant the request just before it times out. The returned reply then contains the grant.
+// After any other timeout, the reply lists the holds and waiters that block the request.
 func (q *waiters) leave(ctx context.Context, w *waiter, reason string) (string, []rueidis.RedisMessage, error) {
 	q.mu.Lock()
 	w.requests--
@@ -407,7 +410,7 @@ func (q *waiters) leave(ctx context.Context, w *waiter, reason string) (string, 
 	outcome := status(reply)
 	if err != nil {
 		q.store.reconcileSoon() // the waiter may still be queued
-	} else if reason == "look" && outcome == statusWaiting { // after a "look", this status means that a grant is ready to claim
+	} else if reason == "look" && outcome == statusWaiting { // a grant is ready to claim; see "look" in leave.lua
 		outcome, reply, err = q.claim(ctx, w)
 	}
 	q.mu.Lock()
