@@ -48,12 +48,18 @@ type stream struct {
 	writtenID  uint64                  // ID of the newest call that has been or is being written
 	outbox     outbox                  // messages to be written
 	reading    bool                    // a goroutine is reading
-	idle       *time.Timer             // runs readIdle; nil if it is not scheduled
+	idle       *time.Timer             // runs readIdle; nil until the reader first stops
 	writing    bool                    // a goroutine is writing
 	body       []byte                  // scratch buffer for encoding a request body
 	draining   bool                    // close the stream once no call is pending
 	heartbeat  heartbeat
 	err        error // why the stream was closed; nil while it is open
+
+	// concurrent is true if the latest message contained several responses. Those callers are likely
+	// to send their next calls together. The first of them must not take the shortcuts for a single
+	// caller (see canWriteDirectly and parkReader), or its call would need a message and a disk sync
+	// of its own.
+	concurrent bool
 }
 
 // pendingCall is a call that is waiting for its response.

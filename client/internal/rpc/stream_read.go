@@ -41,29 +41,33 @@ func (s *stream) readInline() {
 // parkReader reports whether the goroutine that reads the stream should stop. That goroutine calls
 // it after each message.
 //
-// The reader stops when the stream is closed or no call is pending. Stopping lets the next call
-// read its own response (see readInline). If no call arrives soon, readIdle starts a background
-// reader again. The caller must hold mu.
+// The reader stops when the stream is closed, or when the stream's only caller has received its
+// response. Stopping lets the next call read its own response (see readInline). If no call arrives
+// soon, readIdle starts a background reader again. The caller must hold mu.
 func (s *stream) parkReader() bool {
-	s.reading = s.err == nil && len(s.pending) > 0
-	if !s.reading && s.idle == nil {
-		s.idle = time.AfterFunc(inlineReadTimeout, s.readIdle)
+	s.reading = s.err == nil && (len(s.pending) > 0 || s.concurrent)
+	if s.reading {
+		return false
 	}
-	return !s.reading
+	if s.idle == nil {
+		s.idle = time.AfterFunc(inlineReadTimeout, s.readIdle)
+	} else {
+		s.idle.Reset(inlineReadTimeout)
+	}
+	return true
 }
 
 // readIdle starts a background reader, unless a goroutine is already reading.
 func (s *stream) readIdle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.idle = nil
 	if !s.reading && s.err == nil {
 		s.reading = true
 		s.goroutines.Go(s.read)
 	}
 }
 
-// read delivers responses until the stream is closed or no call is pending.
+// read delivers responses until the stream is closed or parkReader stops it.
 func (s *stream) read() {
 	var message bytes.Buffer
 	var responses []wire.Response
@@ -103,6 +107,7 @@ func (s *stream) deliver(responses []wire.Response) error {
 	s.received.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.concurrent = len(responses) > 1
 	for _, response := range responses {
 		if response.ID == 0 {
 			return fmt.Errorf("the server did not understand a message: %w", wire.ReadError(response.Body))

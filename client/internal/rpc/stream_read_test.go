@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"holdfast/internal/test/bubble"
 	"holdfast/internal/wire"
 )
 
@@ -65,4 +66,19 @@ func TestCallerStopsReadingWhenItsContextEnds(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReaderStopsOnlyForASingleCaller(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := disconnected()
+		s.deliver(responsesTo(1, 2))
+		if s.parkReader() {
+			t.Fatal("the reader stopped after a message for two callers; want it to keep reading")
+		}
+		s.deliver(responsesTo(3))
+		if !s.parkReader() {
+			t.Fatal("the reader continued after a message for one caller; want it to stop")
+		}
+		s.idle.Stop()
+	})
 }

@@ -26,6 +26,15 @@ func unlockCall(wait time.Duration) *Call {
 	return &Call{Op: wire.OpUnlock, waitUntil: time.Now().Add(wait)}
 }
 
+// responsesTo returns a successful response for each of the given call IDs.
+func responsesTo(ids ...uint64) []wire.Response {
+	var responses []wire.Response
+	for _, id := range ids {
+		responses = append(responses, wire.Response{Head: wire.Head{ID: id, Status: 200}})
+	}
+	return responses
+}
+
 // A write that blocks could not be interrupted by the end of the caller's ctx.
 func TestCallerWritesOnlyWhatCannotBlock(t *testing.T) {
 	for name, test := range map[string]struct {
@@ -43,6 +52,11 @@ func TestCallerWritesOnlyWhatCannotBlock(t *testing.T) {
 			s.pending[s.lastID] = &pendingCall{}
 			s.abandon(&pendingCall{id: s.lastID}, errSilent)
 			s.deliver([]wire.Response{{Head: wire.Head{ID: s.lastID, Status: 200}}})
+		}, direct: true},
+		"several callers just got their responses": {before: func(s *stream) { s.deliver(responsesTo(1, 2)) }},
+		"and then a single caller did": {before: func(s *stream) {
+			s.deliver(responsesTo(1, 2))
+			s.deliver(responsesTo(3))
 		}, direct: true},
 		"another goroutine writes": {before: func(s *stream) { s.writing = true }},
 		"the outbox is not empty": {before: func(s *stream) {

@@ -97,8 +97,8 @@ func (s *stream) withdraw(id uint64, grace time.Duration) {
 // it. If every earlier request has had its response, the socket buffer is empty. A small message is
 // then sure to fit.
 func (s *stream) canWriteDirectly() bool {
-	return !s.writing && s.outbox.count == 1 && len(s.pending) == 1 && s.unclaimed == 0 &&
-		len(s.outbox.open) <= maxDirectWrite
+	return !s.concurrent && !s.writing && s.outbox.count == 1 && len(s.pending) == 1 &&
+		s.unclaimed == 0 && len(s.outbox.open) <= maxDirectWrite
 }
 
 // wake starts a goroutine that writes the outbox. If a write is already in progress, wake does
