@@ -39,6 +39,8 @@ type stream struct {
 
 	calls sync.Pool // completed *pendingCall values, for reuse
 
+	delivering []*pendingCall // scratch space for deliver; only the reading goroutine uses it
+
 	mu         sync.Mutex
 	pending    map[uint64]*pendingCall // calls awaiting a response, by ID
 	unclaimed  int                     // number of abandoned calls whose responses have not arrived yet

@@ -105,27 +105,46 @@ func (s *stream) deliver(responses []wire.Response) error {
 	// it would look as if it had arrived after the new call was sent. That could hide a dead
 	// connection; see suspect.
 	s.received.Add(1)
+	calls, err := s.takeCalls(responses, s.delivering[:0])
+	// Wake the callers without holding mu, because each of them needs mu to send its next call.
+	for i, call := range calls {
+		if call != nil {
+			call.response <- responses[i] // buffered, so this does not block
+		}
+	}
+	clear(calls)
+	s.delivering = calls
+	return err
+}
+
+// takeCalls removes the call of each response from s.pending, and appends it to calls. It appends
+// nil for a response that no caller is waiting for.
+//
+// An error means that the stream must be closed, either because a response is invalid or because
+// the stream has finished draining. The returned calls must still receive their responses.
+func (s *stream) takeCalls(responses []wire.Response, calls []*pendingCall) ([]*pendingCall, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.concurrent = len(responses) > 1
 	for _, response := range responses {
 		if response.ID == 0 {
-			return fmt.Errorf("the server did not understand a message: %w", wire.ReadError(response.Body))
+			return calls, fmt.Errorf("the server did not understand a message: %w", wire.ReadError(response.Body))
 		}
 		if response.Status <= 0 {
-			return errors.New("a response has no status")
+			return calls, errors.New("a response has no status")
 		}
-		if call, waits := s.pending[response.ID]; waits {
+		call := s.pending[response.ID]
+		if call != nil {
 			delete(s.pending, response.ID)
-			call.response <- response // buffered, so this does not block
 		} else if s.unclaimed > 0 {
 			s.unclaimed--
 		}
+		calls = append(calls, call)
 	}
 	if s.finished() {
-		return errClosed
+		return calls, errClosed
 	}
-	return nil
+	return calls, nil
 }
 
 // await waits for the response to a call that send has queued. If ctx is done first, it withdraws a

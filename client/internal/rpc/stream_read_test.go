@@ -82,3 +82,22 @@ func TestReaderStopsOnlyForASingleCaller(t *testing.T) {
 		s.idle.Stop()
 	})
 }
+
+func TestCallerCanSendWhileOthersAreBeingWoken(t *testing.T) {
+	s := disconnected()
+	// The channels are unbuffered, so deliver blocks until the test receives the second response.
+	first, second := &pendingCall{response: make(chan wire.Response)}, &pendingCall{response: make(chan wire.Response)}
+	s.pending = map[uint64]*pendingCall{1: first, 3: second}
+	go s.deliver(responsesTo(1, 2, 3)) // nobody waits for response 2
+	if id := (<-first.response).ID; id != 1 {
+		t.Errorf("the first caller got response %d; want 1", id)
+	}
+	if s.mu.TryLock() {
+		s.mu.Unlock()
+	} else {
+		t.Error("the stream is locked while deliver wakes callers; want it to be unlocked")
+	}
+	if id := (<-second.response).ID; id != 3 {
+		t.Errorf("the second caller got response %d; want 3", id)
+	}
+}
