@@ -108,11 +108,14 @@ func (s *Stream) send(batch *responseBatch, finishedIDs ...uint64) {
 
 // collect gives other goroutines a chance to add their responses to s.unsent before it is written,
 // because one message with many responses costs little more than a message with one. It yields the
-// processor a few times, and stops as soon as no new response appears. The caller must hold s.mu,
-// which collect releases temporarily.
+// processor a few times, and stops as soon as no new response appears or the responses exceed
+// maxCollected. The caller must hold s.mu, which collect releases temporarily.
 func (s *Stream) collect() {
-	const enough = 8
-	for range enough {
+	const maxYields = 8
+	for range maxYields {
+		if len(s.unsent.text) > maxCollected {
+			return
+		}
 		before := s.unsent.count
 		s.mu.Unlock()
 		runtime.Gosched()

@@ -47,6 +47,11 @@ const (
 	// they exceed this size, they are sent without waiting for the rest of the message.
 	maxBatch = 32 << 10
 
+	// maxCollected is the size in bytes at which a worker stops waiting for the responses of other
+	// workers; see Stream.collect. Sending a batch of this size lets the client start on it while
+	// the server prepares the remaining responses.
+	maxCollected = 2 << 10
+
 	// maxReusedBuffer is the capacity of the largest buffer that is reused for the next message.
 	maxReusedBuffer = 64 << 10
 
