@@ -47,19 +47,22 @@ func (c *Caller) CleanUp(ctx context.Context, run func(ctx context.Context) (don
 // fails when no server is reachable, and the tasks behind it would fail too.
 func (c *Caller) Background(run func(ctx context.Context) (done bool)) {
 	since := clock.Now()
-	expired := func() bool {
-		age := since.Elapsed()
-		return age > holdfast.MaxExp || c.closed.Load() && age > closedLimit
-	}
-	start := c.tasks.Add(func() {
-		for !expired() && !runOnce(run) {
-			timing.Sleep(context.Background(), MaxBackoff)
-		}
-	})
+	start := c.tasks.Add(func() { c.retryTask(run, since) })
 	if t, ok := c.transport.(backgroundRunner); ok && start {
 		t.RunInBackground(c.tasks.Run)
 	} else if start {
 		go c.tasks.Run()
+	}
+}
+
+// retryTask calls task until it returns true or expires. The task was queued at the time since.
+func (c *Caller) retryTask(task func(ctx context.Context) (done bool), since clock.Instant) {
+	expired := func() bool {
+		age := since.Elapsed()
+		return age > holdfast.MaxExp || c.closed.Load() && age > closedLimit
+	}
+	for !expired() && !runOnce(task) {
+		timing.Sleep(context.Background(), MaxBackoff)
 	}
 }
 

@@ -12,7 +12,7 @@ func Main(m *testing.M) { goleak.VerifyTestMain(main{m}, ignoreBackground) }
 
 // ignoreBackground exempts the background releases of closed clients from the leak check. A client
 // retries them for up to a minute, even after its test's server has stopped.
-var ignoreBackground = goleak.IgnoreAnyFunction("holdfast/client/internal/rpc.(*Caller).runErrands")
+var ignoreBackground = goleak.IgnoreAnyFunction("holdfast/client/internal/rpc.(*Caller).retryTask")
 
 type main struct{ *testing.M }
 
