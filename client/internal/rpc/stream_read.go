@@ -41,11 +41,11 @@ func (s *stream) readInline() {
 // parkReader reports whether the goroutine that reads the stream should stop. That goroutine calls
 // it after each message.
 //
-// The reader stops when the stream is closed, or when the stream's only caller has received its
-// response. Stopping lets the next call read its own response (see readInline). If no call arrives
-// soon, readIdle starts a background reader again. The caller must hold mu.
+// The reader stops when the stream is closed, or when the stream has a single caller and no
+// response is outstanding. Stopping lets the next call read its own response (see readInline). If
+// no call arrives soon, readIdle starts a background reader again. The caller must hold mu.
 func (s *stream) parkReader() bool {
-	s.reading = s.err == nil && (len(s.pending) > 0 || s.concurrent)
+	s.reading = s.err == nil && (len(s.pending) > 0 || s.unclaimed > 0 || s.concurrent)
 	if s.reading {
 		return false
 	}

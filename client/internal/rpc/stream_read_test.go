@@ -101,3 +101,14 @@ func TestCallerCanSendWhileOthersAreBeingWoken(t *testing.T) {
 		t.Errorf("the second caller got response %d; want 3", id)
 	}
 }
+
+// The response may already be in the WebSocket library's buffer, which readInline does not read.
+func TestReaderWaitsForTheResponseToAnAbandonedCall(t *testing.T) {
+	s := disconnected()
+	s.pending[1] = &pendingCall{id: 1}
+	s.abandon(s.pending[1], errSilent)
+	if s.parkReader() {
+		s.idle.Stop()
+		t.Error("the reader stopped while a response was outstanding; want it to keep reading")
+	}
+}
