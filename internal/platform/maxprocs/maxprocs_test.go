@@ -115,6 +115,9 @@ func TestFutileAttemptsGetRare(t *testing.T) {
 }
 
 func TestAdaptChangesGOMAXPROCS(t *testing.T) {
+	// Adapt restores the default, which differs from the current value under go test -cpu.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	runtime.SetDefaultGOMAXPROCS()
 	if runtime.GOMAXPROCS(0) == 1 {
 		t.Skip("the machine has one processor")
 	}
