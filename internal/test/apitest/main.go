@@ -10,8 +10,8 @@ import (
 // failure if any goroutines have leaked.
 func Main(m *testing.M) { goleak.VerifyTestMain(main{m}, ignoreBackground) }
 
-// ignoreBackground exempts the background releases of closed clients from the leak check. A client
-// retries them for up to a minute, even after its test's server has stopped.
+// ignoreBackground exempts a client's background releases from the leak check. Even a closed client
+// retries them for up to a minute after its test's server has stopped.
 var ignoreBackground = goleak.IgnoreAnyFunction("holdfast/client/internal/rpc.(*Caller).retryTask")
 
 type main struct{ *testing.M }
