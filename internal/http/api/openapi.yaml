@@ -7,17 +7,18 @@ info:
   summary: A lock service over HTTP.
   description: |
     Holdfast is a distributed lock service. This reference describes every route of its HTTP API. An "older server" is a
-    build from before version 1.0. If you are new to the API,
-    start with the [HTTP tutorial](docs/http-tutorial.md), which also explains
-    [what a client has to do](docs/http-tutorial.md#what-a-client-has-to-do) to use locks safely. A client must renew
-    its locks, stop working when a lock is lost, and pass on fencing tokens. It must also retry and withdraw requests.
+    build from before version 1.0. If you are new to the API, start with the [HTTP tutorial](docs/http-tutorial.md),
+    which also explains [what a client has to do](docs/http-tutorial.md#what-a-client-has-to-do) to use locks safely. A
+    client must renew its locks, stop working when a lock is lost, and send fencing tokens to the resources that it
+    protects. It must also retry requests that get no response, and withdraw lock requests that it abandons.
 
     ## Conventions
 
     ### Requests and responses
 
     - Request bodies are parsed as UTF-8 JSON, regardless of `Content-Type`. A byte order mark is ignored.
-    - Unknown or repeated fields and query parameters are rejected with 400. A field that is `null` is treated as absent.
+    - The server responds with 400 if a field or query parameter is unknown or appears more than once. A field that is
+      `null` is treated as absent.
     - Responses are JSON unless the route says otherwise.
     - Every `GET` route also accepts `HEAD`. `/ping`, `/healthz` and `/readyz` also accept `OPTIONS`, which HAProxy uses for
       health checks.
@@ -58,12 +59,12 @@ info:
     | --- | --- | --- |
     | 400 | `invalid` | A field or parameter is missing, malformed or unknown. The request had no effect. |
     | 401 | `unauthenticated` | The access token is missing or invalid. |
-    | 403 | `forbidden` | The caller lacks a permission, a browser sent a cross-origin request, or the server listens on localhost and `Host` names another host. |
-    | 404 | `not_found` | The path or node does not exist, or the server does not support the feature. |
+    | 403 | `forbidden` | The caller lacks a permission, or a browser sent a cross-origin request. A server that listens on localhost also returns this error if the `Host` header names another host. |
+    | 404 | `not_found` | The server does not know the path, cannot find the cluster node, or does not support the feature. |
     | 405 | `method_not_allowed` | The path does not support the method. The `Allow` header lists the supported methods. |
-    | 409 | `locked` | Another owner holds a key or is ahead in its queue. |
+    | 409 | `locked` | Another owner holds one of the requested keys, or is ahead of this request in the queue for one of them. |
     | 409 | `deadlock` | Waiting would cause a deadlock. |
-    | 413 | `too_large` | The body exceeds 1 MiB, or the request exceeds a configured limit on body size, number of keys or key length. |
+    | 413 | `too_large` | The body exceeds 1 MiB, or the request exceeds a configured limit. You can limit the body size, the number of keys and the key length. |
     | 415 | `unsupported_media_type` | The body is compressed. |
     | 417 | `invalid` | The `Expect` header is not `100-continue`. |
     | 429 | `limit` | A [configured limit](docs/configuration.md#limits) was reached. If `busy` is `true`, only this server is overloaded, so try another one. |
@@ -76,10 +77,10 @@ info:
     After a 503 or a missing response, it is safe to retry a lock operation. The one exception is a forced release, which
     is safe to retry only if it sets `max_version`.
 
-    Any route can fail with 405, 417, 429, 431, 501 or 505, because the server checks for these before it runs the
-    route. In two cases, the client receives no JSON error. First, if a TLS connection exceeds the connection limit, the
-    server closes it without a response. Second, if an HTTP/2 request has oversized headers, the server responds with a
-    line of HTML or closes the connection.
+    Any route can fail with 405, 417, 429, 431, 501 or 505, because the server checks for these errors before it passes
+    the request to a route. In two cases, the client receives no JSON error. First, if a TLS connection exceeds the
+    connection limit, the server closes it without a response. Second, if an HTTP/2 request has oversized headers, the
+    server responds with a line of HTML or closes the connection.
 servers:
   - url: /
 security:
@@ -111,7 +112,7 @@ paths:
       summary: Acquire a lock on one or more keys
       description: |
         Locks all of the given keys or none of them. By default, the request fails immediately with 409 if another owner
-        holds a key. To wait for the keys instead, set `wait`. Requires the `lock` permission.
+        holds one of the keys. To wait for the keys instead, set `wait`. The caller needs the `lock` permission.
 
         The request is safe to retry. If the uid already holds the keys, the server renews the locks and returns the
         same fencing token. To cancel a waiting request, close the connection or
@@ -122,13 +123,14 @@ paths:
           description: |
             A random ID with which you can [withdraw](#/locks/withdraw) the request.
 
-            Use a new ID for each request, and the same ID when you retry it. Older servers ignore this header.
+            Use a new ID for each request. Reuse that ID when you retry the request, so that one withdrawal cancels
+            every attempt. Older servers ignore this header.
           schema: {$ref: "#/components/schemas/RequestID"}
         - name: Holdfast-Keep-Place
           in: header
           description: |
-            Keeps the request's queue position if the connection closes, so that a retry can resume it. Requires
-            `Holdfast-Request`.
+            Keeps the request's queue position if the connection closes, so that a retry can continue from that
+            position. The request must also have a `Holdfast-Request` header.
 
             The position is kept for 5 seconds. With the disk store, `--keep-places` changes this period. Older
             servers ignore this header.
@@ -163,10 +165,10 @@ paths:
       summary: Release locks
       description: |
         Releases the locks that the lock tokens identify. A lock is released only if its uid, key and fencing token all
-        match. Requires the `lock` permission.
+        match. The caller needs the `lock` permission.
 
-        If a lock has already ended or belongs to another uid, the response omits its key from the `unlocked` list. This
-        is not an error, so the request is safe to retry.
+        If a lock has already ended or belongs to another uid, the response omits its key from the `unlocked` list. The
+        request succeeds anyway, so it is safe to retry.
       requestBody:
         required: true
         content:
@@ -195,7 +197,7 @@ paths:
       summary: Check whether any of the keys is locked
       description: |
         Reports whether at least one of the keys is locked. The result may be out of date by the time it arrives, so do
-        not check before locking: just [acquire the lock](#/locks/lock). Requires the `check` permission.
+        not check before locking: just [acquire the lock](#/locks/lock). The caller needs the `check` permission.
       requestBody:
         required: true
         content:
@@ -224,9 +226,10 @@ paths:
       summary: Renew locks
       description: |
         Restarts the TTL of the given locks, or of all locks of the uid. A renewal never makes a lock expire earlier.
-        Requires the `lock` permission.
+        The caller needs the `lock` permission.
 
-        The status is 200 even if a lock has already ended, so always check `lost`.
+        The status is 200 even if a lock has already ended, so always check the response's `lost` field, which lists the
+        locks that have ended.
       requestBody:
         required: true
         content:
@@ -255,17 +258,18 @@ paths:
       summary: Cancel a lock request
       description: |
         Cancels a lock request, identified by its uid and its request ID. The ID is the value that the lock request sent
-        in the `Holdfast-Request` header or, on a WebSocket, in the `request` field. Use this route behind a proxy,
-        because a proxy might not tell the server that a client has disconnected. You can send the withdrawal to any
-        server of the service. Requires the `lock` permission on the keys of the request.
+        in the `Holdfast-Request` header or, on a WebSocket, in the `request` field. Closing the connection also cancels
+        a waiting request, but a proxy might not tell the server that the client has disconnected. Clients behind a
+        proxy should therefore use this route. You can send the withdrawal to any server of the service. The caller
+        needs the `lock` permission on the keys of the lock request.
 
         The effect depends on the state of the lock request:
 
-        - If it is waiting, it leaves the queue.
-        - If it was granted within the last minute, the grant is undone. Newly acquired locks are released, and a lock
-          that was upgraded to exclusive becomes shared again. However, the owner keeps any key that it has locked again
-          or renewed since the grant. A very busy server forgets a grant in less than a minute, and can then no longer
-          undo it.
+        - If the lock request is waiting, it leaves the queue.
+        - If the lock request was granted within the last minute, the server undoes the grant. Newly acquired locks are
+          released, and a lock that was upgraded to exclusive becomes shared again. However, the owner keeps any key
+          that it has locked again or renewed since the grant. A very busy server remembers grants for less than a
+          minute, and cannot undo a grant that it has forgotten.
         - If the lock request has not reached the server yet, the server remembers the withdrawal for a minute. A lock
           request with this ID that arrives during that minute fails with status 499.
 
@@ -299,8 +303,8 @@ paths:
       operationId: nodeLock
       summary: Acquire a lock (legacy)
       description: |
-        Locks all of the keys or none of them, and never waits. If another owner holds a key, the response has status
-        200 and contains `lock.error`. Requires the `lock` permission.
+        Locks all of the keys or none of them, and never waits. If another owner holds one of the keys, the response has
+        status 200 and contains `lock.error`. The caller needs the `lock` permission.
 
         Unknown fields are ignored, so `wait` and the other options of `POST /lock` have no effect. The body may also be
         a URL-encoded form, in which `keys` may be repeated.
@@ -316,7 +320,7 @@ paths:
         {"lock":{"tokens":[{"key":"order/5","version":1795398381566590}]}}
       responses:
         "200":
-          description: The lock tokens, or an error if another owner holds a key.
+          description: The lock tokens, or an error if another owner holds one of the keys.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/NodeLocked"}
@@ -333,7 +337,7 @@ paths:
       operationId: nodeUnlock
       summary: Release locks (legacy)
       description: |
-        Releases locks like `POST /unlock`, but takes the lock tokens in the `keys` field. Requires the `lock`
+        Releases locks like `POST /unlock`, but takes the lock tokens in the `keys` field. The caller needs the `lock`
         permission.
       requestBody:
         required: true
@@ -364,7 +368,7 @@ paths:
       summary: Check whether any of the keys is locked (legacy)
       description: |
         Reports whether at least one of the keys is locked. The body may also be a URL-encoded form, in which `keys` may
-        be repeated. Requires the `check` permission.
+        be repeated. The caller needs the `check` permission.
       requestBody:
         required: true
         content:
@@ -394,12 +398,12 @@ paths:
       operationId: list
       summary: List locks with their holders and waiters
       description: |
-        Returns the keys that have holders or waiters, one page at a time. Requires the `list` permission, and omits the
-        keys that the caller is not allowed to list.
+        Returns the keys that have holders or waiters, one page at a time. The caller needs the `list` permission. The
+        response omits the keys that the caller is not allowed to list.
 
-        The cost of a request depends on its query parameters, which are described below. Keys that are outside `prefix`
-        or hidden from the caller cost nothing, because the server skips them. The server must read all of the remaining
-        keys if you set `search` or sort by anything but `key`. It runs only one search at a time.
+        The cost of a request depends on its query parameters, which are described below. The server skips keys that are
+        outside `prefix` or hidden from the caller, so those keys cost nothing. If you set `search` or sort by anything
+        but `key`, the server has to scan all of the remaining keys. The server runs only one scan at a time.
 
         On the Redis backend, `waited=true` (only keys that have waiters) can also be slow. When more than 1,000
         requests are waiting, the server might have to read every key under the prefix.
@@ -407,7 +411,7 @@ paths:
         - name: key
           in: query
           description: |
-            Returns only this key. The list is empty if the key is free.
+            Returns only this key. The list is empty if the key has no holders or waiters.
 
             The caller must be allowed to list the key. Older servers reject this parameter.
           schema: {$ref: "#/components/schemas/Key"}
@@ -427,8 +431,8 @@ paths:
         - name: search
           in: query
           description: |
-            Returns only locks that contain this text, ignoring case. The server searches the key, and the uid and note
-            of each holder and waiter.
+            Returns only locks that contain this text, ignoring case. The server searches the key, as well as the uid
+            and note of each holder and waiter.
           schema: {type: string, maxLength: 1024}
         - name: sort
           in: query
@@ -445,8 +449,8 @@ paths:
             The maximum number of waiters to return for each key, starting at the front of the queue. Default: all.
 
             If you filter by `uid` or `search`, the waiters that match might be far back in the queue. The server
-            reserves up to half of the list for them, and fills the rest from the front of the queue. If the list skips
-            any waiters as a result, each entry has a `position` field.
+            reserves up to half of the returned `waiters` list for the matching waiters, and fills the rest of the list
+            from the front of the queue. If the list skips any waiters as a result, each entry has a `position` field.
           schema: {type: integer, minimum: 1, maximum: 1000}
         - name: limit
           in: query
@@ -475,10 +479,11 @@ paths:
       operationId: forceNamed
       summary: Force-release a key
       description: |
-        Releases the locks on a key, regardless of owner. This does not stop the former owners, which may still be
-        working. Requires the `force` permission.
+        Releases the locks on a key, regardless of owner. A forced release does not stop the former owners, which may
+        still be working. The caller needs the `force` permission.
 
-        **Always set `max_version`.** Without it, the request releases every lock that exists when it arrives. Browsers,
+        **Always set `max_version`.** The server then keeps any lock whose fencing token is higher than that value.
+        Without this parameter, the server releases whichever locks are on the key when the request arrives. Browsers,
         proxies such as nginx, and HTTP libraries such as urllib3 automatically retry a DELETE after a broken
         connection. By then, another owner might hold the key, and the retry would release that owner's lock.
       parameters:
@@ -518,8 +523,8 @@ paths:
       summary: Get the holders and waiters of a key
       description: |
         Use [`GET /locks?key=KEY`](#/looking/list) instead, which works for every key. A key in a path can be altered in
-        transit: some generated clients mishandle `/`, `?`, `#` and `%`, browsers resolve `.` and `..`, and some proxies
-        decode `%2F`. This route remains supported. Requires the `list` permission.
+        transit. Some generated clients mishandle `/`, `?`, `#` and `%`. Browsers resolve `.` and `..`, and some proxies
+        decode `%2F`. This route remains supported. The caller needs the `list` permission.
       parameters:
         - name: limit
           in: query
@@ -546,8 +551,9 @@ paths:
       summary: Force-release a key
       description: |
         Use [`DELETE /locks?key=KEY`](#/looking/forceNamed) instead, because a key in a path
-        [can be altered in transit](#/looking/get). This route behaves in the same way and remains supported. Always set
-        `max_version`. Requires the `force` permission.
+        [can be altered in transit](#/looking/get). This route remains supported, and behaves like `DELETE /locks`.
+        Always set `max_version`, so that a retry cannot release the next owner's lock. The caller needs the `force`
+        permission.
       parameters:
         - $ref: "#/components/parameters/Reason"
         - $ref: "#/components/parameters/MaxVersion"
@@ -580,8 +586,8 @@ paths:
       summary: Get the history of a key
       description: |
         Use [`GET /history?key=KEY`](#/looking/history) instead, because a key in a path
-        [can be altered in transit](#/looking/get). This route behaves in the same way and remains supported. Requires
-        the `list` permission. Older servers respond with 404.
+        [can be altered in transit](#/looking/get). This route remains supported, and behaves like `GET /history`. The
+        caller needs the `list` permission. Older servers respond with 404.
       parameters:
         - $ref: "#/components/parameters/HistoryUID"
         - $ref: "#/components/parameters/HistorySearch"
@@ -610,8 +616,8 @@ paths:
       summary: Get the lock history
       description: |
         Returns three kinds of entries: locks (past and current), deadlocks, and requests that left a queue without
-        being granted. Requires the `list` permission. The response includes only keys that the caller may list. It
-        includes a deadlock only if the caller may list every key in the cycle. Older servers respond with 404.
+        being granted. The caller needs the `list` permission. The response includes only keys that the caller may list.
+        A deadlock is included only if the caller may list every key in the cycle. Older servers respond with 404.
 
         Each server keeps as much history as `--max-history` allows. When the history is full, the server first drops
         entries of the keys that are locked most often. What the history covers depends on the store:
@@ -622,7 +628,7 @@ paths:
         - With the memory store, the history is lost when the server stops.
         - With the Redis backend, each server records the locks that clients acquired through that server, as well as
           all locks that expired. A server loses its history when it stops. The response has `"partial":true`, because
-          other servers may know more.
+          other servers might have recorded entries that this server lacks.
       parameters:
         - name: key
           in: query
@@ -635,10 +641,10 @@ paths:
         - name: by
           in: query
           description: |
-            Groups the entries by key, which is the fastest way to export the whole history.
+            Groups the entries by key. Reading the history with `by=key` is the fastest way to export all of it.
 
-            Each page contains the complete history of some keys, so it may have more than `limit` entries. Each key's
-            locks are listed newest first. `prefix` is the only filter that can be combined with `by`.
+            Each page contains the complete history of some keys, so a page may have more than `limit` entries. Each
+            key's locks are listed newest first. `prefix` is the only filter that can be combined with `by`.
           schema: {type: string, enum: [key]}
         - $ref: "#/components/parameters/HistoryUID"
         - $ref: "#/components/parameters/HistorySearch"
@@ -666,18 +672,20 @@ paths:
       operationId: contention
       summary: Find the key prefixes with the most waiting time
       description: |
-        Reports how long requests have waited in queues during the last 24 hours, grouped by key prefix. Use it to find
-        the locks that slow your programs down. Requires the `list` permission, and includes a prefix only if the caller
-        may list every key under it. Older servers respond with 404.
+        Reports how long requests have waited in queues during the last 24 hours, grouped by key prefix. Use the report
+        to find the locks that slow your programs down. The caller needs the `list` permission. The response includes a
+        prefix only if the caller may list every key under that prefix. Older servers respond with 404.
 
-        A key's prefix is its text up to and including the first slash or colon. A key that contains neither forms its
-        own group. A request that waits for several keys is counted once for each key.
+        A key's prefix is its text up to and including the first slash or colon. A key without a slash or colon forms
+        its own group. A request that waits for several keys is counted once for each key.
       parameters:
         - name: from
           in: query
           description: |
-            Counts only waits that ended after this time or are still in progress. The `since` field reports the start
-            time that was actually used.
+            Counts only waits that ended after this time or are still in progress. The server rounds the time down to
+            the hour.
+
+            The response's `since` field reports the start time that the server actually used.
           schema: {type: string, format: date-time}
         - name: limit
           in: query
@@ -708,10 +716,11 @@ paths:
       operationId: jobs
       summary: List jobs with their last outcome
       description: |
-        A job is work that is guarded by `holdfast run --done` or by `once` in a client library. The server finds a
-        job's runs in the lock history and among the current locks. Once the history has dropped all of a job's runs,
-        the job is no longer listed. Requires the `list` permission, and covers only the keys that the caller may list.
-        Older servers, and servers that keep no history, respond with 404.
+        Returns the known jobs, each with its most recent runs. A job is work that is guarded by `holdfast run --done`
+        or by `once` in a client library. The server finds a job's runs in the lock history and among the current locks.
+        Once the history has dropped all of a job's runs, the job is no longer listed. The caller needs the `list`
+        permission. The response covers only the keys that the caller may list. Older servers, and servers that keep no
+        history, respond with 404.
       parameters:
         - name: prefix
           in: query
@@ -744,8 +753,9 @@ paths:
       summary: Count locks and waiting requests
       description: |
         Returns the number of locks and the number of waiting requests. The counts reflect the responding server's view,
-        so they may be slightly out of date. On the Redis backend, an expired lock is counted until it is removed, which
-        takes up to about a second. Requires the `admin` permission, or `list` on all keys.
+        so they may be slightly out of date. On the Redis backend, an expired lock is counted until it is removed from
+        Redis. Removal takes up to about a second. The caller needs either the `admin` permission or the `list`
+        permission on all keys.
       x-example: |
         $ curl localhost:3000/count
         {"holds":2,"waiters":0}
@@ -766,8 +776,8 @@ paths:
       operationId: version
       summary: Get the server's version
       description: |
-        Returns the version of the responding server. Any valid access token is accepted. Older servers respond with
-        404.
+        Returns the version of the responding server. A caller with any valid access token can use this route. Older
+        servers respond with 404.
       x-example: |
         $ curl localhost:3000/version
         {"version":"…"}
@@ -837,11 +847,11 @@ paths:
       summary: Stream lock events
       description: |
         Streams changes to locks as server-sent events. Each event has three fields: `id` is an increasing number,
-        `event` is the event type, and `data` is a JSON object. Requires the `watch` permission, and omits the keys that
-        the caller is not allowed to watch.
+        `event` is the event type, and `data` is a JSON object. The caller needs the `watch` permission. The stream
+        omits events for keys that the caller is not allowed to watch.
 
-        To resume after a disconnect, send the last `id` in the `Last-Event-ID` header. The server sends the events that
-        you missed, or a `gap` event if it no longer has them.
+        To resume after a disconnect, send the last `id` in the `Last-Event-ID` header. The server then sends the events
+        that you missed. If those events are no longer available, the server sends a `gap` event.
 
         The server sends comments to keep an idle stream open. When hundreds of clients are following a busy stream, the
         server sends events in batches. Batching delays an event by up to 0.1 seconds.
@@ -856,7 +866,8 @@ paths:
           schema: {type: string, minLength: 1, maxLength: 256}
         - name: Last-Event-ID
           in: header
-          description: The `id` of the last event that the client received.
+          description: |
+            Resumes the stream after the event with this `id`. Pass the `id` of the last event that you received.
           schema: {type: string}
       x-example: |
         GET /events?prefix=door
@@ -885,30 +896,31 @@ paths:
       operationId: stream
       summary: Open a WebSocket for many concurrent requests
       description: |
-        Opens a WebSocket that carries `lock`, `unlock`, `extend` and `check` requests. Any valid access token can open
-        it, and each request requires the same permission as over HTTP. See the
-        [WebSocket protocol](docs/websocket-protocol.md) for details.
+        Opens a WebSocket that carries `lock`, `unlock`, `extend` and `check` requests. A caller with any valid access
+        token can open the WebSocket. Each request on it requires the same permission as the corresponding HTTP route.
+        See the [WebSocket protocol](docs/websocket-protocol.md) for details.
 
-        - A message contains one request or an array of up to 4,096 requests, and has the same size limit as an HTTP
-          body.
-        - A request is the HTTP request body plus two fields: `op` names the operation, and `id` is a positive integer.
+        - A message contains one request or an array of up to 4,096 requests. The size limit for an HTTP body also
+          applies to each message.
+        - A request is the HTTP request body plus two fields: `op` names the operation, and `id` is a positive integer
+          that the server copies into the response.
         - A response is the HTTP response body plus `id` and `status`. Responses arrive in any order, singly or in
           arrays. The `retry_after` field, in seconds, replaces the `Retry-After` header.
         - If a request's `id` is unreadable or already in use, the response has `"id":0`.
-        - `{"id":1,"op":"cancel"}` cancels request 1. That request still gets exactly one response: its result if it
-          finished first, or else `cancelled` with status 499.
+        - `{"id":1,"op":"cancel"}` cancels request 1. Request 1 still gets exactly one response. If it finished before
+          the cancellation, the response is its normal result. Otherwise, the response is `cancelled` with status 499.
         - `"bind":true` in a `lock` or `extend` request binds the locks to the connection. When the connection closes,
           the server waits for a grace period and then releases the locks. Locking or renewing the keys during the grace
           period prevents the release. The response's `grace` field gives the period in milliseconds.
-        - A `lock` request may have a `request` field with an ID for `POST /withdraw`, and any request may have a W3C
+        - A `lock` request may have a `request` field with an ID for `POST /withdraw`. Any request may have a W3C
           `traceparent` field. Older servers reject both fields, so send a field only if the `Holdfast-Fields` response
           header lists it.
       parameters:
         - name: Holdfast-Keep-Place
           in: header
           description: |
-            Keeps the queue positions of waiting requests after the connection closes, for the same period as in
-            [`POST /lock`](#/locks/lock).
+            Keeps the queue positions of waiting requests after the connection closes. The positions are kept for the
+            same period as in [`POST /lock`](#/locks/lock).
           schema: {type: string, const: "true"}
       x-example: |
         → {"id":1,"op":"check","keys":"invoice/2031"}
@@ -937,8 +949,9 @@ paths:
       operationId: backup
       summary: Download a backup
       description: |
-        Returns the complete state of the disk store, in the format that `holdfast restore` reads. Other stores respond
-        with 404. Requires the `admin` permission. See [Backup and restore](docs/backup-and-restore.md).
+        Returns the complete state of the disk store, in the format that `holdfast restore` reads. A server that uses
+        another store responds with 404. The caller needs the `admin` permission. See
+        [Backup and restore](docs/backup-and-restore.md).
       parameters:
         - $ref: "#/components/parameters/Reason"
       x-example: |
@@ -960,9 +973,9 @@ paths:
       operationId: cluster
       summary: Get the status of the cluster
       description: |
-        Returns the nodes of the cluster as the responding node sees them. It works even when the cluster has no leader.
-        A server that is not part of a cluster responds with 404. Requires the `admin` permission, or `list` on all
-        keys.
+        Returns the nodes of the cluster as the responding node sees them. The route works even when the cluster has no
+        leader. A server that is not part of a cluster responds with 404. The caller needs either the `admin` permission
+        or the `list` permission on all keys.
       parameters:
         - name: optional
           in: query
@@ -994,7 +1007,7 @@ paths:
       operationId: removeNode
       summary: Remove a node from the cluster
       description: |
-        Removes a node from the cluster. The removed node stops. Requires the `admin` permission. See
+        Removes a node from the cluster. The removed node stops. The caller needs the `admin` permission. See
         [Cluster management](docs/cluster-management.md).
       parameters:
         - name: id
@@ -1025,7 +1038,7 @@ paths:
       operationId: stepDown
       summary: Transfer leadership to another node
       description: |
-        Makes the leader hand over to another node, for example before maintenance. The request has no body. Requires
+        Transfers leadership to another node, for example before maintenance. The request has no body. The caller needs
         the `admin` permission.
       parameters:
         - $ref: "#/components/parameters/Reason"
@@ -1082,8 +1095,8 @@ paths:
       operationId: metrics
       summary: Get Prometheus metrics
       description: |
-        Returns the metrics that are described in the [metrics reference](docs/metrics.md). Requires the `metrics`
-        permission.
+        Returns the metrics that are described in the [metrics reference](docs/metrics.md). The caller needs the
+        `metrics` permission.
       x-example: |
         $ curl -s localhost:3000/metrics | grep '^holdfast_event_streams'
         holdfast_event_streams 0
@@ -1189,15 +1202,17 @@ components:
     Reason:
       name: reason
       in: query
-      description: The reason for the action, which is written to the audit log.
+      description: The reason for the action. The server writes this text to the audit log.
       schema: {type: string, maxLength: 1024}
     MaxVersion:
       name: max_version
       in: query
       description: |
-        Releases only locks whose fencing token is at most this value, which makes the request safe to retry.
+        Releases only locks whose fencing token is at most this value. Locks that were granted later stay in place, so
+        the request is safe to retry.
 
-        Pass the highest fencing token that you have seen on the key. Older servers reject this parameter.
+        If you pass the highest fencing token that you have seen on the key, the server releases the locks that you saw
+        and keeps any newer lock. Older servers reject this parameter.
       schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}
     ForceUID:
       name: uid
@@ -1208,7 +1223,8 @@ components:
       name: as_of
       in: query
       description: |
-        The `as_of` value from a `GET /locks` response. Locks that were renewed after that response are not released.
+        Releases only locks that have not been renewed since you listed them. Pass the `as_of` value from the
+        `GET /locks` response.
 
         If the server has restarted or the leader has changed since you listed the lock, the request fails with 400.
         List the lock again to get a new value.
@@ -1245,7 +1261,7 @@ components:
     HistoryAfter:
       name: after
       in: query
-      description: The `next` value of the previous page.
+      description: Returns the entries that follow an earlier page. Pass the `next` value of that page.
       schema: {type: string, maxLength: 64}
   schemas:
     Key:
@@ -1278,7 +1294,9 @@ components:
       enum: [exclusive, shared]
     Limit:
       type: integer
-      description: The maximum number of owners that may share the key, including this one. Applies only to shared locks.
+      description: |
+        The maximum number of owners that may share the key, including this owner. The limit applies only to shared
+        locks.
       minimum: 1
       maximum: 1000000
     Note:
@@ -1296,8 +1314,9 @@ components:
         fencing token as a string of digits. Responses always contain numbers.
 
         A number such as `1.7979136968323e+15` looks rounded, but could be a genuine fencing token. The server accepts
-        such a number if it equals the fencing token of the owner's current lock. It also accepts a retried unlock whose
-        first attempt released a lock with that token. Any other request with such a number fails with `invalid`.
+        such a number if it equals the fencing token of the owner's current lock. The server also accepts the number in
+        a retried unlock, if the first attempt released a lock with that token. Any other request with such a number
+        fails with `invalid`.
       format: int64
       minimum: 0
       maximum: 9007199254740991
@@ -1344,8 +1363,8 @@ components:
           description: |
             The key to lock, or an array of up to 256 distinct keys.
 
-            If the array lists a key more than once, the key counts once. All of its entries must have the same mode and
-            limit.
+            If the array lists a key more than once, the key counts once. All entries for that key must have the same
+            mode and limit.
           oneOf:
             - {$ref: "#/components/schemas/Key"}
             - type: array
@@ -1367,8 +1386,8 @@ components:
           anyOf: [{$ref: "#/components/schemas/Mode"}, {type: "null"}]
         limit:
           description: |
-            The maximum number of owners, including this one, that may share a key. Use it for semaphores. Default:
-            unlimited.
+            The maximum number of owners that may share a key, including the requesting owner. A limit turns the key
+            into a semaphore. Default: unlimited.
 
             The limit applies to each shared key that has no limit of its own.
           anyOf: [{$ref: "#/components/schemas/Limit"}, {type: "null"}]
@@ -1380,8 +1399,8 @@ components:
           maximum: 86400000
         note:
           description: |
-            Free text that describes the purpose of the lock. It appears in listings and in the errors that blocked
-            owners receive.
+            Free text that describes the purpose of the lock. The text appears in listings, and in the error response to
+            any request that this lock blocks.
           anyOf: [{$ref: "#/components/schemas/Note"}, {type: "null"}]
         within:
           type: [array, "null"]
@@ -1525,7 +1544,7 @@ components:
               properties:
                 error:
                   type: string
-                  description: Present if another owner holds a key.
+                  description: Present if another owner holds one of the keys.
                   const: locked
     NodeError:
       type: object
@@ -1567,8 +1586,9 @@ components:
             The lock tokens in the request that the same uid had already released.
 
             A proxy or an HTTP library might send your request twice. The first copy releases the locks, so the response
-            to the second copy omits them from `unlocked`. It lists them in `returned`, which shows that they were
-            released and did not expire. Servers remember roughly the last 10,000 released tokens.
+            to the second copy omits their keys from `unlocked`. That response lists the lock tokens in `returned`,
+            which tells you that the locks were released and did not expire. Servers remember roughly the last 10,000
+            released tokens.
           items: {$ref: "#/components/schemas/Token"}
     Checked:
       type: object
@@ -1584,8 +1604,8 @@ components:
         withdrawn:
           type: boolean
           description: |
-            `true` if the request was found and no longer holds or waits for anything. `false` if the servers cannot
-            tell.
+            `true` if the lock request was found and no longer holds or waits for any key. `false` if the servers cannot
+            confirm that the request was cancelled.
 
             The result is `false` in three cases: the servers have no record of the request, the request's outcome is
             unknown, or the leader has changed since the grant. Even if the result is `true`, another request from the
@@ -1600,7 +1620,8 @@ components:
           items: {$ref: "#/components/schemas/Token"}
         lost:
           type: array
-          description: The lock tokens in the request whose locks have already ended. Stop the work that they protected.
+          description: |
+            The lock tokens in the request whose locks have already ended. Stop the work that those locks protected.
           items: {$ref: "#/components/schemas/Token"}
         exp:
           description: The remaining TTL of the lock that expires first, in milliseconds, or 0 if no lock was renewed.
@@ -1610,15 +1631,15 @@ components:
             Present if the request asks to renew all locks (it omits `tokens`), but the caller has the `lock` permission
             on only some keys.
 
-            The server renews only the locks on keys for which the caller has that permission. The field is present even
-            if the uid holds no locks on other keys.
+            The server renews a lock only if the caller has the `lock` permission on its key. The field is present even
+            if the server skipped no locks.
           type: boolean
           const: true
         skipped:
           type: array
           description: |
-            The locks that were not renewed because the caller lacks the `lock` permission on their keys. Omits keys for
-            which the caller also lacks `list`.
+            The locks that were not renewed because the caller lacks the `lock` permission on their keys. A lock appears
+            here only if the caller may list its key.
           items: {$ref: "#/components/schemas/Token"}
     Page:
       type: object
@@ -1663,8 +1684,8 @@ components:
           minimum: 2
         as_of:
           description: |
-            An opaque timestamp of this read. Pass it to `DELETE /locks` to skip locks that were renewed after this
-            read. Absent for a free key.
+            An opaque timestamp of this response. If you pass it to `DELETE /locks`, the server keeps any lock that was
+            renewed after this response. Absent for a free key.
           type: integer
           format: int64
           minimum: 1
@@ -1732,13 +1753,13 @@ components:
           format: int64
           description: |
             Milliseconds since the request was queued, according to the servers' clocks. Present only if the leader has
-            changed or restarted since then.
+            changed or restarted during the wait.
           minimum: 0
         position:
           type: integer
           description: |
-            The position in the queue. Present only if the `waiters` list has gaps, which can happen when you filter by
-            `uid` or `search`.
+            The position in the queue, starting at 1. Present only if the `waiters` list skips some waiters, which can
+            happen when you filter by `uid` or `search`.
           minimum: 1
         note: {$ref: "#/components/schemas/Note"}
     Time:
@@ -1747,14 +1768,16 @@ components:
       format: date-time
     Partial:
       description: |
-        Present if the result might be incomplete, because other servers also change the locks, as on the Redis backend.
+        Present if the result might be incomplete because other servers also change the locks. Servers that use the
+        Redis backend set this field.
       type: boolean
       enum: [true]
     History:
       type: object
       description: |
-        Each list is sorted newest first. Each page covers a period of time. A lock appears on the page that covers its
-        grant. A request appears on the page that covers the moment when it left the queue or was rejected.
+        Entries are sorted newest first, both within each list and across pages. Current locks come first, ordered by
+        the time of their grant. Past locks are ordered by the time when they ended. Past requests are ordered by the
+        time when they left the queue or were rejected.
       required: [since, holds, abandoned, deadlocks]
       properties:
         since:
@@ -1797,8 +1820,8 @@ components:
           description: |
             The last lock that ended before `from`, if one is known.
 
-            The field appears only on the first page, and only if the request sets a key and `from` but neither `uid`
-            nor `search`.
+            The field appears only on the first page, and only if the request specifies both a key and `from`. It is
+            absent if the request sets `uid` or `search`.
           $ref: "#/components/schemas/PastHold"
         next:
           description: The value to pass as `after` to get the next page. Absent on the last page.
@@ -1823,7 +1846,7 @@ components:
           description: |
             How long the request waited before it was granted, in milliseconds.
 
-            On the Redis backend, only the server that handled the request knows this value. The others report 0.
+            On the Redis backend, only the server that handled the request knows this value. The other servers report 0.
           minimum: 0
         from:
           description: When the lock was granted.
@@ -1858,16 +1881,19 @@ components:
           minimum: 1
         newest:
           description: |
-            The highest fencing token issued before the lock ended. For a current lock, the highest issued so far. All
-            later grants have higher tokens. Absent if unknown.
+            The highest fencing token that the service had issued when the lock ended. All later grants have higher
+            tokens. Absent if unknown.
+
+            For a lock that is still held, the value is the highest fencing token that the service has issued so far.
           $ref: "#/components/schemas/Version"
         two_clocks:
           description: |
-            Present if `from` and `until` come from different clocks, so that the duration between them may be inexact.
+            Present if `from` and `until` come from different clocks. The duration between the two times may then be
+            inexact.
 
             The clocks differ if one of these events occurred after the request was queued: a server restart, a leader
-            change, or an adjustment of the Redis clock. If the lock was granted by an older server version, before an
-            upgrade, its real start may be earlier than `from`.
+            change, or an adjustment of the Redis clock. If an older server granted the lock before that server was
+            upgraded, the lock's real start may be earlier than `from`.
           type: boolean
           const: true
         outcome:
@@ -1901,8 +1927,8 @@ components:
         jobs:
           type: array
           description: |
-            Failed and lost jobs come first, then running ones, then those with an unknown outcome, and then the rest. Each group is
-            sorted by name.
+            The jobs. Failed and lost jobs come first, followed by running jobs, jobs with an unknown outcome, and all
+            other jobs. Each group is sorted by name.
           items: {$ref: "#/components/schemas/Job"}
     Job:
       type: object
@@ -1937,7 +1963,8 @@ components:
         machine:
           type: string
           description: |
-            The host name, taken from the uid. If the uid was not generated automatically, this is the whole uid.
+            The host name, taken from the uid. If the uid was not generated automatically, the field contains the whole
+            uid.
         version:
           description: |
             The fencing token of the run's lock. If the server knows of the run only through its `KEY/done` lock, the
@@ -1951,7 +1978,7 @@ components:
             When the run acquired its lock. Absent if the server knows of the run only through its `KEY/done` lock.
           $ref: "#/components/schemas/Time"
         until:
-          description: When the run succeeded or its lock ended. Absent until then.
+          description: When the run succeeded or its lock ended. Absent while the run is in progress.
           $ref: "#/components/schemas/Time"
         duration:
           type: integer
@@ -2025,7 +2052,8 @@ components:
     Cycle:
       type: array
       description: |
-        The owners in the deadlock. Each waits for a key that the next one holds, and the last waits for the first.
+        The owners in the deadlock. Each owner waits for a key that the next owner holds. The last owner waits for the
+        first.
       items:
         type: object
         required: [uid, key]
@@ -2063,7 +2091,7 @@ components:
                 format: int64
                 description: |
                   The total waiting time in milliseconds. For a wait that spans a restart or a leader change, only the
-                  part after that event is counted.
+                  time since the restart or leader change is counted.
                 minimum: 0
               longest:
                 type: integer
@@ -2149,8 +2177,8 @@ components:
         problem:
           type: string
           description: |
-            Explains why there is no leader. If quorum is lost, it says which nodes are unreachable and since when, and
-            how many nodes a quorum needs.
+            Explains why there is no leader. If quorum is lost, the text lists the unreachable nodes, when each became
+            unreachable, and the number of nodes that a quorum needs.
     Node:
       type: object
       description: A node of a cluster.
@@ -2240,14 +2268,14 @@ components:
         outcome:
           type: string
           description: |
-            Present in an `unavailable` error if the request may have taken effect. Retrying is safe, except for a
-            forced release without `max_version`.
+            Present in an `unavailable` error if the request may have taken effect. Every request is safe to retry
+            except a forced release without `max_version`.
           const: unknown
         busy:
           type: boolean
           description: |
             Present in a `limit` error if this server has too many connections, streams or requests. Try another server,
-            or retry after `Retry-After`.
+            or retry after the delay in `Retry-After`.
 
             A `limit` error without `busy` means that a service-wide limit on locks or waiters was reached.
           const: true
@@ -2282,14 +2310,15 @@ components:
           schema: {$ref: "#/components/schemas/Error"}
     Forbidden:
       description: |
-        The caller lacks a permission, or a browser sent the request from another origin. The message names the key or
-        uid.
+        The caller lacks a permission, or a browser sent the request from another origin. If a permission is missing,
+        the message names the key or uid.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     Refused:
       description: |
-        Another owner holds a key or is ahead in its queue (`locked`), or waiting would cause a deadlock (`deadlock`).
+        The code `locked` means that another owner holds one of the requested keys, or is ahead of this request in the
+        queue for one of them. The code `deadlock` means that waiting for the keys would cause a deadlock.
       content:
         application/json:
           schema:
@@ -2327,7 +2356,7 @@ components:
         application/json:
           schema: {$ref: "#/components/schemas/Cluster"}
     NotFound:
-      description: The path or node does not exist, or the server does not support the feature.
+      description: The server does not know the path, cannot find the cluster node, or does not support the feature.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
