@@ -108,8 +108,9 @@ const (
 	unlockTimeout = 10 * time.Second
 )
 
-// Run runs load, which must be valid, and returns the measurements. It calls owner once to create
-// each client. If ctx is cancelled before the load ends, Run returns its cause.
+// Run runs the given load, which must be valid, and returns the measurements. It calls the owner
+// function once to create each client. If ctx is cancelled before the load ends, Run returns the
+// cause of the cancellation.
 func Run(ctx context.Context, load Load, owner func(client int, uid string) Owner) (Result, error) {
 	run := "bench/" + rand.Text()[:8] + "/" // avoids conflicts with holds of an earlier run
 	clients := make([]*client, load.Clients)
@@ -148,8 +149,8 @@ type client struct {
 	errors       map[string]int // by code
 }
 
-// run locks and unlocks keys until runCtx is done, and counts the pairs that complete between the
-// times begin and end. Unlocks use unlockCtx, which outlives runCtx, so that no key stays locked.
+// run locks and unlocks keys until runCtx is done, and counts the pairs that complete within the
+// given time interval. Unlocks use unlockCtx, which outlives runCtx, so that no key stays locked.
 func (c *client) run(runCtx, unlockCtx context.Context, begin, end time.Time) {
 	duration := end.Sub(begin)
 	for runCtx.Err() == nil {

@@ -49,8 +49,8 @@ func ParseTurns(args []string) (t Turns, rest []string, err error) {
 	}, args[4:], nil
 }
 
-// Run runs the benchmark on key, and prints the turns to w. It returns after the last turn, leaving
-// the key locked, or at the first error.
+// Run runs the benchmark on key, and prints the turns to w. It returns after the last turn or at
+// the first error. The last turn leaves the key locked.
 func (t Turns) Run(ctx context.Context, key string, w io.Writer, owner func(i int) Owner) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)

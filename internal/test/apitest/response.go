@@ -33,8 +33,8 @@ func (a Response) WantStatus(status int) Response {
 	return a
 }
 
-// WantError fails the test unless the response is a JSON error with the given status and code,
-// whose message starts with message.
+// WantError fails the test unless the response is a JSON error with the given status and code. The
+// error's message must start with the given text.
 func (a Response) WantError(status int, code holdfast.Code, message string) Response {
 	a.T.Helper()
 	a.WantStatus(status)

@@ -31,8 +31,9 @@ type Server struct {
 	Client  *http.Client
 }
 
-// Serve starts server on a free port, and stops it when the test ends. service must be the store
-// behind server. run starts serving, and is usually (*httpserver.Server).Serve.
+// Serve starts server on a free port, and stops it when the test ends. The service argument must be
+// the store behind server. The run function starts serving, and is usually
+// (*httpserver.Server).Serve.
 func Serve(t testing.TB, service storeapi.Store, server *httpserver.Server, run func(*httpserver.Server, net.Listener) error) *Server {
 	t.Helper()
 	listener := Listen(t)
@@ -75,8 +76,8 @@ func (s *Server) Stop() {
 	}
 }
 
-// Do sends a request with path exactly as given, and fails the test on a transport error. header
-// alternates between names and values.
+// Do sends a request with path exactly as given, and fails the test on a transport error. The
+// header arguments alternate between names and values.
 func (s *Server) Do(method, path, body string, header ...string) Response {
 	s.T.Helper()
 	answer, err := s.TryDo(s.T.Context(), method, path, body, header...)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Eventually polls check, which returns a description of what is still wrong, or "" on success. If
-// check does not succeed within Timeout, the test fails with the last description.
+// Eventually polls the given function until it returns "". Any other result describes what is still
+// wrong. If Timeout passes first, the test fails with the last description.
 func Eventually(t testing.TB, check func() string) {
 	t.Helper()
 	what := ""

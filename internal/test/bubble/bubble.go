@@ -26,7 +26,8 @@ func Test(t *testing.T, f func(*testing.T)) {
 	synctest.Test(t, f)
 }
 
-// running counts the bubbles under the race detector, which parallel tests may run at the same time.
+// running counts the bubbles that are running under the race detector. There can be several,
+// because tests may run in parallel.
 var running struct {
 	sync.Mutex
 	bubbles    int

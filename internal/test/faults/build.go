@@ -11,13 +11,13 @@ import (
 	"strings"
 )
 
-// wallClock is the environment variable that names a file containing the offset of the process's
-// wall clock, in seconds.
+// wallClock is the environment variable that shifts a process's wall clock. It names a file, which
+// contains the offset in seconds.
 const wallClock = "HOLDFAST_PROOF_WALL_CLOCK"
 
 // Build builds the holdfast binary into dir, and returns its path. The binary is a normal build,
-// except that its wall clock can be shifted. source is the repository clone to build from, or ""
-// for the current one.
+// except that its wall clock can be shifted. The source argument is the repository clone to build
+// from, or "" for the current one.
 func Build(dir, source string) (string, error) {
 	root, err := output("go", "env", "GOROOT")
 	if err != nil {

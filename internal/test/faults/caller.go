@@ -103,7 +103,7 @@ type streamCaller struct {
 	holdfast.Service // always nil; embedded to supply the interface methods that are never called
 	servers          []string
 	socket           *websocket.Conn
-	named            bool        // the server supports withdrawal IDs
+	named            bool        // whether the server supports withdrawal IDs
 	responses        chan []byte // closed when the connection closes
 	id               int
 }
@@ -162,8 +162,11 @@ func (c *streamCaller) close() {
 }
 
 // onStream sends a request and waits for its response. If ctx is done first, onStream abandons the
-// request in one of two ways. If undo is nil, it cancels the request on the stream and waits for
-// the server's response. Otherwise it closes the stream and returns the result of undo.
+// request in one of two ways:
+//
+//   - If the undo function is nil, it cancels the request on the stream, and waits for the server's
+//     response.
+//   - Otherwise it closes the stream, calls the undo function, and returns that function's error.
 func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byte, read func([]byte) (T, error), undo func() error) (result T, err error) {
 	if err := c.connect(ctx); err != nil {
 		return result, err
@@ -183,7 +186,8 @@ func onStream[T any](ctx context.Context, c *streamCaller, op string, body []byt
 			c.close()
 			return result, undo()
 		}
-		c.socket.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `{"id":%d,"op":"cancel"}`, c.id)) // a failure also closes c.responses
+		// The error can be ignored, because a broken connection also closes c.responses.
+		c.socket.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `{"id":%d,"op":"cancel"}`, c.id))
 		select {
 		case text, open = <-c.responses:
 		case <-time.After(withdrawalTimeout):

@@ -30,8 +30,8 @@ type work struct {
 	// AccessPaths says how each short-timeout owner reaches a server. The process runs one such
 	// owner per element; see short_timeouts.go.
 	AccessPaths []accessPath
-	// Direct lists server URLs that bypass the faulty links. The owners that make concurrent calls
-	// with one uid use them; see sharing.go.
+	// Direct lists server URLs that bypass the faulty links. Only the owners in sharing.go use
+	// these URLs.
 	Direct []string
 	// Jobs makes the process also compete for the run-once jobs; see jobs.go.
 	Jobs bool

@@ -193,8 +193,8 @@ func stepDown(r *round, target any, _ *rand.Rand) (func() error, error) {
 	return func() error { return nil }, nil
 }
 
-// retry calls the ask function until it succeeds, because the cluster may be without a leader for a
-// while.
+// retry calls the given function until it succeeds, because the cluster may be without a leader for
+// a while.
 func (d *Deployment) retry(ctx context.Context, ask func(context.Context, *client.Client) error) error {
 	via, err := client.Options{Patience: 5 * time.Second}.New(d.Servers...)
 	if err != nil {

@@ -56,12 +56,12 @@ func (c *connection) send(ctx context.Context, request []byte) error {
 	return c.conn.SetDeadline(time.Now().Add(startTime)) // for reading the rest of the response
 }
 
-// hangUp abandons a request by shutting down both directions of the connection. It normally returns
-// cause.
+// hangUp abandons a request by shutting down both directions of the connection. It returns nil if
+// the response has already arrived, and the given error otherwise.
 //
 // The client and the server must agree on whether the response was delivered:
 //
-//   - A response that arrived before the shutdown counts as delivered, so hangUp returns nil.
+//   - A response that arrived before the shutdown counts as delivered.
 //   - A response that arrives later triggers a TCP reset, which tells the server that the delivery
 //     failed.
 //

@@ -42,7 +42,9 @@ type Site struct {
 	Dir     string // for data and logs
 	Clients int    // number of client processes
 
-	WriteBack bool // put a single server's data directory on a file system for the [WriteBack] fault
+	// WriteBack puts the data directory of a single server on a file system whose writes can be
+	// made to fail. The [WriteBack] fault needs this.
+	WriteBack bool
 }
 
 // Deployments maps the name of each deployment to its constructor.

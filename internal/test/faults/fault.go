@@ -94,8 +94,8 @@ func (r *round) links() []any {
 	return all
 }
 
-// whole returns the deployment as a target if all its processes may be restarted. A fault with that
-// target excludes all other faults.
+// whole returns the entire deployment as a fault target, provided that all its processes may be
+// restarted. No other fault can run at the same time as a fault with that target.
 func (r *round) whole() []any {
 	for _, p := range r.d.Processes {
 		if !p.Killable {

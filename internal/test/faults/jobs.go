@@ -16,11 +16,12 @@ import (
 
 const (
 	jobEvery = 500 * time.Millisecond
-	jobDone  = time.Hour // longer than a round
+	jobDone  = time.Hour // how long a job stays completed; longer than a round
 	jobExp   = 2 * time.Second
 
-	// jobPatience is how long after the last fault all jobs must be complete. It allows for the
-	// queue position of a killed client, which stays reserved for a while.
+	// jobPatience is how long the clients have to complete all jobs after the last fault. It
+	// includes the time for which a killed client's queue position stays reserved, which can delay
+	// the other clients.
 	jobPatience = 40 * time.Second
 )
 
@@ -110,7 +111,7 @@ func (s *scheduler) once(ctx context.Context, key string, takes time.Duration, f
 // jobCall holds what the observer has learned about one call of Once.
 type jobCall struct {
 	granted    atomic.Int64 // when the key was granted
-	unrecorded atomic.Bool  // storing the completion failed
+	unrecorded atomic.Bool  // whether storing the completion failed
 }
 
 type jobCallKey struct{}

@@ -22,9 +22,8 @@ WORK = json.loads(os.environ["HOLDFAST_PROOF_CLIENT"])
 KEYS_LAST = 2_000_000_000  # ns; must match lincheck's keyRotation
 TASKS = 6
 
-# The client retries an unlock for 5 s, but may give up as much as 2 s early.
-# An unlock that ends within ANSWERED cannot have given up, so it must have
-# received a response.
+# The client retries an unlock for 3 to 5 s before it gives up. So if an
+# unlock ends within the time below, it must have received a response.
 ANSWERED = 2_000_000_000  # ns
 
 stopping = threading.Event()
@@ -61,7 +60,8 @@ class Session:
         self.work = chance.uniform(0, 0.3) + chance.choice([0, 1.5])
         self.patience = chance.uniform(0, 3)
         self.tokens = self.lease = None
-        self.first = self.last = 0  # when the hold was seen to be valid
+        # The first and last times at which the hold was seen to be valid.
+        self.first = self.last = 0
         self.call = self.op("lock", call=now(), wait=int(self.wait * 1000) + 1)
         write(self.call)
 
@@ -93,7 +93,9 @@ class Session:
 
     def is_told(self, held):
         """Records that the hold is still valid, or raises Lost."""
-        at = now()  # read first, as the process may be paused after check
+        # Read the clock before the check. If the process were paused after the
+        # check, a later reading could fall after the end of the hold.
+        at = now()
         held.check()
         if not self.first:
             self.tokens = [
@@ -115,7 +117,9 @@ class Session:
         ended = False
         while held and not ended:
             ended = self.lease.unlocked
-            if now() >= self.last + ANSWERED:  # even after a pause
+            # Check the time even if the unlock has ended, because this process
+            # may have been paused in the meantime.
+            if now() >= self.last + ANSWERED:
                 held = {}
             time.sleep(0.005)
         unlock = self.op("unlock", call=self.last + 1, tokens=self.tokens)

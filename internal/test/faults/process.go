@@ -28,12 +28,12 @@ type Process struct {
 	Name    string
 	Command func() *exec.Cmd            // returns the command, without output redirection
 	Ready   func(context.Context) error // returns nil once the process is serving; optional
-	Dir     string                      // directory for its log
+	Dir     string                      // directory for the process's log
 
-	Killable bool   // killing it loses no acknowledged changes
+	Killable bool   // whether the process can be killed without losing acknowledged changes
 	Data     string // data directory for disk faults, or ""
-	NoFaults bool   // never inject faults into it
-	Clock    string // file with its wall clock offset, or ""
+	NoFaults bool   // whether the process is exempt from faults
+	Clock    string // file that contains the process's wall clock offset, or ""
 
 	opened *os.File // the parent's copy of a pipe, closed once the child has started
 
@@ -41,8 +41,8 @@ type Process struct {
 	mayExit bool // an exit is expected because of a disk fault
 	running *exec.Cmd
 	exited  chan struct{}
-	wanted  bool    // it is supposed to be running
-	exitErr error   // set if it exited unexpectedly
+	wanted  bool    // whether the process is supposed to be running
+	exitErr error   // set if the process exited unexpectedly
 	ends    []int64 // the time of each exit
 }
 
@@ -144,14 +144,15 @@ func (p *Process) Alive() bool {
 	}
 }
 
-// EndedBetween reports whether the process exited between the times start and end.
+// EndedBetween reports whether the process exited within the given time interval.
 func (p *Process) EndedBetween(start, end int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.ContainsFunc(p.ends, func(at int64) bool { return start <= at && at <= end })
 }
 
-// SetMayExit sets whether the process may exit on its own without that being an error.
+// SetMayExit sets whether the process is allowed to exit on its own. Normally such an exit is an
+// error.
 func (p *Process) SetMayExit(mayExit bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -213,8 +214,8 @@ func (p *Process) SetClock(by time.Duration) error {
 	return replace(p.Clock, strconv.Itoa(int(by.Seconds()))+"\n")
 }
 
-// Inject makes system calls of the process fail or stall until stop is called. Each element of
-// inject is an expression for strace's "-e inject=" option.
+// Inject makes system calls of the process fail or stall until the returned function is called.
+// Each argument is an expression for strace's "-e inject=" option.
 func (p *Process) Inject(inject ...string) (stop func(), err error) {
 	if !p.Alive() {
 		return func() {}, nil
@@ -244,7 +245,8 @@ func (p *Process) Inject(inject ...string) (stop func(), err error) {
 		tracer.Process.Signal(os.Interrupt) // makes strace detach
 		select {
 		case <-done:
-		case <-time.After(detachTime): // strace sometimes hangs here, which stalls the process
+		case <-time.After(detachTime):
+			// strace sometimes hangs while it detaches, which stalls the traced process.
 			tracer.Process.Kill()
 			<-done
 		}

@@ -316,11 +316,12 @@ func (d *Deployment) stopRedis() (restore func(context.Context) error) {
 // servers returns the processes of the Holdfast servers.
 func (d *Deployment) servers() []*Process { return d.Processes[len(d.Processes)-len(d.Servers):] }
 
-// checkLeaseClock returns an error if the lease clock, by which the Redis backend expires holds, is
-// half a second or more behind the system clock of Redis.
+// checkLeaseClock returns an error if the lease clock is half a second or more behind the system
+// clock of Redis. The lease clock is the clock by which the Redis backend expires holds.
 func (d *Deployment) checkLeaseClock() error {
 	for _, port := range d.redisPorts {
-		state, _ := redisCLI(port, "GET", "{holdfast}:lease") // fails on the other nodes of a Redis Cluster
+		// In a Redis Cluster, the command fails on the nodes that do not store this key.
+		state, _ := redisCLI(port, "GET", "{holdfast}:lease")
 		if words := strings.Fields(state); len(words) == 4 {
 			if behind, err := strconv.Atoi(words[1]); err != nil || behind >= 500_000 {
 				return fmt.Errorf("the lease clock stays behind that of Redis, so that all holds end late: %s", state)

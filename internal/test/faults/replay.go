@@ -81,7 +81,7 @@ func (d *Deployment) ReplayScenarios(ctx context.Context, plan Plan) error {
 	return errors.Join(problems...)
 }
 
-// loseInFailover calls the changes function, and then fails over to a replica that lacks the writes
+// loseInFailover calls the given function, and then fails over to a replica that lacks the writes
 // made during that call. The replica has all earlier writes.
 func (r *replayRound) loseInFailover(changes func() error) error {
 	next, err := r.detachReplica()
@@ -118,7 +118,7 @@ func (r *replayRound) switchTo(primaryPort int) error {
 	return err
 }
 
-// primary returns the port of the primary that findPrimary last found.
+// primary returns the port of the Redis primary, as of the last call of findPrimary.
 func (r *replayRound) primary() int { return r.redis.ports[r.redis.primary] }
 
 func (r *replayRound) awaitService() error { return r.d.awaitService(r.ctx) }
@@ -128,7 +128,8 @@ func (r *replayRound) lock(server int, uid, key string, mode holdfast.Mode) (hol
 	return r.via[server].Lock(r.ctx, holdfast.LockRequest{UID: uid, Keys: []holdfast.Ask{{Key: key, Mode: mode}}, Exp: time.Hour})
 }
 
-// wantLocked returns an error unless a server denies a second owner a shared lock on a key.
+// wantLocked checks that key is still locked. It requests a shared lock as a second owner through
+// the given server, and returns an error unless the request fails with CodeLocked.
 func (r *replayRound) wantLocked(server int, key string) error {
 	_, err := r.lock(server, "second", key, holdfast.Shared)
 	if err == nil {
@@ -344,7 +345,9 @@ func (r *replayRound) releaseLock(released string) (func(key string) error, erro
 	if _, err := r.via[1].Unlock(r.ctx, holdfast.UnlockRequest{UID: "first", Tokens: grant.Tokens}); err != nil {
 		return nil, err
 	}
-	forgotten := time.Now().Add(32 * time.Second) // servers keep an unlock for 30 s
+	// A server remembers an unlock for 30 s. The scenario waits until the servers have forgotten
+	// this one.
+	forgotten := time.Now().Add(32 * time.Second)
 	return func(recent string) error {
 		for r.ctx.Err() == nil && time.Now().Before(forgotten) {
 			if _, err := r.lock(1, "first", "busy", holdfast.Exclusive); err != nil {

@@ -18,14 +18,17 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// replicated is a Redis deployment with replicas, whose wall clocks differ by several seconds.
+// replicated is a Redis primary together with its replicas. The wall clocks of these processes
+// differ by several seconds.
 type replicated struct {
 	d       *Deployment
 	dir     string
 	library string
 	ports   []int
-	primary int                                       // index into ports
-	promote func(ctx context.Context, next int) error // promotes the replica with index next, losing the last writes
+	primary int // index of the primary in ports
+	// promote makes a replica the primary, and loses the last writes in doing so. Its second
+	// argument is the replica's index in ports.
+	promote func(ctx context.Context, next int) error
 
 	moveName func(port int) // redirects the servers' Redis address to port; nil if unsupported
 }
@@ -80,7 +83,8 @@ func (r *replicated) addReplicas() error {
 	return nil
 }
 
-// addServers adds three Holdfast servers, calling url to get the Redis URL for each.
+// addServers adds three Holdfast servers. It calls the given function once per server to get that
+// server's Redis URL.
 func (r *replicated) addServers(url func() (string, error)) (*Deployment, error) {
 	for i := range 3 {
 		at, err := url()
@@ -173,8 +177,8 @@ func redisSentinel(s Site) (*Deployment, error) {
 	return r.addServers(func() (string, error) { return "redis+sentinel://" + strings.Join(hosts, ",") + "/main", nil })
 }
 
-// sentinelFailover asks a sentinel to promote a replica. The old primary keeps accepting writes in
-// the meantime, which are then lost.
+// sentinelFailover asks a sentinel to promote a replica. The old primary keeps accepting writes
+// during the failover, and those writes are lost.
 func (r *replicated) sentinelFailover(ctx context.Context, sentinel int) error {
 	old := r.ports[r.primary]
 	err := await(ctx, func() error {
@@ -198,7 +202,8 @@ func (r *replicated) sentinelFailover(ctx context.Context, sentinel int) error {
 		return err
 	}
 	pauseFor(ctx, lostWrites)
-	_, err = redisCLI(old, "REPLICAOF", "127.0.0.1", strconv.Itoa(next)) // faster than waiting for the sentinel
+	// Demote the old primary directly, which is faster than waiting for the sentinel to do it.
+	_, err = redisCLI(old, "REPLICAOF", "127.0.0.1", strconv.Itoa(next))
 	return err
 }
 
@@ -333,8 +338,8 @@ const (
 )
 
 // failover promotes a replica that has a different clock and lacks the last writes. The Holdfast
-// servers must then replay those writes. A server that is killed cannot do so, and therefore this
-// fault must not overlap with any other.
+// servers must then replay those writes. This fault must not overlap with any other, because
+// another fault could kill a server before it has replayed its writes.
 func failover(r *round, target any, rng *rand.Rand) (func() error, error) {
 	t := target.(*Deployment).replicated
 	ctx, cancel := context.WithTimeout(r.ctx, startTime)
@@ -354,7 +359,8 @@ func failover(r *round, target any, rng *rand.Rand) (func() error, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lostWritePeriods = append(r.lostWritePeriods, [2]int64{began, now()})
-	return func() error { return r.d.awaitService(r.ctx) }, nil // the servers' recovery is part of the fault
+	// The fault does not end until the servers have recovered.
+	return func() error { return r.d.awaitService(r.ctx) }, nil
 }
 
 // awaitService waits until every server can use Redis. It does not modify any lock.
@@ -416,7 +422,8 @@ func awaitRole(ctx context.Context, port int, role string) error {
 	})
 }
 
-// await calls try until it succeeds. If ctx is done first, it returns the last error.
+// await calls the given function until it succeeds. If ctx is done first, await returns the last
+// error.
 func await(ctx context.Context, try func() error) error {
 	for {
 		err := try()

@@ -25,8 +25,10 @@ type Plan struct {
 	Name     string        // prefix of the keys of this round
 	Duration time.Duration // how long to inject faults
 
-	NoFaults bool   // run only the workload
-	Kind     string // the only fault kind to inject; empty for all applicable kinds except Rollback
+	NoFaults bool // run only the workload
+	// Kind restricts the round to one kind of fault. If it is empty, the round injects all kinds
+	// that apply to the deployment, except Rollback.
+	Kind string
 
 	Groups, Owners int  // see lincheck.Workload
 	ShortTimeouts  bool // add clients that abandon slow requests; see short_timeouts.go
@@ -55,7 +57,9 @@ type round struct {
 	withoutRedis     [][2]int64 // periods with a fault in Redis or a link to it
 	lostWritePeriods [][2]int64 // periods in which a Redis primary accepted writes that were lost
 	betweenNodes     [][2]int64 // periods with a fault in a link between nodes
-	withoutDisk      [][2]int64 // periods in which the only server could not write, which delays expiry
+	// withoutDisk lists the periods in which a single server could not write to its disk. Holds
+	// expire late during such a period.
+	withoutDisk [][2]int64
 }
 
 // Round injects faults into the running deployment while a workload runs. It returns the clients'
@@ -143,7 +147,9 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error
 		r.note(err)
 		stopWatching()
 		watch.Wait()
-		r.excuseAll(history) // run again, because the last fault may have caused more leader changes since the first run
+		// The last fault may have caused more leader changes since excuseAll first ran, so run it
+		// again.
+		r.excuseAll(history)
 		history = append(history, left...)
 	}
 	r.note(r.checkBackup(history))
@@ -152,8 +158,8 @@ func (d *Deployment) Round(ctx context.Context, plan Plan) ([]lincheck.Op, error
 	return history, errors.Join(r.problems...)
 }
 
-// excuseAll relaxes the guarantees that the checker expects of each call, as far as the faults so
-// far justify it.
+// excuseAll lowers the checker's expectations of each call in history, to allow for the faults that
+// have occurred so far. See round.excuse.
 func (r *round) excuseAll(history []lincheck.Op) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -229,8 +235,8 @@ func (r *round) injectFaults() {
 	}
 }
 
-// take reserves target for a fault, and reports whether it was available. A reservation of the
-// whole deployment excludes all others.
+// take reserves target for a fault, and reports whether it was available. The whole deployment can
+// be reserved only while no other target is, and then blocks all other reservations.
 func (r *round) take(target any) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

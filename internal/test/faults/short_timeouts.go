@@ -19,7 +19,9 @@ import (
 type accessPath struct {
 	Protocol string // curl, plain, stream or redis
 	Address  string // the URL, or the Redis protocol address
-	Server   string // the server's URL, if nothing in between can delay a request
+	// Server is the URL of the server. It is empty if a link or proxy on the path can delay a
+	// request.
+	Server string
 }
 
 // accessPaths returns an accessPath for each short-timeout owner of the given client process.
@@ -84,10 +86,10 @@ func (w *work) runShortTimeoutOwners(ctx context.Context, record *lincheck.Recor
 // apart maps each protocol to the value of [lincheck.Op.Apart]: if a client sends two requests at
 // least this far apart, the server must apply them in order.
 //
-// The Redis and curl clients close their connection before they send the next request. In that case
-// the server keeps the order however small the gap is, even if the server is paused in between.
-// Zero would therefore be correct, but the checker takes zero to mean the Go client. These clients
-// use the smallest nonzero value instead.
+// The Redis and curl clients need no gap at all, because they close their connection before they
+// send the next request. The server then keeps the order, even if it is paused in between. However,
+// the checker takes a value of zero to mean the Go client, so these clients use the smallest
+// nonzero value.
 var apart = map[string]time.Duration{"redis": time.Millisecond, "curl": time.Millisecond}
 
 // settleTime is how long a server may take to finish a request after its client has disconnected,
@@ -97,8 +99,8 @@ const settleTime = 10 * time.Second
 // gracePeriod is how long a new leader reserves queue positions, plus some time for its election.
 const gracePeriod = 10 * time.Second
 
-// withdrawTime is how long the Go client may take to withdraw an abandoned request. If its process
-// exits earlier, the cleanup is left to the server.
+// withdrawTime is how long the Go client may take to withdraw an abandoned request. If the client's
+// process exits before that time has passed, the cleanup is left to the server.
 const withdrawTime = 4 * time.Second
 
 // redisTimeout is how long a server waits for a Redis reply or a reconnection.
@@ -209,7 +211,8 @@ func (r *round) extraMillis(start int64, duration time.Duration) int64 {
 	return (end - start - int64(duration)) / 1e6
 }
 
-// during reports whether op overlapped one of the fault periods, extended by margin on both sides.
+// during reports whether op overlapped one of the given fault periods. Each period is widened by
+// the given margin at both ends.
 func during(op *lincheck.Op, faults [][2]int64, margin time.Duration) bool {
 	return slices.ContainsFunc(faults, func(fault [2]int64) bool {
 		return fault[0] <= op.Return+int64(margin) && op.Call <= fault[1]+int64(margin)

@@ -68,9 +68,12 @@ func buildDisk(dir string) (string, error) {
 	return program, nil
 }
 
-func (d *disk) real() string      { return filepath.Join(d.dir, "real") }
-func (d *disk) mounted() string   { return filepath.Join(d.dir, "mounted") }
-func (d *disk) errnoFile() string { return filepath.Join(d.dir, "refusal") } // while this file exists, writes fail with the errno in it
+func (d *disk) real() string    { return filepath.Join(d.dir, "real") }
+func (d *disk) mounted() string { return filepath.Join(d.dir, "mounted") }
+
+// errnoFile returns the path of the file that controls the fault. While the file exists, writes
+// fail with the errno that it contains.
+func (d *disk) errnoFile() string { return filepath.Join(d.dir, "refusal") }
 
 // failWrites makes all write-backs fail with errno.
 func (d *disk) failWrites(errno syscall.Errno) error {
@@ -151,8 +154,8 @@ func (r *round) holdForever(prefix string) (map[holdfast.Token]holdfast.LockRequ
 	return granted, nil
 }
 
-// stillHeld repeats each acknowledged lock request, and returns an error if one returns a different
-// token, which means that the hold was lost.
+// stillHeld checks that the granted holds still exist, by repeating the lock request for each one.
+// If a request returns a different token, the hold was lost, and stillHeld returns an error.
 func (r *round) stillHeld(granted map[holdfast.Token]holdfast.LockRequest) error {
 	via := r.d.Client()
 	defer via.Close()

@@ -19,7 +19,7 @@ type Clock struct {
 type change struct {
 	from, to time.Time // the change happened within this interval
 	ahead    time.Duration
-	process  bool // caused by a leader change instead of a clock adjustment
+	process  bool // whether the cause was a leader change, not a clock adjustment
 }
 
 func (c *Clock) String() string {
@@ -31,11 +31,11 @@ func (c *Clock) String() string {
 }
 
 // Set records that the leader's clock was adjusted, and is now ahead of the test's clock by offset.
-// The adjustment happened between the time earliest and this call.
+// The adjustment happened at some point between the given time and this call.
 func (c *Clock) Set(earliest time.Time, offset time.Duration) { c.change(earliest, offset, false) }
 
 // Lead records that a new process became the leader, and that its clock is ahead of the test's
-// clock by offset. The leader change happened between the time earliest and this call.
+// clock by offset. The leader change happened at some point between the given time and this call.
 func (c *Clock) Lead(earliest time.Time, offset time.Duration) { c.change(earliest, offset, true) }
 
 func (c *Clock) change(from time.Time, ahead time.Duration, process bool) {
@@ -49,8 +49,9 @@ func (c *Clock) change(from time.Time, ahead time.Duration, process bool) {
 // when each shift happened, so a hold can have several possible spans.
 type span struct {
 	begin, end time.Duration // offsets of the recorded start and end
-	late       time.Duration // how much later the recorded start may be, in addition to begin
-	twoClocks  bool
+	// The recorded start may be later than the begin offset suggests, by up to this much.
+	late      time.Duration
+	twoClocks bool
 }
 
 // spans returns all possible offsets of a hold's recorded start and end from the test's clock. The
@@ -71,7 +72,8 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 			continue
 		}
 		s := span{begin: c.changes[i].ahead}
-		waited := i > 0 && c.changes[i].process && c.during(i-1, sent, granted) // whether the request may have been queued under the previous leader
+		// waited is true if the request may have been queued under the previous leader.
+		waited := i > 0 && c.changes[i].process && c.during(i-1, sent, granted)
 		for j := i; j < len(c.changes); j++ {
 			if j > i {
 				s.count(&c.changes[j-1], &c.changes[j])
@@ -91,8 +93,8 @@ func (c *Clock) spans(sent, granted, ending, ended time.Time) (spans []span) {
 }
 
 // idleLeader is how long a process may still appear to be the leader after writing its last log
-// entry. If a hold lasts across a leader change, its recorded duration may lack both this time and
-// the time without any leader.
+// entry. If a hold lasts across a leader change, its recorded duration may be too short. The error
+// is at most idleLeader plus the time without any leader.
 const idleLeader = time.Second
 
 // count updates s for a hold that lasted across a clock change. The argument current is that

@@ -16,11 +16,12 @@ import (
 	"holdfast/internal/locks/verify"
 )
 
-// margin is the allowed difference between a server's timestamp and a client's. late is how long
-// after its deadline a hold may expire on a busy machine.
+// Tolerances for the timestamps in the history.
 const (
+	// margin is the allowed difference between a server's timestamp and a client's.
 	margin = 100 * time.Millisecond
-	late   = 5 * time.Second
+	// late is how long after its deadline a hold may expire on a busy machine.
+	late = 5 * time.Second
 )
 
 // Service is the subset of a store that the workload and the checks use.
@@ -45,8 +46,8 @@ type name struct {
 	version  uint64
 }
 
-// hold is a client's view of a hold. The hold certainly existed during the interval [granted,
-// ending], and cannot have existed outside the interval [sent, ended].
+// hold is a client's view of a hold. A hold h certainly existed from h.granted to h.ending. It
+// cannot have existed before h.sent or after h.ended.
 type hold struct {
 	mode                         holdfast.Mode
 	limit                        int
@@ -145,7 +146,8 @@ func (r *Record) use(ctx context.Context, random *rand.Rand, service func() Serv
 		if err != nil || len(keys) != 1 {
 			lose()
 		}
-		// Retry, or the key would stay locked for a minute if the server is restarting.
+		// The unlock may have failed because the server is restarting. Retry it, so that the key
+		// does not stay locked for a minute.
 		for began := time.Now(); err != nil && ctx.Err() == nil && time.Since(began) < late; time.Sleep(5 * time.Millisecond) {
 			_, err = service().Unlock(ctx, request)
 		}
@@ -236,7 +238,7 @@ func (h *hold) compare(c *Clock, p *holdfast.PastHold) string {
 }
 
 // checkMoments queries the holders at sample points in time, and checks that the results agree with
-// the full history, which the caller passes as the past argument.
+// the full history. The past argument is that history.
 func checkMoments(t testing.TB, i int, s Service, past []holdfast.PastHold) {
 	t.Helper()
 	for n := range min(len(past), 20) {

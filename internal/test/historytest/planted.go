@@ -33,8 +33,11 @@ var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.
 	},
 }
 
-// last returns the last n elements of holds if they all have the given mode. It returns nil if they
-// do not, if there are fewer than n holds, or if applies is false.
+// last returns the last n elements of holds. It returns nil in three cases:
+//
+//   - The applies argument is false.
+//   - There are fewer than n holds.
+//   - One of the last n holds does not have the given mode.
 func last(holds []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) []*holdfast.PastHold {
 	if !applies || len(holds) < n {
 		return nil
@@ -51,7 +54,9 @@ func last(holds []*holdfast.PastHold, mode holdfast.Mode, n int, applies bool) [
 // It returns the number of violations that it planted.
 func checkPlanted(t testing.TB, i int, pages []holdfast.History) (planted int) {
 	t.Helper()
-	keys := map[string]*holdfast.History{} // the history of each key; only the holds are copied, which suffice to identify the owners
+	// Split the history by key. Copy only the holds, because they are enough to identify the
+	// owners.
+	keys := map[string]*holdfast.History{}
 	for _, page := range pages {
 		for _, h := range page.Holds {
 			if keys[h.Key] == nil {

@@ -31,8 +31,8 @@ type visualization struct {
 	info  porcupine.LinearizationInfo
 }
 
-// Check checks that history obeys the rules. budget limits the time spent searching for a
-// linearization of each group of keys; exceeding it is reported as a problem.
+// Check checks that history obeys the rules. The budget argument limits how long Check searches for
+// a linearization of each group of keys. A search that runs out of time is reported as a problem.
 func Check(history []Op, budget time.Duration) *Verdict {
 	v := &Verdict{history: slices.Clone(history)}
 	for i := range v.history {
@@ -107,7 +107,8 @@ type group struct {
 	ops  []*Op
 }
 
-// setFloors sets the floor of each call to the highest version returned before the call started.
+// setFloors sets Op.floor for each call in history. A call's floor is the highest version that the
+// service had returned before the call started.
 func setFloors(history []Op) {
 	newest := newest(history)
 	for i := range history {
@@ -155,7 +156,9 @@ func groups(history []Op) []group {
 		op := &history[i]
 		shows := op.Outcome != NoEffect && op.Kind != Write && !op.isAboutJob() && !unseen[of.root(namesOf(op)[0])]
 		if op.Outcome == Open && op.Kind != Lock && op.Kind != Unlock {
-			shows = false // omit reads and extensions with an unknown outcome, which at most prolong a hold
+			// Omit reads and extensions with an unknown outcome. The only effect that they can have
+			// is to prolong a hold.
+			shows = false
 		}
 		if !shows {
 			continue
@@ -293,7 +296,7 @@ func firstImpossible(m porcupine.Model, ops []*Op, budget time.Duration) *Op {
 }
 
 // upTo returns ops as they were known at the given moment. Locks and unlocks that were still in
-// flight become open.
+// flight at that moment get the outcome Open.
 func upTo(ops []*Op, moment int64) []*Op {
 	var known []*Op
 	for _, op := range ops {

@@ -78,8 +78,9 @@ type Op struct {
 	// GaveUp indicates that the caller stopped waiting before the lock request returned. The
 	// checker then requires that the request eventually leaves no hold behind.
 	//
-	// The client withdraws such a request, and checks once more whether it was granted. The request
-	// can therefore leave the queue and still get the key, if the key is free by then.
+	// A request with GaveUp can leave the queue and still get the key. This is because the client,
+	// when it withdraws the request, checks once more whether the request was granted. The key may
+	// be free by then.
 	GaveUp bool `json:"gave_up,omitempty"`
 
 	// Server and Apart tell the checker in which order a server must apply requests. Server is the
@@ -166,8 +167,8 @@ func (r *Recorder) write(op Op) {
 	}
 }
 
-// Call records op around a call of do. do makes the actual call, and returns its error together
-// with a function that fills in the response.
+// Call calls the given function, and records the call as op. The function makes the actual request.
+// It returns a second function, which copies the response into an Op, and the request's error.
 func (r *Recorder) Call(op Op, do func() (fill func(*Op), err error)) {
 	id := r.begin(op)
 	fill, err := do()
@@ -177,8 +178,8 @@ func (r *Recorder) Call(op Op, do func() (fill func(*Op), err error)) {
 	})
 }
 
-// Holding records how long a client library reports tokens as held. It polls isHeld until isHeld
-// returns false or ctx is done.
+// Holding records how long a client library reports tokens as held. It calls the isHeld function
+// repeatedly, until the function returns false or ctx is done.
 func (r *Recorder) Holding(ctx context.Context, client, uid string, asks []holdfast.Ask, tokens []holdfast.Token, isHeld func() bool) {
 	id := r.begin(Op{Client: client, Kind: Holding, UID: uid, Asks: asks, Held: tokens})
 	for {

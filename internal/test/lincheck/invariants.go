@@ -139,7 +139,7 @@ func (op *Op) full(ask holdfast.Ask) bool {
 	return ask.Limit > 0 && (sharing >= ask.Limit || len(op.Blockers) >= holdfast.MaxBlockers)
 }
 
-// isOf reports whether the owner uid is blocked for as long as the lock call op waits. That is the
+// isOf reports whether the owner uid counts as waiting while the lock call op waits. That is the
 // case if uid made the call, or if the call is nested inside a hold of uid.
 func (op *Op) isOf(uid string) bool { return op.UID == uid || slices.Contains(op.Within, uid) }
 
@@ -176,7 +176,8 @@ type seen struct {
 	version uint64
 }
 
-// newest returns the running maximum of the granted versions, ordered by response time.
+// newest returns one entry for each granted token, ordered by the time of the response. Each entry
+// contains the highest version that had been granted up to that time.
 func newest(ops []Op) []seen {
 	var all []seen
 	for i := range ops {
@@ -223,8 +224,8 @@ func (d *invariantChecker) versionsGrow() {
 	}
 }
 
-// mayHaveCreatedHold reports whether op, a lock call with an uncertain outcome, may have created
-// the hold that laterOp observed.
+// mayHaveCreatedHold reports whether the lock call op may have created the hold that laterOp
+// observed. It considers only calls whose outcome is uncertain.
 func (op *Op) mayHaveCreatedHold(laterOp *Op) bool {
 	return op.Outcome == Open || op.Retried && op.Outcome != Done && (op.MayRemainQueued || op.Return >= laterOp.Call)
 }

@@ -11,9 +11,9 @@ import (
 
 // These kinds record the behavior of an application, not calls to the service.
 const (
-	// Job is one execution of a job. Op.Call is a time at which the client held the job's key,
-	// before it checked whether the job was already complete. If the outcome is Done, Op.Return is
-	// a time at which the client had stored the job's completion.
+	// Job is one execution of a job. Op.Call is a time at which the client held the job's key but
+	// had not yet checked whether the job was complete. If the outcome is Done, Op.Return is a time
+	// at which the client had stored the job's completion.
 	Job Kind = "job"
 
 	// Await is a period in which a client waits until some client has completed a job. The outcome
@@ -27,8 +27,8 @@ type JobRun struct {
 	id     int
 }
 
-// Job records that client starts to execute the job with the given key. The client acquired the key
-// at the time acquiredAt.
+// Job records that the named client starts to execute the job with the given key. The acquiredAt
+// argument is the time at which the client acquired the key.
 func (r *Recorder) Job(client, key string, acquiredAt int64) JobRun {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -50,8 +50,8 @@ func (d JobRun) Recorded() {
 	}
 }
 
-// Await records how long client waited for the job with the given key. The wait function does the
-// waiting, and reports whether the job was completed.
+// Await records how long the named client waited for the job with the given key. The wait function
+// does the waiting, and reports whether the job was completed.
 func (r *Recorder) Await(client, key string, wait func() (done bool)) {
 	id := r.begin(Op{Client: client, Kind: Await, Keys: []string{key}})
 	done := wait()

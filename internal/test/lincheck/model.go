@@ -9,7 +9,9 @@ import (
 
 // state is an immutable state of the model. The package comment explains how it represents time.
 type state struct {
-	now   int64     // the earliest time at which the last applied call can have taken effect
+	// The now field is the model's clock. It is the earliest time at which the most recently
+	// applied call can have taken effect.
+	now   int64
 	last  uint64    // highest version returned so far
 	holds []hold    // ordered by key and uid
 	open  []request // lock calls with an unknown outcome, in start order
@@ -60,8 +62,8 @@ type step struct {
 	violation string // why the call cannot be linearized here, or ""
 }
 
-// apply returns the state after op. The string explains why op's response is impossible in the
-// state s, and is empty if the response is possible.
+// apply returns the state that results from applying op to s. If op's response is impossible in s,
+// the second result explains why. Otherwise the second result is empty.
 func (s *state) apply(op *Op) (*state, string) {
 	t := &step{until: op.Return}
 	t.state = state{now: max(s.now, op.Call), last: s.last, holds: slices.Clone(s.holds), open: s.open}
@@ -147,9 +149,9 @@ func (t *step) end(key, uid string) {
 	t.holds = slices.Delete(t.holds, i, i+1)
 }
 
-// delay records that the current call cannot take effect before the time until. If the call had
-// already returned by then, this order of calls is impossible, and the step fails with why as the
-// reason.
+// delay records that the current call cannot take effect before the given time. If the call had
+// already returned by that time, this order of calls is impossible, and the step fails with the
+// given message.
 func (t *step) delay(until int64, why string) {
 	t.now = max(t.now, until)
 	if t.now > t.until {
@@ -157,11 +159,11 @@ func (t *step) delay(until int64, why string) {
 	}
 }
 
-// mayBeGranted reports whether a lock request of uid with an unknown outcome can explain a hold
-// that matches ask and has the given version.
+// mayBeGranted reports whether uid may have a hold that matches ask and has the given version. It
+// looks for a lock request of uid that has an unknown outcome and can have created that hold.
 //
-// Normally the version must be higher than the request's floor. An upgrade can also explain a
-// shared hold with an older version, because revoking the upgrade restores that shared hold.
+// A request normally creates only versions above its floor (see Op.floor). The exception is an
+// upgrade: revoking it restores the earlier shared hold, which has an older version.
 func (t *step) mayBeGranted(uid string, ask holdfast.Ask, version uint64) bool {
 	return slices.ContainsFunc(t.open, func(r request) bool {
 		return r.uid == uid && slices.ContainsFunc(r.asks, func(a holdfast.Ask) bool {
@@ -255,9 +257,10 @@ func (t *step) confirm(uid string, token holdfast.Token, exp int64) {
 	}
 }
 
-// exists applies the observation that uid has the hold that token names. The model may not contain
-// that hold yet. In that case, exists adds the hold if a lock request with an unknown outcome can
-// have created it, and otherwise fails the step.
+// exists updates the model after a response has shown that uid holds the given token. If the model
+// does not contain that hold yet, exists looks for a lock request with an unknown outcome that can
+// have created it. It adds the hold if there is such a request, and fails the step if there is
+// none.
 func (t *step) exists(uid string, token holdfast.Token, mode holdfast.Mode) {
 	own := t.hold(token.Key, uid)
 	if own != nil && own.version == token.Version {
@@ -282,8 +285,8 @@ func (t *step) absent(uid string, token holdfast.Token) {
 	}
 }
 
-// rejected applies a rejected lock call. The holds of all its blockers, or of its deadlock cycle,
-// must exist at the same time.
+// rejected applies a rejected lock call. The response names holds, either as blockers or as part of
+// a deadlock cycle. All of these holds must exist at the same time.
 func (t *step) rejected(op *Op) {
 	for _, b := range op.Blockers {
 		if !b.Waiting {
@@ -312,7 +315,8 @@ func (t *step) unlocked(op *Op) {
 	}
 }
 
-// mayUnlock applies an open unlock, which may take effect at any later time.
+// mayUnlock applies an unlock whose outcome is unknown. Such an unlock may take effect at any later
+// time.
 func (t *step) mayUnlock(op *Op) {
 	for _, token := range op.Tokens {
 		if h := t.hold(token.Key, op.UID); h != nil && h.version == token.Version {

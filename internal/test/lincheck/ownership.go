@@ -70,7 +70,8 @@ func (d *invariantChecker) opsOf(uid string, token holdfast.Token) *holdOps {
 func (d *invariantChecker) findConfirmed() {
 	for id, a := range d.byToken {
 		ends := a.ends
-		if a.mode == holdfast.Shared { // an exclusive request by the same owner can end a shared hold by upgrading it
+		// An exclusive request by the same owner can end a shared hold by upgrading it.
+		if a.mode == holdfast.Shared {
 			for _, op := range d.byOwner[ownerKey{id.uid, id.Key}] {
 				if slices.ContainsFunc(op.Asks, func(ask holdfast.Ask) bool { return ask.Key == id.Key && ask.Mode == holdfast.Exclusive }) {
 					ends = append(slices.Clip(ends), op)
@@ -92,12 +93,13 @@ func (d *invariantChecker) findConfirmed() {
 
 type span struct{ from, to int64 }
 
-// certain returns the intervals during which a hold certainly existed. confirms lists the calls
-// whose responses confirmed the hold, and ends lists the calls that may have ended it.
+// certain returns the intervals during which a hold certainly existed. The confirms argument lists
+// the calls whose responses confirmed the hold. The ends argument lists the calls that may have
+// ended it.
 //
 // A confirmation is ignored if an earlier request could still take effect and end the hold.
 //
-// The versioned argument says that all confirmations name the same version. They then refer to one
+// The versioned argument is true if all confirmations name the same version. They then refer to one
 // uninterrupted hold, which must also have existed between them.
 func certain(confirms, ends []*Op, versioned bool) []span {
 	var spans []span
@@ -134,8 +136,8 @@ func certain(confirms, ends []*Op, versioned bool) []span {
 	return spans
 }
 
-// settledBefore reports whether op can no longer take effect once laterOp does. If so, op cannot
-// end a hold that laterOp obtains. That is true in two cases:
+// settledBefore reports whether op can no longer take effect by the time that laterOp takes effect.
+// If so, op cannot end a hold that laterOp obtains. It returns true in two cases:
 //
 //   - op completed before laterOp started.
 //   - The client abandoned op, and sent laterOp to the same server at least laterOp.Apart
@@ -214,15 +216,16 @@ func (d *invariantChecker) noOrphanedHolds() {
 	}
 }
 
-// askedSince reports whether uid has a lock request for key that was still active at or after
-// moment.
+// askedSince reports whether uid has a lock request for key that was still active at the given time
+// or later.
 func (d *invariantChecker) askedSince(uid, key string, moment int64) bool {
 	return slices.ContainsFunc(d.asked[ownerKey{uid, key}], func(op *Op) bool { return op.Return == 0 || op.Return+op.ExtraMillis*1e6 >= moment })
 }
 
 // leftover explains why the hold h on key should not exist, or returns "" if the hold may exist.
-// The service has to have cleaned up only after requests that ended before cutoff. If the owner has
-// a more recent request for key, the hold may exist.
+//
+// The service needs some time to clean up after a request. So the hold is allowed if its owner has
+// a request for key that had not ended before the cutoff time.
 func (d *invariantChecker) leftover(h holdfast.Holder, key string, cutoff int64) string {
 	if d.askedSince(h.UID, key, cutoff) {
 		return "" // the owner requested the key so recently that its client may still withdraw the request
@@ -250,8 +253,8 @@ func (d *invariantChecker) leftover(h holdfast.Holder, key string, cutoff int64)
 	return ""
 }
 
-// mayBeRenewedAfter reports whether an open request may have renewed the hold of uid on key after
-// the given confirmation.
+// mayBeRenewedAfter reports whether the hold of uid on key may have been renewed after the given
+// confirmation. It considers only requests whose outcome is unknown.
 func (d *invariantChecker) mayBeRenewedAfter(confirmation *Op, uid, key string) bool {
 	return slices.ContainsFunc(d.ops, func(op Op) bool {
 		return op.UID == uid && op.Outcome == Open && op.Call+op.Apart*1e6 > confirmation.Call &&

@@ -60,16 +60,19 @@ func (d *invariantChecker) waitersHaveRequests() {
 }
 
 // mayWait reports whether uid may have been queued for key at some point while op was in flight.
+//
+// The request of a short-timeout owner counts as queued for up to orphanTime after its call has
+// returned. This is because the request stays in the queue for a while if its server dies.
 func (d *invariantChecker) mayWait(uid, key string, op *Op) bool {
 	return slices.ContainsFunc(d.waits[ownerKey{uid, key}], func(o *Op) bool {
 		return o.Wait > 0 && o.Call <= op.Return && (o.Outcome == Open || o.MayRemainQueued || o.Return >= op.Call ||
-			o.locksShortTimeoutKey() && o.Return+int64(orphanTime) >= op.Call) // if its server dies, a request stays queued for a while after the call has returned
+			o.locksShortTimeoutKey() && o.Return+int64(orphanTime) >= op.Call)
 	})
 }
 
 // grantedInOrder checks that no request overtakes an earlier one (rule 3). A waiter that appears in
 // a Get must be granted before the waiters behind it, and before any request sent after that Get.
-// Only single-key requests whose owner sends no other lock request are checked.
+// The check covers a request only if it asks for a single key and is its owner's only lock request.
 func (d *invariantChecker) grantedInOrder() {
 	asked := map[string]int{}
 	for i := range d.ops {

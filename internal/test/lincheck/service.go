@@ -10,8 +10,9 @@ import (
 	"holdfast/client"
 )
 
-// Service wraps the lock service in its To field, and records all calls to it. The wrapped service
-// must not retry, because each call in the history has to correspond to exactly one request.
+// Service wraps a lock service and records all calls to it. The wrapped service is stored in the To
+// field. It must not retry, because each call in the history has to correspond to exactly one
+// request.
 type Service struct {
 	To     holdfast.Service
 	Record *Recorder
@@ -21,9 +22,9 @@ type Service struct {
 	Apart  time.Duration // calls at least this far apart are applied in order; see Op.Apart
 	Redis  bool          // whether To is a Redis client; see Op.Redis
 
-	// ConfirmsWithdrawal indicates that when the caller abandons a lock request, the wrapped
-	// service still waits for the server to report the outcome. If it is false, such requests are
-	// recorded with Op.GaveUp, and must leave no hold.
+	// ConfirmsWithdrawal indicates that the wrapped service waits for the server to report the
+	// outcome of every lock request, even an abandoned one. If the field is false, abandoned
+	// requests are recorded with Op.GaveUp, and must leave no hold.
 	ConfirmsWithdrawal bool
 }
 
@@ -64,7 +65,9 @@ func (s *Service) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]str
 	s.Record.end(id, func(op *Op) {
 		op.setOutcome(err)
 		if _, repeats := s.To.(goClient); repeats && op.Outcome == NoEffect {
-			op.Outcome = Open // the Go client retries a failed unlock in the background, so it may still take effect
+			// The Go client retries a failed unlock in the background, so the unlock may still take
+			// effect.
+			op.Outcome = Open
 		}
 		if len(*req.Returned) > 0 && op.Outcome == Done {
 			// The server reports that some tokens had already been released. Either this call or an

@@ -62,7 +62,8 @@ func (w *Workload) CurrentKey(record *Recorder, n int) string {
 // out.
 func (o *owner) shortTimeoutCycle(ctx context.Context, w *Workload) {
 	if !o.oneIn(3) {
-		o.number++ // switch to a new uid; in one cycle out of three, the previous uid is reused
+		// Switch to a new uid in two cycles out of three. The other cycles reuse the previous uid.
+		o.number++
 	}
 	first := o.rng.IntN(3)
 	lease, held := o.lockWithShortTimeout(ctx, w.CurrentKey(o.Record, first))
@@ -78,7 +79,8 @@ func (o *owner) shortTimeoutCycle(ctx context.Context, w *Workload) {
 		o.extendWithShortTimeout(lease)
 		return
 	}
-	if o.oneIn(4) { // a nested lock, often in the opposite order to another owner
+	// Take a nested lock. Another owner often locks the same two keys in the opposite order.
+	if o.oneIn(4) {
 		inner, held := o.lockWithShortTimeout(ctx, w.CurrentKey(o.Record, first+1+o.rng.IntN(2)))
 		if held && inner.Keys[0] != lease.Keys[0] {
 			pause(ctx, o.ms(0, 20))
@@ -169,7 +171,8 @@ func (o *owner) unlockWithShortTimeout(ctx context.Context, l lease) {
 // be called after their requests have ended.
 //
 // The service may still be cleaning up. So Leftovers reads again for as long as it finds a waiter,
-// or a hold that should not exist. It stops waiting orphanTime after the last call in history.
+// or a hold that should not exist. It gives up once [orphanTime] has passed since the last call in
+// history returned.
 func (w *Workload) Leftovers(ctx context.Context, record *Recorder, service holdfast.Service, history []Op) ([]Op, error) {
 	for {
 		call := record.clock()
@@ -182,8 +185,9 @@ func (w *Workload) Leftovers(ctx context.Context, record *Recorder, service hold
 			get := Op{Client: "in the end", Kind: Get, Keys: []string{l.Key}, Call: call, Return: record.clock(), Outcome: Done, Waiters: l.Waiters}
 			for _, h := range l.Holders {
 				if strings.Contains(h.UID, "redis-client/") {
-					// The history identifies a Redis client by its lock value and has no versions
-					// for it. The server reports that value in the note.
+					// This hold belongs to a Redis client. The history records such a hold without
+					// a version, and with the lock's value as the uid. The server reports that
+					// value in the hold's note.
 					h.UID, h.Version = h.Note, 0
 				}
 				get.Holders = append(get.Holders, h)

@@ -21,8 +21,8 @@ type Workload struct {
 	Groups int
 	Owners int // owners per group
 
-	// Part and Parts divide the owners among several processes. This process runs part number Part
-	// out of Parts.
+	// Part and Parts divide the owners among several processes. Parts is the number of processes,
+	// and Part is the index of this one.
 	Part, Parts int
 
 	// Generation distinguishes successive processes that run the same part, so that they use
@@ -44,8 +44,8 @@ func (w *Workload) keys(group int) []string {
 
 func (w *Workload) queued(group int) bool { return group%2 == 1 }
 
-// Run runs the owners until ctx is done, and returns once all calls have returned. It calls dial
-// once per owner, because each client stays connected to one server.
+// Run runs the owners until ctx is done, and returns once all calls have returned. It calls the
+// dial function once per owner, because each client stays connected to one server.
 func (w *Workload) Run(ctx context.Context, record *Recorder, register Writer, dial func(owner int) holdfast.Service) {
 	var done sync.WaitGroup
 	for n := range w.Groups * w.Owners {
@@ -209,7 +209,7 @@ func (o *owner) forget(key string) {
 	o.held = slices.DeleteFunc(slices.Clone(o.held), func(token holdfast.Token) bool { return token.Key == key })
 }
 
-// use sometimes writes to the register with the tokens of the exclusive holds in req. Shared
+// use sometimes writes to the register, using the tokens of the exclusive holds in req. Shared
 // holders do not write, because fencing applies only to exclusive holds.
 func (o *owner) use(ctx context.Context, req holdfast.LockRequest) {
 	if !o.oneIn(2) {
@@ -302,8 +302,8 @@ func (o *owner) queueRepeatedly(ctx context.Context) {
 	}
 }
 
-// Settle waits until all of the workload's keys are free, which requires any holds that were not
-// unlocked to expire. If ctx is done first, it returns an error that lists what remains.
+// Settle waits until all of the workload's keys are free. Holds that were never unlocked have to
+// expire first. If ctx is done before that, Settle returns an error that lists what remains.
 func (w *Workload) Settle(ctx context.Context, service holdfast.Service) error {
 	left := "no answer from List"
 	for {

@@ -71,8 +71,8 @@ func Missing(t testing.TB, message string) {
 	t.Skip(message)
 }
 
-// Cases returns how many random cases a test should try. The result is normally the smaller number
-// (few). Under make test-all, it is the larger number (all).
+// Cases returns how many random cases a test should try. It returns the second argument under make
+// test-all, and the first argument otherwise.
 func Cases(few, all int) int {
 	if All() {
 		return all
@@ -80,8 +80,9 @@ func Cases(few, all int) int {
 	return few
 }
 
-// Seed returns the seed for a test's random input, and logs it. The seed is RAPID_SEED, which make
-// test and make test-all set for the property tests too. Without that variable, it is random.
+// Seed returns the seed for a test's random input, and logs it. If the environment variable
+// RAPID_SEED is set, Seed uses its value, and otherwise it picks a random seed. The commands "make
+// test" and "make test-all" set that variable, which also seeds the property tests.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed := rand.Uint64()

@@ -71,10 +71,12 @@ type flow struct {
 	from, to int
 	link     *Link
 
-	mu       sync.Mutex
-	packets  []packet
-	ended    bool      // the writer has closed the flow
-	err      error     // returned to the writer immediately, and to the reader from failAt on
+	mu      sync.Mutex
+	packets []packet
+	ended   bool // the writer has closed the flow
+	// err is the error that has broken the flow. The writer gets it immediately, but the reader
+	// gets it only once the time failAt has been reached.
+	err      error
 	failAt   time.Time // zero while err is nil
 	deadline time.Time
 	changed  chan struct{} // closed to wake the reader

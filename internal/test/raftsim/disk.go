@@ -34,7 +34,7 @@ type Disk struct {
 
 	LogDelay time.Duration // added to every log write
 	PowerCut *PowerCut     // nil if none is scheduled
-	afterCut *Disk         // the disk as a power cut left it, or nil
+	afterCut *Disk         // the state of the disk after a power cut, or nil
 
 	LostEntries int // synced entries that a crash loses, to simulate a disk that ignores fsync
 }
@@ -67,7 +67,7 @@ const (
 
 // PowerCut kills the node's process in the middle of an upcoming write.
 type PowerCut struct {
-	After    int    // number of writes that complete first
+	After    int    // number of writes that complete before the power cut
 	VoteOnly bool   // count only the writes of a vote
 	Written  bool   // whether the interrupted write reaches the disk
 	Off      func() // called to close the process's connections
@@ -124,7 +124,7 @@ func (d *Disk) LostPower() bool {
 	return d.afterCut != nil
 }
 
-// write applies change after a simulated delay, and returns once it is synced.
+// write applies the given change after a simulated delay, and returns once the change is synced.
 func (d *Disk) write(kind writeKind, change func(*diskState)) error {
 	d.mu.Lock()
 	took := time.Duration(d.rng.Int64N(int64(d.MaxWrite)))

@@ -23,7 +23,8 @@ type Network struct {
 	FailFast bool          // RPCs to an unreachable node fail immediately, as with a closed port
 }
 
-// Link is one direction between two nodes. The fate of each message is derived from the seed.
+// Link carries the messages from one node to another, in one direction. The seed determines whether
+// each message is delayed, dropped or duplicated.
 type Link struct {
 	rng          *rand.Rand
 	Cuts         int           // number of faults that currently cut the link
@@ -39,8 +40,8 @@ const (
 	DefaultDelay = time.Millisecond
 	SlowDelay    = 20 * time.Millisecond // for a slow network
 
-	// A few messages take up to straggler times longer than usual, so that later ones overtake
-	// them.
+	// straggler is the maximum factor by which a few messages take longer than usual. Later
+	// messages can then overtake them.
 	straggler    = 10
 	LongestDelay = straggler * SlowDelay
 )
@@ -99,7 +100,8 @@ func (n *Network) AwaitRunning(node int) {
 	}
 }
 
-// Change calls do to modify links, and then wakes the connections that a cut had blocked.
+// Change calls the given function to modify links, and then wakes the connections that a cut had
+// blocked.
 func (n *Network) Change(do func(link func(from, to int) *Link)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -109,8 +111,9 @@ func (n *Network) Change(do func(link func(from, to int) *Link)) {
 	}
 }
 
-// send simulates the transmission of a raft message, by calling deliver zero, one or two times
-// after a delay. The long argument is true if the message carries entries or a snapshot.
+// send simulates the transmission of a raft message. After a delay, it calls the deliver function
+// once, or twice if the message is duplicated, or never if it is lost. The long argument is true if
+// the message carries entries or a snapshot.
 func (n *Network) send(from, to int, long bool, deliver func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -225,7 +228,7 @@ func (p *Port) listener() *listener {
 	return &listener{}
 }
 
-// Crash resets all connections of the process. The peers notice after the delay heardAfter.
+// Crash resets all connections of the process. The peers notice the reset after the given delay.
 func (p *Port) Crash(heardAfter time.Duration) {
 	p.mu.Lock()
 	p.dead = true
@@ -233,7 +236,9 @@ func (p *Port) Crash(heardAfter time.Duration) {
 	p.conns = nil
 	p.mu.Unlock()
 	p.network.mu.Lock()
-	if l := p.network.listeners[p.address]; l != nil && l.port == p { // remove only this process's listener; a new process may already use the address
+	// Remove the listener only if it belongs to this process. A new process may already be using
+	// the address.
+	if l := p.network.listeners[p.address]; l != nil && l.port == p {
 		delete(p.network.listeners, p.address)
 	}
 	p.network.mu.Unlock()
@@ -284,8 +289,8 @@ func (n *Network) cut(a, b int) bool {
 	return n.links[[2]int{a, b}].Cuts+n.links[[2]int{b, a}].Cuts > 0
 }
 
-// WithReachability calls do with a function that reports whether one node can reach another. The
-// links do not change until do returns.
+// WithReachability calls the given function while the links cannot change. That function receives a
+// predicate, which reports whether one node can reach another.
 func (n *Network) WithReachability(do func(reaches func(from, to int) bool)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -21,10 +21,12 @@ type Transport struct {
 	consumer  chan raft.RPC
 	mu        sync.Mutex
 	heartbeat func(raft.RPC)
-	commits   map[chan<- raft.RPCResponse]uint64 // leader's commit index in each AppendEntries in progress
-	divert    func(command any) chan<- raft.RPC  // see Divert
-	once      sync.Once
-	closed    chan struct{} // closed by Close
+	// commits holds the leader's commit index for each AppendEntries request that is in progress.
+	// It is keyed by the request's response channel.
+	commits map[chan<- raft.RPCResponse]uint64
+	divert  func(command any) chan<- raft.RPC // see Divert
+	once    sync.Once
+	closed  chan struct{} // closed by Close
 }
 
 const MessageTimeout = 300 * time.Millisecond
@@ -62,8 +64,9 @@ func (t *Transport) isClosed() bool {
 	}
 }
 
-// send sends a message, and returns the channel on which its response will arrive, if it is not
-// lost.
+// send sends a message, and returns a channel for its response. If the message or the response is
+// lost, nothing arrives on the channel. With Network.FailFast, a message to an unreachable node
+// gets an error response instead.
 func (t *Transport) send(target raft.ServerAddress, command any, data []byte) <-chan raft.RPCResponse {
 	responses := make(chan raft.RPCResponse, 2)
 	t.network.AwaitRunning(t.node)
@@ -141,8 +144,9 @@ func (t *Transport) Deliver(command any, data []byte) (raft.RPCResponse, bool) {
 	}
 }
 
-// Divert calls route for each incoming message, and sends the message to the channel that route
-// returns. If route returns nil, the message goes to Consumer as usual.
+// Divert passes each incoming message to the given function, which returns the channel that should
+// receive the message. If the function returns nil, the message goes to [Transport.Consumer] as
+// usual.
 func (t *Transport) Divert(route func(command any) chan<- raft.RPC) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

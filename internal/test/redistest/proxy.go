@@ -15,7 +15,7 @@ type Proxy struct {
 	listener net.Listener
 
 	mu       sync.Mutex
-	to       []*Server // new connections are distributed round-robin
+	to       []*Server // the servers that receive new connections, in round-robin order
 	accepted int
 	conns    []net.Conn
 	silenced map[net.Conn]bool
@@ -89,8 +89,8 @@ func (p *Proxy) Silence() {
 }
 
 // Stall holds back the requests, the replies, or both on the existing connections. The returned
-// function delivers the delayed data. Like TCP after a network outage, it does so even if the
-// client has closed its connection in the meantime.
+// function delivers the delayed data, even if the client has closed its connection in the meantime.
+// TCP behaves the same way after a network outage.
 func (p *Proxy) Stall(requests, replies bool) (deliver func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

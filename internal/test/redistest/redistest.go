@@ -28,7 +28,7 @@ const timeout = time.Minute
 type Server struct {
 	t    testing.TB
 	args []string
-	env  []string // added to the environment of the test process
+	env  []string // variables that the server gets in addition to the test's own
 	dir  string
 	Host string
 	Port int

@@ -178,8 +178,8 @@ func (c *fixture) holder(key, uid string) holdfast.Holder {
 	return holdfast.Holder{}
 }
 
-// heldBy expects key to have exactly the holders in want, in that order, written as "a", "a shared"
-// or "a shared 3". If want is empty, the key must have no holders.
+// heldBy expects key to have exactly the given holders, in that order. Each holder is written as
+// "a", "a shared" or "a shared 3". If none are given, the key must have no holders.
 func (c *fixture) heldBy(key string, want ...string) {
 	c.t.Helper()
 	equal(c, "holders of "+key, c.holders(key), want)
@@ -194,8 +194,8 @@ func (c *fixture) holders(key string) []string {
 	return uids
 }
 
-// queue expects key to have exactly the waiters in want, in that order and in the notation of
-// heldBy.
+// queue expects key to have exactly the given waiters, in that order. Waiters are written in the
+// same notation as for [fixture.heldBy].
 func (c *fixture) queue(key string, want ...string) {
 	c.t.Helper()
 	equal(c, "queue for "+key, c.waiters(key), want)
@@ -319,7 +319,8 @@ func (w *call) stillWaits() {
 	}
 }
 
-// disconnects cancels the call's context, and expects the call to fail with the cause.
+// disconnects simulates a client disconnect by cancelling the call's context. It expects the call
+// to fail with errDisconnected.
 func (w *call) disconnects() {
 	w.c.t.Helper()
 	w.cancel(errDisconnected)

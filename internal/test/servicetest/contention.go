@@ -67,7 +67,9 @@ func manyHolds(c *fixture) {
 
 func counterBehindLock(c *fixture) {
 	const owners, rounds = 64, 4
-	var counter atomic.Int64 // incremented with a separate Load and Store, so overlapping owners lose an update
+	// The owners increment counter with a separate Load and Store. If two owners held the lock at
+	// the same time, an update could be lost.
+	var counter atomic.Int64
 	c.concurrently(owners, func(i int) error {
 		uid := fmt.Sprint("a", i)
 		for range rounds {

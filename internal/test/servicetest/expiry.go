@@ -230,7 +230,7 @@ func timeShows(c *fixture) {
 	c.eventually("the times advance", func() bool {
 		lock := c.get("x")
 		h, w := lock.Holders[0], lock.Waiters[0]
-		// Milliseconds may be rounded either way.
+		// Allow an extra millisecond, because the service may round durations up or down.
 		most := time.Since(sent) + time.Millisecond
 		if h.Held < 0 || h.Held > most || w.Waited < 0 || w.Waited > most || h.Exp > time.Minute || h.Exp < time.Minute-most {
 			c.t.Fatalf("%v after the first request: %+v", most, lock)

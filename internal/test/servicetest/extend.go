@@ -21,7 +21,7 @@ var extending = []testCase{
 	{"a shared hold is extended only by its own owner", extendShared},
 }
 
-// expBetween expects the remaining TTL of a hold to be above min and at most max.
+// expBetween expects the remaining TTL of a hold to be in the range (min, max].
 func (c *fixture) expBetween(key, uid string, min, max time.Duration) {
 	c.t.Helper()
 	if left := c.holder(key, uid).Exp; left <= min || left > max {

@@ -220,7 +220,8 @@ func laterDoesNotFill(c *fixture) {
 	c.lock("r", "p shared") // granted, because the waiter v accepts 3 holders of p, so r does not block it
 	c.unlock("z", "y")
 	w.granted()
-	c.lock("r", "x shared") // granted, because w's limit of 2 applied only at the time of w's own grant
+	// This time r is granted. The limit of 2 applied only when w itself was granted.
+	c.lock("r", "x shared")
 	v.stillWaits()
 }
 

@@ -165,9 +165,12 @@ func (c *fixture) names(short ...string) []string {
 	return long
 }
 
-// grantedVersion returns the version in grant for the key with the given short name, or 0. The keys
-// of one grant can have different versions: if the response to an earlier request was lost, the key
-// keeps the lower version from that request.
+// grantedVersion returns the version that grant contains for the key with the given short name, or
+// 0 if there is none.
+//
+// The keys of one grant can have different versions. This happens if an earlier request was granted
+// one of the keys but its response was lost. That key keeps the lower version from the earlier
+// request.
 func (c *fixture) grantedVersion(grant holdfast.Grant, short string) uint64 {
 	for _, token := range grant.Tokens {
 		if token.Key == c.name(short) {
@@ -245,7 +248,8 @@ func (c *fixture) inMode(name string, mode holdfast.Mode, limit int) string {
 	return text
 }
 
-// eventually polls condition until it returns true, and fails the case after the timeout.
+// eventually polls the given condition until it returns true. It fails the case if that takes
+// longer than [timeout].
 func (c *fixture) eventually(what string, condition func() bool) {
 	c.t.Helper()
 	deadline := time.Now().Add(timeout)

@@ -15,9 +15,9 @@ var remembering = []testCase{
 	{"the time in queues counts by prefix", historyOfWaits},
 }
 
-// history polls the history that req selects until the expected function accepts it. Polling is
-// necessary because a follower may lag slightly. It skips the case if the service has no history,
-// or only a partial one.
+// history polls the history that req selects, until the given function accepts the result. Polling
+// is necessary because a follower may lag slightly. The case is skipped if the service has no
+// history, or only a partial one.
 func (c *fixture) history(what string, req holdfast.HistoryRequest, expected func(holdfast.History) bool) (h holdfast.History) {
 	c.t.Helper()
 	c.eventually(what, func() bool {

@@ -37,7 +37,8 @@ var badNames = map[string]string{
 	"with a carriage return": "k\rk",
 }
 
-// nothingChanges calls do, and expects the state of the fixture's keys to stay the same.
+// nothingChanges calls the given function, and expects the state of the fixture's keys to stay the
+// same.
 func (c *fixture) nothingChanges(do func()) {
 	c.t.Helper()
 	state := func() holdfast.Page {
@@ -69,7 +70,7 @@ func (c *fixture) nothingChanges(do func()) {
 	}
 }
 
-// isInvalid expects err to have CodeInvalid and a message that names field.
+// isInvalid expects err to have CodeInvalid, and its message to name the given field.
 func (c *fixture) isInvalid(what, field string, err error) {
 	c.t.Helper()
 	if holdfast.ErrorCode(err) != holdfast.CodeInvalid {

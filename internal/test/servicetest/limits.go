@@ -12,14 +12,14 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Limits tests that a service enforces its limits. Requests up to a limit must succeed, the next
-// one must fail with CodeLimit and have no effect, and other owners must be unaffected. open must
-// return an empty service with the given limits.
+// Limits tests that a service enforces its limits. Requests up to a limit must succeed. The next
+// request must fail with CodeLimit and have no effect, and other owners must be unaffected. The
+// open function must return an empty service with the given limits.
 func Limits(t *testing.T, open func(t *testing.T, limits table.Limits) holdfast.Service) {
 	for _, test := range []struct {
 		name    string
 		limits  table.Limits
-		wait    bool // whether the requests wait behind "holder"
+		wait    bool // whether another owner holds the keys, so that the requests wait
 		keys    func(i int) string
 		uid     func(i int) string
 		message string

@@ -24,7 +24,8 @@ var listing = []testCase{
 	{"a page has 100 locks by default, and at most 1000", listSizes},
 }
 
-// list calls List. The Prefix, UID and After of req, and the keys in the result, are short names.
+// list calls List. It expects short names in req.Prefix, req.UID and req.After (see
+// [fixture.name]). The keys in the result are short names too.
 func (c *fixture) list(req holdfast.ListRequest) holdfast.Page {
 	c.t.Helper()
 	req.Prefix = c.name(req.Prefix)

@@ -99,7 +99,9 @@ func passesAfterNestedRequest(c *fixture) {
 	c.lock("b", "y")
 	v := c.waits("v", "x", "z")
 	b := c.within("b").waits("b2", "z") // b2 queues behind v, which waits for a's hold on x
-	a := c.within("a").waits("a2", "y") // a now waits for b, so v does too, and b2 may skip v
+	// With a2 queued for y, owner a waits for b. Since v waits for a, v now waits for b indirectly,
+	// and b2 may skip v.
+	a := c.within("a").waits("a2", "y")
 	b.granted()
 	c.unlock("b2", "z")
 	c.unlock("b", "y")

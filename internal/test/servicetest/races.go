@@ -39,7 +39,7 @@ type race struct {
 	begin time.Time
 	ahead time.Duration // how much earlier the first function starts than the second; may be negative
 	step  time.Duration
-	won   bool // the first function took effect first in the last run
+	won   bool // whether the first function won the last run
 }
 
 // more reports whether to run the race once more.

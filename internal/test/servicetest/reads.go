@@ -68,7 +68,7 @@ func (c *fixture) check(keys ...string) bool {
 	return locked
 }
 
-// locked expects check to return want.
+// locked calls [fixture.check] on the keys, and expects the given result.
 func (c *fixture) locked(want bool, keys ...string) {
 	c.t.Helper()
 	if c.check(keys...) != want {
@@ -169,7 +169,7 @@ func getEverything(c *fixture) {
 	c.note("first").exp(time.Hour).lock("a", "x shared 3")
 	c.note("second").waits("b", "x", "y")
 	lock := c.get("x")
-	took := time.Since(sent) + time.Millisecond // milliseconds may be rounded up
+	took := time.Since(sent) + time.Millisecond // the service may round up to a whole millisecond
 	if len(lock.Holders) != 1 || len(lock.Waiters) != 1 {
 		c.t.Fatalf("want one holder and one waiter: %+v", lock)
 	}

@@ -58,8 +58,8 @@ func (c *fixture) rejection(uid string, asks []string, err error, code holdfast.
 	return rejection{Error: e, c: c, uid: uid}
 }
 
-// by expects exactly the blockers in want, in that order. "x a" and "x a shared" denote holds, and
-// "x a waiting" denotes an earlier waiter.
+// by expects the rejection to name exactly the given blockers, in that order. "x a" and "x a
+// shared" denote holds, and "x a waiting" denotes an earlier waiter.
 func (r rejection) by(want ...string) {
 	c := r.c
 	c.t.Helper()

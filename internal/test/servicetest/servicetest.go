@@ -22,8 +22,9 @@ type Target struct {
 // NewTarget returns a Target for services that share the same locks.
 func NewTarget(services ...holdfast.Service) Target { return Target{Services: services} }
 
-// Run runs the conformance suite. It calls open once, which should register the service's shutdown
-// with t.Cleanup. Run checks for leaked goroutines, so it must not be called from a parallel test.
+// Run runs the conformance suite. It calls the open function once to create the target. That
+// function should register the service's shutdown with t.Cleanup. Run checks for leaked goroutines,
+// so it must not be called from a parallel test.
 func Run(t *testing.T, open func(t *testing.T) Target) {
 	t.Helper()
 	others := goleak.IgnoreCurrent()
@@ -75,8 +76,8 @@ type caseGroup struct {
 	atOnce bool
 }
 
-// testCase is one case of the suite. Its name states a property of every service, and run checks
-// that property.
+// testCase is one case of the suite. Its name states a property of every service, and its run
+// function checks that property.
 type testCase struct {
 	name string
 	run  func(c *fixture)

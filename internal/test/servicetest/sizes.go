@@ -231,7 +231,8 @@ func (c *fixture) useKey(key string) {
 	}
 }
 
-// oddKeys uses keys outside the fixture's prefix, so useKey has to check that they are cleaned up.
+// oddKeys locks each of the odd names as a key, without the fixture's prefix. The fixture cleans up
+// only under its prefix, so useKey itself checks that each key ends up free.
 func oddKeys(c *fixture) {
 	for _, name := range odd {
 		c.useKey(name)

@@ -23,14 +23,14 @@ var transactions = []testCase{
 	{"a transaction has more keys than a lock request, and changes all or none", transactManyKeys},
 }
 
-// take returns an update that locks the free key. If exp is zero, the update only checks that the
-// key is free.
+// take returns an update that locks key, which must be free. If exp is zero, the update only checks
+// that the key is free.
 func (c *fixture) take(key, note string, exp time.Duration) storeapi.Update {
 	return storeapi.Update{Token: holdfast.Token{Key: c.name(key)}, NewNote: note, Exp: exp}
 }
 
-// change fills in u so that it applies to the hold of uid on key, provided that the hold has the
-// given note. It returns the result.
+// change returns a copy of u that applies to the hold of uid on key. The update takes effect only
+// if that hold has the given note.
 func (c *fixture) change(uid, key, note string, u storeapi.Update) storeapi.Update {
 	c.t.Helper()
 	u.UID, u.Token, u.Note = c.name(uid), c.newest(uid, key)[0], note

@@ -156,7 +156,9 @@ func unlockRepeated(c *fixture) {
 		repeat("a", []holdfast.Token{x}, nil, x)
 		repeat("a", append(lost[:2:2], x, y, p), []string{"y", "p"}, x)
 		repeat("a", append(lost[:2:2], p, x, y), nil, p, x, y)
-		repeat("b", []holdfast.Token{x, y, p}, nil) // b sends a's tokens, which are neither unlocked nor reported as released earlier
+		// Owner b sends a's tokens. The response lists them neither as unlocked nor as released
+		// earlier.
+		repeat("b", []holdfast.Token{x, y, p}, nil)
 		c.lock("a", "x")
 		repeat("a", []holdfast.Token{x}, nil, x)
 		c.heldBy("x", "a")

@@ -31,7 +31,8 @@ func Update(ctx context.Context, s interface {
 	return done.Done, err
 }
 
-// update applies u to the holds of uid that tokens name, provided that they have the given note.
+// update applies u to the holds of uid that the given tokens identify. It takes effect only if
+// those holds have the given note.
 func (c *fixture) update(uid, note string, u storeapi.Update, tokens ...holdfast.Token) bool {
 	c.t.Helper()
 	ctx, cancel := c.callContext()

@@ -118,7 +118,7 @@ func versionsUnique(c *fixture) {
 
 func versionsFromWallClock(c *fixture) {
 	c.lock("a", "x")
-	// The clock of another machine may be a little behind.
+	// The service may run on another machine whose clock is behind, so allow a margin of one day.
 	least := uint64(c.suite.began.Add(-24 * time.Hour).UnixMicro())
 	if version := c.version("a", "x"); version < least || version >= holdfast.VersionEnd {
 		c.t.Fatalf("version %d; want at least the wall clock's microseconds, %d, and less than 2^53", version, least)

@@ -282,7 +282,8 @@ func watchUnread(c *fixture) {
 	const rounds = 36
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
-	stalled := time.AfterFunc(timeout, cancel) // reset at each step, so it limits the time without progress
+	// The timer is reset at each step, so it fires only if the case stops making progress.
+	stalled := time.AfterFunc(timeout, cancel)
 	defer stalled.Stop()
 	events, err := c.home.Watch(ctx, holdfast.WatchRequest{Prefix: c.prefix})
 	c.must(err, "watch")

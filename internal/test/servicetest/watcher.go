@@ -24,7 +24,8 @@ func (c *fixture) watch() *watcher {
 	return c.watchFor(holdfast.WatchRequest{})
 }
 
-// watchFor starts watching the events that match req, whose Prefix and UID are short names.
+// watchFor starts watching the events that match req. It expects short names in req.Prefix and
+// req.UID (see [fixture.name]).
 func (c *fixture) watchFor(req holdfast.WatchRequest) *watcher {
 	c.t.Helper()
 	req.Prefix = c.name(req.Prefix)
@@ -73,8 +74,8 @@ func (w *watcher) next() holdfast.Event {
 	return event
 }
 
-// expects checks that the next events are exactly want, in the notation "granted a x" or "waiting b
-// x". It returns the events for further checks.
+// expects checks that the next events are exactly the given ones, which are written as "granted a
+// x" or "waiting b x". It returns the events for further checks.
 func (w *watcher) expects(want ...string) []holdfast.Event {
 	w.c.t.Helper()
 	var events []holdfast.Event

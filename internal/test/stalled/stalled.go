@@ -17,8 +17,10 @@ type Network struct {
 	t       testing.TB
 	tracker *arrival.Tracker
 
-	mu    sync.Mutex
-	gates map[string]chan struct{} // by the address of the client; closed when the stall ends
+	mu sync.Mutex
+	// gates maps the address of each stalled client to a channel, which is closed when the stall
+	// ends.
+	gates map[string]chan struct{}
 }
 
 // New returns a Network whose connections are tracked by tracker. It skips the test on systems
@@ -40,7 +42,8 @@ func (n *Network) Listener(l net.Listener) net.Listener {
 	return listener{tracked, n}
 }
 
-// Stall keeps the server from reading new data from client until resume is called.
+// Stall keeps the server from reading new data from the given client connection. The stall lasts
+// until the returned function is called.
 func (n *Network) Stall(client net.Conn) (resume func()) {
 	gate := make(chan struct{})
 	n.mu.Lock()

@@ -57,7 +57,8 @@ func (c *command) run(ctx context.Context) error {
 const unlockScript = `if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("DEL", KEYS[1]) end return 0`
 
 // library sends the two commands of a Redis lock through a client library. It is safe for
-// concurrent use. The number in client identifies the caller, and may select the connection.
+// concurrent use. The client argument is a number that identifies the caller. An implementation may
+// use it to select a connection.
 type library interface {
 	// tryLock sends SET NX with the given TTL, and reports whether it set the key.
 	tryLock(ctx context.Context, client int, key, uid string, ttl time.Duration) (bool, error)
@@ -68,8 +69,8 @@ type library interface {
 	close()
 }
 
-// libraries maps each value of --library to a function that connects to addr with up to conns
-// connections.
+// libraries maps each value of --library to a function that connects to Redis. The function's last
+// argument is the maximum number of connections.
 var libraries = map[string]func(ctx context.Context, addr string, conns int) (library, error){
 	"go-redis": openGoRedis,
 	"rueidis":  openRueidis,

@@ -85,8 +85,8 @@ func makeSchemaStrict(value any) error {
 	return errors.Join(problems...)
 }
 
-// scalar converts the text of a parameter or header to a number or boolean if the schema calls for
-// one. Otherwise it returns text unchanged.
+// scalar converts the text of a parameter or header to a number or boolean, if the schema has that
+// type. Otherwise it returns the text unchanged.
 func (v *value) scalar(text string) any {
 	switch {
 	case v.kind == "integer" && json.Valid([]byte(text)) && !strings.ContainsAny(text, `"[{ `):

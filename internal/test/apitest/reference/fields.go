@@ -93,8 +93,8 @@ func (f field) describe() (summary, details string) {
 	return strings.Join(strings.Fields(summary), " "), details
 }
 
-// typeOf returns the type of a schema in words. It links to named objects, and to other named
-// schemas whose description has more than one paragraph.
+// typeOf returns the type of a schema in words. The result links to each named object schema. It
+// links to any other named schema only if that schema's description has more than one paragraph.
 func (p *page) typeOf(schema node) string {
 	var types []string
 	for _, alternative := range schema.alternatives() {
