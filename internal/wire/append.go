@@ -64,8 +64,9 @@ func AppendGrant(dst []byte, grant holdfast.Grant) []byte {
 	return append(appendMillis(append(dst, `,"exp":`...), grant.Exp), '}')
 }
 
-// AppendUnlocked appends the response to an unlock request. It lists the keys that the request
-// released, and alreadyUnlocked, the tokens that the same owner had unlocked earlier.
+// AppendUnlocked appends the response to an unlock request. The keys argument lists the keys that
+// the request released. The alreadyUnlocked argument lists the tokens that the same owner had
+// unlocked earlier.
 func AppendUnlocked(dst []byte, keys []string, alreadyUnlocked []holdfast.Token) []byte {
 	dst = appendArray(append(dst, `{"unlocked":`...), keys, appendText)
 	if len(alreadyUnlocked) > 0 {
@@ -211,8 +212,8 @@ func appendMode(dst []byte, mode holdfast.Mode, limit int) []byte {
 	return appendNonZero(dst, `,"limit":`, limit, appendInt)
 }
 
-// appendNonZero appends a field unless value is zero. name must include the leading comma and the
-// trailing colon.
+// appendNonZero appends a JSON field if its value is not zero. The name argument must include the
+// leading comma and the trailing colon.
 func appendNonZero[T comparable](dst []byte, name string, value T, appendValue func([]byte, T) []byte) []byte {
 	var zero T
 	if value == zero {

@@ -24,7 +24,7 @@ type cursor struct {
 
 func (c *cursor) rest() []byte { return c.input[c.pos:] }
 
-// accept consumes text if it comes next in the input, and reports whether it did.
+// accept consumes the given string if it comes next in the input, and reports whether it did.
 func (c *cursor) accept(text string) bool {
 	end := c.pos + len(text)
 	if end > len(c.input) || string(c.input[c.pos:end]) != text {
@@ -34,7 +34,7 @@ func (c *cursor) accept(text string) bool {
 	return true
 }
 
-// expect consumes text, or sets c.failed if something else comes next.
+// expect consumes the given string, or sets c.failed if something else comes next.
 func (c *cursor) expect(text string) { c.failed = !c.accept(text) || c.failed }
 
 func (c *cursor) number() uint64 {
@@ -78,8 +78,8 @@ func (c *cursor) raw() []byte {
 
 func (c *cursor) text() string { return string(c.raw()) }
 
-// textReusing scans a string. If the string equals the expected argument, textReusing returns that
-// argument to avoid an allocation.
+// textReusing scans a string. Its argument is the value that the caller expects. If the scanned
+// string equals that value, textReusing returns the argument and so avoids an allocation.
 func (c *cursor) textReusing(expected string) string {
 	raw := c.raw()
 	if string(raw) == expected {

@@ -32,8 +32,8 @@ func parseInteger(text string) (n uint64, ok bool) {
 		var err error
 		if shift, err = strconv.Atoi(exponent); err != nil {
 			// The exponent does not fit in an int, so the number is either huge or a tiny fraction.
-			// Zeros in the mantissa cannot make up for such an exponent, because no request is that
-			// long.
+			// To be a valid integer, it would need about as many digits as the exponent's value,
+			// and no request is that long.
 			return 0, false
 		}
 	}

@@ -45,13 +45,12 @@ func (d *reader) free() {
 // path returns the location of the value read last, such as keys[0].limit.
 func (d *reader) path() string { return cmp.Or(pathOf(d.tokens.StackPointer()), "body") }
 
-// object reads a JSON object and calls the member function with each field name. That function must
-// read the value or reject the name. The want argument describes the expected value in error
-// messages.
+// object reads a JSON object and calls member(name) for each field. That callback must read the
+// value or reject the name. The want argument describes the expected value in error messages.
 //
-// A known field whose value is null is skipped, because serializers write null for unset fields. It
-// is skipped even if it belongs to a different operation. Some programs use one class for several
-// request types, and so send all of its fields in every request.
+// A known field whose value is null is skipped, because serializers write null for unset fields.
+// This includes fields that belong to a different operation. Some programs use one class for
+// several request types, and so send all of its fields in every request.
 func (d *reader) object(want string, member func(name []byte) error) error {
 	if err := d.open(jsontext.KindBeginObject, want); err != nil {
 		return err
@@ -76,8 +75,7 @@ func (d *reader) object(want string, member func(name []byte) error) error {
 	return err
 }
 
-// array reads a JSON array and calls the element function for each index. That function must read
-// the value.
+// array reads a JSON array and calls element(i) for each index. That callback must read the value.
 func (d *reader) array(want string, element func(i int) error) error {
 	if err := d.open(jsontext.KindBeginArray, want); err != nil {
 		return err
@@ -242,7 +240,7 @@ func describe(raw jsontext.Value) string {
 
 func quoted(text []byte) string { return strconv.Quote(truncate(string(text))) }
 
-// truncate shortens text from a client, so that error messages stay short.
+// truncate shortens a string that a client has sent, so that error messages stay short.
 func truncate(text string) string {
 	const enough = 64
 	if len(text) <= enough {

@@ -74,8 +74,9 @@ type Request struct {
 	Given Fields
 
 	UID string
-	// Keys are the keys as the client sent them. Until Lock applies the defaults below, a key
-	// without its own mode has modeUnset, and a key without its own limit has 0.
+	// Keys are the keys as the client sent them. A key without its own mode has modeUnset, and a
+	// key without its own limit has 0. Request.Lock replaces those values with the Mode and Limit
+	// fields below.
 	Keys   []holdfast.Ask
 	Tokens []holdfast.Token
 	Exp    time.Duration

@@ -95,8 +95,8 @@ func decodeCallsSlow(message []byte, calls []Call) ([]Call, error) {
 	return calls, nil
 }
 
-// elements calls the element function for each request or response in a stream message. That
-// function must read the value.
+// elements calls element(i) for each request or response in a stream message. That callback must
+// read the value.
 func (d *reader) elements(element func(i int) error) error {
 	if d.tokens.PeekKind() != jsontext.KindBeginArray {
 		if err := element(0); err != nil {
@@ -162,7 +162,7 @@ func idOf(raw []byte) uint64 {
 	return 0
 }
 
-// AppendCall appends a stream request. body must be a non-empty JSON object.
+// AppendCall appends a stream request. The body argument must be a non-empty JSON object.
 func AppendCall(dst []byte, id uint64, op Op, bind bool, body []byte) []byte {
 	dst = strconv.AppendUint(append(dst, `{"id":`...), id, 10)
 	dst = append(append(append(dst, `,"op":"`...), op.String()...), '"')
@@ -185,8 +185,9 @@ type Head struct {
 	Grace      time.Duration // how long bound holds outlive the connection; 0 for none
 }
 
-// AppendHead appends the start of a stream response. The caller must then append the body and
-// replace its opening brace with a comma.
+// AppendHead appends the start of a stream response, which is an unfinished JSON object. The fields
+// of the body belong in the same object. The caller must therefore append the body and replace its
+// opening brace with a comma.
 func AppendHead(dst []byte, h Head) []byte {
 	dst = strconv.AppendUint(append(dst, `{"id":`...), h.ID, 10)
 	dst = strconv.AppendInt(append(dst, `,"status":`...), int64(h.Status), 10)

@@ -52,8 +52,9 @@ func readHead(raw []byte) (Head, error) {
 // fastResponses is the fast path of ReadResponses. It handles responses that start with "id" and
 // "status", followed directly by the fields of the body.
 //
-// It modifies message to avoid copying the bodies. It overwrites the comma after each status with
-// "{". The rest of the response is then a complete JSON object, and Body points to it.
+// To avoid copying the bodies, it modifies the message in place, overwriting the comma after each
+// status with "{". The rest of the response is then a complete JSON object, and Response.Body
+// points to it.
 func fastResponses(message []byte, responses []Response) ([]Response, bool) {
 	c := cursor{input: message}
 	several := c.accept("[")

@@ -29,8 +29,8 @@ func (v RoundedVersion) Err() *holdfast.Error {
 	return holdfast.Invalid("%s: %s matches no lock, and seems to be rounded%s", v.path, v.text, allDigitsNeeded)
 }
 
-// RoundedError returns the error for a version that arrived as a string in the named field and
-// appears to have been rounded.
+// RoundedError returns the error for a version that appears to have been rounded. The arguments are
+// the name of the field and the version as the client sent it.
 func RoundedError(field, text string) *holdfast.Error {
 	return holdfast.Invalid("%s: %.64q seems to be rounded%s", field, text, allDigitsNeeded)
 }
@@ -40,8 +40,9 @@ const (
 	allDigitsNeeded = ": versions have 16 digits; send all of them, as a number or as a string"
 )
 
-// MayBeRounded reports whether text looks like a version (fencing token) that has lost digits: a
-// number in exponent notation with fewer than 16 significant digits, such as 1.7979136968323e+15.
+// MayBeRounded reports whether a version (fencing token) looks as if it has lost digits. That is
+// the case if it is written in exponent notation with fewer than 16 significant digits, such as
+// 1.7979136968323e+15.
 func MayBeRounded(text string) bool {
 	mantissa, _, found := strings.Cut(strings.ToLower(text), "e")
 	digits := strings.TrimLeft(strings.Replace(mantissa, ".", "", 1), "0")

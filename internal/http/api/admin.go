@@ -54,8 +54,8 @@ func (h *Handler) stepDown(x *exchange) error {
 	return h.changeCluster(x, "step down", "", func(ctx context.Context) error { return h.options.Cluster.StepDown(ctx) })
 }
 
-// changeCluster calls do to change the cluster, writes an audit log entry, and responds with the
-// new state.
+// changeCluster changes the cluster by calling the given function. It then writes an audit log
+// entry, and responds with the new state.
 func (h *Handler) changeCluster(x *exchange, action, node string, do func(context.Context) error) error {
 	if err := h.requireCluster(); err != nil {
 		return err

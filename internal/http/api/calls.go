@@ -32,8 +32,8 @@ func callRoute(op wire.Op, allowed wire.Fields) func(*Handler, *exchange) error 
 func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 	ctx := x.request.Context()
 	// FailureCause is set only on the peer port, which receives the requests that other nodes
-	// forward. The forwarding node takes care of withdrawals and undelivered grants, so skip the
-	// code for those below.
+	// forward. The forwarding node takes care of withdrawals and undelivered grants, so this server
+	// only has to execute the call.
 	if h.options.FailureCause != nil {
 		ctx, release := httpserver.WithFailureCause(ctx, h.options.FailureCause)
 		defer release()
@@ -62,14 +62,16 @@ func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 	return err
 }
 
-// call executes body and waits for its result. ctx must be cancelled when the client disconnects.
+// call executes the decoded request in body and waits for its result. The caller must ensure that
+// ctx is cancelled when the client disconnects.
 func (h *Handler) call(ctx context.Context, x *exchange, body *wire.Request) error {
 	open := ctx
 	if x.request.ProtoMajor == 1 && h.options.FailureCause == nil {
 		// An HTTP/1 client that appears to have disconnected may have closed only its sending side,
-		// and may still read the response. The call therefore starts with a context that ignores
-		// disconnects. A disconnect interrupts only a wait in the queue, which uses ctx below. If
-		// the client really has disconnected, revokeIfUndelivered revokes any grant later.
+		// and may still read the response. The first step of the call therefore uses a context that
+		// ignores disconnects. Later steps use ctx, so a disconnect still interrupts a wait in the
+		// queue. If the client really has disconnected, revokeIfUndelivered revokes any grant
+		// later.
 		open = detachedContext{h.serving, ctx}
 	}
 	out, pending, err := h.calls.Do(open, body, x.out)

@@ -60,8 +60,8 @@ func (x *exchange) write(status int) {
 	}
 	header := x.writer.Header()
 	header["Content-Type"] = x.contentType
-	// net/http sets Content-Length itself only if the response is small and is not flushed early.
-	// If x.waited is true, the code below does flush the response early.
+	// Set Content-Length explicitly when net/http would omit it. That happens if the response is
+	// large, or if it is flushed early. The code below flushes early when x.waited is true.
 	if len(x.out) > autoLengthLimit || x.waited {
 		header.Set("Content-Length", strconv.Itoa(len(x.out)))
 	}
@@ -107,7 +107,7 @@ func (x *exchange) setWriteTimeout(maxTime time.Duration) {
 func (x *exchange) headerSent() bool { return x.status != 0 }
 
 // startStreaming sends the header of a response of unknown length. The caller writes the body with
-// send. An error after this point aborts the response.
+// x.send. An error after this point aborts the response.
 func (x *exchange) startStreaming(contentType []string) {
 	x.writer.Header()["Content-Type"] = contentType
 	x.writer.Header()["X-Accel-Buffering"] = unbuffered
@@ -116,8 +116,10 @@ func (x *exchange) startStreaming(contentType []string) {
 }
 
 var (
-	noStore    = []string{"no-store"}
-	unbuffered = []string{"no"} // for X-Accel-Buffering; without it, nginx holds back up to 4 KiB of events
+	noStore = []string{"no-store"}
+	// unbuffered is the value of the X-Accel-Buffering header. Without that header, nginx holds
+	// back up to 4 KiB of events.
+	unbuffered = []string{"no"}
 	bearer     = []string{`Bearer realm="holdfast"`}
 )
 

@@ -117,9 +117,10 @@ type Options struct {
 	// writes no audit log entries, because the forwarding nodes write them.
 	Forwarded bool
 
-	// RevokeLater is called when a grant could not be sent to the node that forwarded the request.
-	// It must give the client time to retry, and then revoke the grant. It is set only if this
-	// Handler serves forwarded requests. If it is nil, undelivered grants are revoked immediately.
+	// RevokeLater is set only if this Handler serves forwarded requests. It is called when a grant
+	// could not be sent to the node that forwarded the request. It must give the client time to
+	// retry, and then revoke the grant. If RevokeLater is nil, undelivered grants are revoked
+	// immediately.
 	RevokeLater func(uid string, tokens []holdfast.Token)
 
 	// Internal maps paths to the handlers of node-to-node requests, which are not part of the
@@ -170,8 +171,8 @@ type Handler struct {
 	searching    chan struct{} // semaphore that allows one search at a time
 }
 
-// New returns a Handler for service. While the server is starting, service may be nil; routes that
-// need it then fail with CodeUnavailable.
+// New returns a Handler that serves the given store. The store may be nil while the server is
+// starting. Routes that need it then fail with CodeUnavailable.
 func New(service storeapi.Store, options Options) *Handler {
 	options.DefaultExp = cmp.Or(options.DefaultExp, holdfast.DefaultExp)
 	options.BindGrace = cmp.Or(options.BindGrace, DefaultBindGrace)

@@ -65,7 +65,7 @@ func (h *Handler) contention(x *exchange) error {
 	return nil
 }
 
-// time parses the query parameter name as an RFC 3339 timestamp. It returns the zero time if the
+// time parses the named query parameter as an RFC 3339 timestamp. It returns the zero time if the
 // parameter is absent.
 func (x *exchange) time(name string) (time.Time, error) {
 	text, given := x.query[name]

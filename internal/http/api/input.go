@@ -30,8 +30,8 @@ type Limits struct {
 	RequestsPerSecond int // rate limit per /stream connection
 }
 
-// readBody reads the whole request body. net/http starts to detect disconnects only after the body
-// has been read to its end.
+// readBody reads the whole request body. Reading to the end also matters because net/http starts to
+// detect disconnects only after that point.
 func (h *Handler) readBody(x *exchange) ([]byte, error) {
 	for _, coding := range x.request.Header["Content-Encoding"] {
 		if !strings.EqualFold(coding, "identity") {
@@ -110,7 +110,7 @@ func (x *exchange) number(name string, maxValue uint64) (uint64, error) {
 	return n, nil
 }
 
-// boolean parses the query parameter name as "true" or "false". It returns false if the parameter
+// boolean parses the named query parameter as "true" or "false". It returns false if the parameter
 // is absent.
 func (x *exchange) boolean(name string) (bool, error) {
 	switch text, given := x.query[name]; {

@@ -101,10 +101,10 @@ func findRoute(x *exchange) (*route, error) {
 	return nil, notFound(path)
 }
 
-// rawPath returns the path of u, and reports whether that path is still escaped. It prefers the
-// escaped form, in which %2F inside a key differs from a slash between segments. net/url omits the
-// escaped form if it is just the default encoding of the path, and rawPath then returns the
-// unescaped path.
+// rawPath returns the path of u, and reports whether that path is still escaped. If net/url has
+// kept the escaped form, rawPath returns it, so that %2F inside a key can be told from a slash
+// between segments. Otherwise it returns the unescaped path. net/url keeps the escaped form only if
+// it differs from the default encoding of the path.
 func rawPath(u *url.URL) (path string, escaped bool) {
 	if u.RawPath != "" {
 		return u.RawPath, true

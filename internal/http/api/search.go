@@ -67,8 +67,9 @@ func (h *Handler) listPage(ctx context.Context, req holdfast.ListRequest) (holdf
 		return page, err
 	}
 	isOwner := func(w holdfast.Waiter) bool { return w.UID == req.UID }
-	// An owner that holds the key exclusively is not blocked on this key, so the full queue need
-	// not be read. An owner with a shared hold may be waiting to upgrade it to exclusive.
+	// The full queue need not be read if the owner holds the key exclusively, because the owner is
+	// then not blocked on this key. A shared hold does not rule out waiting, since the owner may be
+	// upgrading it.
 	isExclusiveOwner := func(h holdfast.Holder) bool { return h.UID == req.UID && h.Mode == holdfast.Exclusive }
 	for i, lock := range page.Locks {
 		truncated := lock.QueueLength > 0
@@ -87,8 +88,9 @@ func (h *Handler) listPage(ctx context.Context, req holdfast.ListRequest) (holdf
 	return page, nil
 }
 
-// listKey returns a page that contains only the lock on key. The page is empty if the key is free
-// or the filters in req exclude it. It fails if the caller lacks permission to list the key.
+// listKey returns a page that contains only the lock on the given key. The page is empty if the key
+// is free or the filters in req exclude it. The method fails if the caller lacks permission to list
+// the key.
 func (h *Handler) listKey(ctx context.Context, key string, req holdfast.ListRequest) (holdfast.Page, error) {
 	if err := holdfast.ValidKey(key); err != nil {
 		return holdfast.Page{}, err
@@ -144,12 +146,12 @@ func (s *search) containsText(text string) bool {
 	return strings.Contains(strings.ToLower(text), s.text)
 }
 
-// truncateWaiters shortens lock.Waiters to limit entries; zero means no limit. Up to half of the
-// entries, rounded up, go to the earliest waiters for which matches returns true. The other entries
-// are filled from the front of the queue.
+// truncateWaiters shortens lock.Waiters to the given limit; zero means no limit. It first keeps the
+// earliest waiters that the matches function accepts, up to half of the limit (rounded up). It
+// fills the remaining entries from the front of the queue.
 //
-// The kept waiters may not be consecutive in the full queue. In that case truncateWaiters sets the
-// Position field of every kept waiter.
+// If this leaves gaps between the kept waiters, truncateWaiters sets the Position field of every
+// kept waiter.
 func truncateWaiters(lock *holdfast.Lock, limit int, matches func(holdfast.Waiter) bool) {
 	if limit == 0 || len(lock.Waiters) <= limit {
 		return

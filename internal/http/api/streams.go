@@ -36,8 +36,9 @@ func (h *Handler) openStream(x *exchange) error {
 		}
 	}
 	s, err := h.streams.Upgrade(x.writer, x.request, header, x.id)
-	// Unless the error is a HandshakeError, Upgrade has hijacked the connection, and no HTTP
-	// response may be written to it. Set x.status so that ServeHTTP considers the response sent.
+	// After a HandshakeError, net/http still owns the connection. In every other case Upgrade has
+	// hijacked it, and no HTTP response may be written. Set x.status in those cases, so that
+	// ServeHTTP considers the response sent.
 	if _, refused := errors.AsType[websocket.HandshakeError](err); !refused {
 		x.status = http.StatusSwitchingProtocols
 	}

@@ -14,8 +14,8 @@ import (
 // request.
 const headerRequest = "Holdfast-Request"
 
-// callWithID is like call, for a lock request that has a withdrawal ID. connCtx is cancelled when
-// the client disconnects.
+// callWithID is like h.call, for a lock request that has a withdrawal ID. The connCtx argument is
+// cancelled when the client disconnects.
 func (h *Handler) callWithID(connCtx context.Context, x *exchange, body *wire.Request) (err error) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(connCtx))
 	defer cancel(nil)

@@ -75,12 +75,13 @@ func newBoundHolds(options Options, unlocks *unlockLog) *boundHolds {
 	return b
 }
 
-// renewed must be called after a call has granted or renewed uid's holds for at least ttl. It
-// updates the bindings of those holds, which tokens identifies.
+// renewed updates the bindings of the holds that tokens identifies. It must be called after a
+// request has granted or renewed those holds. The holds must be valid for at least ttl.
 //
-// conn is the stream that carried the call. Holds that were already bound move to conn. If bind is
-// true, the other holds are bound to conn too. For a plain HTTP request, conn is nil and all the
-// holds are unbound.
+// The conn argument is the stream that carried the request. There are three cases:
+//   - For a plain HTTP request, conn is nil, and the holds lose their bindings.
+//   - If the bind argument is true, all the holds are bound to conn.
+//   - Otherwise, only the holds that were already bound move to conn.
 func (b *boundHolds) renewed(conn *Connection, bind bool, uid string, tokens []holdfast.Token, ttl time.Duration) {
 	if !bind && b.count.Load() == 0 {
 		return
@@ -142,9 +143,9 @@ func (b *boundHolds) overdue(c *Connection) []ownedToken {
 	return holds
 }
 
-// updateDeadlines recomputes the deadlines that c records for the given holds. ttls contains the
-// remaining TTLs that the store has reported. A hold that is missing from ttls no longer exists, so
-// it is removed from c. Holds that are no longer bound to c are skipped.
+// updateDeadlines recomputes the deadlines that c records for the given holds. The ttls map
+// contains the remaining TTLs that the store has reported. A hold that is missing from the map no
+// longer exists, so it is removed from c. Holds that are no longer bound to c are skipped.
 func (b *boundHolds) updateDeadlines(c *Connection, holds []ownedToken, ttls map[ownedToken]time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -213,9 +214,10 @@ func (b *boundHolds) release(c *Connection) {
 	}
 }
 
-// releaseUnextended releases the holds of the closed connection c that their owner has stopped
-// renewing. It detects a renewal by comparing a hold's deadline with the deadline that the previous
-// call saw. The caller must therefore call it repeatedly with the same deadlines map.
+// releaseUnextended is called for a closed connection c. It releases the holds of c that are no
+// longer being renewed. To detect a renewal, it compares each hold's deadline with the deadline
+// that the previous call saved in the deadlines map. The caller must therefore call it repeatedly
+// with the same map.
 //
 // Each hold is handled in one of three ways:
 //   - If its deadline has not changed, the hold is released.
@@ -236,7 +238,7 @@ func (b *boundHolds) releaseUnextended(c *Connection, deadlines map[ownedToken]t
 		received := time.Now()
 		for _, hold := range holds {
 			left, held := ttls[hold]
-			// The store measured the TTL at some point between the times sent and received. The
+			// The store measured the TTL at an unknown moment during the remainingTTLs call. The
 			// true deadline therefore lies between sent.Add(left) and received.Add(left).
 			deadline := received.Add(left)
 			before, seen := deadlines[hold]

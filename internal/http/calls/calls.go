@@ -31,7 +31,7 @@ type Options struct {
 	NonBlocking bool
 
 	DefaultExp time.Duration // TTL for requests that do not specify one
-	BindGrace  time.Duration // delay between a disconnect and the release of its bound holds
+	BindGrace  time.Duration // delay between the end of a stream and the release of the holds bound to it
 	Limits     Limits
 	Logger     *slog.Logger
 
@@ -92,9 +92,9 @@ func (r *Runner) InFlight() int { return int(r.load.inFlight.Load()) }
 // BoundHolds returns the number of holds that are bound to connections.
 func (r *Runner) BoundHolds() int { return int(r.bound.count.Load()) }
 
-// WithStop returns a copy of ctx that is also cancelled when the stopping context is cancelled. The
-// copy then has the cause of the stopping context. The caller must call the returned function to
-// release the copy's resources.
+// WithStop returns a context that is cancelled when either of its two arguments is cancelled. It
+// inherits the cancellation cause of that argument. The caller must call the returned function to
+// release the context's resources.
 func WithStop(ctx, stopping context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	unhook := context.AfterFunc(stopping, func() { cancel(context.Cause(stopping)) })
@@ -146,18 +146,18 @@ func (r *Runner) Begin(ctx context.Context, conn *Connection, body *wire.Request
 	return out, pending, nil
 }
 
-// startsWithoutBlocking reports whether Runner.start returns without blocking for this request,
-// with any store. That is true of requests for which start leaves all I/O to the Pending that it
-// returns.
+// startsWithoutBlocking reports whether Runner.start is guaranteed not to block for this request,
+// whichever store is used. For such a request, Runner.start does no I/O itself, and leaves all I/O
+// to the Pending that it returns.
 func startsWithoutBlocking(body *wire.Request) bool {
 	return body.Op == wire.OpLock || body.Op == wire.OpUnlock && len(body.Rounded) == 0
 }
 
-// sequenced wraps step so that the store applies calls on the same hold in the order of their
-// arrival. The functions withSequence and end come from [storeapi.Store.Sequence].
+// sequenced wraps a Step so that the store applies calls on the same hold in the order of their
+// arrival. The last two arguments are the functions that [storeapi.Store.Sequence] returned.
 //
-// The wrapper runs step, and every later step of the call, with a context from withSequence. After
-// the last step, it calls end.
+// The wrapper runs this step and all later steps of the call with a context from withSequence. It
+// calls the end function after the last step.
 func sequenced(step Step, withSequence func(context.Context) context.Context, end func()) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer func() {
@@ -203,8 +203,8 @@ func (r *Runner) start(ctx context.Context, conn *Connection, body *wire.Request
 	return out, pending, err
 }
 
-// releaseUnlessPending frees the in-flight slot of a call (see loadShedder) if the call is
-// complete. It does nothing if pending has another step to run.
+// releaseUnlessPending frees the slot that a call occupies in the loadShedder. It does nothing if
+// pending.Finish is set, because the call then has another step to run.
 func (r *Runner) releaseUnlessPending(pending *Pending) {
 	if pending.Finish == nil {
 		r.load.release()
@@ -265,8 +265,8 @@ func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lo
 	return wire.AppendGrant(out, grant), Pending{Granted: grant.Tokens}, nil
 }
 
-// lockStep returns a Step that continues a lock request. The Step calls next to get the store's
-// result, and passes that result to lockStarted.
+// lockStep returns a Step that continues a lock request. The Step gets the store's result by
+// calling next(ctx), and passes that result to lockStarted.
 func (r *Runner) lockStep(call lockCall, next func(context.Context) (storeapi.Call[holdfast.Grant], error)) Step {
 	return func(ctx context.Context, out []byte) (_ []byte, pending Pending, err error) {
 		defer r.releaseUnlessPending(&pending)
@@ -420,7 +420,7 @@ func (r *Runner) check(ctx context.Context, body *wire.Request, out []byte) ([]b
 }
 
 // checkKeys returns an error if a request has too many distinct keys, or a key that is too long.
-// count is the number of keys in the request, and key returns the i-th one.
+// The request's keys are key(0) to key(count-1).
 func (l *Limits) checkKeys(count int, key func(i int) string) error {
 	if l.Keys > 0 && count > l.Keys {
 		different := map[string]bool{}

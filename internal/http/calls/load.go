@@ -19,8 +19,8 @@ type loadShedder struct {
 	inFlight atomic.Int64
 }
 
-// tryAcquire takes an in-flight slot for a call, and reports whether one was available. If so, the
-// caller must call release when the call completes.
+// tryAcquire takes an in-flight slot for a call, and reports whether one was available. If it
+// returns true, the caller must call l.release when the call completes.
 func (l *loadShedder) tryAcquire(op wire.Op, wait time.Duration) bool {
 	if l.limit == 0 {
 		return true

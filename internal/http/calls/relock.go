@@ -40,20 +40,23 @@ type lockCall struct {
 	conn *Connection // nil unless the call arrived on a stream
 	bind bool
 
-	waitEnd  time.Time // when Wait runs out; zero if the request does not wait
-	returned uint64    // highest version that any client could have known when the call started
-	unlocks  uint64    // value of unlockLog.clock when the call started
+	waitEnd time.Time // when Wait runs out; zero if the request does not wait
+	// The returned field is an upper bound on the versions that clients knew when the call started.
+	// A hold with a higher version must be new; see mayBeRelock.
+	returned uint64
+	unlocks  uint64 // value of unlockLog.clock when the call started
 }
 
-// returnedVersions maintains an upper bound on the versions that clients may have received from
-// this server, including before its last restart.
+// returnedVersions maintains an upper bound on the versions that this server has sent to clients.
+// The bound must also cover the versions that were sent before the last restart.
 type returnedVersions struct {
 	started time.Time
 	newest  atomic.Uint64
-	// current reports whether the newest field is a valid upper bound. After a restart it is not:
-	// newest is zero, but clients still know versions from before the restart. A hold that was
-	// granted after the restart has a higher version than all of those. current becomes true as
-	// soon as the server sees such a hold; see learnVersions.
+	// The current flag is true once the newest field is a valid upper bound.
+	//
+	// After a restart, that field is zero, although clients still know versions from before the
+	// restart. Any hold that is granted after the restart has a higher version than those. The flag
+	// is therefore set as soon as the server sees such a hold; see learnVersions.
 	current atomic.Bool
 }
 
@@ -97,8 +100,8 @@ func (l *unlockLog) now() uint64 { return l.clock.Load() }
 
 func (l *unlockLog) slot(name latch.Name) *unlockSlot { return &l.slots[name%latch.Name(len(l.slots))] }
 
-// begin records the start of an unlock. It must be called before the unlock is passed to the store,
-// and end must be called after the store returns.
+// begin records the start of an unlock. Call it before passing the unlock to the store, and call
+// l.end after the store returns.
 func (l *unlockLog) begin(conn *Connection, uid string, tokens []holdfast.Token) {
 	now := l.clock.Add(1)
 	for _, token := range tokens {
@@ -122,13 +125,13 @@ func (l *unlockLog) end(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// overlaps checks whether a concurrent unlock may have released the holds that call was granted. It
-// considers unlocks that have the same owner as call and one of its keys. The first result is true
-// if such an unlock may have taken effect since call started. The second result is true if such an
-// unlock may still be in flight.
+// overlaps checks whether a concurrent unlock may have released the holds that a lock request has
+// just been granted. It considers only unlocks by the same owner, of one of the request's keys. The
+// first result is true if such an unlock may have taken effect since the request started. The
+// second result is true if such an unlock may still be in flight.
 //
-// overlaps ignores an unlock that the client sent after the lock request on the same stream,
-// because the client intended that order.
+// If the client sent the unlock after the lock request on the same stream, it intended that order.
+// The method ignores such an unlock.
 func (l *unlockLog) overlaps(call *lockCall) (overlaps, inFlight bool) {
 	for _, ask := range call.Keys {
 		name := latch.NameOf(call.UID, ask.Key)
@@ -144,9 +147,8 @@ func (l *unlockLog) overlaps(call *lockCall) (overlaps, inFlight bool) {
 	return overlaps, inFlight
 }
 
-// mayBeRelock reports whether the granted tokens may include a hold that the owner already had. It
-// returns false if all their versions are higher than any that a client could have known when the
-// call started.
+// mayBeRelock reports whether the granted tokens may include a hold that the owner already had.
+// Versions only increase, so a hold must be new if its version is higher than call.returned.
 func (call *lockCall) mayBeRelock(tokens []holdfast.Token) bool {
 	return slices.ContainsFunc(tokens, func(token holdfast.Token) bool { return token.Version <= call.returned })
 }
@@ -172,9 +174,9 @@ func (r *Runner) confirmStep(call lockCall, grant holdfast.Grant, arrivals *arri
 //   - The wait took more than a tenth of the TTL.
 func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Grant, arrivals *arrival.Conn) (holdfast.Grant, error) {
 	granted := monotonic.Now()
-	// The store uses a latch to run the calls on a hold one at a time, and this call may have that
-	// latch. The unlocks may need the latch too, so waiting for them without releasing it could
-	// deadlock.
+	// The store uses a latch (a short-lived mutex) to run the calls on a hold one at a time. This
+	// call may own the latch, and the earlier unlocks may need it. Release the latch before waiting
+	// for them, to avoid a deadlock.
 	latch.FromContext(ctx).Release()
 	r.learnVersions(ctx, grant.Tokens[0])
 	arrivals.WaitAll()
@@ -186,9 +188,9 @@ func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Gra
 	if !overlaps && !stale {
 		return grant, nil
 	}
-	// The lock request below must be applied after the unlocks that are in flight, so wait a
-	// limited time for them to finish. An unlock may still be running when the time is up. By then
-	// the store has at least queued that unlock, and applies it first.
+	// The lock request is about to be repeated, and the store must apply the unlocks in flight
+	// first. Wait a limited time for them to finish. Even if an unlock is still running after that
+	// time, the store has queued it by then, and so applies it before the repeated request.
 	for pause := time.Millisecond; inFlight && pause < arrival.Patience && timing.Sleep(ctx, pause); pause *= 2 {
 		_, inFlight = r.unlocks.overlaps(call)
 	}
@@ -198,8 +200,9 @@ func (r *Runner) confirm(ctx context.Context, call *lockCall, grant holdfast.Gra
 	// only some of its keys.
 	req.Wait = 0
 	again, err := r.service.Lock(ctx, req)
-	// Revoke the original grant, which the client will never see. This does not release any hold
-	// that the second request, above, has just been granted too.
+	// The client will never see the original grant, so revoke it. The Lock call above may have
+	// returned some of the same holds. Those holds stay in place, because Revoke skips any hold
+	// that its owner has since locked again.
 	r.Revoke(call.UID, grant.Tokens)
 	req.Wait = time.Until(call.waitEnd).Truncate(time.Millisecond)
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked && req.Wait > 0 {

@@ -10,16 +10,15 @@ import (
 )
 
 // checkRounded rejects a request if the client appears to have rounded the version in one of its
-// tokens. A client can do that by treating the version as a floating-point number. The check runs
+// tokens. That happens when a client treats the version as a floating-point number. The check runs
 // before the request has any effect.
 //
-// One genuine version in a hundred ends in 00, and so looks rounded. checkRounded therefore accepts
-// such a version in two cases:
+// A version that looks rounded may be genuine, because one version in a hundred ends in 00.
+// checkRounded decides as follows:
 //
-//   - The owner holds the key, and the version matches the current hold. The owner's earlier
-//     holds do not count here: the client must mean its current hold, so a match with an
-//     earlier hold would be a coincidence.
-//   - The owner does not hold the key, and isPastHold returns true for the token.
+//   - If the owner holds the key, the version must match the current hold. A match with an
+//     earlier hold would be a coincidence, since the client must mean its current hold.
+//   - If the owner does not hold the key, the isPastHold callback must return true.
 func (r *Runner) checkRounded(
 	ctx context.Context, body *wire.Request, isPastHold func(ctx context.Context, uid string, token holdfast.Token) (bool, error),
 ) error {
@@ -45,17 +44,17 @@ func (r *Runner) checkRounded(
 	return nil
 }
 
-// wasUnlocked reports whether uid has already unlocked token. It asks r.service, which enforces
-// access control, so it returns an error if the caller may not unlock the key.
+// wasUnlocked reports whether uid has already unlocked the given token. It returns an error if the
+// caller lacks permission to unlock the key, because r.service enforces access control.
 func (r *Runner) wasUnlocked(ctx context.Context, uid string, token holdfast.Token) (bool, error) {
 	var returned []holdfast.Token
 	_, err := r.service.Unlock(ctx, holdfast.UnlockRequest{UID: uid, Tokens: []holdfast.Token{token}, Returned: &returned})
 	return len(returned) > 0, err
 }
 
-// authorizeExtend is the isPastHold argument of checkRounded for extend requests. It never returns
-// true, because a hold that has ended cannot be extended. Its only purpose is to return an error if
-// the caller lacks permission to extend token.
+// authorizeExtend returns an error if the caller lacks permission to extend the given token. Extend
+// requests pass it to checkRounded as the isPastHold callback. Its first result is always false,
+// because a hold that has ended cannot be extended.
 func (r *Runner) authorizeExtend(ctx context.Context, uid string, token holdfast.Token) (bool, error) {
 	_, err := r.service.Extend(ctx, holdfast.ExtendRequest{UID: uid, Tokens: []holdfast.Token{token}, Exp: time.Millisecond})
 	return false, err

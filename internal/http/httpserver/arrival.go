@@ -32,8 +32,8 @@ func Arrivals(ctx context.Context) *arrival.Conn {
 	return arrival.Of(c)
 }
 
-// pinUnlock returns a pin if r is an unlock, and nil for any other request. The pin makes lock
-// requests that arrived after r wait. The caller must release the pin once r has been handled.
+// pinUnlock returns a pin if r is an unlock, and nil for any other request. While the pin is held,
+// later lock requests wait for r. The caller must release the pin once r has been handled.
 //
 // pinUnlock must be called at the start of every request, not only for unlocks, because it also
 // counts the HTTP/2 handlers that have started.
@@ -56,7 +56,7 @@ func pinUnlock(r *http.Request) *arrival.Pin {
 type pinKey struct{}
 
 // Dismiss stops r from delaying other requests. A handler calls it when it has decided to reject r
-// but will not respond immediately. The handler must call done before it returns.
+// but will not respond immediately. The handler must call the returned function before it finishes.
 //
 // Dismiss is needed because a lock request may wait for all requests that arrived before it, in
 // case one of them is an unlock.
@@ -70,8 +70,8 @@ func Dismiss(r *http.Request) (done func()) {
 		return func() {}
 	}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
-		// If backgroundRead read this request while the previous one was running, c.readAheadPin
-		// also makes lock requests wait for it. Release that pin too.
+		// This request may have arrived while the previous one was still running. In that case
+		// backgroundRead has buffered it and pinned it with c.readAheadPin. Release that pin too.
 		c.unpinReadAhead()
 	}
 	arrivals := Arrivals(r.Context())
@@ -99,12 +99,14 @@ type newStreams struct {
 	newest  uint32 // the highest stream ID so far
 
 	mu      sync.Mutex
-	pending int          // streams whose handlers have not started
-	pin     *arrival.Pin // held while pending > 0; covers the input of the oldest such stream
+	pending int // streams whose handlers have not started
+	// The pin makes lock requests wait for the oldest stream whose handler has not started. It is
+	// held as long as s.pending is positive.
+	pin *arrival.Pin
 }
 
-// scan looks for new streams in input. It must see every byte after the connection preface, before
-// net/http does.
+// scan looks for frames that open new streams. It must be given every byte that follows the
+// connection preface, before net/http processes that byte.
 func (s *newStreams) scan(from *arrival.Conn, input []byte) {
 	for len(input) > 0 {
 		skipped := min(s.payload, len(input))
@@ -137,9 +139,9 @@ func (s *newStreams) opened(from *arrival.Conn) {
 	s.pending++
 }
 
-// started records that the handler of one HTTP/2 stream has started. If keep is false, it returns
-// nil. If keep is true, it returns a pin that the handler must release. Later lock requests keep
-// waiting for this stream's request until then.
+// started records that the handler of one HTTP/2 stream has started. If the keep argument is true,
+// it returns a pin, and later lock requests wait until the handler releases that pin. Otherwise it
+// returns nil.
 func (s *newStreams) started(keep bool) *arrival.Pin {
 	s.mu.Lock()
 	defer s.mu.Unlock()

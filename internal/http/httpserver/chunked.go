@@ -15,8 +15,8 @@ import (
 // in the raw bytes.
 
 // IsUnambiguouslyChunked reports whether a chunked request has the exact header "Transfer-Encoding:
-// chunked" and no Content-Length. ctx is the request's context. The function returns false if it
-// cannot tell, and must be called before the body is read.
+// chunked" and no Content-Length. It returns false if it cannot tell. It must be called with the
+// request's context, before the body is read.
 func IsUnambiguouslyChunked(ctx context.Context, method string) bool {
 	c, ok := ctx.Value(connKey{}).(*conn)
 	if !ok {

@@ -53,23 +53,25 @@ type conn struct {
 	hasReadDeadline  atomic.Bool // false while net/http does its background read
 	failed           atomic.Bool // a read failed other than by EOF or a timeout
 	readAhead        []byte      // data buffered by backgroundRead for later reads
-	// lastRead is the data of the most recent read. IsUnambiguouslyChunked uses it to inspect the
-	// raw request header. The slice points into net/http's buffer.
+	// lastRead is the data of the most recent read, as a slice of net/http's buffer.
+	// IsUnambiguouslyChunked uses it to inspect the raw request header.
 	lastRead []byte
 	http2    atomic.Bool // the client uses HTTP/2
 
 	tlsState *tls.ConnectionState // set only for HTTP/2 over TLS
 
-	// arrivals lets lock requests on other connections wait until this connection's input has been
-	// handled; see arrival.go. It is nil if the listener does not track arrivals. It is also nil in
-	// the conn that carries the encrypted bytes of a TLS connection; see tlsConn.
+	// The arrivals field lets lock requests on other connections wait until this connection's input
+	// has been handled; see arrival.go. It is nil if the listener does not track arrivals. A TLS
+	// connection has two conns (see tlsConn), and the field is also nil in the one that carries the
+	// encrypted bytes.
 	arrivals     *arrival.Conn
 	readAheadPin atomic.Pointer[arrival.Pin] // makes later lock requests wait for the data in readAhead
 	streams      newStreams
 
 	tracker grantTracker
-	// closing counts the goroutines that Close starts to revoke undelivered grants. It is nil in
-	// the conn that carries the encrypted bytes of a TLS connection.
+	// The closing group counts the goroutines that Close starts to revoke undelivered grants. A TLS
+	// connection has two conns (see tlsConn), and the field is nil in the one that carries the
+	// encrypted bytes.
 	closing *sync.WaitGroup
 }
 
@@ -95,8 +97,9 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// http2Preface is the first thing that an HTTP/2 client sends, and conn uses it to detect HTTP/2.
-// net/http reads the preface separately from the data that follows, so one comparison is enough.
+// http2Preface is the first thing that an HTTP/2 client sends, so it identifies an HTTP/2
+// connection. net/http reads the preface separately from the data that follows. It is therefore
+// enough to compare a whole read with this constant.
 //
 // The protocol cannot be taken from the TLS handshake, because HTTP/2 is also used without TLS.
 // Examples are Cloud Run with --use-http2, and Kubernetes ports with the protocol
@@ -193,8 +196,9 @@ func (c *conn) Write(p []byte) (int, error) {
 // write writes p with a timeout, so that a client that does not read cannot block a goroutine
 // forever.
 //
-// Setting a deadline costs more than a typical write, so write keeps the deadline of an earlier
-// call. If that deadline expires, write sets a new one and retries once.
+// Setting a deadline costs more than a typical write, so the deadline of an earlier call is reused.
+// That deadline may be about to expire, or may have expired already. After a timeout, the method
+// therefore sets a new deadline and retries once.
 func (c *conn) write(p []byte) (int, error) {
 	if !c.hasWriteDeadline {
 		if err := c.renewWriteDeadline(); err != nil {

@@ -95,8 +95,8 @@ func (c *limitedConn) Close() error {
 
 func (c *limitedConn) CloseWrite() error { return CloseWrite(c.Conn) }
 
-// overflowConnOf returns the connection that carried the request with the context ctx, or nil if
-// that connection is within the limits.
+// overflowConnOf takes the context of a request, and returns the request's connection if it exceeds
+// the limits. Otherwise it returns nil.
 func overflowConnOf(ctx context.Context) *overflowConn {
 	for c := ctx.Value(connKey{}); c != nil; {
 		if r, ok := c.(*overflowConn); ok {

@@ -27,9 +27,9 @@ func NewLimiter(maxTotal, maxPerAddress int) *Limiter {
 	return &Limiter{maxTotal: maxTotal, maxPerAddress: maxPerAddress, perAddress: map[netip.Prefix]int{}}
 }
 
-// Acquire counts a connection from remoteAddr. On success, the caller must call the release
-// function when the connection closes. If the connection would exceed a limit, that function is
-// nil, and the exceeded result describes the limit.
+// Acquire counts a connection from remoteAddr toward the limits. On success, it returns a function
+// that the caller must call when the connection closes. If the connection would exceed a limit, it
+// returns a nil function and a description of that limit.
 func (l *Limiter) Acquire(remoteAddr string) (release func(), exceeded string) {
 	if l == nil {
 		return func() {}, ""

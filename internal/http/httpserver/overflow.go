@@ -127,9 +127,9 @@ func (c *overflowConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// handshakeDone is called when the server has completed the TLS handshake of c. The request of a
-// TLS 1.2 client arrives one network round trip later, so handshakeDone protects c from eviction
-// for that long. It uses the duration of the handshake as an estimate of the round-trip time.
+// handshakeDone is called when the server has completed the TLS handshake of c. A TLS 1.2 client
+// needs one more network round trip before its request arrives. The method protects c from eviction
+// for that long, and uses the duration of the handshake as an estimate of the round-trip time.
 func (c *overflowConn) handshakeDone() {
 	c.protect(min(time.Since(c.firstRead), handshakeTime) + firstByteTime)
 }

@@ -48,8 +48,8 @@ type Limits struct {
 type Handler interface {
 	http.Handler
 
-	// Begin is called before the first request with the address that the server listens on and its
-	// TLS configuration, which is nil without TLS.
+	// Begin is called before the first request. Its arguments are the server's listen address and
+	// its TLS configuration, which is nil without TLS.
 	Begin(at net.Addr, secure *tls.Config)
 
 	// Stop is called when shutdown starts, and must make waiting requests return. It may be called
@@ -85,12 +85,14 @@ func New(handler Handler, limits Limits, maxStreams int, logger *slog.Logger) *S
 		http: &http.Server{
 			ReadHeaderTimeout: limits.HeaderTimeout,
 			ReadTimeout:       limits.RequestTimeout,
-			WriteTimeout:      limits.RequestTimeout + WriteTimeout, // affects only HTTP/2; see conn.SetWriteDeadline
-			IdleTimeout:       idleTimeout,
-			MaxHeaderBytes:    max(1, limits.HeaderBytes-headerSlack),
-			ConnContext:       withConn,
-			ErrorLog:          errorLog(logger),
-			Protocols:         new(http.Protocols),
+			// WriteTimeout affects only HTTP/2. Over HTTP/1, conn.SetWriteDeadline ignores the
+			// deadlines that net/http sets.
+			WriteTimeout:   limits.RequestTimeout + WriteTimeout,
+			IdleTimeout:    idleTimeout,
+			MaxHeaderBytes: max(1, limits.HeaderBytes-headerSlack),
+			ConnContext:    withConn,
+			ErrorLog:       errorLog(logger),
+			Protocols:      new(http.Protocols),
 
 			DisableGeneralOptionsHandler: true, // net/http's own response to "OPTIONS *" is not JSON
 

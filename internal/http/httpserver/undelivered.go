@@ -12,15 +12,16 @@ import (
 )
 
 // RevokeIfUndelivered arranges for a grant to be revoked if its response does not reach the client.
-// ctx is the request's context. If the result is true, the caller should write the response. If it
-// is false, the client has already disconnected, and the caller must revoke the grant itself.
+// The ctx argument is the request's context. If the result is true, the caller should write the
+// response. If it is false, the client has already disconnected, and the caller must revoke the
+// grant itself.
 //
 // Over HTTP/1, the result is always true. The connection tracks the delivery of the response, and
 // calls revoke(grant) later if the response was lost.
 //
-// Over HTTP/2, delivery is not tracked and revoke is never called. The result is false if the
-// request was cancelled or the client has closed its sending side. An HTTP/1 client may still read
-// after closing its sending side, but an HTTP/2 client never does.
+// Over HTTP/2, the function checks only whether the client is still connected, and never calls the
+// revoke function. The result is false if the request was cancelled or the client has closed its
+// sending side. Unlike an HTTP/1 client, an HTTP/2 client never reads after closing that side.
 func RevokeIfUndelivered(ctx context.Context, revoke func(delivery.Grant), grant delivery.Grant) bool {
 	c, tracker := trackerOf(ctx)
 	if tracker != nil {
@@ -30,14 +31,14 @@ func RevokeIfUndelivered(ctx context.Context, revoke func(delivery.Grant), grant
 	return c == nil || ctx.Err() == nil && !hangup.Ended(c)
 }
 
-// ClientHalfClosed reports whether the client has shut down its sending side after sending the
-// request with the context ctx. It always returns false over HTTP/2.
+// ClientHalfClosed reports whether the client has shut down its sending side. The ctx argument is
+// the context of the client's request. The result is always false over HTTP/2.
 func ClientHalfClosed(ctx context.Context) bool {
 	c, tracker := trackerOf(ctx)
 	return tracker != nil && hangup.Ended(c)
 }
 
-// trackerOf returns the connection that carried the request with the context ctx, and that
+// trackerOf takes the context of a request, and returns the request's connection and that
 // connection's grantTracker. The tracker is nil over HTTP/2.
 func trackerOf(ctx context.Context) (net.Conn, *grantTracker) {
 	c, _ := ctx.Value(connKey{}).(net.Conn)
@@ -91,14 +92,14 @@ func (u *grantTracker) endWrite(c net.Conn, err error) {
 	}
 }
 
-// Close closes the connection. If the client may have missed a response with a grant, Close leaves
-// the socket open and starts a goroutine. That goroutine revokes the grants that did not reach the
-// client, and then closes the socket.
+// Close closes the connection. If the client may have missed a response with a grant, the socket is
+// closed in the background. A goroutine first revokes the grants that did not reach the client, and
+// then closes the socket.
 //
 // Close may be called twice, even concurrently. During shutdown, an idle connection is closed both
 // by http.Server.Shutdown and by the goroutine that serves the connection. Neither call returns
-// until any revoking goroutine has been added to c.closing, so Shutdown always waits for that
-// goroutine.
+// before the background goroutine has been added to c.closing. Shutdown therefore always waits for
+// that goroutine.
 func (c *conn) Close() error {
 	// The socket may stay open for a while, but no further request will be read from it. Lock
 	// requests on other connections must therefore stop waiting for its input to be handled.

@@ -6,13 +6,13 @@ import "time"
 // size.
 type rateLimiter struct {
 	perSecond int
-	// used encodes the state of the bucket as a time. The further it lags behind the current time,
-	// the more tokens are left. Each request advances it by 1/perSecond seconds, so the bucket is
-	// empty once it has caught up.
+	// The used field encodes the state of the bucket as a point in time. The further this time lies
+	// in the past, the more tokens are left. Each request advances it by 1/perSecond seconds. The
+	// bucket is empty when it reaches the present.
 	used time.Time
 }
 
-// allow reports whether a request is allowed at the time now, and consumes a token if so.
+// allow reports whether a request is allowed at the given time, and consumes a token if so.
 func (r *rateLimiter) allow(now time.Time) bool {
 	if second := now.Add(-time.Second); r.used.Before(second) {
 		r.used = second

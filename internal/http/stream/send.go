@@ -67,11 +67,12 @@ func (a *responseBatch) message() []byte {
 }
 
 // send queues the batch's responses for writing, and empties the batch. If no other goroutine is
-// writing, send also writes the responses. If another goroutine is writing, that goroutine writes
-// them, and send blocks only while more than maxUnsent bytes are queued.
+// writing, send writes the responses itself. Otherwise it leaves them to the writing goroutine, and
+// blocks only while more than maxUnsent bytes are queued.
 //
-// finishedIDs lists the calls that a worker has completed, which send removes from s.calls. The
-// reading goroutine passes no IDs, because the calls that it completes are never added to s.calls.
+// A worker passes the IDs of the calls that it has completed in finishedIDs, and send removes them
+// from s.calls. The reading goroutine passes no IDs, because the calls that it completes are never
+// added to s.calls.
 func (s *Stream) send(batch *responseBatch, finishedIDs ...uint64) {
 	if batch.count == 0 {
 		return
@@ -106,10 +107,11 @@ func (s *Stream) send(batch *responseBatch, finishedIDs ...uint64) {
 	s.changed.Broadcast()
 }
 
-// collect gives other goroutines a chance to add their responses to s.unsent before it is written,
-// because one message with many responses costs little more than a message with one. It yields the
-// processor a few times, and stops as soon as no new response appears or the responses exceed
-// maxCollected. The caller must hold s.mu, which collect releases temporarily.
+// collect gives other goroutines a chance to add their responses to s.unsent before it is written.
+// This pays off because a message with many responses costs little more than a message with one.
+//
+// It yields the processor a few times, and stops early if no new response appears or the responses
+// exceed maxCollected. The caller must hold s.mu, which collect releases temporarily.
 func (s *Stream) collect() {
 	const maxYields = 8
 	for range maxYields {
@@ -136,8 +138,8 @@ func (s *Stream) write() {
 		s.mu.Unlock()
 		message := sending.message()
 		conn := s.socket.NetConn()
-		// end is the total number of bytes that the connection will have sent after this message.
-		// It is slightly too low, because WebSocket framing and TLS add some bytes.
+		// Compute the total number of bytes that the connection will have sent after this message.
+		// The result is slightly too low, because WebSocket framing and TLS add some bytes.
 		end := hangup.Sent(conn) + uint64(len(message))
 		err := s.socket.WriteMessage(websocket.TextMessage, message)
 		s.mu.Lock()
@@ -155,7 +157,8 @@ func (s *Stream) write() {
 		}
 		if err != nil {
 			s.closed = true
-			// Make the blocked read fail. The reading goroutine then closes the connection.
+			// Interrupt the reading goroutine with a deadline in the past. Its read fails, and it
+			// then closes the connection.
 			s.socket.SetReadDeadline(time.Unix(1, 0))
 		}
 	}

@@ -23,14 +23,13 @@ type Options struct {
 	// RevokeUndelivered revokes a grant whose response did not reach the client.
 	RevokeUndelivered func(delivery.Grant)
 
-	// Requests registers the lock requests that clients can withdraw. It is nil if this Server
-	// receives requests that other cluster nodes forward, instead of requests from clients. Such a
-	// Server rejects withdrawal IDs, and considers a grant delivered as soon as its response has
-	// been written.
+	// Requests is the registry of the lock requests that clients can withdraw. It is nil if this
+	// Server handles requests that other cluster nodes forward. Such a Server rejects withdrawal
+	// IDs, and considers a grant delivered as soon as its response has been written.
 	Requests *withdrawal.Registry
 
-	// GracePeriod is how long a disconnected client keeps its queue positions if it sent
-	// HeaderKeepPlace.
+	// GracePeriod is how long a client keeps its queue positions after a disconnect. It applies
+	// only to clients that sent HeaderKeepPlace.
 	GracePeriod time.Duration
 
 	MaxMessage        int // maximum size of an incoming message in bytes
@@ -81,9 +80,9 @@ func (srv *Server) Count() int {
 // Wait blocks until no stream is open. If ctx is done first, Wait closes the remaining streams and
 // returns ctx's error.
 func (srv *Server) Wait(ctx context.Context) error {
-	// sync.WaitGroup requires that Add happens before Wait. Run holds srv.mu while it calls Add,
-	// and Count locks srv.mu too. This call of Count is therefore needed for that ordering, not
-	// only for the early return.
+	// This call of Count is more than a shortcut. sync.WaitGroup requires that Add happens before
+	// Wait. Stream.Run calls Add with srv.mu locked, and Count locks the same mutex, which
+	// establishes that order.
 	if srv.Count() == 0 {
 		return nil
 	}

@@ -37,14 +37,15 @@ const (
 	// minBatch is the smallest batch of responses that is worth sending early, in bytes. It is the
 	// size of about ten responses.
 	//
-	// Halfway through the requests in a message, the server sends the responses collected so far if
-	// they exceed minBatch. The client can then process them while the server works on the second
-	// half. Smaller batches are not split, so that messages in both directions can grow with the
-	// load.
+	// When the server has processed half of the requests in a message, it looks at the responses
+	// collected so far. If they exceed minBatch, it sends them, so that the client can process them
+	// while the server works on the second half. Otherwise it keeps collecting, so that messages
+	// can grow as the load increases.
 	minBatch = 1 << 10
 
-	// maxBatch limits the bytes of responses that are collected while a message is processed. Once
-	// they exceed this size, they are sent without waiting for the rest of the message.
+	// maxBatch limits the responses that the server collects while it processes one message, in
+	// bytes. Once the responses exceed this size, the server sends them before it continues with
+	// the message.
 	maxBatch = 32 << 10
 
 	// maxCollected is the size in bytes at which a worker stops waiting for the responses of other
@@ -66,9 +67,9 @@ const (
 // Headers in the response to the upgrade request.
 const (
 	headerMaxMessage = "Holdfast-Max-Message" // maximum size of a message to the server, in bytes
-	// headerFields names the header that tells the client which optional request fields this server
-	// accepts, as a comma-separated list. Servers built from commit 7561f031 or earlier reject
-	// those fields and do not send the header.
+	// headerFields lists the optional request fields that this server accepts, separated by commas.
+	// Servers built from commit 7561f031 or earlier reject those fields and do not send this
+	// header.
 	headerFields = "Holdfast-Fields"
 )
 
@@ -101,18 +102,21 @@ type Stream struct {
 
 	received atomic.Uint64 // number of messages and pongs received
 	batch    responseBatch // responses that the reading goroutine has produced but not yet sent
-	// accepted collects the calls of the current message that the store has accepted but not yet
-	// completed. It is nil if there are none.
+	// The accepted list holds calls from the current message that are waiting for a worker. The
+	// store has accepted these calls but not yet completed them. The pointer is nil if there are
+	// none.
 	accepted *[]job
 
 	jobs chan *[]job  // hands jobs to idle workers; a worker that receives nil exits
 	idle atomic.Int32 // the number of idle workers
 
 	mu sync.Mutex
-	// changed is broadcast when s.unsent has room again, and when a call or a write finishes.
+	// The changed condition is broadcast when s.unsent has room again, and when a call or a write
+	// finishes.
 	changed sync.Cond
-	// calls maps the ID of each call in flight to the function that cancels the call. The function
-	// is nil for a call that has no cancellable context of its own.
+	// The calls map has an entry for each call in flight. The key is the call's ID, and the value
+	// is the function that cancels the call. The value is nil if the call has no cancellable
+	// context of its own.
 	calls   map[uint64]context.CancelCauseFunc
 	unsent  responseBatch
 	writing bool            // a goroutine is writing the responses in s.unsent
@@ -298,9 +302,9 @@ func (s *Stream) setReading(reading bool) {
 // begin starts or rejects a request that arrived at the given time. If the store cannot complete
 // the call immediately, begin hands it to a worker.
 //
-// begin holds s.mu only while it checks that the request's ID is unused and that fewer than
-// MaxInFlight calls are running. No other call can start after the check, because only the reading
-// goroutine starts calls.
+// It first checks that the request's ID is unused and that fewer than MaxInFlight calls are
+// running. It does not keep s.mu locked after that check. This is safe because only the reading
+// goroutine starts calls, so no other call can start in the meantime.
 func (s *Stream) begin(call *wire.Call, arrived time.Time) {
 	if call.Err == nil && call.Op == wire.OpCancel {
 		s.cancel(call.ID)
@@ -348,8 +352,9 @@ func (s *Stream) cancel(id uint64) {
 	case cancel != nil:
 		cancel(withdrawal.ErrWithdrawn)
 	case inFlight:
-		// The call has no cancel function, so mark it as cancelled by storing an empty function.
-		// acceptedContext.Err and dispatchAlone look for this non-nil entry.
+		// The call has no cancel function. Mark it as cancelled by storing a function that does
+		// nothing. acceptedContext.Err and dispatchAlone take the non-nil entry to mean that the
+		// call was cancelled.
 		s.calls[id] = func(error) {}
 	}
 }
@@ -361,9 +366,9 @@ func (s *Stream) contextOf(call *wire.Request) context.Context {
 	return s.detachedCtx
 }
 
-// respond runs one step of a call. It starts the call, or continues it with previous.Finish if that
-// is set. If the call completes, respond adds the response to the batch and records the metrics.
-// Otherwise it returns the Pending for the next step.
+// respond runs one step of a call. If previous.Finish is set, it continues the call; otherwise it
+// starts the call. If the call completes, respond adds the response to the batch and records the
+// metrics. If not, it returns the Pending for the next step.
 func (s *Stream) respond(ctx context.Context, began time.Time, call *wire.Request, previous calls.Pending, batch *responseBatch) (pending calls.Pending) {
 	batch.next()
 	begin := len(batch.text)
@@ -408,8 +413,9 @@ func (s *Stream) errorResponse(ctx context.Context, call *wire.Request, err erro
 	return e, string(e.Code)
 }
 
-// do starts a call, or continues it if previous.Finish is set. If the call succeeds, do appends its
-// response to out. A panic in the call is logged and returned as an error.
+// do runs one step of a call, and appends the response to out if the call succeeds. If
+// previous.Finish is set, it continues the call; otherwise it starts the call. A panic in the call
+// is logged and returned as an error.
 func (s *Stream) do(ctx context.Context, call *wire.Request, previous calls.Pending, out []byte) (_ []byte, pending calls.Pending, err error) {
 	defer func() {
 		if value := recover(); value != nil {

@@ -19,8 +19,8 @@ func (s *Stream) revokeUndelivered(received uint64) {
 }
 
 // closeAndCountReceived closes the connection, and returns the number of bytes that the client
-// received. The caller uses that number to find undelivered grants. Finding the number can take
-// time, so closeAndCountReceived skips that step and returns 0 if no grant needs to be checked.
+// received. The caller uses that number to find undelivered grants. If there are no grants to
+// check, the method returns 0 instead, because determining the number can take time.
 func (s *Stream) closeAndCountReceived() uint64 {
 	defer s.socket.Close()
 	defer time.AfterFunc(hangup.ReceiptTime, func() { s.socket.Close() }).Stop() // interrupts a blocked write

@@ -37,7 +37,9 @@ type withdrawableCall struct {
 	stream *Stream
 	callID uint64
 	fast   withdrawal.FastRequest
-	queued *withdrawal.Request // nil until the call has to wait; then used instead of fast
+	// The queued field is nil at first. It is set if the call has to wait, and then takes the place
+	// of the fast field.
+	queued *withdrawal.Request
 }
 
 // errPanicked marks the outcome of a call as unknown after a panic.
@@ -62,8 +64,8 @@ func (n withdrawableCall) run(ctx context.Context, out []byte, step calls.Step) 
 // wrapNextStep wraps pending.Finish in n.run, so that the withdrawal registry learns the call's
 // final result.
 //
-// If the next step may wait in the queue, a withdrawal must be able to interrupt it. wrapNextStep
-// then also registers a function that cancels the call; see [withdrawal.Registry.Promote].
+// If the next step may wait in the queue, wrapNextStep also registers a function that cancels the
+// call. A withdrawal uses that function to interrupt the wait; see [withdrawal.Registry.Promote].
 func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
 	if n.queued == nil {
 		n.fast.Keys = slices.Clone(n.fast.Keys) // the original slice is reused for the next message

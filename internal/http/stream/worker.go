@@ -71,8 +71,8 @@ func (s *Stream) dispatchAlone(j job) {
 	s.dispatch(&[]job{j})
 }
 
-// dispatch hands jobs to an idle worker, or starts a new one. Workers are reused, because growing
-// the stack of a new goroutine takes about as long as a typical call.
+// dispatch hands jobs to an idle worker, or starts a new worker if none is idle. Workers are reused
+// because a new goroutine has to grow its stack, which takes about as long as a typical call.
 func (s *Stream) dispatch(jobs *[]job) {
 	select {
 	case s.jobs <- jobs:
@@ -95,8 +95,10 @@ func (s *Stream) endIdleWorkers() {
 	}
 }
 
-// work is the loop of a worker. It finishes jobs until the stream closes, endIdleWorkers stops it,
-// or maxIdle other workers are idle.
+// work is the main loop of a worker goroutine. The worker exits in three cases:
+//   - The stream closes.
+//   - endIdleWorkers stops it.
+//   - It has finished its jobs, and maxIdle other workers are already idle.
 func (s *Stream) work(jobs *[]job) {
 	for jobs != nil {
 		s.finish(jobs)
@@ -158,11 +160,10 @@ func (s *Stream) finish(jobs *[]job) {
 }
 
 // acceptedContext is a cheap context for a call that the store has accepted and will complete soon.
-// It is cancelled normally when the connection closes.
-//
-// If the client cancels just this call, Err returns an error but the Done channel stays open. All
-// calls share the connection's channel, because creating a channel for each call would cost more
-// than the call itself.
+// It has no Done channel of its own, because creating one would cost more than the call itself. It
+// shares the connection's channel instead, which has two consequences:
+//   - If the connection closes, the context is cancelled as usual.
+//   - If the client cancels only this call, Err returns an error but the channel stays open.
 type acceptedContext struct {
 	context.Context
 	stream *Stream

@@ -30,8 +30,8 @@ func NewBroadcaster(local *Registry, store storeapi.Store) *Broadcaster {
 	return e
 }
 
-// Withdrawal identifies the lock request to withdraw. It applies only if all keys of that request
-// are within Scope.
+// Withdrawal identifies the lock request to withdraw. The request is withdrawn only if all of its
+// keys are within the Scope field.
 type Withdrawal struct {
 	UID     string         `json:"uid"`
 	Request string         `json:"request"`
@@ -49,8 +49,8 @@ func (w Withdrawal) applyTo(ctx context.Context, r *Registry) (undone, uncertain
 
 // announcement is the message that carries a withdrawal to the other servers.
 //
-// The sender needs two facts from those servers. A broadcast can return only one: whether any
-// server responded with true. Each withdrawal is therefore sent twice, with these questions:
+// A broadcast returns a single boolean, which is true if any server responded with true. The sender
+// needs two facts, so it broadcasts each withdrawal twice, once for each of these questions:
 //   - Was the request withdrawn without leaving a hold?
 //   - May the request have left a hold?
 //

@@ -13,9 +13,10 @@ import (
 )
 
 // Most lock requests complete immediately, and very few of those are ever withdrawn. The fast path
-// makes registering such a request nearly free, and leaves the work to the rare withdrawal. While
-// the request is in flight, it only increments a counter. Its grant is then appended to a buffer
-// without an index, which a withdrawal has to scan.
+// makes registering such a request nearly free, and leaves the work to the rare withdrawal. A
+// request on the fast path gets no record. It increments a counter while it is in flight, and
+// appends its grant to a buffer when it completes. The buffer has no index, so a withdrawal has to
+// scan it.
 
 const (
 	// slots is the number of counters in fastPath.inFlight. A request on the fast path increments
@@ -123,8 +124,8 @@ func (r *Registry) Promote(b *FastRequest, withdraw func()) *Request {
 	return r.begin(rec, b.Keys, withdraw)
 }
 
-// awaitFastRequests waits until all requests with the given id that were started with BeginFast
-// have ended or been promoted. It returns false if ctx is done first.
+// awaitFastRequests waits until no request with the given id is left on the fast path. A request
+// leaves the fast path through EndFast or Promote. The result is false if ctx is done first.
 func (r *Registry) awaitFastRequests(ctx context.Context, id ID) bool {
 	inFlight := &r.fast.inFlight[hashOf(id)%slots]
 	for pause := time.Millisecond; inFlight.Load() > 0; pause = min(2*pause, 50*time.Millisecond) {
@@ -162,8 +163,8 @@ func decodeTokens(text []byte) (tokens []holdfast.Token) {
 }
 
 // add saves the tokens of a grant under the hash of its request ID, in case the request is
-// withdrawn later. The grant is normally kept for at least the retention period. It is dropped
-// earlier if about maxFastGrantBytes of newer grants are added.
+// withdrawn later. The grant is kept until the retention period has passed or the buffer needs the
+// space. The buffer holds about maxFastGrantBytes, and drops its oldest grants first.
 func (b *fastPath) add(hash uint64, tokens []holdfast.Token) {
 	size := grantHeader
 	for i := range tokens {

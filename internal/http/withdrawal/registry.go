@@ -50,8 +50,9 @@ var ErrWithdrawn = &holdfast.Error{Code: holdfast.CodeCancelled, Message: "the r
 // disconnected.
 //
 // The client may withdraw the request later, and must then be told whether the request may have
-// left a hold. With ErrDisconnected as the cause, the store includes that information in its error;
-// see [holdfast.Error.OutcomeUnknown]. A plain context.Canceled could not carry it.
+// left a hold. The store reports this by marking the cause that it returns; see
+// [holdfast.Error.OutcomeUnknown]. The cause is therefore a *holdfast.Error, since a plain
+// context.Canceled cannot be marked.
 var ErrDisconnected = &holdfast.Error{Code: holdfast.CodeCancelled, Message: "the client has disconnected"}
 
 // ID identifies a request. Request IDs are scoped to their owner, so different owners may use the
@@ -85,15 +86,16 @@ type record struct {
 	inFlight []*Request         // running requests, and running revocations of their grants
 	grants   [][]holdfast.Token // grants of completed requests that have not been revoked
 
-	// undone is true if a request with this ID is known to have left no key locked after it was
-	// withdrawn, cancelled or revoked.
+	// The undone flag is set when a request with this ID was withdrawn, cancelled or revoked, and
+	// is known to have left no key locked.
 	undone bool
-	// uncertain is true if a request with this ID has an unknown outcome, so that it may have left
-	// keys locked.
+	// The uncertain flag is set when a request with this ID has an unknown outcome. Such a request
+	// may have left keys locked.
 	uncertain bool
 
 	withdrawn bool
-	scope     storeapi.Scope // if withdrawn, the keys that the withdrawal may affect
+	// If this ID was withdrawn, the scope field holds the keys that the withdrawal may affect.
+	scope storeapi.Scope
 
 	element *list.Element // position in Registry.idle; nil while a request is in flight
 	expires time.Time
@@ -116,7 +118,7 @@ func New(revoke Revoke) *Registry {
 }
 
 // record returns the record for id, creating it if necessary. The caller must hold r.mu, and must
-// call update afterwards.
+// call r.update afterwards.
 func (r *Registry) record(id ID) *record {
 	r.evict(time.Now())
 	rec := r.records[id]
@@ -127,11 +129,11 @@ func (r *Registry) record(id ID) *record {
 	return rec
 }
 
-// Begin registers a lock request for keys. It returns ErrWithdrawn if id has already been
+// Begin registers a lock request for the given keys. It returns ErrWithdrawn if id has already been
 // withdrawn. Otherwise the caller must call End when the request completes.
 //
-// If the request is withdrawn later, the Registry calls withdraw, which must make the request
-// complete promptly. withdraw must be idempotent and must not call the Registry.
+// If the request is withdrawn later, the Registry calls the withdraw function. That function must
+// make the request complete promptly. It must be idempotent and must not call the Registry.
 func (r *Registry) Begin(id ID, keys []holdfast.Ask, withdraw func()) (*Request, error) {
 	b, err := r.BeginFast(id, keys)
 	if err != nil {
@@ -148,8 +150,9 @@ func (r *Registry) begin(rec *record, keys []holdfast.Ask, withdraw func()) *Req
 
 // End records the result of the request, and returns the error to send to the client.
 //
-// If the request was withdrawn, End revokes any grant and returns ErrWithdrawn. If a hold may
-// nevertheless remain, End marks that error as an unknown outcome.
+// If the request was withdrawn, End revokes any grant and returns ErrWithdrawn. It marks that error
+// as an unknown outcome if the request may have left a hold, for example because the revocation
+// failed.
 func (q *Request) End(tokens []holdfast.Token, err error) error {
 	r, rec := q.registry, q.record
 	r.mu.Lock()
@@ -196,12 +199,13 @@ func (q *Request) remove() {
 	close(q.ended)
 }
 
-// Withdraw withdraws all requests with the given id whose keys are within scope. It covers requests
-// in flight, requests granted in the last minute, and requests that arrive in the next minute.
+// Withdraw withdraws all requests with the given id whose keys are within the given scope. It
+// covers requests in flight, requests granted in the last minute, and requests that arrive in the
+// next minute.
 //
-// The result undone is true if at least one matching request is known to have left no key locked.
-// The result uncertain is true if at least one may have left keys locked. Both can be true, because
-// a client that retries sends several requests with the same ID.
+// The first result is true if at least one matching request is known to have left no key locked.
+// The second result is true if at least one may have left keys locked. Both can be true, because a
+// client that retries sends several requests with the same ID.
 func (r *Registry) Withdraw(ctx context.Context, id ID, scope storeapi.Scope) (undone, uncertain bool) {
 	r.mu.Lock()
 	r.update(r.markWithdrawn(id, scope))
@@ -242,7 +246,7 @@ func (r *Registry) Withdraw(ctx context.Context, id ID, scope storeapi.Scope) (u
 }
 
 // markWithdrawn marks id as withdrawn, so that matching requests fail when they arrive or complete.
-// The caller must hold r.mu, and must call update afterwards.
+// The caller must hold r.mu, and must call r.update afterwards.
 func (r *Registry) markWithdrawn(id ID, scope storeapi.Scope) *record {
 	rec := r.record(id)
 	if !rec.withdrawn {
@@ -252,8 +256,9 @@ func (r *Registry) markWithdrawn(id ID, scope storeapi.Scope) *record {
 	return rec
 }
 
-// beginRevocation returns a function that revokes the grant of tokens. Until that function returns,
-// the revocation counts as a request in flight, so that concurrent withdrawals wait for it.
+// beginRevocation returns a function that revokes the grant with the given tokens. Until that
+// function returns, the revocation counts as a request in flight, so that concurrent withdrawals
+// wait for it.
 //
 // The caller must hold r.mu and must have removed the grant from rec. It must release r.mu before
 // calling the returned function.

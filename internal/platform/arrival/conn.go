@@ -13,8 +13,10 @@ type Conn struct {
 	// The following fields are guarded by tracker.mu.
 	source
 	lastRead uint64 // ticket (arrival sequence number) of the input in the most recent read
-	taken    int    // bytes read since readTicket was last cleared; see Options.Span
-	filled   bool   // the last read filled its buffer, so more input may be in the kernel
+	// The taken field counts the bytes read since readTicket was last cleared. markHandled compares
+	// it with Options.Span.
+	taken  int
+	filled bool // the last read filled its buffer, so more input may be in the kernel
 }
 
 // Of returns the tracker's state for the connection c, or nil if c is not tracked. It looks through
@@ -32,7 +34,7 @@ func Of(c net.Conn) *Conn {
 	}
 }
 
-// change calls apply with the tracker's mutex held, and then updates the tracker.
+// change calls the given function with the tracker's mutex held, and then updates the tracker.
 func (c *Conn) change(apply func()) {
 	if c == nil {
 		return
@@ -46,11 +48,12 @@ func (c *Conn) change(apply func()) {
 // MarkHandled declares that the input read so far no longer needs to delay other requests.
 func (c *Conn) MarkHandled() { c.change(c.markHandled) }
 
-// markHandled clears c.readTicket, so that other requests stop waiting for the input read so far.
+// markHandled decides whether other requests can stop waiting for the input read so far. If so, it
+// clears c.readTicket.
 //
-// If the last read filled its buffer, the rest of the same request may still be in the kernel.
-// markHandled then keeps the ticket. It does so for at most Options.Span bytes, so that a client
-// cannot delay others forever.
+// They must keep waiting if the last read filled its buffer, because the rest of the same request
+// may still be in the kernel. This exception ends after Options.Span bytes, so that a client cannot
+// delay others forever.
 func (c *Conn) markHandled() {
 	if !c.filled || c.taken >= c.tracker.options.Span {
 		c.readTicket, c.taken = 0, 0
@@ -64,9 +67,9 @@ func (c *Conn) Suspend() { c.change(func() { c.suspended++ }) }
 // Resume undoes one call of Suspend.
 func (c *Conn) Resume() { c.change(func() { c.suspended-- }) }
 
-// SetBusy records whether c is busy, which means that the server has stopped reading c until c's
-// earlier requests have finished. Other requests normally do not wait for the input of a busy
-// connection. They do wait if its client has closed the connection.
+// SetBusy records whether c is busy. A connection is busy while the server has paused reading it
+// until its earlier requests finish. Other requests wait for the input of a busy connection only if
+// its client has closed the connection.
 func (c *Conn) SetBusy(busy bool) { c.change(func() { c.busy = busy }) }
 
 // HungUp reports whether the client had half-closed the connection when the tracker last polled it.

@@ -15,9 +15,9 @@ func (t *Tracker) Track(l net.Listener) (net.Listener, error) {
 	if !ok {
 		return l, nil
 	}
-	// The tracker must learn of a new connection before that connection leaves the accept queue. A
-	// net.TCPListener cannot wait for a connection without accepting it, but an os.File for the
-	// same socket can.
+	// The tracker must learn of a new connection before that connection leaves the accept queue.
+	// Accept therefore has to wait for a connection without accepting it. A net.TCPListener cannot
+	// do that, but an os.File for the same socket can.
 	file, err := tcp.File()
 	if err != nil {
 		return nil, err

@@ -28,8 +28,8 @@ type transfer struct {
 	err     error
 }
 
-// newSocket starts tracking c. c may already have received input while it was in the accept queue.
-// ticket is the place of that input in the arrival order.
+// newSocket starts tracking c. The connection may already have received input while it was in the
+// accept queue. The ticket argument is the place of that input in the arrival order.
 func newSocket(t *Tracker, c *net.TCPConn, ticket uint64) (*socket, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -70,8 +70,8 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 	t.mu.Lock()
 	c.markHandled()
 	if first && t.options.Ordered && c.oldest() == 0 {
-		// The first attempt of a Read usually finds no input. In that case the epoll call in t.hold
-		// below would be wasted, so peek at the socket first.
+		// The first attempt of a Read usually finds no input. Peek at the socket to detect that
+		// case, because t.hold would otherwise make an epoll call for nothing.
 		t.update(&c.source)
 		t.mu.Unlock()
 		_, _, r.err = syscall.Recvfrom(int(fd), r.buffer[:1], syscall.MSG_PEEK)

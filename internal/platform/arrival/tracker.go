@@ -19,9 +19,10 @@ const (
 
 // Options configure a [Tracker].
 type Options struct {
-	// Span keeps a client that sends continuously from delaying other requests forever. A
-	// connection keeps its ticket (its place in the arrival order) until it has read Span bytes.
-	// Span must be at least the size of the largest request that others have to wait for.
+	// Span keeps a client that sends continuously from delaying other requests forever. Each
+	// connection with unhandled input has a ticket, which is its place in the arrival order. It
+	// loses that ticket once the server has read Span bytes from it. Span must be at least the size
+	// of the largest request that others have to wait for.
 	Span int
 
 	// Ordered makes the tracker issue tickets in the order in which the input arrived, as
@@ -58,8 +59,8 @@ func (t *Tracker) Waiting() int {
 	return len(t.waiters)
 }
 
-// Cancelled returns how often the tracker has given up on some input. It gives up when the input is
-// still unhandled after a request has waited for the timeout [Patience].
+// Cancelled returns how often the tracker has given up waiting for some input. It gives up when a
+// request has waited for the [Patience] timeout and the input is still unhandled.
 func (t *Tracker) Cancelled() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -138,11 +139,11 @@ func (t *Tracker) poll() {
 	})
 }
 
-// hold records that input is about to be read from s. Other requests then keep waiting for that
-// input after it has left the kernel. hold moves the input's ticket from s.unreadTicket to
+// hold records that input is about to be read from s, so that other requests keep waiting for that
+// input after it has left the kernel. It moves the input's ticket from s.unreadTicket to
 // s.readTicket, or issues a new ticket if s has none.
 //
-// hold must be called before the read. The read removes the input from the kernel, so a later call
+// It must be called before the read, which removes the input from the kernel. A call after the read
 // would leave a moment in which the input is not tracked at all.
 func (t *Tracker) hold(s *source) {
 	if t.options.Ordered && s.oldest() == 0 {
@@ -173,8 +174,9 @@ func (t *Tracker) update(s *source) {
 	t.wake()
 }
 
-// isBlocked reports whether any input with a ticket (arrival sequence number) up to and including
-// horizon is still unhandled.
+// isBlocked reports whether a waiting request still has to wait. Input is numbered with tickets in
+// the order of its arrival, and the horizon argument is the highest ticket that the request waits
+// for.
 func (t *Tracker) isBlocked(horizon uint64) bool {
 	return len(t.blockers) > 0 && t.blockers[0].ticket <= horizon
 }
@@ -186,8 +188,9 @@ func (t *Tracker) wake() {
 	}
 }
 
-// await returns a channel that is closed when all input with a ticket (arrival sequence number) up
-// to horizon has been handled. It returns nil if that is already the case.
+// await returns a channel that is closed once all input up to a given point has been handled. Input
+// is numbered with tickets in the order of its arrival, and the horizon argument is the highest
+// ticket to wait for. If there is nothing to wait for, await returns nil.
 func (t *Tracker) await(horizon uint64) <-chan struct{} {
 	if !t.isBlocked(horizon) {
 		return nil

@@ -60,8 +60,8 @@ func (c *pollingConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// poll spins until the socket is readable or has an error. It gives up maxPoll after the given
-// start time. It yields to other goroutines between checks.
+// poll spins until the socket is readable or has an error. It gives up once c.policy.maxPoll has
+// passed since the given start time. It yields to other goroutines between checks.
 func (c *pollingConn) poll(began time.Time) {
 	ready := false
 	fds := []unix.PollFd{{Events: unix.POLLIN}}

@@ -24,9 +24,9 @@ const (
 	maxMisses = 9
 )
 
-// lastActive tracks whether a single connection has been receiving all data. policy identifies the
-// connection that received data most recently. since is when that connection took over from another
-// one, in nanoseconds since the process started.
+// lastActive tracks whether a single connection has been receiving all data. The policy field
+// identifies the connection that received data most recently. The since field is the time at which
+// that connection took over from another one, in nanoseconds after the start of the process.
 var lastActive struct {
 	policy atomic.Pointer[pollPolicy]
 	since  atomic.Int64
@@ -75,7 +75,7 @@ type pollPolicy struct {
 	skip   int // number of upcoming reads that will not poll
 }
 
-// begin reports whether a read that starts at now should poll.
+// begin reports whether a read that starts at the given time should poll.
 func (p *pollPolicy) begin(now time.Time) bool {
 	if !p.fast || lastActive.policy.Load() != p || now.Sub(start)-time.Duration(lastActive.since.Load()) < othersIdle {
 		return false
@@ -103,8 +103,8 @@ func (p *pollPolicy) end(began, now time.Time) {
 		p.misses = max(0, p.misses-1)
 	case p.polling:
 		p.misses = min(p.misses+1, maxMisses)
-		// The poll timed out. Skip polling for the next 2^misses / 8 reads. That rounds down to
-		// zero for the first two misses, which may be due to chance.
+		// The poll timed out. Skip polling for the next (2^p.misses)/8 reads. The first two misses
+		// may be due to chance, and for them the formula rounds down to zero.
 		p.skip = 1 << p.misses >> 3
 	}
 	p.mustSleep, p.polling = false, false

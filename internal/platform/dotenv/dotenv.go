@@ -63,7 +63,8 @@ type parser struct {
 }
 
 // Parse parses the text of a .env file. If a variable is assigned more than once, the last
-// assignment wins. environment looks up variables for ${NAME}, and returns "" for unset ones.
+// assignment wins. The environment function looks up variables for ${NAME}, and must return "" for
+// unset ones.
 func Parse(text string, environment func(name string) string) File {
 	p := parser{environment: environment, file: File{Values: map[string]Value{}}}
 	text = normalLines(text)
@@ -83,8 +84,8 @@ func normalLines(text string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
 }
 
-// read processes the statement at the start of text, which is on the given line, and returns its
-// length in bytes.
+// read processes the statement at the start of its input, and returns the statement's length in
+// bytes. The line argument is the statement's line number.
 func (p *parser) read(text string, line int) int {
 	a, rest, ok := scanAssignment(text)
 	if !ok {

@@ -19,8 +19,8 @@ type assignment struct {
 	literal bool   // the value was in single quotes, so references must not be expanded
 }
 
-// scanAssignment scans the assignment at the start of text and returns the text after it. It
-// reports false if text does not start with an assignment.
+// scanAssignment scans the assignment at the start of its input, and also returns the remaining
+// input. It reports false if the input does not start with an assignment.
 func scanAssignment(text string) (a assignment, rest string, ok bool) {
 	if afterExport, found := strings.CutPrefix(text, "export"); found && startsWithSpace(afterExport) {
 		if a, rest, ok := scanNameAndValue(trimLeftSpace(afterExport)); ok {
@@ -55,14 +55,15 @@ func scanNameAndValue(text string) (a assignment, rest string, ok bool) {
 	return assignment{name: name, value: unquotedValue(line)}, rest, true
 }
 
-// scanName splits text after its leading variable name, which may be empty.
+// scanName splits its input into a leading variable name and the remainder. The name may be empty.
 func scanName(text string) (name, rest string) {
 	rest = strings.TrimLeftFunc(text, isNameChar)
 	return text[:len(text)-len(rest)], rest
 }
 
-// scanSeparator skips the "=" or ":" that follows a name. A colon counts only if whitespace follows
-// it. That whitespace stays in rest, so that a "#" after it starts a comment.
+// scanSeparator skips the "=" or ":" that follows a name, and returns the remaining input. A colon
+// counts only if whitespace follows it. That whitespace is not skipped, so that a "#" after it
+// starts a comment.
 func scanSeparator(text string) (rest string, ok bool) {
 	if rest, found := strings.CutPrefix(text, ":"); found {
 		return rest, startsWithSpace(rest)
@@ -70,13 +71,15 @@ func scanSeparator(text string) (rest string, ok bool) {
 	return strings.CutPrefix(trimLeftSpace(text), "=")
 }
 
-// scanQuoted scans a quoted value at the start of text and returns the text after the closing
-// quote. Backslashes stay in the value.
+// scanQuoted scans a quoted value at the start of its input, and also returns the input after the
+// closing quote. Backslashes stay in the value.
 //
-// A closing quote must be the last thing on its line, apart from a comment. The search for it
-// passes over quotes that follow a backslash, and stops at the first quote that does not. Of all
-// the quotes seen, the last one that ends its line closes the value. That may be a quote after a
-// backslash, so a value can end in a backslash, as in "C:\data\".
+// It finds the closing quote in two steps:
+//  1. The candidates are all matching quotes up to and including the first one that does
+//     not follow a backslash.
+//  2. The closing quote is the last candidate that ends its line, apart from a comment.
+//
+// A quote after a backslash can therefore close the value, as in "C:\data\".
 func scanQuoted(text string) (value, rest string, ok bool) {
 	if text == "" || !isQuote(text[0]) {
 		return "", "", false
@@ -101,9 +104,9 @@ func atEndOfStatement(text string) bool {
 	return text == "" || text[0] == '\n' || text[0] == '#'
 }
 
-// unquotedValue returns the value of an assignment that is not properly quoted. line is the rest of
-// the line after the "=" or ":". As in Node's dotenv, quotes are still removed if the value starts
-// and ends with the same one, so 'a' 'b' becomes a' 'b.
+// unquotedValue returns the value of an assignment that is not properly quoted. Its argument is the
+// rest of the line after the "=" or ":". If the value starts and ends with the same kind of quote,
+// those two quotes are removed, as in Node's dotenv. For example, 'a' 'b' becomes a' 'b.
 func unquotedValue(line string) string {
 	value, _ := WithoutComment(line)
 	value = strings.TrimFunc(value, isSpace)

@@ -24,10 +24,10 @@ var SyncData = func(file *os.File) error {
 	})
 }
 
-// control calls sync once with the descriptor of file. Unlike [os.File.Sync], it does not retry
-// after EINTR, because a retry could hide lost data. A file system may report a failed writeback
-// with any error code, including EINTR. The kernel reports that failure only once, so the retry
-// would succeed.
+// control calls the given sync function once with the file's descriptor. Unlike [os.File.Sync], it
+// does not retry after EINTR, because a retry could hide lost data. A file system may report a
+// failed writeback with any error code, including EINTR. The kernel reports that failure only once,
+// so the retry would succeed.
 func control(file *os.File, sync func(fd int) error) error {
 	conn, err := file.SyscallConn()
 	if err != nil {

@@ -39,9 +39,10 @@ func WriteFile(path string, b []byte) error {
 	})
 }
 
-// Replace atomically replaces the file at path with the output of write. If write fails, the file
-// is unchanged. A power failure leaves either the old or the new file, and always the new one after
-// Replace has succeeded. Calls for the same path must not run concurrently.
+// Replace atomically replaces the file at path with the output of the write function. If that
+// function fails, the file is unchanged. A power failure during the call leaves either the old or
+// the new file. Once Replace has succeeded, the new file is durable. Calls for the same path must
+// not run concurrently.
 //
 // If the process is killed, the next call cleans up its temporary file.
 func Replace(path string, write func(io.Writer) error) error {
@@ -66,8 +67,8 @@ func Replace(path string, write func(io.Writer) error) error {
 
 const retryInterval = 100 * time.Millisecond
 
-// Retry calls write until it succeeds, and logs the first failure. If ctx is done first, it returns
-// the last error.
+// Retry calls the write function until it succeeds, and logs the first failure. If ctx is done
+// first, Retry returns the last error.
 func Retry(ctx context.Context, logger *slog.Logger, write func() error) error {
 	for logged := false; ; logged = true {
 		err := write()

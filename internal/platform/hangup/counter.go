@@ -15,8 +15,9 @@ type Counter struct {
 	reset atomic.Bool // the client reset the connection without closing it first
 }
 
-// Record must be called after each Read and Write on the connection, with the error that it
-// returned. written is the number of bytes that a Write sent, and must be zero for a Read.
+// Record must be called after each Read and Write on the connection, with the error that the call
+// returned. The first argument is the number of bytes that a Write sent, and must be zero for a
+// Read.
 func (c *Counter) Record(written int, err error) {
 	if written > 0 {
 		c.sent.Add(uint64(written))

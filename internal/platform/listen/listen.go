@@ -102,8 +102,9 @@ func listenLocalhost(config net.ListenConfig, port string) (sockets []net.Listen
 	for _, host := range []string{"127.0.0.1", "::1"} {
 		socket, err := config.Listen(context.Background(), "tcp", net.JoinHostPort(host, port))
 		if err != nil {
-			// Find out whether the port is taken or the machine lacks this address. The error for a
-			// missing address varies by system, so try again with an ephemeral port.
+			// Either the port is taken, or the machine lacks this address. The error does not tell
+			// which, because it varies by system. Try an ephemeral port: if that fails too, the
+			// address is missing.
 			probe, failed := config.Listen(context.Background(), "tcp", net.JoinHostPort(host, "0"))
 			if failed != nil {
 				missing = err

@@ -41,9 +41,9 @@ type Queue struct {
 
 // NewQueue returns a queue that writes to out.
 //
-// When writing resumes after lines were dropped, the queue calls report with a writer and the
-// number of dropped lines. report should write one short line to that writer. The line is accepted
-// even if the queue is full.
+// When writing resumes after lines were dropped, the queue calls the report function with a writer
+// and the number of dropped lines. The function should write one short line to that writer. The
+// line is accepted even if the queue is full.
 func NewQueue(out io.Writer, report func(out io.Writer, lines uint64)) *Queue {
 	q := &Queue{out: out, wake: make(chan struct{}, 1), report: report}
 	go q.write()
@@ -125,7 +125,7 @@ func (q *Queue) write() {
 	}
 }
 
-// take removes the next batch of complete lines from the queue and appends it to lines.
+// take removes the next batch of complete lines from the queue, and appends it to the given buffer.
 func (q *Queue) take(lines []byte) []byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -43,8 +43,8 @@ func mountPoints(mountinfo string) map[string]bool {
 	return points
 }
 
-// reportReplaced calls f.Replaced for each file that has been unlinked since the last poll.
-// previous holds the file states from that poll.
+// reportReplaced calls f.Replaced for each file that has been unlinked since the last poll. The
+// argument holds the file states from that poll.
 func (f *Files) reportReplaced(previous []os.FileInfo) {
 	for i, info := range f.infos {
 		if f.Replaced != nil && isUnlinked(info) && !(isUnlinked(previous[i]) && os.SameFile(previous[i], info)) {

@@ -17,8 +17,8 @@ type Files struct {
 	// a change cannot be reloaded, because the container keeps seeing the old content.
 	Replaced func(name string)
 
-	// Again forces a reload: each signal makes [Files.Watch] call its reload callback, even if no
-	// file has changed. The channel has a buffer of one, for use with signal.Notify.
+	// The Again channel forces a reload. Each signal on it makes [Files.Watch] act as if a file had
+	// changed. The channel has a buffer of one, for use with signal.Notify.
 	Again chan os.Signal
 
 	names []string
@@ -37,13 +37,13 @@ func Stat(names ...string) *Files {
 	return f
 }
 
-// Watch polls the files until ctx is done. It calls the changed callback whenever a file has been
-// modified or replaced.
+// Watch polls the files until ctx is done. It calls changed() whenever a file has been modified or
+// replaced.
 //
-// If that callback returns an error, Watch calls it again at every poll. The retries are needed
-// because related files may be updated one after the other, and because an unreadable file may
-// become readable without appearing to change. Watch passes each error to the failed callback, but
-// omits consecutive duplicates. Both callbacks run on the calling goroutine.
+// If changed() returns an error, Watch calls it again at every poll. The retries are needed because
+// related files may be updated one after the other, and because an unreadable file may become
+// readable without appearing to change. Watch also calls failed(err) for each error that differs
+// from the previous one. Both callbacks run on the calling goroutine.
 func (f *Files) Watch(ctx context.Context, changed func() error, failed func(error)) {
 	lastError := ""
 	ticker := time.NewTicker(pollInterval)

@@ -26,7 +26,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// Await waits for group. If ctx is done first, it returns ctx.Err().
+// Await waits for the given WaitGroup. If ctx is done first, it returns ctx.Err().
 func Await(ctx context.Context, group *sync.WaitGroup) error {
 	ended := make(chan struct{})
 	go func() {
