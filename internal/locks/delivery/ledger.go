@@ -33,7 +33,9 @@ const Unsent = math.MaxUint64
 type Ledger struct {
 	entries []entry
 	size    int // total number of tokens in entries
-	pruneAt int // size at which Prune next queries the socket for acknowledged bytes
+	// pruneAt is the size that the ledger must reach before Prune next asks the socket how many
+	// bytes the client has acknowledged.
+	pruneAt int
 }
 
 type entry struct {
@@ -42,7 +44,9 @@ type entry struct {
 }
 
 const (
-	minPruneAt = 32 // lower bound for Ledger.pruneAt; querying the socket costs two system calls
+	// minPruneAt is the smallest ledger that Prune works on. Pruning a smaller ledger is not worth
+	// the two system calls that query the socket.
+	minPruneAt = 32
 	// pruneGrowth limits how often Prune asks the socket how many bytes the client has
 	// acknowledged. After each query, the ledger must grow by this factor before the next. An
 	// earlier query would remove few grants, because the most recent responses are usually still
@@ -52,9 +56,9 @@ const (
 	maxReusedCap = 256
 )
 
-// Add records the grants that were sent in one response. end is the offset at which that response
-// ends, counted in bytes from the start of the connection. If the response has not been completely
-// written yet, end is Unsent.
+// Add records the grants that were sent in one response. The end argument is the offset at which
+// that response ends, counted in bytes from the start of the connection. If the response has not
+// been completely written yet, pass Unsent and call [Ledger.Sent] later.
 func (l *Ledger) Add(end uint64, grants ...Grant) {
 	for _, g := range grants {
 		l.entries = append(l.entries, entry{g, end})

@@ -54,7 +54,8 @@ func (e *Engine) RunClock(ctx context.Context, log Log) {
 	}
 }
 
-// wakeEarlier wakes RunClock if the next deadline is before wakeAt. The caller must hold mu.
+// wakeEarlier wakes RunClock if a hold will expire before the time at which RunClock plans to wake
+// up (e.wakeAt). The caller must hold mu.
 func (e *Engine) wakeEarlier() {
 	if next := e.clock.NextDeadline(); !next.IsZero() && (e.wakeAt.IsZero() || next.Before(e.wakeAt)) {
 		e.wakeAt = next
@@ -65,8 +66,8 @@ func (e *Engine) wakeEarlier() {
 	}
 }
 
-// expireSome proposes one Expire command for up to holdBatch holds, and reports whether more may
-// have expired.
+// expireSome proposes one Expire command for up to holdBatch holds. It reports whether more holds
+// may have expired.
 func (e *Engine) expireSome(ctx context.Context, log Log) bool {
 	var ended []table.OwnedToken
 	e.mu.Lock()
@@ -137,8 +138,8 @@ func (e *Engine) tryCancelUnclaimed(ctx context.Context, log Log, positions []ui
 	return !failed.Load()
 }
 
-// inParallel calls do for each item of list, with up to cancelBatch calls running concurrently. The
-// purpose is batching: commands that are proposed concurrently can share one disk write.
+// inParallel calls the function do for each item in the list. Up to cancelBatch calls run
+// concurrently, so that the commands that they propose can share one disk write.
 func inParallel[T any](list []T, do func(T)) {
 	for some := range slices.Chunk(list, cancelBatch) {
 		var all sync.WaitGroup

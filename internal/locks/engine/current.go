@@ -95,8 +95,8 @@ func (p *currentState) eachHeld(yield func(*table.HistoryRecord)) {
 }
 
 // scan yields the items whose keys match the history request, in key order, until yield returns
-// false. The items come from ascend, which must produce them in key order, starting at the key
-// from.
+// false. The ascend function supplies the items. It must produce them in key order, starting at the
+// key that scan passes to it.
 //
 // The client may lack permission for some key prefixes. scan jumps past each such prefix instead of
 // reading every item under it.

@@ -38,12 +38,13 @@ type Engine struct {
 	clock       *lease.Clock // nil unless this process is the leader
 	formerClock *lease.Clock // kept briefly after leadership is lost; see former_leader.go
 
-	gracePeriod time.Duration // copied from the Service; determines how long formerClock is kept
+	// gracePeriod is a copy of Service.gracePeriod. It determines how long formerClock is kept.
+	gracePeriod time.Duration
 
-	// inherited tells which holds and waiters began under an earlier leader. It stores the last
-	// fencing token (version) and the last queue position that existed when this process became the
-	// leader. This process did not see the older holds and waiters start, so it reads their start
-	// times from the table.
+	// inherited identifies the holds and waiters that began under an earlier leader. It stores the
+	// last fencing token (version) and the last queue position that existed when this process
+	// became the leader. This process did not see those holds and waiters start, so it reads their
+	// start times from the table.
 	inherited struct{ version, position uint64 }
 
 	queue map[uint64]*queuePosition // positions that have requests waiting on this server
@@ -53,8 +54,10 @@ type Engine struct {
 	// during the grace period that follows the change; see ReservePositions.
 	reservedGrants []table.Grant
 
-	wallClock  wallClock
-	clockSteps ClockSteps // supplies Command.ClockSteps if the log has not set the command's time
+	wallClock wallClock
+	// clockSteps measures jumps of the wall clock. It supplies Command.ClockSteps for a command
+	// whose time the log has not set.
+	clockSteps ClockSteps
 
 	level         atomic.Uint32 // the table's feature level, readable without mu
 	outOfVersions atomic.Bool   // see OutOfVersions
@@ -90,9 +93,11 @@ type queuePosition struct {
 	position uint64
 	since    time.Time
 	requests [requestStates]int // the number of requests in each state
-	done     chan struct{}      // closed on a grant or cancellation, or to force a resubmission
-	grant    *table.Grant       // set before done is closed; nil if the position was not granted
-	expires  time.Time          // earliest deadline among the holds of grant
+	// done is closed when the position is granted or cancelled. It is also closed to make the
+	// waiting requests submit their Lock commands again.
+	done    chan struct{}
+	grant   *table.Grant // set before done is closed; nil if the position was not granted
+	expires time.Time    // earliest deadline among the holds of grant
 }
 
 // requestState is the state of a request at a queue position. internal/README.md has a diagram of a
@@ -139,15 +144,15 @@ type Result struct {
 
 	Exp time.Duration // shortest remaining TTL among granted or extended Tokens
 
-	// queued is the queue position that the caller must take care of, or nil.
-	//   - If Status is Queued, the caller must wait at this position.
-	//   - If Status is Rejected, an earlier attempt of the same request is still queued at this
-	//     position, and the caller must cancel it.
+	// The queued field is the queue position that the caller must take care of, or nil.
+	//  - If Status is Queued, the caller must wait at this position.
+	//  - If Status is Rejected, an earlier attempt of the same request is still queued at this
+	//    position, and the caller must cancel it.
 	queued *queuePosition
 }
 
-// New returns an engine with an empty table whose first version is greater than floor. The lease
-// clock does not run until StartClock is called.
+// New returns an engine with an empty table. All fencing tokens that the table issues are greater
+// than floor. The lease clock does not run until StartClock is called.
 func New(floor uint64) *Engine {
 	e := &Engine{
 		table: table.New(floor),
@@ -235,9 +240,9 @@ func (e *Engine) apply(cmd *table.Command, now time.Time, proposedHere bool) (ou
 	e.countRuns(cmd.Time, out)
 	e.history.Add(e.table.Applied(), cmd.Time, out)
 	if proposedHere && out.Position != 0 {
-		// Register the request before the loop below hands out the grants, because one of them may
-		// be for this request. Queuing a request can unblock the requests ahead of it, and so one
-		// command can both queue a request and grant it.
+		// Register the request before the loop below hands out the grants, because one of the
+		// grants may be for this request. That happens when queuing the request unblocks the
+		// requests ahead of it. A single command can then both queue a request and grant it.
 		q = e.addWaiter(out.Position)
 	}
 	for i := range out.Grants {
@@ -265,9 +270,9 @@ func (e *Engine) addWaiter(position uint64) *queuePosition {
 	return q
 }
 
-// wakeWaiters wakes the requests that wait on this server at the given queue position. If grant is
-// not nil, the requests receive it. For each request, the lease clock then records that a response
-// with the grant is about to be sent.
+// wakeWaiters wakes the requests that wait on this server at the given queue position. If the grant
+// argument is not nil, the requests receive that grant. For each request, the lease clock then
+// records that a response with the grant is about to be sent.
 //
 // After a leader change, a position can be granted before its client has reconnected. There is no
 // request to wake in that case, and the grant is kept in e.reservedGrants; see ReservePositions.
@@ -330,7 +335,7 @@ func (e *Engine) result(cmd *table.Command, now time.Time, out *table.Outcome) R
 	return r
 }
 
-// blockers returns a copy of blockers with the remaining TTL of each hold filled in.
+// blockers returns a copy of the given list, with the remaining TTL of each hold filled in.
 func (e *Engine) blockers(blockers []holdfast.Blocker) []holdfast.Blocker {
 	blockers = slices.Clone(blockers)
 	for i := range blockers {
@@ -412,9 +417,9 @@ func (e *Engine) finishCancel(q *queuePosition, failed bool) (queued bool) {
 	return queued
 }
 
-// deliver records that a response with tokens is about to be sent. It returns the earliest deadline
-// among the holds, or the zero time if this process is not the leader. If the response cannot be
-// sent, the caller must call [Engine.undelivered].
+// deliver records that a response with the given tokens is about to be sent. It returns the
+// earliest deadline among their holds, or the zero time if this process is not the leader. If the
+// response cannot be sent, the caller must call [Engine.undelivered].
 func (e *Engine) deliver(uid string, tokens []holdfast.Token) (until time.Time) {
 	if e.clock == nil {
 		return time.Time{}
@@ -444,11 +449,13 @@ func (e *Engine) currentClock() *lease.Clock {
 	return e.clock
 }
 
-// undelivered records that a response with a grant did not reach its client (rule 9). It returns:
-//   - undo, the Revoke command that the caller must propose. It leaves out the holds that another
-//     response also reports to the owner, and is nil if no holds remain.
-//   - clock, the lease clock in which the failed delivery was recorded.
-//   - result, the outcome to report if undo succeeds.
+// undelivered records that a response with a grant did not reach its client (rule 9).
+//
+// The first result, undo, is the Revoke command that the caller must propose. The command leaves
+// out any hold that the owner learns about from another response. It is nil if no holds remain.
+//
+// The second result is the lease clock in which the failed delivery was recorded. The third result
+// is the outcome to report if the Revoke command succeeds.
 func (e *Engine) undelivered(uid string, tokens []holdfast.Token) (undo *table.Command, clock *lease.Clock, result storeapi.RevokeResult) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -473,8 +480,8 @@ func (e *Engine) EndReplay() {
 	e.table.EndReplay()
 }
 
-// ReplaceTable replaces the table with one restored from a snapshot. Waiting requests are woken and
-// must resubmit.
+// ReplaceTable replaces the table with one restored from a snapshot. It wakes all waiting requests,
+// which must then submit their Lock commands again.
 func (e *Engine) ReplaceTable(t *table.Table) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

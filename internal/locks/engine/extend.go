@@ -42,9 +42,11 @@ func (e *Engine) HoldsAll(cmd *table.Command) bool {
 	return e.table.OnlyExtended(&table.Command{Op: table.Lock, UID: cmd.UID, Keys: cmd.Keys}) != nil
 }
 
-// ExtendLocally executes a command for which OnlyExtends returned true, updating the lease clock
-// but not the table. It returns false if the command would now change the table, in which case it
-// must go through the log.
+// ExtendLocally executes a command for which OnlyExtends returned true. It updates the lease clock
+// but not the table.
+//
+// The holds may have changed since the call to OnlyExtends. If the command can no longer bypass the
+// log, ExtendLocally returns false, and the caller must write the command to the log.
 func (e *Engine) ExtendLocally(cmd *table.Command) (Result, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -65,7 +67,7 @@ func (e *Engine) ExtendLocally(cmd *table.Command) (Result, bool) {
 		}
 	}
 	now := time.Now()
-	e.clock.Apply(now, events) // deadlines only move later, so RunClock need not be woken
+	e.clock.Apply(now, events) // renewals only postpone deadlines, so RunClock need not be woken
 	e.feed.Publish(events)
 	e.counts.Extensions.Add(uint64(len(events)))
 	if cmd.Op == table.Transact {

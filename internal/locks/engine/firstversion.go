@@ -17,12 +17,12 @@ const MaxClock = 1 << 52
 // builtAt is the commit time in Unix seconds. The build sets it with -ldflags "-X …".
 var builtAt string
 
-// earliestBuild is a lower bound for builds that have neither builtAt nor version control
-// information, such as `go run`.
+// earliestBuild is the fallback for BuildTime. It applies to builds that have neither builtAt nor
+// version control information, such as those of `go run`.
 var earliestBuild = time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)
 
-// BuildTime returns a lower bound, usually a close one, for the time at which this binary was
-// built.
+// BuildTime returns a lower bound for the time at which this binary was built. The bound is usually
+// close to the real time.
 var BuildTime = sync.OnceValue(func() time.Time {
 	built := earliestBuild
 	if seconds, err := strconv.ParseInt(builtAt, 10, 64); err == nil {
@@ -44,9 +44,9 @@ var BuildTime = sync.OnceValue(func() time.Time {
 // (rule 5).
 //
 // The clock may be wrong, for example on a machine that has no clock battery and has not reached a
-// time server yet. FirstVersion ignores a clock that is before BuildTime or beyond MaxClock, and
-// uses BuildTime plus the machine's uptime instead. That value decreases after a reboot, so the
-// result certain is then false.
+// time server yet. If the clock is before BuildTime or beyond MaxClock, FirstVersion uses BuildTime
+// plus the machine's uptime instead. That sum decreases after a reboot, so the versions are not
+// certain to increase. The second result is false in this case.
 func FirstVersion() (floor uint64, certain bool) {
 	return firstVersion(time.Now(), BuildTime(), uptime())
 }

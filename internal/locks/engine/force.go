@@ -45,9 +45,9 @@ func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdf
 	}
 }
 
-// forceCommand returns the command for one batch of a forced release. It takes the holds that req
-// selects in the order of their owners' UIDs, starting after afterUID. The result next is the
-// afterUID for the following batch, or "" after the last batch.
+// forceCommand returns the command for one batch of a forced release. It goes through the selected
+// holds in the order of their owners' UIDs, starting after afterUID. The second result is the
+// afterUID for the following batch, or "" if this batch is the last.
 //
 // If req.AsOf is set, the command spares any hold that its owner renews before the command is
 // applied.

@@ -17,10 +17,11 @@ type replicatedLog interface {
 	Term() uint64
 
 	// RevokeAtNextLeader asks the next leader to revoke a grant that did not reach its client. It
-	// acts only if this process has lost, or is losing, the leadership of the given term. It calls
-	// unconfirmed to find out which holds still need to be revoked.
+	// acts only if this process is no longer the leader of the given term, or is about to step
+	// down. It calls the unconfirmed function to find out which holds still need to be revoked.
 	//
-	// The caller must obtain term by calling Term before it records the grant as undelivered.
+	// The caller must read the term with the Term method before it records the grant as
+	// undelivered.
 	RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token)
 }
 
@@ -69,9 +70,9 @@ func (e *Engine) lastClock() *lease.Clock {
 	return cmp.Or(e.clock, e.formerClock)
 }
 
-// undeliveredAt is like Engine.undelivered, but for a grant from an earlier term in which this
-// process was the leader. clock is the lease clock of that term. The result lists the holds to
-// revoke, which are those that no other response of that term delivered.
+// undeliveredAt is like Engine.undelivered, but for a grant that this process made in an earlier
+// term. The caller passes the lease clock of that term. The result lists the holds to revoke. It
+// leaves out any hold that another response delivered during that term.
 func (e *Engine) undeliveredAt(clock *lease.Clock, uid string, tokens []holdfast.Token) (undelivered []holdfast.Token) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -96,8 +97,8 @@ func (s *Service) RevokeAsFormerLeader(uid string, tokens []holdfast.Token) bool
 	return known
 }
 
-// unconfirmed returns the holds that still need to be revoked after the Revoke command undo has
-// failed. clock is the lease clock that recorded the failed delivery.
+// unconfirmed returns the holds that still need to be revoked after a Revoke command (undo) has
+// failed. The clock argument is the lease clock that recorded the failed delivery.
 //
 // Since that failure, the owner may have retried its request and received some of the holds from
 // this process after all. Those holds are left out.
@@ -114,9 +115,9 @@ func (e *Engine) unconfirmed(undo *table.Command, clock *lease.Clock) []holdfast
 // this leader, because the owner knows about them. If no holds remain, the result is nil.
 func (e *Engine) InheritedRevocation(uid string, tokens []holdfast.Token) *table.Command {
 	e.mu.Lock()
-	// Hold the mutex across both the check below and the setting of AsOf. The owner may renew a
-	// hold right after the check. With the mutex held, that renewal is always later than AsOf, so
-	// the command spares the hold.
+	// Keep the mutex locked from the check below until AsOf has been set. The owner may renew a
+	// hold right after the check. The mutex ensures that such a renewal is later than AsOf, so the
+	// command spares the hold.
 	defer e.mu.Unlock()
 	unconfirmed := e.notRenewedSince(uid, tokens, time.Time{})
 	if len(unconfirmed) == 0 {

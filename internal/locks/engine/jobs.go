@@ -70,8 +70,8 @@ func (e *Engine) annotateRuns(page *holdfast.History, visible storeapi.Scope) er
 	})
 }
 
-// countRuns passes the outcome of a command to the job counter. now is the time of the command, in
-// Unix milliseconds. The caller must hold mu.
+// countRuns passes the outcome of a command to the job counter. The now argument is the time of the
+// command, in Unix milliseconds. The caller must hold mu.
 //
 // Every node tracks the time of each job's last success. Only the leader counts runs, so followers
 // and a replay of the log count nothing.

@@ -47,8 +47,9 @@ func (e *Engine) listInBatches(req holdfast.ListRequest, withLock func(read func
 	return page
 }
 
-// addToPage appends keys to page, and advances req.After to the last key added. One call adds at
-// most stateBatch holders and waiters. The second result is true if the page is still incomplete.
+// addToPage appends keys to the page, and advances req.After to the last key added. One call adds
+// at most stateBatch holders and waiters. The second result is true if the page is still
+// incomplete.
 //
 // If the next key alone has more than stateBatch holders and waiters, addToPage returns it as
 // largeKey, and the caller must read it with getLarge.

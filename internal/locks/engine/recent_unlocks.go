@@ -19,7 +19,7 @@ type recentUnlocks [1 << 13][8]uint64
 
 var recentUnlocksSeed = maphash.MakeSeed()
 
-// find returns the hash of a token, which is never zero, and the row that it belongs in.
+// find returns the hash of a token and the cache row for that hash. The hash is never zero.
 func (r *recentUnlocks) find(uid string, token holdfast.Token) (hash uint64, row *[8]uint64) {
 	type owned struct {
 		uid   string
@@ -37,9 +37,9 @@ func (r *recentUnlocks) add(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// among returns the tokens that uid had already unlocked before the current Unlock command. tokens
-// lists all tokens in the command. released lists those that the command itself unlocked, in the
-// same order.
+// among returns the tokens of an Unlock command that their owner had already unlocked earlier. The
+// tokens argument lists all tokens in the command. The released argument lists the tokens that the
+// command itself unlocked, in the same order.
 func (r *recentUnlocks) among(uid string, tokens, released []holdfast.Token) (found []holdfast.Token) {
 	for _, token := range tokens {
 		if len(released) > 0 && token == released[0] {

@@ -28,9 +28,9 @@ func (e *Engine) RejectLocally(cmd *table.Command) (Result, bool) {
 	return Result{Status: table.Rejected, Blockers: e.blockers(blockers)}, true
 }
 
-// endPending reports whether a command that ends one of the blocking holds may be in flight. If so,
-// the lock request must go through the log, which decides whether the request or that command comes
-// first.
+// endPending reports whether a command in flight may be about to end one of the blocking holds. If
+// so, the lock request must go through the log. The log then decides which of the two commands
+// comes first.
 func (e *Engine) endPending(blockers []holdfast.Blocker) bool {
 	return slices.ContainsFunc(blockers, func(b holdfast.Blocker) bool { return !b.Waiting && e.clock.EndPending(b.Key, b.UID) })
 }

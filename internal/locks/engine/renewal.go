@@ -7,8 +7,8 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// NotRenewedSince returns the tokens whose holds still exist, and that uid has neither extended nor
-// locked again since the given time.
+// NotRenewedSince returns the tokens of the holds that still exist and have not been renewed since
+// the given time. A hold counts as renewed if its owner has extended it or locked it again.
 func (e *Engine) NotRenewedSince(uid string, tokens []holdfast.Token, moment time.Time) (stale []holdfast.Token) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

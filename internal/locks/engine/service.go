@@ -54,8 +54,8 @@ type Service struct {
 
 var _ storeapi.Store = (*Service)(nil)
 
-// NewService returns a service for e and log. gracePeriod is how long a queue position stays
-// reserved after a client has lost its server; see [storeapi.ErrMayReconnect].
+// NewService returns a service for the given engine and log. gracePeriod is how long a queue
+// position stays reserved after a client has lost its server; see [storeapi.ErrMayReconnect].
 func NewService(e *Engine, log Log, gracePeriod time.Duration) *Service {
 	e.mu.Lock()
 	e.gracePeriod = gracePeriod
@@ -69,8 +69,8 @@ func NewService(e *Engine, log Log, gracePeriod time.Duration) *Service {
 // that would exceed a limit is rejected with CodeLimit.
 func (s *Service) SetLimits(limits table.Limits) { s.limits = limits }
 
-// Stop fails all waiting requests and watchers with CodeUnavailable, as well as any later request
-// that would have to wait.
+// Stop fails all waiting requests and watchers with CodeUnavailable. Any later request that would
+// have to wait fails in the same way.
 func (s *Service) Stop() {
 	s.close()
 	s.engine.feed.Close()
@@ -107,8 +107,8 @@ func (s *Service) StartLock(ctx context.Context, req holdfast.LockRequest) (stor
 	return s.lockStarted(ctx, req, deadline, r, err)
 }
 
-// waitDeadline returns the time at which a request that arrives now stops waiting in the queue, or
-// the zero time if it does not wait.
+// waitDeadline returns the time at which req must give up waiting in the queue, counted from now.
+// It returns the zero time if req does not wait.
 func waitDeadline(req holdfast.LockRequest) time.Time {
 	if req.Wait == 0 {
 		return time.Time{}
@@ -219,8 +219,8 @@ func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, deadline t
 		s.cancelAfterGrace(q)
 		return holdfast.Grant{}, storeapi.ErrMayReconnect
 	}
-	// stopped is false if the client cancelled the request. In every other case, a server shutdown
-	// may be what interrupted the wait.
+	// Find out whether a server shutdown may have interrupted the wait. A shutdown is ruled out
+	// only if the client itself cancelled the request.
 	stopped := !ended || holdfast.ErrorCode(context.Cause(ctx)) == holdfast.CodeUnavailable
 	if stopped && s.closing.Err() != nil && !q.isDone() {
 		// Keep the position, so that the client can claim it from the next leader.
@@ -297,8 +297,8 @@ func (s *Service) leaveQueue(ctx context.Context, q *queuePosition) (*table.Gran
 	case err != nil:
 		return nil, holdfast.Unknown(err)
 	case len(r.Blockers) == 0:
-		// The request was no longer in the queue. Every queued request has at least one blocker, so
-		// a Cancel command that finds the request always reports some.
+		// The Cancel command did not find the request in the queue. If it had, it would have
+		// reported the request's blockers, and every queued request has at least one.
 		return nil, errResubmit
 	}
 	return nil, holdfast.Locked(r.Blockers)
@@ -316,8 +316,9 @@ func (s *Service) revokeUndelivered(ctx context.Context, uid string, tokens []ho
 	return cause
 }
 
-// revoke revokes the holds of a grant that did not reach its client. It keeps any hold that another
-// response reports to the owner. If the Revoke command fails, it is retried in the background.
+// revoke revokes the holds of a grant that did not reach its client. It keeps any hold that the
+// owner learns about from another response. If the Revoke command fails, it is retried in the
+// background.
 func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeResult {
 	log, replicated := s.log.(replicatedLog)
 	var term uint64
@@ -342,11 +343,12 @@ func (s *Service) revoke(uid string, tokens []holdfast.Token) storeapi.RevokeRes
 	return result
 }
 
-// retryRevocation retries the failed Revoke command undo after the grace period. If this process
+// retryRevocation retries a failed Revoke command (undo) after the grace period. If this process
 // loses leadership, it asks the next leader to revoke the holds instead. In both cases, a hold is
 // kept if its owner has renewed it since the first attempt.
 //
-// clock and term are the lease clock and the leadership term at the time of the first attempt.
+// The clock and term arguments are the lease clock and the leadership term at the time of the first
+// attempt.
 func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term uint64) {
 	if log, replicated := s.log.(replicatedLog); replicated {
 		log.RevokeAtNextLeader(term, undo.UID, func() []holdfast.Token { return s.engine.unconfirmed(undo, clock) })
@@ -354,8 +356,8 @@ func (s *Service) retryRevocation(undo *table.Command, clock *lease.Clock, term 
 	s.afterGrace(func() {
 		if s.engine.currentClock() != clock {
 			// Leadership has changed, so stop retrying. The owner may have renewed the holds since
-			// the change, and a renewal does not always reach the table. The table would then see
-			// no reason to skip these holds, and would revoke them while they are in use.
+			// the change. A renewal can bypass the log, and the table then has no record of it. A
+			// retried Revoke command could therefore end holds that are in use.
 			return
 		}
 		if _, err := s.log.Propose(context.Background(), *undo); err != nil {
@@ -483,8 +485,9 @@ func (s *Service) propose(ctx context.Context, cmd table.Command) (Result, error
 	return s.log.Propose(ctx, cmd)
 }
 
-// read performs a linearizable read: it waits for Log.Verify and then calls get. The invalid
-// argument is the request's validation error. If it is not nil, read returns it immediately.
+// read performs a linearizable read: it waits for Log.Verify and then calls the get function. The
+// caller passes the result of validating the request as the invalid argument. If that is not nil,
+// read returns it immediately.
 func read[T any](ctx context.Context, s *Service, invalid error, get func() T) (T, error) {
 	var zero T
 	if invalid != nil {

@@ -21,7 +21,8 @@ func (e *Engine) get(key string, limit int) holdfast.Lock {
 	return e.getLarge(key, limit, e.withLock)
 }
 
-// withLock calls read with mu held, and then yields to goroutines that are waiting for mu.
+// withLock calls the read function with mu held, and then yields to goroutines that are waiting for
+// mu.
 func (e *Engine) withLock(read func()) {
 	e.mu.Lock()
 	read()
@@ -35,9 +36,11 @@ func (e *Engine) shortState(key string, limit int) (lock holdfast.Lock, fits boo
 	return e.state(key, limit, stateBatch)
 }
 
-// state returns the state of key with at most limit waiters. It copies at most budget holders and
-// waiters in total. If the key has more, it returns an incomplete state and false. The caller must
-// hold mu.
+// state returns the holders and waiters of a key. The caller must hold mu.
+//
+// The limit argument is the maximum number of waiters to list. The budget argument caps the total
+// number of holders and waiters to copy. If the result would exceed the budget, state returns an
+// incomplete result and false.
 func (e *Engine) state(key string, limit, budget int) (lock holdfast.Lock, fits bool) {
 	lock = holdfast.Lock{Key: key, Holders: []holdfast.Holder{}, Waiters: []holdfast.Waiter{}}
 	queued := e.table.QueueLength(key)
@@ -70,7 +73,7 @@ func (e *Engine) state(key string, limit, budget int) (lock holdfast.Lock, fits 
 	return lock, true
 }
 
-// firstHolders atomically reads keys and returns the state of each with only its first holder.
+// firstHolders reads the given keys atomically. The state of each key lists only its first holder.
 func (e *Engine) firstHolders(keys []string) []holdfast.Lock {
 	locks := make([]holdfast.Lock, len(keys))
 	e.mu.Lock()
@@ -110,8 +113,8 @@ func (e *Engine) getLarge(key string, limit int, withLock func(read func())) hol
 	return lock
 }
 
-// mapInBatches applies convert to each element of list, processing up to stateBatch elements per
-// call of withLock.
+// mapInBatches calls the convert function for each element of the list. It processes up to
+// stateBatch elements per call of withLock.
 func mapInBatches[A, B any](withLock func(read func()), list []A, convert func(*A) B) []B {
 	converted := make([]B, 0, len(list))
 	for part := range slices.Chunk(list, stateBatch) {
@@ -140,8 +143,8 @@ func (e *Engine) holder(h *holdfast.Hold) holdfast.Holder {
 	holder := holdfast.Holder{UID: h.UID, Version: h.Version, Mode: h.Mode, Limit: h.Limit, Exp: left, Held: held, Note: h.Note}
 	if e.clock != nil {
 		holder.Heard = e.clock.SinceRenewal(h.Key, h.UID)
-		// Due is the time until the next renewal is expected, assuming three renewals per TTL. Zero
-		// would mean "unknown", so a renewal that is due right now is reported as -1 ms.
+		// Due is the time until the next renewal is expected, assuming three renewals per TTL. A
+		// Due of zero means "unknown", so a renewal that is due right now is reported as -1 ms.
 		holder.Due = cmp.Or((h.Exp/3 - holder.Heard).Truncate(time.Millisecond), -time.Millisecond)
 	}
 	if h.Version <= e.inherited.version {
@@ -167,10 +170,10 @@ func (e *Engine) waiter(w *table.Waiter, now time.Time) holdfast.Waiter {
 }
 
 // age returns the age of a hold or waiter that began under an earlier leader. startMillis is its
-// start time in Unix milliseconds, and measured is how long this leader has observed it.
+// start time in Unix milliseconds. The measured argument is how long this leader has observed it.
 //
-// The result is zero if the start time is unknown. It is also zero if the age does not exceed
-// measured, because the response already includes that duration.
+// The result is zero if the start time is unknown. It is also zero if the age is no greater than
+// the measured duration, because the response already includes that duration.
 func (e *Engine) age(startMillis int64, measured time.Duration) time.Duration {
 	age := e.wallClock.now().Sub(time.UnixMilli(startMillis)).Truncate(time.Millisecond)
 	if startMillis == 0 || age <= measured {

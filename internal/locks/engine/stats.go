@@ -19,14 +19,16 @@ func (e *Engine) Stats() stats.Locks {
 		if waitsHere {
 			locks.OldestWaiter = time.Since(q.since)
 		}
-		return !waitsHere // stop at the first request that waits on this server: it is the oldest
+		// Positions are visited in queue order, so the first one that has a request on this server
+		// is the oldest. Stop there.
+		return !waitsHere
 	})
 	return locks
 }
 
-// count adds the outcome of a command to the counters. versions is the number of fencing tokens
-// that the command used up. Each grant of new holds uses one token, so versions is also the number
-// of grants.
+// count adds the outcome of a command to the counters. The versions argument is the number of
+// fencing tokens that the command used up. Each grant of new holds uses one token, so this is also
+// the number of grants.
 func (e *Engine) count(op table.Op, out *table.Outcome, versions uint64) {
 	c := e.counts
 	if versions > 0 && op != table.RaiseVersion {
@@ -69,7 +71,7 @@ func (e *Engine) countPrefixes(now int64, out *table.Outcome) {
 	}
 }
 
-// CountPrefixes enables separate wait statistics for keys with each of prefixes; see
+// CountPrefixes enables separate wait statistics for each of the given key prefixes; see
 // [stats.Counts].
 func (s *Service) CountPrefixes(prefixes []string) { s.engine.counts.ByPrefix.Set(prefixes) }
 

@@ -10,12 +10,12 @@ import (
 // ApplyAfterStepDown applies a command that this process proposed as the leader, but that was
 // committed only after the process had lost leadership.
 //
-// For a Lock, Extend or Transact command, r is empty and the client must retry. The new leader may
-// already have started the TTLs of the holds, so this process cannot tell the client how long they
-// will last.
+// For a Lock, Extend or Transact command, the Result is empty and the client must retry. The new
+// leader may already have started the TTLs of the holds, so this process cannot tell the client how
+// long they will last.
 //
-// grants lists the holds that the command created. This process never delivers them to their
-// owners, but a later leader may.
+// The second result lists the holds that the command created. This process never delivers them to
+// their owners, but a later leader may.
 func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []table.Grant) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -24,7 +24,9 @@ func (e *Engine) ApplyAfterStepDown(cmd *table.Command) (r Result, grants []tabl
 	add := func(uid string, tokens []holdfast.Token) {
 		var created []holdfast.Token
 		for _, token := range tokens {
-			if token.Version > before { // a new hold; the owner already knows about its older ones
+			// Keep only the holds that this command created. The owner already knows about its
+			// older holds.
+			if token.Version > before {
 				created = append(created, token)
 			}
 		}

@@ -24,8 +24,8 @@ func (e *Engine) StartClock() {
 
 // startClock replaces the lease clock with a new, empty clock. The caller must hold mu.
 //
-// The caller must then run inherit without holding mu. inherit adds the existing holds to the new
-// clock. A hold that has not been added yet might not expire on time.
+// It returns a function that adds the existing holds to the new clock. The caller must run that
+// function after releasing mu. Until a hold has been added, it might not expire on time.
 func (e *Engine) startClock() (inherit func()) {
 	version := e.table.Version()
 	e.inherited.version, e.inherited.position = version, e.table.LastPosition()
@@ -67,16 +67,16 @@ func (e *Engine) inheritHolds(clock *lease.Clock, s *table.Snapshot) {
 			return
 		}
 		runtime.Gosched()
-		// Pause so that requests can take the mutex. End the pause at this batch's earliest
-		// deadline, however. Holds in later batches may be due soon after that deadline, and they
-		// cannot expire until they have been added.
+		// Pause so that requests can take the mutex, but not beyond the earliest deadline in this
+		// batch. Holds in later batches may be due soon after that deadline, and they cannot expire
+		// until they have been added.
 		time.Sleep(min(took, time.Until(start.Add(part[0].exp))))
 	}
 	e.withClock(clock, clock.AllInherited)
 }
 
-// withClock calls do with mu held if clock is still the running lease clock, and reports whether it
-// did.
+// withClock checks that the given clock is still the running lease clock. If so, it calls the
+// function do with mu held and returns true.
 func (e *Engine) withClock(clock *lease.Clock, do func()) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

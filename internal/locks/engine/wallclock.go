@@ -25,7 +25,7 @@ func (c *wallClock) now() time.Time {
 // safe for concurrent use.
 type ClockSteps struct {
 	start time.Time
-	wall  int64        // start in Unix milliseconds
+	wall  int64        // the start field as Unix milliseconds
 	total atomic.Int64 // last result of Total
 }
 
@@ -40,8 +40,8 @@ func (c *ClockSteps) Start() {
 	c.wall = c.start.UnixMilli()
 }
 
-// Total returns the sum of all steps since Start, in milliseconds. now must have a monotonic
-// reading.
+// Total returns the sum of all steps since Start, in milliseconds. Its argument is the current
+// time, which must have a monotonic reading.
 func (c *ClockSteps) Total(now time.Time) int64 {
 	if c.start.IsZero() {
 		return 0

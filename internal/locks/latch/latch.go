@@ -75,7 +75,7 @@ func (m *Manager) Enqueue(arrived time.Time, names ...Name) *Guard {
 	return g
 }
 
-// InUse reports whether any of names has a guard that is queued or acquired.
+// InUse reports whether a guard is queued or acquired for any of the given names.
 func (m *Manager) InUse(names ...Name) bool {
 	if m.count.Load() == 0 {
 		return false
@@ -94,11 +94,12 @@ var ErrTimeout error = &holdfast.Error{
 	Code: holdfast.CodeUnavailable, Message: "an earlier request for the same lock is still in flight", RetryAfter: time.Second,
 }
 
-// Acquire blocks until g is first in all of its queues. It returns the cause of ctx if ctx is done
-// first, or [ErrTimeout] after timeout. In both cases g stays queued until Release.
+// Acquire blocks until g is at the front of all of its queues. If ctx is done before then, Acquire
+// returns the cause of ctx. If the timeout passes, it returns [ErrTimeout]. In both cases g stays
+// queued until Release.
 //
-// Acquire may be called again after Release. It then first puts g back in the queues, with its
-// original arrival time.
+// Acquire may be called again after Release. It then begins by putting g back in the queues, with
+// its original arrival time.
 func (g *Guard) Acquire(ctx context.Context, timeout time.Duration) error {
 	m := g.manager
 	m.mu.Lock()
@@ -123,7 +124,7 @@ func (g *Guard) Acquire(ctx context.Context, timeout time.Duration) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if g.acquired { // acquired just as the wait ended
+	if g.acquired { // g was acquired just as the wait ended
 		return nil
 	}
 	g.ready = nil

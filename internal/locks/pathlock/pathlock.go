@@ -20,11 +20,11 @@ type Lock struct {
 	paths []string       // relative to the root
 }
 
-// New returns the lock for the given paths. root is the key that stands for the whole tree, and the
-// paths are relative to it.
+// New returns the lock for the given paths. The root argument is the key that stands for the whole
+// tree, and the paths are relative to it.
 //
-// A path that contains * locks the directory before the first wildcard. A path that lies inside
-// another requested path is already covered, and is dropped.
+// For a path that contains *, New locks the directory before the first wildcard. A path that lies
+// inside another requested path is already covered, and is dropped.
 func New(root string, paths []string) (Lock, error) {
 	if root == "" {
 		return Lock{}, holdfast.Invalid("path: the key of the root must not be empty")
@@ -107,8 +107,8 @@ func directoriesAbove(path string) (above []string) {
 // included.
 const maxNamed = 256
 
-// Note returns the text to use as the lock's note. It lists the locked paths, followed by purpose
-// if purpose is not empty.
+// Note returns the text to use as the lock's note. The note lists the locked paths, followed by the
+// given purpose, if any.
 func (l Lock) Note(purpose string) string {
 	note := ""
 	for i, path := range l.paths {

@@ -45,7 +45,7 @@ type Cursor struct {
 	ranges []keyRange // a stack of the ranges that remain; the last one is read next
 }
 
-// keyRange is the set of keys that begin with prefix and sort after afterKey.
+// keyRange is the set of keys that begin with the given prefix and sort after afterKey.
 type keyRange struct{ prefix, afterKey string }
 
 // Cursor returns a cursor over the keys in the scope that begin with prefix and sort after
@@ -56,7 +56,8 @@ func (s Scope) Cursor(prefix, afterKey string) *Cursor {
 	return c
 }
 
-// push adds ranges for the allowed keys under prefix, to be read before all other ranges.
+// push adds ranges for the allowed keys under the given prefix. They will be read before all other
+// ranges.
 func (c *Cursor) push(prefix, afterKey string) {
 	for _, root := range slices.Backward(c.scope.Roots(prefix)) {
 		c.ranges = append(c.ranges, keyRange{root, afterKey})
@@ -72,9 +73,9 @@ func (c *Cursor) Range() (prefix, afterKey string) {
 	return r.prefix, r.afterKey
 }
 
-// Advance moves the cursor past lastKey, the last key that the caller has read from the current
-// range. An empty lastKey means that the caller has read the whole range, like an empty
-// [holdfast.Page.Next].
+// Advance moves the cursor past lastKey, which is the last key that the caller has read from the
+// current range. If the caller has read the whole range, it passes an empty lastKey.
+// [holdfast.Page.Next] follows the same convention.
 func (c *Cursor) Advance(lastKey string) {
 	top := len(c.ranges) - 1
 	if lastKey == "" {

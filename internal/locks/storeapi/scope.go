@@ -36,7 +36,7 @@ func (s Scope) AllowsAll(keys []holdfast.Ask) bool {
 	return !slices.ContainsFunc(keys, func(ask holdfast.Ask) bool { return !s.Allows(ask.Key) })
 }
 
-// Covers reports whether every key with prefix is in the scope.
+// Covers reports whether every key that begins with the given prefix is in the scope.
 func (s Scope) Covers(prefix string) bool {
 	return s.Allows(prefix) && !slices.ContainsFunc(s, func(rule PrefixRule) bool {
 		return !rule.Allowed && strings.HasPrefix(rule.Prefix, prefix)

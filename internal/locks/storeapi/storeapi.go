@@ -22,12 +22,13 @@ type Store interface {
 	StartLock(ctx context.Context, req holdfast.LockRequest) (Call[holdfast.Grant], error)
 	StartUnlock(ctx context.Context, req holdfast.UnlockRequest) (Call[[]string], error)
 
-	// GetLimited is like Get, but returns only the first limit waiters, and its cost does not
-	// depend on the length of the queue. A limit of zero returns all waiters.
+	// GetLimited is like Get, but returns only the first waiters in the queue, up to the given
+	// limit. Its cost does not depend on the length of the queue. A limit of zero returns all
+	// waiters.
 	GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error)
 
-	// GetMulti atomically reads up to [holdfast.MaxKeys] keys and returns their states in the order
-	// of keys. The states omit waiters, and may omit all holders but the first.
+	// GetMulti atomically reads up to [holdfast.MaxKeys] keys and returns their states in the same
+	// order. The states omit waiters, and may omit all holders but the first.
 	GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error)
 
 	// Transact applies all changes in t atomically. If any key or hold differs from what t expects,
@@ -43,25 +44,26 @@ type Store interface {
 	Jobs(ctx context.Context, req holdfast.JobsRequest, visible Scope) (holdfast.Jobs, error)
 
 	// Contention returns the wait times since the given time, grouped by key prefix. The zero time
-	// includes all recorded waits. The result has up to limit prefixes, and includes a prefix only
-	// if all of its keys are in the given scope. Contention returns [ErrNoHistory] if the history
-	// is disabled.
+	// includes all recorded waits. The limit argument is the maximum number of prefixes in the
+	// result. A prefix is included only if all of its keys are in the given scope. Contention
+	// returns [ErrNoHistory] if the history is disabled.
 	Contention(ctx context.Context, from time.Time, limit int, visible Scope) (holdfast.Contention, error)
 
 	// Sequence makes operations on the same hold run in the order of their arrival, even if
 	// different goroutines execute them. Call it as soon as an operation arrives, with the
 	// operation's owner and its keys or tokens.
 	//
-	// The caller must run the operation with the context in(ctx), and must call end when the
-	// operation has finished. Both functions are nil if the operation needs no ordering.
+	// Sequence returns two functions. The first derives the context with which the caller must run
+	// the operation. The caller must call the second when the operation has finished. Both
+	// functions are nil if the operation needs no ordering.
 	Sequence(uid string, keys []holdfast.Ask, tokens []holdfast.Token) (in func(context.Context) context.Context, end func())
 
 	// Revoke undoes a grant that Lock has already returned, because the response did not reach the
-	// client or the client withdrew the request (rule 9). tokens must contain all tokens of the
+	// client or the client withdrew the request (rule 9). The caller must pass all tokens of the
 	// grant.
 	//
-	// Revoke releases the holds that the grant created, except those that uid has since locked
-	// again or extended. Revoking an upgrade restores the owner's shared hold.
+	// Revoke releases the holds that the grant created, except those that the owner has since
+	// locked again or extended. Revoking an upgrade restores the owner's shared hold.
 	//
 	// Revoke is not idempotent: a second call could release a hold that another response delivered.
 	// Retry it only after an error for which [HadNoEffect] is true.
@@ -121,8 +123,8 @@ func ErrNoHistory() error {
 	return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this server keeps no history"}
 }
 
-// CombineHandlers returns an announcement handler that passes each message to both first and
-// second, and returns true if either does. first may be nil.
+// CombineHandlers returns an announcement handler that passes each message to both of the given
+// handlers. It returns true if either of them does. The first handler may be nil.
 func CombineHandlers(first, second func(ctx context.Context, message []byte) bool) func(ctx context.Context, message []byte) bool {
 	if first == nil {
 		return second

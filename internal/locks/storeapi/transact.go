@@ -9,9 +9,9 @@ import (
 // Update is the part of a [Transaction] that concerns one key: a precondition and an optional
 // change.
 //
-// If UID is set, that owner must hold Token, and the hold's note must equal Note. Release ends the
-// hold, and NewNote and Exp change it. If none of the three is set, the Update is only a
-// precondition.
+// If UID is set, that owner must hold the lock that Token identifies, and the hold's note must
+// equal the Note field. Setting Release ends the hold, and setting NewNote or Exp changes it. If
+// none of these three fields is set, the Update is only a precondition.
 //
 // If UID is empty, Token.Key must be free. A positive Exp then creates a hold for the transaction's
 // Owner, with NewNote as its note.
@@ -40,8 +40,8 @@ type Transaction struct {
 	Owner   string   `json:"owner"` // owner of the new holds; must have no other holds
 	Changes []Update `json:"changes"`
 
-	// Floor raises the version counter, so that all later fencing tokens are greater. The range of
-	// tokens is finite, so the caller must check that Floor is plausible.
+	// Floor raises the version counter, so that all later fencing tokens are greater than Floor.
+	// The range of tokens is finite, so the caller must check that the value is plausible.
 	Floor uint64 `json:"floor,omitempty"`
 
 	// Keep permits the store to keep the new holds if the response is lost, instead of revoking

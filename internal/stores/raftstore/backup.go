@@ -137,10 +137,11 @@ func Restore(ctx context.Context, backup io.Reader, options Options) error {
 }
 
 // restoredVersion returns the value from which fencing tokens continue when a backup is restored at
-// the time now. lastVersion is the highest fencing token in the backup.
+// the given time. lastVersion is the highest fencing token in the backup.
 //
-// The result is lastVersion plus restoreVersionGap, plus half of the microseconds that have passed
-// since the backup. If the wall clock in microseconds is higher, the result is the wall clock.
+// The result is the higher of two values. One is the wall clock in microseconds. The other is the
+// sum of lastVersion, restoreVersionGap, and half of the microseconds that have passed since the
+// backup.
 //
 // The elapsed time is added because the same backup may be restored twice. The second restore then
 // starts higher, and does not reissue the tokens of the first.

@@ -52,11 +52,12 @@ func (m *membership) bootstrap(ctx context.Context) (*disk.Identity, error) {
 	return identity, identity.Write(m.store.options.Dir)
 }
 
-// resumeBootstrap is called when the node that created its cluster restarts. Usually the node
-// continues immediately. In two cases it first listens for an existing cluster, as on its first
-// start:
+// resumeBootstrap is called when the node that created its cluster restarts. In two cases, the node
+// must listen for an existing cluster again, as it did on its first start:
 //   - Its log is empty.
 //   - Another cluster has contacted this node as one of its own members (Identity.ClaimedBy).
+//
+// In all other cases, the node continues immediately.
 func (m *membership) resumeBootstrap(ctx context.Context, found *disk.Identity) (*disk.Identity, error) {
 	if m.store.disk.Last > 0 && found.ClaimedBy == "" {
 		return found, nil
@@ -115,12 +116,13 @@ func errTwoClusters(handshake *peers.Handshake, dir string) error {
 		"and start it with --join and an empty data directory", handshake.To, handshake.From, handshake.Cluster, dir)
 }
 
-// handleOtherCluster is called when a node of a different cluster connects. Usually it does
-// nothing: both clusters keep running and reject each other's connections.
+// handleOtherCluster is called when a node of a different cluster connects. It checks whether this
+// node's own cluster was created by mistake. If not, both clusters keep running and reject each
+// other's connections.
 //
-// The exception is a cluster that was created by mistake. This node belonged to the other cluster
-// and lost its disk. The other cluster did not connect in time after the restart, so this node
-// bootstrapped a new cluster. yieldsTo recognizes the situation by three conditions:
+// The mistake happens as follows. This node belonged to the other cluster and lost its disk. The
+// other cluster did not connect in time after the restart, so this node bootstrapped a new cluster.
+// yieldsTo recognizes the situation by three conditions:
 //
 //   - The handshake is addressed to this node's ID, so the other cluster counts it as a member.
 //   - This node bootstrapped its own cluster from an empty disk.

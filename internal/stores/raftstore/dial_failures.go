@@ -23,12 +23,12 @@ const (
 )
 
 // dialFailure records why new connections to other nodes fail while Raft's existing connections
-// still work. reason is nil while new connections succeed.
+// still work. Its reason field is nil while new connections succeed.
 type dialFailure struct{ reason atomic.Pointer[string] }
 
 // setDialFailure records the reason why new connections fail. An empty reason means that they
-// succeed. It logs when the failures start and when they stop. effect describes the consequences of
-// the failures for the log message.
+// succeed. It logs when the failures start and when they stop. The effect argument is text for the
+// log message, and describes the consequences of the failures.
 func (s *Store) setDialFailure(reason, effect string) {
 	before := s.dialFailure.reason.Load()
 	switch {

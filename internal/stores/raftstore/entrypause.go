@@ -37,13 +37,15 @@ const (
 type entryPause struct {
 	lastWrite atomic.Int64 // latency of the previous entry, in nanoseconds
 
-	// expected is the number of commands that the current entry waits for. It assumes that every
-	// client of the previous entry sends another command.
+	// The expected field is the number of commands that the current entry waits for. It assumes
+	// that every client of the previous entry sends another command.
 	expected int
 	timeout  *time.Timer
 	initial  int // number of commands when the pause started
 
-	misses int // backoff exponent: a failed pause adds 1, a successful one subtracts 1
+	// misses is the exponent of the backoff. It grows by 1 after a pause that collected too few
+	// commands, and shrinks by 1 after a successful pause.
+	misses int
 	skip   int // number of upcoming entries that will not pause
 }
 
@@ -63,8 +65,8 @@ func (p *entryPause) begin(expected int) {
 	p.expected = expected
 }
 
-// next waits for another proposal for an entry that already has count commands. It returns nil when
-// the entry should be written.
+// next waits for another proposal to add to the current entry. The count argument is the number of
+// commands that the entry already has. A nil result means that the entry should be written.
 func (p *entryPause) next(queue <-chan *proposal, count int) *proposal {
 	if p.timeout == nil {
 		if count >= p.expected || !p.slow() {
@@ -87,8 +89,8 @@ func (p *entryPause) next(queue <-chan *proposal, count int) *proposal {
 	return nil
 }
 
-// end finishes a pause and updates the backoff. count is the number of commands now in the entry.
-// The pause was successful if at least half of the awaited commands arrived during it.
+// end finishes a pause and updates the backoff. The count argument is the number of commands now in
+// the entry. The pause was successful if at least half of the awaited commands arrived during it.
 func (p *entryPause) end(count int) {
 	p.timeout.Stop()
 	p.timeout = nil

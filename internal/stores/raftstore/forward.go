@@ -20,9 +20,9 @@ import (
 // retryInterval is the delay before a retry. A leader change cuts it short.
 const retryInterval = 50 * time.Millisecond
 
-// callLeader runs call against the current leader, which may be this node. While no leader is
-// available, it retries for up to Options.Timeout. An attempt with an unknown outcome is retried
-// only if r is idempotent. Requests for the same hold are sent in arrival order.
+// callLeader passes the current leader, which may be this node, to the call function. While no
+// leader is available, it retries for up to Options.Timeout. An attempt with an unknown outcome is
+// retried only if the request is idempotent. Requests for the same hold are sent in arrival order.
 func callLeader[T any](ctx context.Context, s *Store, r request, call func(leader) (T, error)) (T, error) {
 	return resumeLeaderCall(ctx, s, r, nil, call)
 }
@@ -69,26 +69,26 @@ func resumeLeaderCall[T any](ctx context.Context, s *Store, r request, firstAtte
 type retryState struct {
 	sequencer
 	unknown bool // an attempt has failed with an unknown outcome
-	// since is when the retry period began. The request is retried until Options.Timeout after this
-	// time. The period begins when the request arrives. It begins again after any attempt that
-	// itself took longer than the timeout.
+	// The since field is when the retry period began. The request is retried until Options.Timeout
+	// after this time. The period begins when the request arrives. It begins again after any
+	// attempt that itself took longer than the timeout.
 	since time.Time
 }
 
-// shouldRetry decides whether to retry a request after an attempt. The attempt was sent to the
-// leader l, took the duration elapsed, and returned err. If the request must not be retried,
-// shouldRetry also returns the error to report to the caller.
+// shouldRetry decides whether to retry a request after an attempt. Its arguments describe the
+// attempt: the leader that it was sent to, how long it took, and the error that it returned. If the
+// request must not be retried, shouldRetry also returns the error to report to the caller.
 func (a *retryState) shouldRetry(ctx context.Context, l leader, elapsed time.Duration, err error) (retry bool, _ error) {
 	timeout := a.s.options.Timeout
 	apiErr, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || apiErr.Code != holdfast.CodeUnavailable {
-		// This result is final. It remains to decide whether an earlier attempt's outcome is still
-		// unknown:
-		//  - Normally the result is the leader's response, which settles that attempt too.
-		//  - If err only says that ctx was canceled, no leader has responded. The outcome is
-		//    still unknown.
-		//  - However, if the canceled attempt ran for at least the timeout, assume that it reached
-		//    a leader and settled the earlier attempt.
+		// This result is final. However, an earlier attempt may have had an unknown outcome.
+		// Whether that outcome is still unknown depends on how this attempt ended:
+		// - The leader responded. Its response settles the earlier attempt too.
+		// - ctx was canceled before this attempt had run for Options.Timeout. No leader has
+		//   responded, so the outcome is still unknown.
+		// - ctx was canceled later than that. Assume that this attempt reached a leader and
+		//   settled the earlier attempt.
 		gaveUp := err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx))
 		return false, markUnknownIf(err, a.unknown && gaveUp && elapsed < timeout)
 	}

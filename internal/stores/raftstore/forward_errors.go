@@ -50,9 +50,9 @@ func (l *nodeClient) Extend(ctx context.Context, req holdfast.ExtendRequest) (ho
 
 // cancellationError returns the error to report for a forwarded call that returned err.
 //
-// If ctx was canceled with a *holdfast.Error as its cause, that cause explains the failure better
-// than err does. cancellationError then returns the cause, and marks it as an unknown outcome if
-// outcomeUnknown is true. In all other cases, and if err is nil, it returns err unchanged.
+// If the call failed and ctx was canceled with a *holdfast.Error as its cause, that cause explains
+// the failure better than err does. cancellationError then returns the cause, and marks it as an
+// unknown outcome if outcomeUnknown is true. Otherwise it returns err unchanged.
 func cancellationError(ctx context.Context, err error, outcomeUnknown bool) error {
 	cause, ok := context.Cause(ctx).(*holdfast.Error)
 	switch {

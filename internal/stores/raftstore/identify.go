@@ -12,8 +12,8 @@ import (
 	"holdfast/internal/stores/raftstore/disk"
 )
 
-// identify returns the identity of this node, given the one found in the data directory (or nil). A
-// node without an identity joins or bootstraps a cluster.
+// identify returns the identity of this node. The found argument is the identity that is stored in
+// the data directory, or nil. A node without an identity joins or bootstraps a cluster.
 func (m *membership) identify(ctx context.Context, found *disk.Identity) (*disk.Identity, error) {
 	node, dir := m.store.options.Node, m.store.options.Dir
 	switch {
@@ -63,12 +63,12 @@ func (m *membership) beginJoin(ctx context.Context) (*disk.Identity, error) {
 	return joining, joining.Write(m.store.options.Dir)
 }
 
-// checkCluster returns an error if the data directory belongs to one cluster and --join leads to
-// another. If no server in --join responds, the check passes.
+// checkCluster compares the cluster of the data directory with the cluster that --join leads to. If
+// no server in --join responds, the check passes.
 //
-// If this node's cluster has other members, a mismatch is only logged, because the fault may lie
-// with the server in --join. That server may be a former member that lost its disk, and then
-// bootstrapped a new cluster while the other members were down.
+// A mismatch is an error only if this node's cluster has no other members. Otherwise it is just
+// logged, because the fault may lie with the server in --join. That server may be a former member
+// that lost its disk, and then bootstrapped a new cluster while the other members were down.
 func (m *membership) checkCluster(ctx context.Context, found *disk.Identity) error {
 	if m.store.options.Node.Join == nil {
 		return nil

@@ -48,9 +48,10 @@ func (l LocalLeader) update(ctx context.Context, updates []storeapi.Update) (boo
 	return t.Done, err
 }
 
-// leaderHandler returns an HTTP handler that serves a request by running call, and fails if this
-// node is not the leader. The handler decodes the JSON request body into call's argument, and sends
-// call's result as JSON. Decoding errors are prefixed with name.
+// leaderHandler returns an HTTP handler for a request that only the leader can serve. The handler
+// decodes the JSON request body, passes it to the call function, and sends the result as JSON. It
+// responds with an error if this node is not the leader. The name argument is the prefix for
+// decoding errors.
 func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Context, Q) (A, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var request Q
@@ -75,8 +76,8 @@ func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Conte
 	}
 }
 
-// post sends body as JSON to an internal path and returns the response body and status. Network
-// failures are returned as errors with CodeUnavailable.
+// post sends a JSON request to an internal path, and returns the response's body and status.
+// Network failures are returned as errors with CodeUnavailable.
 func (l *nodeClient) post(ctx context.Context, path string, body any) (data []byte, status int, err error) {
 	text, err := json.Marshal(body)
 	if err != nil {

@@ -78,8 +78,8 @@ func (m *membership) logHasAdmission() bool {
 	return admitted && m.store.raft.LastIndex() >= since
 }
 
-// enableElections restores the normal election timeout once the log has reached the admission
-// entry. It reports whether this node may stand for election.
+// enableElections restores the normal election timeout once the log has reached the entry that
+// admitted this node. It reports whether this node may stand for election.
 func (m *membership) enableElections() bool {
 	if !m.logHasAdmission() {
 		return false
@@ -155,9 +155,9 @@ func (m *membership) isVoter() bool {
 // joinTargets returns where to send a join request: the leader if it is known, and otherwise all
 // other members. If there is no target, the error explains why.
 func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
-	// Prefer the leader that Raft knows. However, while this node's elections are disabled, Raft
-	// does not notice when that leader stops, so its information may be stale. In that state, ask
-	// the servers in --join for the leader instead, if there are any.
+	// Choose where to look for the leader. While this node's elections are disabled, Raft does not
+	// notice when a leader stops, so the leader that it reports may be stale. In that state, ask
+	// the servers in --join if there are any. Otherwise use the leader that Raft reports.
 	if leader, _ := m.store.raft.LeaderWithID(); leader != "" && (m.enableElections() || m.store.options.Node.Join == nil) {
 		return []raft.ServerAddress{leader}, nil
 	}

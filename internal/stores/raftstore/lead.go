@@ -137,8 +137,8 @@ func (s *Store) watchLeader(self raft.ServerID) {
 	})
 }
 
-// logLeader returns the ID of the current leader. It also logs the ID, unless it equals self or
-// lastLogged.
+// logLeader returns the ID of the current leader. It also logs the leader if that is neither this
+// node nor the leader that was last logged.
 func (s *Store) logLeader(self, lastLogged raft.ServerID) raft.ServerID {
 	_, leader := s.raft.LeaderWithID()
 	switch {
@@ -167,7 +167,8 @@ func (s *Store) transferLeadership(ctx context.Context) error {
 // most entries. The choice is not left to Raft, because Raft considers only replication progress
 // and could pick a node that has since died.
 func (s *Store) successor(ctx context.Context) (next raft.Server, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, min(s.options.Node.electionTimeout(), s.options.Timeout/2)) // leave time for the transfer
+	// Limit the time spent on choosing, so that enough time remains for the transfer itself.
+	ctx, cancel := context.WithTimeout(ctx, min(s.options.Node.electionTimeout(), s.options.Timeout/2))
 	defer cancel()
 	voters := otherVoters(s.members.servers(), s.members.identity.ID)
 	var furthest uint64
@@ -179,7 +180,8 @@ func (s *Store) successor(ctx context.Context) (next raft.Server, ok bool) {
 	return next, ok
 }
 
-// awaitFuture calls start and waits for the future that it returns, or until ctx is done.
+// awaitFuture calls the start function, and waits until the returned future completes or ctx is
+// done.
 func awaitFuture[F raft.Future](ctx context.Context, start func() F) error {
 	done := make(chan error, 1)
 	go func() { done <- start().Error() }()

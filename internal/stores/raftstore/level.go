@@ -27,8 +27,8 @@ func (s *Store) knownLevel() table.Level {
 }
 
 // minClusterLevel returns the feature level that every member can be assumed to support, even if it
-// is unreachable. That is the level of release 6b439c89, the oldest release that may run in the
-// same cluster as this one.
+// is unreachable. The oldest release that may run in the same cluster as this one is 6b439c89, so
+// the result is the level of that release.
 func (s *Store) minClusterLevel() table.Level {
 	if s.options.allowLevel0Peers {
 		return 0
@@ -48,7 +48,9 @@ func (s *Store) failIfPeerTooOld(node string, r peers.Response) {
 
 // raiseLevel proposes a RaiseLevel command. It fails unless every member supports the new level.
 func (s *Store) raiseLevel(ctx context.Context, cmd table.Command) (engine.Result, error) {
-	free := s.members.lock() // keeps nodes from joining, and serializes concurrent raises
+	// Holding the membership mutex keeps new nodes from joining in the meantime. It also makes
+	// concurrent calls of raiseLevel run one at a time.
+	free := s.members.lock()
 	if free == nil {
 		return engine.Result{}, errNoLeader()
 	}

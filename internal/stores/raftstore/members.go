@@ -53,8 +53,8 @@ type byMember[T any] map[raft.ServerAddress]struct {
 	stop  context.CancelFunc
 }
 
-// update makes the map contain exactly the given members, and returns their values in the order of
-// members.
+// update makes the map contain exactly the given members, and returns their values in the same
+// order.
 //
 // It calls newValue to create the value for each new member. The context that newValue receives is
 // canceled when a later update drops the member, or when ctx is done. A member whose address has
@@ -79,8 +79,9 @@ func (b *byMember[T]) update(ctx context.Context, members []raft.Server, newValu
 	return values
 }
 
-// queryStates requests the state of all members concurrently. The result is in the order of
-// members, with nil for each member that failed or did not respond within a second.
+// queryStates requests the state of the given members concurrently, and returns the responses in
+// the same order. The response is nil for each member that failed or did not respond within a
+// second.
 func (m *membership) queryStates(ctx context.Context, members []raft.Server) []*peers.Response {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -222,9 +223,9 @@ func (m *membership) admit(q peers.Request) peers.Response {
 	return peers.Response{Last: m.store.raft.LastIndex(), Since: m.store.raft.CommitIndex()}
 }
 
-// rejectionReason returns why the join request q must be rejected, or "" if it is acceptable.
-// isMember reports whether the cluster already has a member with the requested ID, and existing is
-// that member.
+// rejectionReason returns why the join request q must be rejected, or "" if it is acceptable. If
+// the cluster already has a member with the requested ID, the caller passes that member as the
+// existing argument and sets isMember.
 func (m *membership) rejectionReason(q peers.Request, existing raft.Server, isMember bool) string {
 	if q.Level < max(m.store.engine.Level(), m.store.minClusterLevel()) {
 		return fmt.Sprintf("node %s runs an earlier version of holdfast, which cannot read the state of the cluster; start it with the version of the other nodes", q.ID)
@@ -291,10 +292,12 @@ func (m *membership) lock() (free func()) {
 	return free
 }
 
-// change calls ask to start a membership change, and waits for the result.
+// The change method starts a membership change by calling the ask function, and waits for the
+// result.
 //
-// If the change cannot be written to the log, change reports a fatal error through Store.Failed.
-// hashicorp/raft v1.7.3 would otherwise keep using the unwritten membership until the next restart.
+// If the change cannot be written to the log, the method reports a fatal error through
+// Store.Failed. hashicorp/raft v1.7.3 would otherwise keep using the unwritten membership until the
+// next restart.
 func (m *membership) change(ask func() raft.IndexFuture) error {
 	err := awaitFuture(m.store.ctx, ask)
 	if err != nil && strings.HasPrefix(err.Error(), "unable to store logs") {

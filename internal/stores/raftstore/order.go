@@ -49,8 +49,8 @@ func (e *pendingReleases) add(cmd *table.Command, n int32) {
 func (e *pendingReleases) contains(uid, key string) bool { return e.counter(uid, key).Load() > 0 }
 
 // queuedAfter is how long a waiting lock request keeps its latch. The request may wait for its keys
-// for a long time, and must not block the owner's later requests for that long. After queuedAfter,
-// the request is assumed to have reached the leader's queue, and the latch is released.
+// for a long time, and must not block the owner's later requests meanwhile. Once queuedAfter has
+// passed, the request is assumed to have reached the leader's queue, and the latch is released.
 const queuedAfter = 100 * time.Millisecond
 
 // request describes how callLeader orders and retries a request.
@@ -59,12 +59,13 @@ type request struct {
 	idempotent bool // safe to retry after an unknown outcome
 	wait       time.Duration
 
-	// holds returns the holds that the request may change. It is nil if ordering does not matter.
+	// The holds function returns the holds that the request may change. It is nil if ordering does
+	// not matter.
 	holds latch.NamesFunc
 
-	// releases returns copies of the request's unlocks, which are retried in the background if the
-	// request fails. It is set for an unlock, and for a transaction that has independentReleases.
-	// It is nil for all other requests.
+	// The releases function returns copies of the request's unlocks, which are retried in the
+	// background if the request fails. It is set for an unlock, and for a transaction that has
+	// independentReleases. It is nil for all other requests.
 	releases func() []lateRelease
 }
 
@@ -98,11 +99,13 @@ type sequencer struct {
 	guard     *latch.Guard // the request's latch; nil until it is taken
 	ownsGuard bool         // the sequencer created guard itself, and must release it
 
-	queued *time.Timer // releases the latch after queuedAfter; nil until begin sets it
+	// The queued timer releases the latch once queuedAfter has passed. It is nil until the begin
+	// method starts it.
+	queued *time.Timer
 }
 
-// needed reports whether the request must take a latch before it is sent to the leader l. The latch
-// makes requests for the same holds run one at a time, in arrival order.
+// The needed method reports whether the request must take a latch before it is sent to the leader
+// l. The latch makes requests for the same holds run one at a time, in arrival order.
 //
 // A request that is forwarded to another node always needs the latch. If this node is the leader,
 // its log preserves the order, so the latch is needed in only two cases:

@@ -49,11 +49,15 @@ type peerHealth struct {
 
 // voterHealth is the ping state of another voter. It is guarded by peerHealth.mu.
 type voterHealth struct {
-	id               string
-	lastResponse     time.Time // initially the time of the first ping
-	err              error     // result of the last ping
-	unreachable      bool
-	unreachableSince time.Time // time of the voter's last response before it became unreachable
+	id string
+	// lastResponse is when the voter last responded. Until its first response, the field holds the
+	// time of the first ping.
+	lastResponse time.Time
+	err          error // result of the last ping
+	unreachable  bool
+	// unreachableSince is set when the voter is marked as unreachable. It keeps the value that
+	// lastResponse had at that moment.
+	unreachableSince time.Time
 }
 
 // unreachable returns the unreachable voters, sorted by ID, and the total number of voters.
@@ -108,8 +112,9 @@ func (m *membership) watchPeerHealth() {
 	}
 }
 
-// isQuorumAtRisk reports whether one more failure would lose the quorum and some voter has been
-// unreachable for at least quorumWarningDelay.
+// isQuorumAtRisk reports whether both of these conditions hold:
+//   - One more failure would lose the quorum.
+//   - Some voter has been unreachable for at least quorumWarningDelay.
 func isQuorumAtRisk(away []UnreachableNode, voters int) bool {
 	long := slices.ContainsFunc(away, func(a UnreachableNode) bool { return time.Since(a.Since) >= quorumWarningDelay })
 	return long && voters-len(away) == voters/2+1

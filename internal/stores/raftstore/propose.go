@@ -40,8 +40,8 @@ type replicatedLog struct{ s *Store }
 
 var _ engine.PipelinedLog = replicatedLog{}
 
-// proposal is a command in flight. It either completes or times out, and state records which
-// happened first.
+// proposal is a command in flight. It either completes or times out, and its state field records
+// which happened first.
 type proposal struct {
 	store   *Store
 	cmd     table.Command
@@ -49,8 +49,9 @@ type proposal struct {
 	done    chan outcome // buffered; receives exactly one outcome
 	applied outcome      // the state machine's result, set by applyOwn
 	tracked bool         // counted in Store.inFlight and Store.pendingReleases
-	// late is set if the proposal's entry took so long that Store.timeOut may be running for it. A
-	// late proposal must not be returned to the pool, because timeOut may still access it.
+	// The late flag is set if the proposal's entry took so long that Store.timeOut may be running
+	// for it. A late proposal must not be returned to the pool, because timeOut may still access
+	// it.
 	late bool
 }
 
@@ -75,8 +76,10 @@ type outcome struct {
 type pendingEntry struct {
 	number    uint64
 	startedAt time.Time
-	floor     uint64 // if not zero, the entry first raises fencing tokens to this value
-	clockSet  int64  // stored in the entry as table.Command.ClockSteps
+	// If floor is not zero, the entry starts with a command that raises the fencing token counter
+	// to this value.
+	floor     uint64
+	clockSet  int64 // stored in the entry as table.Command.ClockSteps
 	proposals []*proposal
 	claimed   atomic.Bool   // set by the one goroutine that will deliver the results; see claim
 	done      chan struct{} // closed when claimed is set
@@ -231,9 +234,9 @@ func (p *proposal) untrack() {
 
 // propose writes cmd to the log and returns the result of applying it.
 //
-// Once the command is queued, propose ignores ctx and waits for up to Options.Timeout. The command
-// may grant a lock even though its client has disconnected. The caller must see that grant, so that
-// it can revoke the lock before it requests another key.
+// Once the command is queued, propose ignores ctx and waits for up to Options.Timeout. The reason
+// is that the command may grant a lock even though its client has disconnected. The caller must see
+// that grant, so that it can revoke the lock before it requests another key.
 func (s *Store) propose(ctx context.Context, cmd table.Command) (engine.Result, error) {
 	p := s.newProposal(cmd)
 	select {
@@ -262,8 +265,8 @@ func (s *Store) rejectQueuedIfStopped() {
 	}
 }
 
-// result unpacks out, the outcome of p. It also returns p to the pool if no other goroutine can
-// still refer to p.
+// result returns the result and the error in the outcome of p. It also puts p back into the pool if
+// no other goroutine can still refer to p.
 func (s *Store) result(p *proposal, out outcome) (engine.Result, error) {
 	if p.state.Load() == completed && !p.late {
 		p.cmd, p.applied = table.Command{}, outcome{}
@@ -272,16 +275,16 @@ func (s *Store) result(p *proposal, out outcome) (engine.Result, error) {
 	return out.result, out.err
 }
 
-// respond delivers out to the caller that is waiting for p. If the caller has already timed out,
-// respond revokes the command's effects instead.
+// respond delivers the outcome to the caller that is waiting for p. If the caller has already timed
+// out, respond revokes the command's effects instead.
 func (s *Store) respond(p *proposal, out outcome) {
 	p.untrack()
 	switch {
 	case p.state.CompareAndSwap(pending, completed):
 		p.done <- out
 	case out.err == nil:
-		// Copy the result, because capturing out in the closure would move it to the heap on every
-		// call.
+		// Copy the result. If the closure captured the variable out, that variable would move to
+		// the heap on every call.
 		result := out.result
 		s.running.Go(func() { s.local.Abandon(&p.cmd, result) })
 	}
@@ -428,7 +431,8 @@ func (s *Store) awaitEntries(slots chan struct{}) {
 	}
 }
 
-// gather collects the queued proposals for one log entry, starting with first.
+// gather collects the queued proposals for one log entry. Its first argument is the proposal that
+// starts the entry.
 //
 // It tries to make the batch large, because a large entry costs no more to sync than a small one.
 // When the queue is empty, more proposals are often about to arrive from clients that have just

@@ -158,10 +158,12 @@ func (s *Store) confirmLeadership() error {
 	return nil
 }
 
-// majorityWith returns the quorum size of a cluster that consists of others and this node.
+// majorityWith returns the quorum size of a cluster that consists of this node and the given other
+// voters.
 func majorityWith(others []*confirmer) int { return (len(others)+1)/2 + 1 }
 
-// awaitTerms waits until a quorum has confirmed term in the given round or a later one.
+// awaitTerms waits until a quorum has confirmed that the given term is current. Only responses in
+// the given round or a later round count.
 func (s *Store) awaitTerms(others []*confirmer, round, term uint64) error {
 	end := time.Now().Add(s.options.Node.electionTimeout() / 2)
 	ticker := time.NewTicker(stateInterval)
@@ -185,7 +187,7 @@ func (s *Store) awaitTerms(others []*confirmer, round, term uint64) error {
 	}
 }
 
-// leadsIn reports whether this node believes that it is the leader of term.
+// leadsIn reports whether this node believes that it is the leader of the given term.
 func (s *Store) leadsIn(term uint64) bool {
 	return s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term
 }
@@ -214,11 +216,12 @@ func otherVoters(members []raft.Server, self string) []raft.Server {
 	return slices.DeleteFunc(slices.Clone(members), func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == self })
 }
 
-// count tallies how many of the other voters confirm that term is still current. It returns:
+// count tallies how many of the other voters confirm that the given term is still current. Its
+// three results are:
 //
-//   - confirmed, the number of voters that have reported term in the given round or a later one;
-//   - possible, which is confirmed plus the number of voters whose response is still outstanding;
-//   - changed, a channel that is closed when these numbers may have changed.
+//   - the number of voters that have reported this term, in the given round or a later round;
+//   - that number plus the number of voters whose response is still outstanding;
+//   - a channel that is closed when these numbers may have changed.
 func (c *confirmations) count(others []*confirmer, round, term uint64) (confirmed, possible int, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -237,7 +240,8 @@ func (c *confirmations) count(others []*confirmer, round, term uint64) (confirme
 	return confirmed, possible, c.changed
 }
 
-// pollTerm requests the term of node each time other.wake is signaled, until ctx is done.
+// pollTerm asks one voter for its term each time the voter's wake channel is signaled. It runs
+// until ctx is done.
 func (s *Store) pollTerm(ctx context.Context, other *confirmer, node raft.ServerAddress) {
 	c := &s.confirmations
 	var conn *peers.RPCConn

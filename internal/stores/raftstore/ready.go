@@ -49,9 +49,9 @@ func (s *Store) CanServe(context.Context) error {
 const (
 	catchUpInterval = 50 * time.Millisecond
 
-	// catchUpGoalLifetime is how long catchUp waits to reach the leader's last log index before it
-	// asks the leader for that index again. Asking again is necessary because, after a leader
-	// change, the entry at the old index may never be committed.
+	// catchUpGoalLifetime limits how long catchUp waits to reach the log index that the leader has
+	// reported. After a leader change, the entry at that index may never be committed. When the
+	// time is up, catchUp therefore asks the leader for its last log index again.
 	catchUpGoalLifetime = time.Second
 )
 

@@ -55,8 +55,8 @@ func (s *Store) release(ctx context.Context, req holdfast.UnlockRequest, began t
 	return resumeLeaderCall(ctx, s, r, firstAttempt, func(l leader) ([]string, error) { return l.Unlock(ctx, req) })
 }
 
-// releaseOnSingleNode is the fast path of release for a single node. It calls firstAttempt, and
-// falls back to release only if that attempt must be retried.
+// releaseOnSingleNode is a faster version of Store.release for a single node. It calls
+// firstAttempt, and falls back to Store.release only if that attempt must be retried.
 func (s *Store) releaseOnSingleNode(ctx context.Context, req holdfast.UnlockRequest, began time.Time, firstAttempt func() ([]string, error)) ([]string, error) {
 	keys, err := firstAttempt()
 	if err == nil || holdfast.ErrorCode(err) != holdfast.CodeUnavailable && ctx.Err() == nil {
@@ -75,9 +75,9 @@ func detachedCopy(req holdfast.UnlockRequest) holdfast.UnlockRequest {
 // lateRelease is an unlock that is retried in the background.
 type lateRelease struct {
 	holdfast.UnlockRequest
-	// note is an optional precondition: the hold is released only if it still has this note. A
-	// different note may mean that the hold has a new owner. If note is set, the request has
-	// exactly one token.
+	// The note field is an optional precondition: the hold is released only if it still has this
+	// note. A different note may mean that the hold has a new owner. If the field is set, the
+	// request has exactly one token.
 	note string
 }
 
@@ -92,8 +92,8 @@ func lateReleases(updates []storeapi.Update) []lateRelease {
 }
 
 // releaseLater retries an unlock whose original request has failed, for up to
-// backgroundReleaseTimeout. turn is the unlock's latch. It makes this node's later requests for the
-// same holds wait for the unlock.
+// backgroundReleaseTimeout. The turn argument is the unlock's latch. It makes this node's later
+// requests for the same holds wait for the unlock.
 //
 // The latch cannot hold back requests at other nodes, so the owner may renew a hold there in the
 // meantime. The leader therefore keeps any hold that was renewed after arrivedAt, the time at which
@@ -125,8 +125,8 @@ func (s *Store) releaseAtLeader(ctx context.Context, req lateRelease, arrived ti
 	})
 }
 
-// sendHoldsToLeader splits holds into chunks and sends the leader one request per chunk, built by
-// newRequest. It returns false if the operation must be retried.
+// sendHoldsToLeader splits the holds into chunks and sends the leader one request per chunk. It
+// calls newRequest to build each request. It returns false if the operation must be retried.
 func (s *Store) sendHoldsToLeader(ctx context.Context, holds []holdfast.Token, newRequest func(some []holdfast.Token) peers.Request) bool {
 	for some := range slices.Chunk(holds, maxHoldsPerRequest) {
 		reply, err := peers.Response{Retry: true}, error(nil)
@@ -142,9 +142,9 @@ func (s *Store) sendHoldsToLeader(ctx context.Context, holds []holdfast.Token, n
 	return true
 }
 
-// releaseUnlessRenewed runs on the leader and applies a delayed release. age is the time since the
-// original request arrived. Holds that their owner has extended or locked again in that time are
-// not released.
+// releaseUnlessRenewed runs on the leader and applies a delayed release. The age argument is the
+// time since the original request arrived. Holds that their owner has extended or locked again in
+// that time are not released.
 func (s *Store) releaseUnlessRenewed(ctx context.Context, req lateRelease, age time.Duration) error {
 	if !s.leading.Load() {
 		return errNoLeader()

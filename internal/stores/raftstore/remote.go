@@ -74,7 +74,9 @@ func (r remoteLeader) Lock(ctx context.Context, req holdfast.LockRequest) (holdf
 		return holdfast.Grant{}, storeapi.ErrMayReconnect
 	}
 	cancel(context.Cause(ctx))
-	a := <-answered // the error tells whether the leader confirmed the withdrawal
+	// Wait for the forwarded call to return. Its error tells whether the leader has confirmed that
+	// the request was withdrawn.
+	a := <-answered
 	return a.grant, a.err
 }
 

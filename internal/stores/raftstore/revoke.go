@@ -18,7 +18,7 @@ import (
 // client.
 //
 // A hold must not be revoked if the client has learned of it from another response. Only the leader
-// that issued the grant knows whether the client has. After a leader change, Revoke therefore works
+// that issued the grant knows about those responses. After a leader change, Revoke therefore works
 // only when it is called on that former leader. On any other node, it leaves the holds to expire.
 func (s *Store) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	if s.peers == nil {
@@ -81,12 +81,13 @@ const (
 // Term returns the most recent term in which this node served as the leader.
 func (l replicatedLog) Term() uint64 { return l.s.term.Load() }
 
-// RevokeAtNextLeader asks the next leader to revoke a grant that never reached its client. term is
-// the term in which this node made the grant.
+// RevokeAtNextLeader asks the next leader to revoke a grant that never reached its client. The term
+// argument is the term in which this node made the grant.
 //
-// The work happens in the background. It waits until this node is no longer the leader of term, and
-// then calls unconfirmed to get the holds to revoke. If this node is still the leader of term after
-// stepDownTimeout, nothing is sent. The local engine then retries the revocation itself.
+// The work happens in a background goroutine, which waits up to stepDownTimeout for this node to
+// stop leading in that term. If the node does stop, the goroutine calls the unconfirmed function
+// and sends the returned holds to the next leader. If the node is still the leader, nothing is
+// sent, and the local engine retries the revocation itself.
 func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token) {
 	s := l.s
 	if s.peers == nil || s.ctx.Err() != nil {
@@ -105,8 +106,9 @@ func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed f
 }
 
 // revokeUnclaimed cleans up grants that no client has received because this node lost leadership.
-// The node appended a log entry as the leader of term, stepped down, and only then applied the
-// entry. The clients of the entry's grants got either no response or an unknown outcome.
+// The node appended a log entry as the leader of the given term, stepped down, and only then
+// applied the entry. The clients of the entry's grants got either no response or an unknown
+// outcome.
 //
 // As after a server crash, these clients have the grace period to retry at any node. After that,
 // revokeUnclaimed asks the next leader to revoke the grants.
@@ -152,8 +154,8 @@ func (s *Store) revokeUnclaimed(term uint64, grants []table.Grant) {
 	})
 }
 
-// revokeAtNextLeader asks the leader that follows term to revoke an undelivered grant. It retries
-// for up to nextLeaderTimeout.
+// revokeAtNextLeader asks the next leader after the given term to revoke an undelivered grant. It
+// retries for up to nextLeaderTimeout.
 func (s *Store) revokeAtNextLeader(term uint64, uid string, tokens []holdfast.Token) {
 	ctx, cancel := context.WithTimeout(s.ctx, nextLeaderTimeout)
 	defer cancel()

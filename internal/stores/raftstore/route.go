@@ -11,8 +11,9 @@ type leaderRoute struct {
 	mu      sync.Mutex
 	current *nodeClient   // client for the last known leader
 	retired []*nodeClient // clients for former leaders, which may still respond
-	changed chan struct{} // closed and replaced when the leader may have changed
-	closed  bool          // forwarding has been shut down
+	// changed is closed when the leader may have changed. It is then replaced by a new channel.
+	changed chan struct{}
+	closed  bool // forwarding has been shut down
 }
 
 // close stops all forwarding, and closes the connections to the leader with a TCP reset. A reset
@@ -55,8 +56,8 @@ func (r *leaderRoute) isClosed() bool {
 	return r.closed
 }
 
-// currentLeader returns the leader, or nil if none is available, and a channel that is closed when
-// the leader may have changed.
+// currentLeader returns the leader, or nil if none is available. It also returns a channel that is
+// closed when the leader may have changed.
 func (s *Store) currentLeader() (leader, <-chan struct{}) {
 	s.route.mu.Lock()
 	defer s.route.mu.Unlock()

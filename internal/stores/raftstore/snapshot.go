@@ -56,7 +56,7 @@ func (s *Store) snapshotNow() error {
 	return cmp.Or(err, again)
 }
 
-// reconfigure applies change to Raft's reloadable configuration.
+// reconfigure updates Raft's reloadable configuration with the given function.
 func (s *Store) reconfigure(change func(*raft.ReloadableConfig)) error {
 	s.configLock.Lock()
 	defer s.configLock.Unlock()
@@ -109,8 +109,10 @@ func (s snapshot) Release() {}
 // requests of CPU time.
 type halfSpeedWriter struct {
 	io.Writer
-	began        time.Time // when the caller started producing the next piece
-	throttleDisk bool      // if true, also sleep for as long as the write took, halving the disk load
+	began time.Time // when the caller started producing the next piece
+	// If throttleDisk is true, the writer also sleeps for as long as each write took. That halves
+	// the load on the disk.
+	throttleDisk bool
 }
 
 func (u *halfSpeedWriter) Write(piece []byte) (int, error) {

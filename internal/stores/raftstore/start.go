@@ -73,7 +73,8 @@ func electNow(address raft.ServerAddress, transport *raft.InmemTransport) {
 	_ = caller.TimeoutNow(singleNodeID, address, request, new(raft.TimeoutNowResponse)) // a failure only delays the election
 }
 
-// startNode starts a cluster node. found is the identity in the data directory, or nil.
+// startNode starts a cluster node. The found argument is the identity in the data directory, or
+// nil.
 func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 	node := s.options.Node
 	if err := node.Valid(); err != nil {
@@ -186,9 +187,9 @@ type raftDeps struct {
 	transport raft.Transport
 }
 
-// run starts Raft. If the directory has no state, run bootstraps a cluster that consists of
-// initialMembers. If there are no initialMembers either, the node waits for a leader to send it the
-// log.
+// run starts Raft. If the directory has no state, the next step depends on initialMembers. If that
+// list is not empty, run bootstraps a cluster with those members. Otherwise the node waits for a
+// leader to send it the log.
 func (s *Store) run(config *raft.Config, transport raft.Transport, initialMembers ...raft.Server) error {
 	cache, err := raftfix.NewLog(s.ctx, s.options.Logger, s.disk.Log)
 	if err != nil {
@@ -256,7 +257,7 @@ func (s *Store) replaceTable(t *table.Table) {
 	s.engine.ReplaceTable(t)
 }
 
-// renameMember rewrites the configuration so that self is the only member. It is needed when a
+// renameMember rewrites the configuration so that this node is the only member. It is needed when a
 // single node becomes a cluster node, or when the only member changes its address. If the process
 // exits partway through, the next start repeats the change.
 func (s *Store) renameMember(config *raft.Config, transport raft.Transport, self raft.Server) error {

@@ -8,11 +8,13 @@ import (
 
 // Stats describes the Raft state of a node at one moment.
 type Stats struct {
-	Leader        bool
-	Term          uint64
-	Committed     uint64            // index of the last entry known to be committed
-	Applied       uint64            // index of the last applied entry
-	Refused       bool              // new connections to other nodes fail, though Raft's existing ones work
+	Leader    bool
+	Term      uint64
+	Committed uint64 // index of the last entry known to be committed
+	Applied   uint64 // index of the last applied entry
+	// Refused is true if new connections to other nodes fail, although Raft's existing connections
+	// still work.
+	Refused       bool
 	Voters        int               // number of voters, including this node if it is one
 	Unreachable   []UnreachableNode // voters that do not respond to this node
 	LeaderChanges uint64            // number of times this node saw a leader elected or lost

@@ -159,12 +159,14 @@ type Node struct {
 	// these clients to discover the members' current addresses.
 	JoinEach []*client.Client
 
-	// First lets this node bootstrap the cluster once every server in JoinEach has reported that
-	// it, too, is waiting for a cluster to join. First must be set on at most one node.
+	// If First is set, this node may bootstrap the cluster. It does so once every server in
+	// JoinEach has reported that it is also waiting for a cluster to join. First must be set on at
+	// most one node.
 	First bool
 
-	// OnWaiting, if not nil, is called after each attempt to find the cluster to join. waits is
-	// true if the attempt failed, so that the node is still waiting for a cluster.
+	// OnWaiting is called after each attempt to find the cluster to join. Its argument is true if
+	// the attempt failed and the node is therefore still waiting for a cluster. OnWaiting may be
+	// nil.
 	OnWaiting func(waits bool)
 
 	// MayBootstrap is the last check before a node with First set bootstraps the cluster. It must
@@ -182,8 +184,8 @@ type Node struct {
 	TLS func() *tls.Config
 
 	// Serve starts the API server for requests that other nodes forward. The server accepts
-	// connections from listener and passes the requests to service. On shutdown, the store closes
-	// listener and then calls stop.
+	// connections from the listener and passes the requests to the service. On shutdown, the store
+	// closes the listener and then calls the stop function that Serve returned.
 	//
 	// The server must distinguish how a connection ends. An orderly close means that the original
 	// client has disconnected. A TCP reset means that the client may reconnect. The server must
@@ -198,8 +200,9 @@ type Node struct {
 // Store implements [storeapi.Store] on a replicated log. Every node accepts every request, and
 // followers forward requests to the leader. A Store is safe for concurrent use.
 type Store struct {
-	// local serves requests from this node's table and never forwards them. It is deliberately not
-	// embedded: every method of Store must decide whether its request has to go to the leader.
+	// The local service serves requests from this node's table and never forwards them. It is
+	// deliberately not embedded: every method of Store must decide whether its request has to go to
+	// the leader.
 	local *engine.Service
 
 	options     Options
@@ -218,10 +221,12 @@ type Store struct {
 	confirmations confirmations
 	dialFailure   dialFailure
 
-	queue     chan *proposal
-	reads     chan chan<- error // Verify calls waiting for a leadership confirmation
-	entries   sync.Map          // unapplied entries of this process: number → *pendingEntry
-	proposals sync.Pool         // pool of *proposal
+	queue chan *proposal
+	reads chan chan<- error // Verify calls waiting for a leadership confirmation
+	// entries holds the log entries that this process has proposed but not applied yet. It maps
+	// each entry's sequence number to its *pendingEntry.
+	entries   sync.Map
+	proposals sync.Pool // pool of *proposal
 
 	versions        versions
 	failed          chan error      // see Failed

@@ -63,8 +63,9 @@ func isRetryable(changes []storeapi.Update) bool {
 // independentReleases returns the releases in t that may take effect without the rest of t. If t
 // fails with an unknown outcome, these releases are retried in the background.
 //
-// The releases are independent only if all other changes in t create marker holds; see
-// Transaction.Keep. If t also compares another key or changes another hold, the result is nil.
+// The releases are independent only if all other changes in t create marker holds, which protect
+// nothing (see Transaction.Keep). If t also compares another key or changes another hold, the
+// result is nil.
 func independentReleases(t *storeapi.Transaction) []storeapi.Update {
 	if !t.Keep {
 		return nil

@@ -40,9 +40,15 @@ var firstRelease = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 
 // versions holds the state that decides when to raise the fencing token counter.
 type versions struct {
-	lastRaise        atomic.Pointer[versionRaise] // last RaiseVersion applied by this process
-	latest           atomic.Int64                 // latest plausible entry time in Unix milliseconds; zero if unknown
-	clockImplausible bool                         // floorAt has warned about the clock; used only by writeEntries
+	// lastRaise describes the last RaiseVersion command that this process has applied.
+	lastRaise atomic.Pointer[versionRaise]
+	// The latest field is the highest timestamp among the applied log entries, in Unix
+	// milliseconds. Timestamps that fail the plausible check are ignored. Zero means that no
+	// timestamp is known.
+	latest atomic.Int64
+	// clockImplausible is set once floorAt has logged a warning about the wall clock. Only the
+	// writeEntries goroutine uses the field.
+	clockImplausible bool
 }
 
 // versionRaise records a RaiseVersion command that has been applied.
@@ -51,9 +57,11 @@ type versionRaise struct {
 	floor uint64
 }
 
-// applied must be called for each log entry that is applied. It remembers when the entry was
-// appended, which plausible later compares with the wall clock. If the entry raised the fencing
-// token counter, floor is the value that it raised the counter to. Otherwise floor is zero.
+// The applied method must be called for each log entry that is applied. It remembers when the entry
+// was appended, so that the plausible method can later compare that time with the wall clock.
+//
+// If the entry raised the fencing token counter, the floor argument is the value that it raised the
+// counter to. Otherwise the argument is zero.
 func (v *versions) applied(entry *raft.Log, floor uint64) {
 	if floor != 0 {
 		v.lastRaise.Store(&versionRaise{entry.Term, floor})
@@ -63,17 +71,17 @@ func (v *versions) applied(entry *raft.Log, floor uint64) {
 	}
 }
 
-// plausible reports whether the wall clock reading now, in Unix milliseconds, can be trusted. The
-// reference point is the time of the last entry or the build time of this binary, whichever is
-// later. A reading is plausible if it is at most maxClockLead after that point. If no valid entry
-// time is known, every reading is plausible.
+// plausible reports whether a wall clock reading, in Unix milliseconds, can be trusted. If no valid
+// entry time is known, every reading is trusted. Otherwise the reading must be at most maxClockLead
+// after a reference time. The reference is the time of the last entry or the build time of this
+// binary, whichever is later.
 func (v *versions) plausible(now int64) bool {
 	latest := v.latest.Load()
 	return latest < firstRelease || now <= max(latest, engine.BuildTime().UnixMilli())+maxClockLead.Milliseconds()
 }
 
-// floorAt decides whether a log entry that is written at the time now must raise the fencing token
-// counter. It returns the value to raise the counter to, or zero if no raise is due.
+// floorAt decides whether a log entry that is written at the given time must raise the fencing
+// token counter. It returns the value to raise the counter to, or zero if no raise is due.
 func (s *Store) floorAt(now time.Time) uint64 {
 	v, clock := &s.versions, now.UnixMicro()
 	last := v.lastRaise.Load()

@@ -59,9 +59,9 @@ func (d *Disk) check(options Options) error {
 	return nil
 }
 
-// dropConflicting clears the log if the log is inconsistent with snapshot. When a follower installs
-// the leader's snapshot, it saves the snapshot and then clears its log. A crash between the two
-// steps leaves an outdated log, in one of two states:
+// dropConflicting clears the log if the log is inconsistent with the given snapshot. When a
+// follower installs the leader's snapshot, it saves the snapshot and then clears its log. A crash
+// between the two steps leaves an outdated log, in one of two states:
 //   - The log ends before the snapshot's index. It would reject the next entries, because they
 //     would leave a gap.
 //   - The log has a different term at the snapshot's index. The entries from that index on were
@@ -90,8 +90,8 @@ func (d *Disk) NewestSnapshot() (*raft.SnapshotMeta, error) {
 	return metas[0], nil
 }
 
-// ReadSnapshot returns the table stored in snapshot, ready for replaying the log. The first call
-// for the newest snapshot reuses the table that Open read while verifying it.
+// ReadSnapshot returns the table stored in the given snapshot, ready for replaying the log. The
+// first call for the newest snapshot reuses the table that Open read while verifying it.
 func (d *Disk) ReadSnapshot(snapshot *raft.SnapshotMeta) (*table.Table, error) {
 	if checked := d.checked; checked != nil && snapshot.ID == d.newest {
 		d.checked = nil
@@ -105,8 +105,8 @@ func (d *Disk) ReadSnapshot(snapshot *raft.SnapshotMeta) (*table.Table, error) {
 	return table.ReadSnapshotForReplay(file)
 }
 
-// EachEntry calls visit for each log entry in order, starting at startIndex. It stops at the first
-// error.
+// EachEntry calls the visit function for each log entry in order, starting at startIndex. It stops
+// at the first error.
 func (d *Disk) EachEntry(startIndex uint64, visit func(*raft.Log) error) error {
 	first, err := d.Log.FirstIndex()
 	last, lastErr := d.Log.LastIndex()

@@ -35,7 +35,7 @@ type Disk struct {
 	Last    uint64         // index of the last entry at the time of Open
 
 	checked *table.Table // the newest snapshot's table, cached for ReadSnapshot
-	newest  string       // ID of the snapshot from which checked was read
+	newest  string       // ID of the snapshot that the cached table was read from
 }
 
 // Options configure [Open].

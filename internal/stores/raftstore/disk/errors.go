@@ -40,8 +40,8 @@ func Damaged(path string, err error) error {
 	return fmt.Errorf("%s cannot be used: %w; %s", path, err, remedy)
 }
 
-// unusable returns the error for a failed operation on the data directory. participle completes the
-// message "the data directory cannot be ...", for example with "read".
+// unusable returns the error for a failed operation on the data directory. The message starts with
+// "the data directory cannot be", followed by the participle argument, such as "read".
 func unusable(dir, participle string, err error) error {
 	err = fmt.Errorf("the data directory cannot be %s: %w", participle, err)
 	if errors.Is(err, fs.ErrPermission) {

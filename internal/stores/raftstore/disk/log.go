@@ -27,12 +27,12 @@ type Log struct {
 	Grown      atomic.Int64     // bytes of entry data since the last snapshot
 	Due        chan struct{}    // signaled when a snapshot is due; buffered
 
-	// Jitter is a factor that Limit applies to its result. All nodes of a cluster have the same
-	// log, so they would all take their snapshots at the same time. To avoid that, each process
-	// picks its own factor.
+	// Jitter keeps the nodes of a cluster from taking their snapshots at the same time, which they
+	// would otherwise do because they all have the same log. It is a factor that the Limit method
+	// applies to its result, and each process picks its own value.
 	Jitter float64
 
-	limit    int64        // upper bound of Limit, in bytes
+	limit    int64        // upper bound for the result of the Limit method, in bytes
 	snapshot atomic.Int64 // size of the last snapshot, in bytes
 }
 
@@ -40,7 +40,8 @@ type Log struct {
 // takes about 200 ms.
 const minSnapshotGrowth = 16 << 20
 
-// NewLog wraps logs. A snapshot is due after at most limit bytes of entries.
+// NewLog wraps Raft's log store. The limit argument is the maximum number of bytes by which the log
+// may grow before a snapshot is due.
 func NewLog(logs raft.LogStore, limit int64) *Log {
 	return &Log{LogStore: logs, WriteTime: stats.NewHistogram(stats.Latencies), Jitter: 1, limit: limit, Due: make(chan struct{}, 1)}
 }
@@ -73,7 +74,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	return err
 }
 
-// grow adds the size of entries to Grown and signals Due if the limit is reached.
+// grow adds the size of the entries to l.Grown. If the total reaches l.Limit(), it signals l.Due.
 func (l *Log) grow(entries []*raft.Log) {
 	var written int64
 	for _, entry := range entries {
@@ -88,8 +89,8 @@ func (l *Log) grow(entries []*raft.Log) {
 }
 
 // SnapshotTaken must be called at the moment when a snapshot is captured. Once the snapshot is
-// durable, the caller must call onDisk with its size in bytes. onDisk subtracts the entries that
-// the snapshot covers from Grown.
+// durable, the caller must call the returned function with the snapshot's size in bytes. That
+// function reduces l.Grown by the size of the entries that the snapshot covers.
 func (l *Log) SnapshotTaken() (onDisk func(size int64)) {
 	included := l.Grown.Load()
 	return func(size int64) {

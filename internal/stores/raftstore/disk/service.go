@@ -24,8 +24,8 @@ import (
 // keyService is the stable store's key for the service name.
 var keyService = []byte("Service")
 
-// Service returns the service name, or "" if there is none yet. identity is nil for a single
-// server.
+// Service returns the service name, or "" if there is none yet. A single server passes a nil
+// identity.
 func (d *Disk) Service(identity *Identity) (string, error) {
 	if identity != nil {
 		name, _, _ := strings.Cut(identity.Cluster, ".")
@@ -38,9 +38,9 @@ func (d *Disk) Service(identity *Identity) (string, error) {
 	return string(name), err
 }
 
-// NameService returns a single server's service name. If there is none yet, it stores and returns
-// restoredName, the name from a backup. If restoredName is empty as well, it generates a random
-// name.
+// NameService returns a single server's service name. If the server has no name yet, NameService
+// chooses one and stores it. It chooses restoredName, the name from a backup, if that is not empty.
+// Otherwise it generates a random name.
 func (d *Disk) NameService(restoredName string) (string, error) {
 	name, err := d.Service(nil)
 	if err != nil || name != "" {

@@ -68,7 +68,7 @@ func (p *Port) rejectionReason(handshake Handshake, isNode bool) (reason string)
 	return ""
 }
 
-// Dial connects to node and performs the handshake for purpose.
+// Dial connects to node and performs the handshake. The purpose must be ForRaft, ForAPI or ForRPC.
 func (p *Port) Dial(ctx context.Context, purpose string, node raft.ServerAddress) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()

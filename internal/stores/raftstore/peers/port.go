@@ -32,8 +32,10 @@ type Port struct {
 	onOtherCluster func(*Handshake) // called when a node of another cluster connects; may be nil
 	socket         net.Listener
 	accepted       chan net.Conn // connections that are waiting for their handshake to be read
-	moved          sync.Map      // node ID → host:port found by FindMoved; may be newer than Raft's
-	rejectionLog   logs.Throttle // rate-limits log lines about rejected connections
+	// The moved map stores the addresses (host:port) that FindMoved has discovered, keyed by node
+	// ID. They may be newer than the addresses in Raft's configuration.
+	moved        sync.Map
+	rejectionLog logs.Throttle // rate-limits log lines about rejected connections
 
 	running sync.WaitGroup
 	closing context.Context
@@ -169,7 +171,8 @@ func (p *Port) handle(conn net.Conn) {
 // rejectHTTP sends an error response to an HTTP request whose first line has been read. Users
 // sometimes give a client or --join the peer port instead of the API port.
 func rejectHTTP(conn net.Conn) {
-	for more := true; more; { // drain the headers, or closing would reset the connection
+	// Read all headers first. Closing a connection that has unread data would reset it.
+	for more := true; more; {
 		header, _ := readLine(conn)
 		more = strings.TrimSpace(header) != ""
 	}

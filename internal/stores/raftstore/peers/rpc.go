@@ -51,8 +51,8 @@ const (
 	OpRelease = "release" // to the leader: release holds, except those renewed in the last Request.Age
 )
 
-// NewReleaseRequest returns an OpRelease request for req. age is the time since the unlock arrived
-// at this node. [Request.Unlock] is the inverse.
+// NewReleaseRequest returns an OpRelease request for req. The age argument is the time since the
+// unlock arrived at this node. [Request.Unlock] is the inverse.
 func NewReleaseRequest(req holdfast.UnlockRequest, age time.Duration) Request {
 	return Request{Op: OpRelease, UID: req.UID, Tokens: req.Tokens, Age: age}
 }
@@ -111,8 +111,8 @@ func (c *RPCConn) call(q Request) (r Response, err error) {
 	return r, err
 }
 
-// AwaitClose waits until the peer closes the connection or deadline passes, and reports whether the
-// connection was closed. It must not be called while an RPC is in flight.
+// AwaitClose waits until the peer closes the connection or the deadline passes, and reports whether
+// the connection was closed. It must not be called while an RPC is in flight.
 func (c *RPCConn) AwaitClose(deadline time.Time) bool {
 	c.conn.SetReadDeadline(deadline)
 	_, err := c.lines.Peek(1)

@@ -32,9 +32,9 @@ func (t *Transport) withoutCompacted(req *raft.AppendEntriesRequest) *raft.Appen
 		known = rest.Entries[n-1].Index
 	}
 	// The follower may commit only entries that are known to match the leader's log; see
-	// capCommitIndex. The variable known is the index of the last such entry. Entries in the
-	// snapshot match because they are committed, and Raft compares the later entries with the
-	// message.
+	// capCommitIndex. Entries in the snapshot match because they are committed. The message's
+	// remaining entries will match once Raft has processed the message. Limit the commit index to
+	// the last of these entries.
 	rest.LeaderCommitIndex = min(req.LeaderCommitIndex, known)
 	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0 // makes Raft skip its check of the preceding entry
 	return &rest

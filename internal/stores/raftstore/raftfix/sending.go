@@ -47,8 +47,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 
 var errCommitStalled = errors.New("this leader's entries have not reached a quorum for too long; stepping down")
 
-// maySend returns an error if this node must not send messages as the leader of term. There are
-// three such cases:
+// maySend returns an error if this node must not send messages as the leader of the given term.
+// There are three such cases:
 //
 //   - The node has stepped down, even if no later term has started. Raft's heartbeat goroutines
 //     keep running after that, and each heartbeat would delay the next election.
@@ -126,9 +126,9 @@ func shorten(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// HasLaterTerm reports whether command, a Raft message, refers to an entry whose term is later than
-// the sender's term. No legitimate leader has such an entry, so the sender must be a deposed
-// leader. Only older releases send such messages, because they lack the check in maySend.
+// HasLaterTerm reports whether a Raft message refers to an entry whose term is later than the
+// sender's term. No legitimate leader has such an entry, so the sender must be a deposed leader.
+// Only older releases send such messages, because they lack the check in maySend.
 func HasLaterTerm(command any) bool {
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:

@@ -41,7 +41,7 @@ func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, 
 	return snapshotSink{sink, s}, nil
 }
 
-// removeUnfinished removes the unfinished snapshots whose IDs match the glob pattern ids.
+// removeUnfinished removes the unfinished snapshots whose IDs match the given glob pattern.
 func (s snapshotStore) removeUnfinished(ids string) error {
 	unfinished, err := fs.Glob(os.DirFS(s.dir), "snapshots/"+ids+".tmp")
 	for _, name := range unfinished {

@@ -39,7 +39,8 @@ func (t *Transport) limitStalls(rpc raft.RPC) raft.RPC {
 		defer close(read)
 		_, err := io.Copy(sender, source)
 		sender.CloseWithError(err)
-		io.Copy(io.Discard, source) // drain what is left after a stall
+		// If the transfer stalled, Raft has stopped reading. Discard the rest of the data.
+		io.Copy(io.Discard, source)
 	}(rpc.Reader)
 	answers := make(chan raft.RPCResponse, 1)
 	go func(to chan<- raft.RPCResponse) {

@@ -30,13 +30,14 @@ type stableStore struct {
 	voteTerm uint64 // buffered until Raft writes the vote's candidate
 }
 
-// NewStable wraps Raft's stable store. Failed term writes are retried until closing is done.
+// NewStable wraps Raft's stable store. Failed term writes are retried until the closing context is
+// done.
 func NewStable(closing context.Context, logger *slog.Logger, store raft.StableStore) raft.StableStore {
 	return &stableStore{StableStore: store, closing: closing, logger: logger}
 }
 
-// Set durably stores value under key. If key is KeyVoteCandidate, Set then also writes the term of
-// that vote, which SetUint64 has held back.
+// Set durably stores a value. If the key is KeyVoteCandidate, Set writes the candidate first, and
+// then the vote's term, which SetUint64 has saved in s.voteTerm.
 func (s *stableStore) Set(key, value []byte) error {
 	err := s.StableStore.Set(key, value)
 	if err == nil && bytes.Equal(key, KeyVoteCandidate) {
@@ -45,8 +46,10 @@ func (s *stableStore) Set(key, value []byte) error {
 	return err
 }
 
-// SetUint64 durably stores value under key. The exception is the term of a vote (KeyVoteTerm): it
-// is only kept in memory, and Set writes it after the vote's candidate.
+// SetUint64 stores a value in one of two ways, depending on the key:
+//   - The term of a vote (KeyVoteTerm) must not reach the disk before the vote's candidate.
+//     SetUint64 saves it in s.voteTerm, and Set writes it when Raft stores the candidate.
+//   - Any other value is written to disk before SetUint64 returns.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	if bytes.Equal(key, KeyVoteTerm) {
 		s.voteTerm = value
@@ -56,11 +59,12 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	return nil
 }
 
-// mustWrite calls write until it succeeds. It runs on Raft's main goroutine.
+// mustWrite retries the write function until it succeeds or the store shuts down. It runs on Raft's
+// main goroutine.
 //
-// The store may shut down (closing is done) before the write has succeeded. mustWrite cannot return
-// in that case, because Raft cannot continue without the write and might panic on an error. It
-// calls runtime.Goexit instead. The goroutine was about to be shut down anyway.
+// On shutdown, which cancels the closing context, mustWrite ends the goroutine with runtime.Goexit
+// instead of returning. Raft cannot continue without the write and might panic on an error. The
+// goroutine was about to be shut down anyway.
 func mustWrite(closing context.Context, logger *slog.Logger, write func() error) {
 	if durable.Retry(closing, logger, write) != nil {
 		runtime.Goexit()

@@ -63,8 +63,8 @@ func (t *Terms) SetUint64(key []byte, value uint64) error {
 	return err
 }
 
-// withTerm calls f if the term on disk equals term, and keeps the term from changing until f
-// returns. It reports whether it called f.
+// withTerm checks that the given term is the term on disk. If so, it calls f and returns true. The
+// term cannot change while f runs.
 func (t *Terms) withTerm(term uint64, f func()) bool {
 	t.lock <- struct{}{}
 	defer func() { <-t.lock }()
@@ -75,8 +75,8 @@ func (t *Terms) withTerm(term uint64, f func()) bool {
 	return true
 }
 
-// SetHeartbeatHandler registers handle, Raft's fast path for heartbeats. Only heartbeats of the
-// current term are passed to handle. Heartbeats of any other term go to Raft's main goroutine; see
+// SetHeartbeatHandler registers Raft's fast path for heartbeats. The handler receives only
+// heartbeats of the current term. Heartbeats of any other term go to Raft's main goroutine; see
 // Terms for the reason.
 func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.Network.SetHeartbeatHandler(func(rpc raft.RPC) {

@@ -38,13 +38,13 @@ type Options struct {
 	Terms     *Terms
 	Snapshots raft.SnapshotStore
 
-	// Admission reports whether the node may take part in Raft. The node may vote only after its
-	// log has reached index since.
+	// Admission reports whether the node may take part in Raft. Its first result is the log index
+	// from which the node is a member. The node may vote only after its log has reached that index.
 	Admission func() (since uint64, admitted bool)
 
 	// Conflict is called when a snapshot from the leader shows that the last entries of this node's
-	// log were never committed. The arguments are log indexes: the uncommitted entries start at
-	// snapshot and end at last. Raft cannot continue without a restart.
+	// log were never committed. The uncommitted entries run from the snapshot's index to the log's
+	// last index, and both indexes are passed as arguments. Raft cannot continue without a restart.
 	Conflict func(last, snapshot uint64)
 
 	// CommitStalled reports whether this leader has been unable to commit for too long. It may be

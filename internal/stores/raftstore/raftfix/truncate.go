@@ -11,8 +11,8 @@ import (
 // apply them without reading the disk. It is small because an entry can take megabytes.
 const cachedEntries = 16
 
-// NewLog wraps Raft's log store with a cache. The wrapper also retries some failed writes until
-// closing is done, because Raft would mishandle their errors; see truncatedLog.
+// NewLog wraps Raft's log store with a cache. The wrapper also retries some failed writes until the
+// closing context is done, because Raft would mishandle their errors; see truncatedLog.
 func NewLog(closing context.Context, logger *slog.Logger, log raft.LogStore) (raft.LogStore, error) {
 	return raft.NewLogCache(cachedEntries, &truncatedLog{LogStore: log, closing: closing, logger: logger})
 }
@@ -39,9 +39,9 @@ func (l *truncatedLog) IsMonotonic() bool {
 	return ok && inner.IsMonotonic()
 }
 
-// DeleteRange deletes the entries from first to last. If the range covers the whole log, a failed
-// deletion is retried until it succeeds, because Raft would carry on as if the log were empty. For
-// any other range, DeleteRange returns the error, which Raft handles correctly.
+// DeleteRange deletes the log entries in the given range of indexes. If the range covers the whole
+// log, a failed deletion is retried until it succeeds, because Raft would carry on as if the log
+// were empty. For any other range, DeleteRange returns the error, which Raft handles correctly.
 func (l *truncatedLog) DeleteRange(first, last uint64) error {
 	drop := func() error { return l.LogStore.DeleteRange(first, last) }
 	begin, err := l.FirstIndex()
@@ -60,8 +60,9 @@ func (l *truncatedLog) DeleteRange(first, last uint64) error {
 	return nil
 }
 
-// StoreLogs writes entries. If the tail of the log has just been truncated, the entries are its
-// replacement, and StoreLogs retries a failed write. Otherwise it returns the error.
+// StoreLogs appends entries to the log. If the tail of the log has just been truncated, the entries
+// replace that tail, and StoreLogs retries the write until it succeeds. At any other time, a failed
+// write returns its error.
 func (l *truncatedLog) StoreLogs(entries []*raft.Log) error {
 	write := func() error { return l.LogStore.StoreLogs(entries) }
 	if !l.truncated {

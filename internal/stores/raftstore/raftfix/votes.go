@@ -7,8 +7,9 @@ import (
 )
 
 // knownVoter helps this node vote for a candidate that it does not know. It returns the ID of some
-// voter in this node's configuration, or candidate if there is none. The transport puts that ID
-// into an incoming vote request, instead of the real candidate's ID.
+// voter in this node's configuration. The transport puts that ID into an incoming vote request,
+// instead of the real candidate's ID. If the configuration has no voter, knownVoter returns the
+// candidate's ID unchanged.
 //
 // A vote should depend only on the candidate's term and log (Ongaro's dissertation, section 4.1).
 // However, hashicorp/raft v1.7.3 votes only for candidates in its own configuration. A node that

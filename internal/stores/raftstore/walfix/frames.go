@@ -75,8 +75,8 @@ func readCompleteWrites(file io.Reader) (complete writes, err error) {
 // frame. The offsets in the result w are relative to the start of the write. If the write is
 // invalid, w.end is zero. If it is cut off, err is io.EOF.
 //
-// sum accumulates the write's checksum. The checksum of a segment's first write also covers the
-// file header, so for that write the caller must add the header to sum beforehand.
+// The sum argument accumulates the write's checksum. The checksum of a segment's first write also
+// covers the file header, so for that write the caller must add the header to the hash beforehand.
 func readWrite(r *bufio.Reader, sum hash.Hash32) (w writes, err error) {
 	for at := 0; ; {
 		header, err := r.Peek(frameHeader)
@@ -107,8 +107,8 @@ func readWrite(r *bufio.Reader, sum hash.Hash32) (w writes, err error) {
 	}
 }
 
-// readData reads the rest of file, omitting the chunks of zeros at its end, which usually make up
-// most of it.
+// readData reads the rest of the file, but omits the chunks of zeros at its end. Those chunks
+// usually make up most of the file.
 func readData(file io.Reader) (data []byte, err error) {
 	const chunkSize = 1 << 20
 	chunk, zeros := make([]byte, chunkSize), make([]byte, chunkSize)
@@ -130,9 +130,9 @@ func readData(file io.Reader) (data []byte, err error) {
 	}
 }
 
-// hasCompleteWrite distinguishes corruption from a write that a crash interrupted. rest is segment
-// data that starts with an incomplete write. The result is true if a complete write follows the
-// incomplete write.
+// hasCompleteWrite distinguishes corruption from a write that a crash interrupted. Its argument is
+// segment data that starts with an incomplete write. The result is true if a complete write follows
+// the incomplete write.
 //
 // A true result means that the data is corrupt. Each write starts only after the previous write is
 // durable, so a crash can leave only the last write incomplete.

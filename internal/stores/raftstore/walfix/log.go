@@ -18,8 +18,8 @@ type Log struct {
 	stopRetries context.CancelFunc
 }
 
-// Open opens or creates the log in dir. logger receives this package's messages, and raftLogger
-// those of raft-wal.
+// Open opens or creates the log in dir. This package logs its messages to logger, and raft-wal logs
+// to raftLogger.
 func Open(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Log, error) {
 	closing, stopRetries := context.WithCancel(context.Background())
 	meta := &metaStore{closing: closing, logger: logger}

@@ -27,7 +27,9 @@ type metaStore struct {
 	metadb.BoltMetaDB
 	torn int // size in bytes of the torn write that Load removed
 
-	closing  context.Context // aborts retries when done; nil disables retries
+	// CommitState stops retrying a failed write when the closing context is done. If the field is
+	// nil, CommitState does not retry at all.
+	closing  context.Context
 	logger   *slog.Logger
 	write    func(types.PersistentState) error // for tests; nil means BoltMetaDB.CommitState
 	tail     uint64                            // ID of the segment that is being appended to
@@ -119,9 +121,9 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	return state, m.BoltMetaDB.CommitState(state)
 }
 
-// zeroRange durably overwrites length bytes at offset in the named file with zeros. It is used to
-// erase an incomplete write. That write may have been the segment's seal, and raft-wal would
-// mistake a partial seal for a complete seal.
+// zeroRange durably overwrites a range of bytes in the named file with zeros. It is used to erase
+// an incomplete write. That write may have been the segment's seal, and raft-wal would mistake a
+// partial seal for a complete seal.
 func zeroRange(name string, offset, length int) error {
 	file, err := os.OpenFile(name, os.O_WRONLY, 0)
 	if err != nil {
