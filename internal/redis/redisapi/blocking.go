@@ -21,9 +21,10 @@ const pollInterval = time.Second
 type wakeUp chan struct{}
 
 // blockingPop returns the handler for a command such as BLPOP, whose arguments are keys followed by
-// a timeout in seconds. Within MULTI, the command does not block. waitKeys selects the keys to wait
-// on. The pop function makes one attempt to take an element, and returns nil or nilArray if there
-// is none.
+// a timeout in seconds. Within MULTI, the command does not block.
+//
+// The waitKeys argument selects the keys to wait on. The pop function makes one attempt to take an
+// element, and returns nil or nilArray if there is none.
 func blockingPop(waitKeys keySpec, pop func(tx *txn, keys []string) (reply, error)) func(*session, *job, []string) reply {
 	return func(s *session, j *job, args []string) reply {
 		keys := args[:len(args)-1]
@@ -135,7 +136,7 @@ func (b *broker) wakeNext(list string) {
 	}
 }
 
-// isNext reports whether client is first in the queue of any of lists.
+// isNext reports whether the client is first in the wait queue of any of the given lists.
 func (b *broker) isNext(client wakeUp, lists []string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -50,8 +50,8 @@ func (e *entry) clock() (time.Time, bool) {
 	return time.UnixMilli(began + since), true
 }
 
-// clockOf returns the clock to store with a new value of the sorted set e, in the START+AGE format
-// described at the top of this file.
+// clockOf returns the clock to store with a new value of the sorted set e. The result has the
+// START+AGE format that is described at the top of this file.
 func (tx *txn) clockOf(e *entry) string {
 	age := e.age.Milliseconds()
 	return strconv.FormatInt(tx.now().UnixMilli()-age, 10) + "+" + strconv.FormatInt(age, 10)

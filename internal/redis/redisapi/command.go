@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// command describes a Redis command that reads or changes keys. The argument counts and args
-// exclude the command name.
+// command describes a Redis command that reads or changes keys. The command name does not count as
+// an argument, either in minArgs and maxArgs or in the args passed to run.
 type command struct {
 	effect           effect
 	minArgs, maxArgs int // maxArgs is -1 if there is no limit
@@ -166,8 +166,8 @@ func ttl(unit time.Duration) func(*txn, []string) (reply, error) {
 	}
 }
 
-// parseTTL parses text as a TTL in the given unit. If absolute is set, text is a Unix time, and
-// parseTTL returns the duration until then.
+// parseTTL parses a number of the given time unit as a TTL. If the absolute flag is set, the number
+// is a Unix time instead, and parseTTL returns the duration until that time.
 func parseTTL(text string, unit time.Duration, absolute bool) (time.Duration, error) {
 	n, err := parseInteger(text)
 	if err != nil {
@@ -176,7 +176,8 @@ func parseTTL(text string, unit time.Duration, absolute bool) (time.Duration, er
 	return toTTL(n, unit, absolute), nil
 }
 
-// toTTL is like parseTTL for a number. It saturates instead of overflowing.
+// toTTL is like parseTTL, but takes a number that has already been parsed. It saturates instead of
+// overflowing.
 func toTTL(n int64, unit time.Duration, absolute bool) time.Duration {
 	maxUnits := math.MaxInt64 / int64(unit)
 	d := time.Duration(max(-maxUnits, min(n, maxUnits))) * unit

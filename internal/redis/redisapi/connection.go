@@ -18,24 +18,26 @@ import (
 )
 
 const (
-	maxBatch      = 256      // concurrent commands per connection
-	maxKeptBuffer = 64 << 10 // largest reply buffer that is reused; longer output is sent in parts
+	maxBatch = 256 // concurrent commands per connection
+	// maxKeptBuffer is the size of the largest reply buffer that is reused. Output that exceeds
+	// this size is sent in parts.
+	maxKeptBuffer = 64 << 10
 )
 
 // connection serves one client. Commands that arrive together form a batch. The commands of a batch
 // run concurrently unless they name the same key, and their replies are sent in order.
 type connection struct {
 	server   *Server
-	conn     net.Conn // outbox, or a TLS connection on top of it
+	conn     net.Conn // the outbox field below, or a TLS connection that wraps it
 	outbox   *outbox
 	number   int64 // sequence number, used as the client ID
 	reader   *reader
 	out      []byte // replies to be written
 	received int    // number of commands read so far
 
-	// deadlineFor is the number of the command that the current read deadline is for, counting from
-	// 1. It is 0 if there is no deadline. A command can arrive in several reads, and fill uses
-	// deadlineFor to set the deadline only on the first of them.
+	// deadlineFor identifies the command to which the current read deadline applies. Commands are
+	// numbered from 1, and 0 means that there is no deadline. A command can arrive in several
+	// reads, and the fill method uses deadlineFor to set the deadline only on the first of them.
 	deadlineFor int
 
 	grants   delivery.Ledger
@@ -140,9 +142,9 @@ func (c *connection) readBatch() ([]*job, error) {
 	return batch, nil
 }
 
-// fill reads more input. The read has no deadline while an authenticated client is idle. A client
-// has Options.RequestTime to authenticate, and the same time to finish a command that it has
-// started to send.
+// fill reads more input from the client. While an authenticated client is idle, the read has no
+// deadline. Otherwise Options.RequestTime applies: a client has that long to authenticate, and that
+// long to finish a command that it has started to send.
 func (c *connection) fill() error {
 	timed := 0
 	switch {

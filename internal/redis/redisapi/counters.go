@@ -122,9 +122,10 @@ func (tx *txn) incrementsCounter() bool {
 // tx runs INCR on a counter without a TTL, and also acquires or renews a lock.
 //
 // A script that limits the number of owners looks the same: it increments a counter, and acquires
-// its lock if the count is small. To tell the two apart, finish runs the script again. This time
-// INCR returns a fencing token, which is a very large number. A script that limits its owners then
-// acquires no lock, and its counter is treated as an ordinary one.
+// its lock if the count is small. To tell the two apart, txn.finish runs the script again. This
+// time INCR returns a fencing token, which is a very large number. A script that limits its owners
+// concludes that the limit is exceeded, and acquires no lock. Its counter is then treated as an
+// ordinary counter.
 func (tx *txn) incrementsToken() bool {
 	return tx.incrementsCounter() &&
 		slices.ContainsFunc(tx.entries, func(e *entry) bool { return !e.counted && (e.change() == acquired || e.change() == renewed) })
@@ -141,13 +142,13 @@ const versionLockTTL = 30 * time.Second
 // the latest lock version or the version that corresponds to the current time, whichever is higher.
 const maxTokenLead = 1 << 16
 
-// newToken returns a fencing token for the counters that tx has incremented. The token is normally
-// a fresh lock version, which newToken obtains by briefly locking a unique key. Versions only
-// increase, so later tokens are higher even if the counter expires in between.
+// newToken returns a fencing token for the counters that tx has incremented. It first obtains a
+// fresh lock version by briefly locking a unique key. There are then two cases:
 //
-// A counter can already be ahead of that version, if clients have incremented it without acquiring
-// a lock. In that case the token is the counter's next value, and floorKey is the counter's key.
-// Otherwise floorKey is empty.
+//   - Normally the token is that version, and floorKey is empty. Versions only increase, so later
+//     tokens are higher even if the counter expires in between.
+//   - A counter is already ahead of that version, because clients have incremented it without
+//     acquiring a lock. The token is then the counter's next value, and floorKey is its key.
 func (tx *txn) newToken() (token uint64, floorKey string, err error) {
 	uid := tx.newUID()
 	grant, err := tx.server.trusted.Lock(tx.lockCtx, holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(versionKey(uid)), Exp: versionLockTTL})

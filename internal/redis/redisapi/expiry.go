@@ -26,9 +26,11 @@ const (
 	// persistOffset lets redisEvents tell PERSIST from a SET without a TTL. Both give the lock the
 	// implicit TTL, but only SET may send subscribers a "set" event. Commands such as PERSIST,
 	// which remove the TTL and keep the value, therefore add persistOffset to the implicit TTL.
-	persistOffset   = time.Millisecond
-	noTTLTolerance  = 2 * time.Millisecond // rounding error allowed when recognizing the implicit TTL
-	markedTolerance = time.Second          // measurement error allowed for a lock with the no-TTL mark
+	persistOffset  = time.Millisecond
+	noTTLTolerance = 2 * time.Millisecond // rounding error allowed when recognizing the implicit TTL
+	// markedTolerance is the error that hasNoTTL allows in the lifetime of a lock that has the
+	// no-TTL mark.
+	markedTolerance = time.Second
 
 	// noTTLSuffix is appended to a Base64-encoded note to mark a key that has no TTL. It does not
 	// alter the value, because servers of all versions ignore line breaks when they decode Base64.
@@ -74,7 +76,8 @@ func (tx *txn) removeTTL(e *entry) error {
 // in the txn, such as EXPIRE, may still give e a TTL.
 func (e *entry) awaitsTTL() bool { return e.noTTL && e.exp != 0 }
 
-// hasNoTTL reports whether e, which has just been read from the store, was set without a TTL.
+// hasNoTTL reports whether the key of e was set without a TTL. The entry must have just been read
+// from the store.
 func (tx *txn) hasNoTTL(e *entry) bool {
 	longer := e.left + e.age - tx.server.implicitTTL
 	if hasNoTTLMark(e.note) {

@@ -106,8 +106,8 @@ func authenticate(s *session, _ *job, args []string) reply {
 }
 
 // logIn authenticates the session with an access token. It returns nil on success, and an error
-// reply otherwise. name must be the token's name, the empty string, or "default". Client libraries
-// send "default" if no user is configured.
+// reply otherwise. The user name must be the token's name, the empty string, or "default". Client
+// libraries send "default" if no user is configured.
 func (s *session) logIn(name, token string) reply {
 	if s.server.options.Keyring == nil {
 		return nil

@@ -20,12 +20,12 @@ func NewTracker() *arrival.Tracker {
 //
 // A command that acquires a lock must not overtake an earlier command that may change a held lock.
 // It therefore waits until the earlier command has queued for the latches of its keys; see
-// order.go. input tracks which of this connection's commands have not queued yet.
+// order.go. An input tracks which of this connection's commands have not queued yet.
 //
-// There is one exception. In a pipeline, a command can be stuck behind an earlier command that is
-// waiting for the store. Other connections do not wait for the stuck command. If they did, one
-// client's pipeline would add the time of its commits to the latency of all other clients. If the
-// client has closed the connection, however, they do wait for its stuck commands.
+// In a pipeline, a command can be stuck behind an earlier command that is waiting for the store.
+// Other connections wait for such a stuck command only if its client has closed the connection. If
+// they always waited, one client's pipeline would add the time of its commits to the latency of all
+// other clients.
 type input struct {
 	conn     net.Conn      // nil in some tests
 	arrivals *arrival.Conn // nil if the connection is not tracked
@@ -37,9 +37,9 @@ type input struct {
 	// connection.
 	unqueued atomic.Int32
 
-	// starting detects when this connection has nothing to do but wait for its running jobs. It
-	// counts the jobs that have started but have not yet queued for their latches. whileBusy
-	// subtracts one more for as long as it waits.
+	// The starting counter detects when this connection has nothing to do but wait for its running
+	// jobs. It counts the jobs that have started but have not yet queued for their latches. While
+	// the whileBusy method is waiting, the count is lowered by one.
 	//
 	// A negative count therefore means that whileBusy is waiting and that all started jobs have
 	// queued. The connection is then marked as busy, and other connections stop waiting for its
@@ -47,9 +47,9 @@ type input struct {
 	starting atomic.Int32
 }
 
-// expect must be called before batch runs. It counts the jobs of batch that other connections have
-// to wait for; see the field unqueued. moreInput reports whether the server has already read input
-// beyond the batch.
+// expect counts the jobs in a batch that other connections have to wait for, and stores the count
+// in i.unqueued. It must be called before the batch runs. The moreInput argument says whether the
+// server has already read input beyond the batch.
 func (i *input) expect(batch []*job, moreInput bool) {
 	var unqueued int32
 	if moreInput {
@@ -93,10 +93,11 @@ func (i *input) started() {
 	}
 }
 
-// whileBusy calls wait, which must block until all started jobs have finished. Meanwhile, it marks
-// the connection as busy, so that other connections do not wait for its remaining commands; see
-// [input]. The mark is set as soon as all started jobs have queued for their latches, and is
-// cleared when wait returns.
+// whileBusy calls the wait function, which must block until all started jobs have finished.
+//
+// Once all started jobs have queued for their latches, the connection is marked as busy until that
+// function returns. Other connections do not wait for the remaining commands of a busy connection;
+// see [input].
 func (i *input) whileBusy(wait func()) {
 	i.started()
 	wait()

@@ -39,9 +39,11 @@ const valueOnlyTTL = time.Millisecond
 // keyspaceEvents lists the Redis events that can occur for a lock.
 var keyspaceEvents = []string{"set", "expire", "del", "expired"}
 
-// redisEvents translates a lock event to Redis keyspace events. implicitTTL is the TTL given to
-// locks that are set without one. A lock that only loses its TTL produces no event, and a lock
-// whose value and TTL change together produces only "expire".
+// redisEvents translates a lock event to Redis keyspace events. The implicitTTL argument is the TTL
+// that a lock gets when its key is set without a TTL.
+//
+// Removing the TTL of a lock, as PERSIST does, produces no event. Changing the value and the TTL
+// together produces only "expire".
 func redisEvents(e *holdfast.Event, implicitTTL time.Duration) []string {
 	switch {
 	case (e.Type == holdfast.EventGranted || e.Type == holdfast.EventExtended) && e.Exp == implicitTTL, e.Type == holdfast.EventExtended && e.Exp == valueOnlyTTL:
@@ -89,11 +91,13 @@ func keyeventChannel(database int, event string) string {
 	return keyeventPrefix + strconv.Itoa(database) + "__:" + event
 }
 
-// locks determines which locks s receives notifications for.
+// locks determines which locks the subscription s receives notifications for. There are three
+// cases:
 //
-// If s covers a single Redis key, names contains that key's lock name in each database that s
-// matches. An example is the pattern __keyspace@*__:job. If s covers more than one key, names is
-// nil. canMatch is false if no notification can ever match s.
+//   - The subscription covers a single Redis key, as the pattern __keyspace@*__:job does. The names
+//     result contains the lock name of that key in each matching database.
+//   - The subscription covers more than one key. The names result is nil.
+//   - No notification can ever match the subscription. Only in this case is canMatch false.
 func (s subscription) locks() (names []string, canMatch bool) {
 	begin, key, complete := strings.Cut(s.name, ":")
 	if s.pattern && !complete {
@@ -114,11 +118,11 @@ func (s subscription) locks() (names []string, canMatch bool) {
 	return names, canMatch
 }
 
-// mayFollowKeys checks whether caller may make a subscription to keyspace notifications. It returns
-// an error in two cases:
+// mayFollowKeys checks whether the caller may make a subscription to keyspace notifications. It
+// returns an error in two cases:
 //
 //   - No notification can ever match the subscription.
-//   - The subscription is for a single key, and caller is not permitted to lock that key.
+//   - The subscription is for a single key, and the caller is not permitted to lock that key.
 func mayFollowKeys(caller *auth.Caller, to subscription) error {
 	locks, canMatch := to.locks()
 	if !canMatch {
@@ -183,8 +187,8 @@ func (k *keyspace) end() {
 	}
 }
 
-// follow publishes the service's events as notifications until ctx is done. It closes established
-// once the first watch has started.
+// follow publishes the service's events as notifications until ctx is done. Once the first watch
+// has started, it closes the given channel.
 func (k *keyspace) follow(ctx context.Context, established chan struct{}) {
 	last, first := uint64(0), true
 	for {
@@ -216,7 +220,8 @@ func (k *keyspace) follow(ctx context.Context, established chan struct{}) {
 	}
 }
 
-// notify publishes event for the lock called name, on its keyspace and keyevent channels.
+// notify publishes a Redis event for the lock with the given name, on both the keyspace and the
+// keyevent channel.
 func (k *keyspace) notify(name, event string) {
 	database, key, ok := redisKey(name)
 	if !ok {

@@ -98,10 +98,11 @@ func (tx *txn) listed(prefix string) ([]listedLock, error) {
 // plainNames is the set of lock names that are not encoded; see keyMark.
 var plainNames = storeapi.Scope{{Prefix: keyMark, Allowed: false}, {Prefix: "", Allowed: true}}
 
-// appendListed appends to locks the held locks whose names start with namePrefix. prefix is the
-// corresponding prefix of the Redis keys, and is used only in an error message.
+// appendListed lists the held locks whose names start with namePrefix, and appends them to the
+// given slice. The prefix argument is the corresponding prefix of the Redis keys. It is used only
+// in an error message.
 //
-// Encoded lock names, which start with keyMark, are included only if namePrefix starts with keyMark
+// Encoded lock names start with keyMark. They are included only if namePrefix starts with keyMark
 // too. Without that rule, a listing of database 0 would also read the keys of all other databases.
 func (tx *txn) appendListed(locks []listedLock, namePrefix, prefix string) ([]listedLock, error) {
 	var scope storeapi.Scope
@@ -144,7 +145,9 @@ func literalPrefix(pattern string) string {
 // matches any byte, [a-c] and [^a-c] match a byte in or outside a set, and \ escapes the next
 // character.
 func matches(pattern, key string) bool {
-	star, taken := -1, 0 // index of the last * in pattern, and the end of its match in key
+	// star is the index of the most recent * in the pattern. The part of the key that this *
+	// matches ends at the index taken.
+	star, taken := -1, 0
 	p, k := 0, 0
 	for k < len(key) {
 		if p < len(pattern) && pattern[p] == '*' {
@@ -181,8 +184,8 @@ func matchesByte(pattern string, c byte) (size int, is bool) {
 	return 1, pattern[0] == c
 }
 
-// matchesSet is matchesByte for a pattern that starts with a set. An unterminated set extends to
-// the end of the pattern.
+// matchesSet is like matchesByte, for a pattern that starts with a set such as [a-c]. An
+// unterminated set extends to the end of the pattern.
 func matchesSet(pattern string, c byte) (size int, is bool) {
 	i := 1
 	excluded := strings.HasPrefix(pattern[i:], "^")

@@ -55,7 +55,8 @@ func lock(s *session, j *job, args []string) reply {
 	return nil
 }
 
-// lockRequest parses the arguments of LOCK. keys are the lock names of its Redis keys.
+// lockRequest parses the arguments of LOCK. The keys argument holds the command's Redis keys,
+// already converted to lock names.
 func (s *session) lockRequest(args, keys []string) (holdfast.LockRequest, error) {
 	value := args[0]
 	if len(value) < minOwner {
@@ -80,9 +81,9 @@ func (s *session) lockRequest(args, keys []string) (holdfast.LockRequest, error)
 	return holdfast.LockRequest{UID: owner, Keys: holdfast.Keys(keys...), Exp: exp, Wait: wait, Note: noteOf(value)}.Normal()
 }
 
-// lockInQueue acquires the keys of req. It returns without them if req.Wait passes, the client
-// disconnects, or the server shuts down. After it has returned, the request may stay in the queue
-// for up to keepPosition, so that a retry keeps its place.
+// lockInQueue acquires the keys of req, waiting in the queue if necessary. It stops waiting if
+// req.Wait passes, the client disconnects, or the server shuts down. The request itself may stay in
+// the queue for up to keepPosition longer, so that a retry keeps its place.
 func (a *access) lockInQueue(req holdfast.LockRequest) (holdfast.Grant, error) {
 	s := a.server
 	if req.Wait == 0 {

@@ -20,14 +20,14 @@ func (s *session) failTransaction() {
 	}
 }
 
-// sameAs reports whether e and other found the lock in the same state when they were read.
+// sameAs reports whether two entries found their lock in the same state when they were read.
 func (e *entry) sameAs(other *entry) bool {
 	return e.uid == other.uid && e.version == other.version && e.before == other.before
 }
 
-// hasRead reports whether tx found the locks unchanged since an earlier attempt. previousReads
-// holds the entries that the earlier attempt read. The result is true if tx has read each of those
-// locks too, and found the same owner, version and value. It is false if previousReads is empty.
+// hasRead reports whether tx has read the same lock states as an earlier attempt, whose entries are
+// in previousReads. For each of those entries, tx must have read the lock and found the same owner,
+// version and value. If previousReads is empty, the result is false.
 func (tx *txn) hasRead(previousReads []*entry) bool {
 	return len(previousReads) > 0 && !slices.ContainsFunc(previousReads, func(previous *entry) bool {
 		e := tx.cached(previous.key)

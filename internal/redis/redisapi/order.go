@@ -38,20 +38,22 @@ import (
 const latchTimeout = 3 * time.Second
 
 // effect classifies what a command can do to locks. The zero value is invalid, so that each command
-// has to declare its effect. If the default were reads, a forgotten declaration would let a writing
-// command skip the latches and run in read-only scripts.
+// has to declare its effect. Suppose that the default were read-only. A writing command without a
+// declaration would then skip the latches, and would be allowed in read-only scripts.
 type effect int
 
 const (
-	reads        effect = iota + 1
-	acquires            // can acquire free locks, but cannot change a held lock
-	changes             // can change a held lock, or publishes messages
-	acquiresIfNX        // like acquires if the command has the NX option, and like changes otherwise
+	reads    effect = iota + 1
+	acquires        // can acquire free locks, but cannot change a held lock
+	changes         // can change a held lock, or publishes messages
+	// A command with the effect acquiresIfNX has one of the two effects above, depending on whether
+	// it is given the NX option; see effect.with.
+	acquiresIfNX
 )
 
-// with returns the effect of a command that is called with args. For acquiresIfNX, the result is
-// acquires if args contain the NX option, and changes if they do not. Any other effect is returned
-// unchanged.
+// with returns the effect that a command has when it is called with args. It resolves acquiresIfNX
+// to the constant acquires if args contain the NX option, and to the constant changes if they do
+// not. Any other effect is returned as it is.
 func (e effect) with(args []string) effect {
 	if e != acquiresIfNX {
 		return e
@@ -70,10 +72,10 @@ type order struct {
 	// top of this file). Rule 3 determines their order.
 	yielding latch.Manager
 
-	// begun lets a command find out whether its locks may have changed while it waited in yield. It
-	// holds a counter for each key, selected by hash. A command that can change a held lock
-	// increments the counters of its keys once it has their latches. yield compares the counters
-	// before and after its wait.
+	// The begun array lets a command find out whether its locks may have changed while it waited in
+	// ticket.yield. Each key is hashed to one of the counters. A command that can change a held
+	// lock increments the counters of its keys once it has their latches. The yield method compares
+	// the counters before and after its wait.
 	begun [1 << 10]atomic.Uint32
 }
 
@@ -89,8 +91,9 @@ type ticket struct {
 	rank    *latch.Guard // position in order.yielding; nil unless yield had to wait
 }
 
-// begin waits for the earlier commands that use any of the same keys as j. st is the step that j
-// runs, and lists those keys. The caller must call end on the returned ticket.
+// begin waits for the earlier commands that use any of the same keys as the job j. The keys are
+// taken from st, the step that the job runs. The caller must call the end method of the returned
+// ticket.
 func (o *order) begin(ctx context.Context, from *input, j *job, st step) ticket {
 	t := ticket{order: o, from: from, values: st.values, changes: st.effect == changes}
 	if len(st.keys) == 0 || st.effect == reads {
@@ -124,8 +127,8 @@ func (t *ticket) count() {
 	}
 }
 
-// activity returns the sum of the order.begun counters of the command's keys. The sum changes
-// whenever a command that can change a held lock starts on one of those keys.
+// activity returns the sum of the counters in order.begun that belong to this command's keys. The
+// sum changes whenever a command that can change a held lock starts on one of those keys.
 func (t *ticket) activity() (sum uint32) {
 	for _, name := range t.names {
 		sum += t.order.counter(name).Load()
@@ -154,9 +157,10 @@ func (t *ticket) await(ctx context.Context) {
 }
 
 // yield lets commands that reached the server earlier run before this one; see rules 2 and 3 at the
-// top of this file. ttl is the TTL that the command is about to set, or zero if it sets none. yield
-// reports whether other commands may have changed the command's locks while it waited. A command
-// yields only once; later calls return false immediately.
+// top of this file. It reports whether other commands may have changed this command's locks during
+// the wait. A command yields only once; later calls return false immediately.
+//
+// The ttl argument is the TTL that the command is about to set, or zero if it sets none.
 func (t *ticket) yield(ctx context.Context, ttl time.Duration) bool {
 	if t.names == nil || t.yielded {
 		return false
@@ -217,8 +221,8 @@ func (t *ticket) end() {
 // checks ownership. Such a script changes nothing, and reads a lock whose value equals one of the
 // script's arguments.
 //
-// ttl is the shortest TTL that tx sets. It is zero if tx also releases a lock, or changes a lock
-// without setting a TTL.
+// The ttl result is the shortest TTL among the locks that tx changes. A lock counts as having a TTL
+// of zero if tx releases it, or changes it without setting a TTL.
 func (tx *txn) reliesOnLock(arguments []string) (ttl time.Duration, relies bool) {
 	changed, confirmed := false, false
 	for _, e := range tx.entries {

@@ -13,9 +13,11 @@ import (
 )
 
 const (
-	maxUnread    = 64 << 20         // bytes of replies queued for one client
-	maxUnreadAll = 256 << 20        // bytes of replies queued for all clients
-	writeTimeout = 40 * time.Second // how long a client with queued replies may go without reading or sending
+	maxUnread    = 64 << 20  // bytes of replies queued for one client
+	maxUnreadAll = 256 << 20 // bytes of replies queued for all clients
+	// writeTimeout applies to a client that has queued replies. If the client neither reads nor
+	// sends anything for this long, its connection is closed.
+	writeTimeout = 40 * time.Second
 )
 
 // outbox wraps a client's socket, below TLS, so that a client that does not read cannot block the
@@ -37,11 +39,11 @@ type outbox struct {
 	written uint64      // total bytes passed to Write
 	direct  atomic.Bool // a Write call is writing directly to the socket, bypassing the queue
 
-	// queueing is set while flush is running. During that time, only flush may set the failure
-	// field.
+	// The queueing flag is set while the flush goroutine is running. During that time, only that
+	// goroutine may set the failure field.
 	queueing atomic.Bool
 
-	received atomic.Bool // the client has sent data since push last checked
+	received atomic.Bool // the client has sent data since outbox.push last checked
 
 	mu      sync.Mutex
 	changed sync.Cond // signaled when the queue shrinks or the connection fails
@@ -58,8 +60,8 @@ func newOutbox(conn net.Conn, unread *atomic.Int64) *outbox {
 
 func (o *outbox) NetConn() net.Conn { return o.Conn }
 
-// Read reads from the socket, and records the activity so that push does not time out a client that
-// is still sending.
+// Read reads from the socket. It also records that data has arrived, so that outbox.push does not
+// time out a client that is still sending.
 func (o *outbox) Read(p []byte) (int, error) {
 	if o.paused {
 		return 0, os.ErrDeadlineExceeded
@@ -72,7 +74,7 @@ func (o *outbox) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write sends p, and queues whatever remains if it is interrupted by unblock. Once a write has
+// Write sends p. If outbox.unblock interrupts the write, the rest of p is queued. Once a write has
 // failed, all later writes fail.
 func (o *outbox) Write(p []byte) (int, error) {
 	o.written += uint64(len(p))
@@ -108,8 +110,8 @@ func (o *outbox) unblock() {
 
 const pieceSize = 64 << 10 // queued replies are coalesced into writes of up to this size
 
-// enqueue appends a copy of p to the queue, waiting for room if necessary, and starts flush if it
-// is not running.
+// enqueue appends a copy of p to the queue, waiting for room if necessary. It starts the flush
+// goroutine if that is not running yet.
 func (o *outbox) enqueue(p []byte) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -152,7 +154,7 @@ func (o *outbox) flush() {
 	o.unread.Add(-int64(o.queued))
 	o.queue, o.queued = nil, 0
 	if errors.Is(o.failure, os.ErrDeadlineExceeded) {
-		o.Conn.Close() // also interrupts the reader
+		o.Conn.Close() // also interrupts the goroutine that reads commands
 	}
 	o.Conn.SetWriteDeadline(time.Time{})
 	o.queueing.Store(false)

@@ -21,7 +21,7 @@ type reader struct {
 	from     io.Reader
 	maxBytes int // maximum size of a command
 	buf      []byte
-	rest     []byte // the part of buf that next has not returned yet
+	rest     []byte // the part of buf that reader.next has not returned yet
 	args     [][]byte
 }
 

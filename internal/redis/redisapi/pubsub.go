@@ -22,9 +22,9 @@ const (
 
 type message struct {
 	channel, text string
-	// lock is set only in keyspace notifications, and names the lock that has changed. A subscriber
-	// receives the notification only if it is permitted to acquire that lock. If lock is empty,
-	// every subscriber of the channel may receive the message.
+	// The lock field is set only in keyspace notifications, and names the lock that has changed. A
+	// subscriber receives the notification only if it is permitted to acquire that lock. If the
+	// field is empty, every subscriber of the channel may receive the message.
 	lock string
 }
 
@@ -55,8 +55,8 @@ type subscription struct {
 	pattern bool
 }
 
-// table returns the map of pattern subscribers if pattern is set, and of channel subscribers
-// otherwise. The caller must hold b.mu.
+// table returns one of the two maps of subscribers: b.patterns if its argument is true, and
+// b.channels otherwise. The caller must hold b.mu.
 func (b *broker) table(pattern bool) map[string]map[*subscriber]bool {
 	if pattern {
 		return b.patterns
@@ -109,7 +109,8 @@ func (b *broker) deliver(m message) {
 	b.eachSubscriber(m.channel, func(r *subscriber, pattern string) { r.receive(m, pattern) })
 }
 
-// eachSubscriber calls do for each subscription that matches channel. pattern is empty for a
+// eachSubscriber calls the given function for each subscription that matches the channel. The
+// function receives the subscriber and the matching pattern. The pattern is empty for a
 // subscription to the channel itself. The caller must hold b.mu.
 func (b *broker) eachSubscriber(channel string, do func(r *subscriber, pattern string)) {
 	for r := range b.channels[channel] {

@@ -69,7 +69,9 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 	}
 	one := step{keys: s.names(keys), effect: changes, values: rest}
 	switch {
-	case read == nil: // not cached yet, but an earlier command in the same MULTI may load the script
+	// The script is not cached yet. Look it up again when the step runs, because an earlier command
+	// in the same MULTI may load it.
+	case read == nil:
 		one.run = func(tx *txn) (reply, error) {
 			loaded, err := s.scriptStep(command, args)
 			if err != nil {

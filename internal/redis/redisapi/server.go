@@ -75,9 +75,10 @@ type Options struct {
 	// serially instead of in separate goroutines.
 	NonBlocking bool
 
-	// Enter is called for each new connection. To admit the connection, it returns a leave
-	// function, which is called when the connection ends. To reject the connection, it returns the
-	// reason in tooMany. If Enter is nil, all connections are admitted.
+	// Enter is called for each new connection, and decides whether to admit it. To admit the
+	// connection, Enter returns a function that the server calls when the connection ends. To
+	// reject the connection, it returns the reason in the tooMany result. If Enter is nil, all
+	// connections are admitted.
 	Enter func(address string) (leave func(), tooMany string)
 
 	// Outage returns how long the service has been unavailable, or 0 if it is available. If Outage

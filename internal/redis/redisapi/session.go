@@ -75,8 +75,8 @@ func (s *session) identify(caller *auth.Caller, name string) {
 // authenticated reports whether the client may send commands about locks.
 func (s *session) authenticated() bool { return s.caller != nil || s.server.options.Keyring == nil }
 
-// job is a received command. If run is nil, reply is already set; otherwise run executes the
-// command.
+// job is a command that has been received. The function in its run field executes the command. If
+// that field is nil, the reply is already known and is stored in the reply field.
 type job struct {
 	name     string // in upper case
 	began    time.Time
@@ -87,7 +87,9 @@ type job struct {
 	granted  holdfast.UnlockRequest
 	silent   bool // the reply is suppressed; see replyMode
 	waits    bool // the command may block
-	barrier  bool // the job runs after all earlier commands, and before the next command is read
+	// A barrier job runs alone on its connection. It starts after all earlier commands have
+	// finished, and the next command is not read until it is done.
+	barrier bool
 
 	// needsLatch is set if the job can change a held lock. It is cleared once the job has queued
 	// for the latches of its keys. Until then, commands on other connections may have to wait for
@@ -110,7 +112,7 @@ func (s *session) prepare(args []string) *job {
 	return j
 }
 
-// dispatch sets j.reply or j.run for the command called name.
+// dispatch decides how to handle the command with the given name. It sets either j.reply or j.run.
 func (s *session) dispatch(j *job, name string, args []string) {
 	h, own := handlers[name]
 	switch {

@@ -56,8 +56,8 @@ func parseSetOptions(options []string) (s setOptions, err error) {
 	return s, nil
 }
 
-// parseTTLOption parses text, the argument of option, which is one of ttlOptions. command is used
-// in the error message.
+// parseTTLOption parses the value of a TTL option such as EX, and returns the TTL. The option must
+// be one of ttlOptions. The command argument is used only in an error message.
 func parseTTLOption(command, option, text string) (time.Duration, error) {
 	unit, absolute := time.Second, strings.HasSuffix(option, "AT")
 	if option[0] == 'P' {
@@ -133,8 +133,8 @@ func set(tx *txn, args []string) (reply, error) {
 	return ok, err
 }
 
-// heldByAnother reports whether setting e to value would overwrite another client's lock. Two cases
-// do not count as overwriting:
+// heldByAnother reports whether setting e to the given value would overwrite another client's lock.
+// Two cases do not count as overwriting:
 //
 //   - The value stays the same. That is how an owner renews its lock.
 //   - The txn has already read the value, so it has had the chance to check the owner.
@@ -193,8 +193,8 @@ func setAll(command string, ifAbsent bool) func(*txn, []string) (reply, error) {
 }
 
 // getSet implements GETSET key value. Unlike a plain SET, it is allowed to overwrite another
-// client's value. Some programs use it to take over a lock after the lock's value has shown it to
-// be stale.
+// client's value. Some programs read a lock's value, conclude from it that the lock is stale, and
+// then use GETSET to take the lock over.
 func getSet(tx *txn, args []string) (reply, error) { return set(tx, []string{args[0], args[1], "GET"}) }
 
 func getDel(tx *txn, args []string) (reply, error) {

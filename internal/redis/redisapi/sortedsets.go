@@ -41,8 +41,8 @@ func readAddOptions(args []string) (o options, pairs []string, err error) {
 	return o, pairs, err
 }
 
-// mayAdd reports whether the ZADD flags in o allow a member to be given score. existing is the
-// member's current state, or nil if it is not in the set.
+// mayAdd reports whether the ZADD flags in o allow a member to be given the new score. The existing
+// argument is the member's current state, or nil if the member is not in the set.
 func mayAdd(o options, existing *member, score float64) bool {
 	if existing == nil {
 		return !o["XX"]
@@ -189,8 +189,8 @@ type rangeOptions struct {
 	offset, count                      int // set if limited is true
 }
 
-// read parses words into o. It accepts BYSCORE and REV only for ZRANGE itself. Variants such as
-// ZREVRANGE express these options in the command name instead.
+// read parses the options of a range command into o. It accepts BYSCORE and REV only for ZRANGE
+// itself. Variants such as ZREVRANGE express these options in the command name instead.
 func (o *rangeOptions) read(words []string) error {
 	unnamed := *o == rangeOptions{}
 	for ; len(words) > 0; words = words[1:] {
@@ -221,8 +221,12 @@ func (o *rangeOptions) read(words []string) error {
 	return nil
 }
 
-// getRangeOf returns the implementation of ZRANGE key start stop [BYSCORE] [REV] [LIMIT offset
-// count] [WITHSCORES], or of a variant. implied holds the options that the variant's name implies.
+// getRangeOf returns the implementation of ZRANGE or one of its variants. The syntax is
+//
+//	ZRANGE key start stop [BYSCORE] [REV] [LIMIT offset count] [WITHSCORES]
+//
+// The name of a variant implies some options, as ZREVRANGE implies REV. The argument holds those
+// options.
 func getRangeOf(implied rangeOptions) func(*txn, []string) (reply, error) {
 	return func(tx *txn, args []string) (reply, error) {
 		o := implied

@@ -43,8 +43,8 @@ var jobQueues = regexp.MustCompile(`^set (.*:)?queues |^set _kombu\.binding\.|^z
 
 const errWrongType = errorReply("WRONGTYPE Operation against a key holding the wrong kind of value")
 
-// member is one element of a structure. value is the value of a hash field or the score in a sorted
-// set, and is empty for sets and lists.
+// member is one element of a structure. In a hash, its value is the value of the field. In a sorted
+// set, its value is the score. In sets and lists, its value is empty.
 type member struct{ name, value string }
 
 // valueType returns the type of value, as reported by the TYPE command.
@@ -63,8 +63,9 @@ func valueType(value string) string {
 
 func isStructure(value string) bool { return valueType(value) != plainText }
 
-// members returns the entry for key and the members of its structure, which must be of type kind.
-// There are no members if the key does not exist or was locked over HTTP.
+// members returns the entry for a key, and the members of the structure that the key stores. The
+// structure must be of the given kind. There are no members if the key does not exist or was locked
+// over HTTP.
 func (tx *txn) members(key, kind string) (*entry, []member, error) {
 	e, err := tx.load(key)
 	if err != nil || !e.exists || e.held && !takenByRedisClient(e.uid) {
@@ -141,8 +142,9 @@ func (tx *txn) setMembers(e *entry, kind string, members []member) error {
 	return nil
 }
 
-// changeMembers applies change to the members of the structure at key. change returns the new
-// members and the reply. If the reply is an errorReply, the structure is left unchanged.
+// changeMembers modifies the structure that is stored at the given key. The change function
+// receives the current members, and returns the new members and the reply. If the reply is an
+// errorReply, the structure is left unchanged.
 func (tx *txn) changeMembers(key, kind string, change func(all []member) ([]member, reply)) (reply, error) {
 	e, all, err := tx.members(key, kind)
 	if err != nil {
@@ -176,7 +178,8 @@ func put(members []member, name, value string) []member {
 	return append(members, member{name, value})
 }
 
-// removeIf removes the members for which remove returns true, and returns how many it removed.
+// removeIf removes the members for which the given function returns true. It replies with the
+// number of members removed.
 func (tx *txn) removeIf(key, kind string, remove func(member) bool) (reply, error) {
 	return tx.changeMembers(key, kind, func(all []member) ([]member, reply) {
 		rest := slices.DeleteFunc(all, remove)
@@ -185,15 +188,15 @@ func (tx *txn) removeIf(key, kind string, remove func(member) bool) (reply, erro
 }
 
 // removeMembers returns the implementation of a command such as HDEL, which removes the named
-// members from a structure of type kind.
+// members from a structure of the given kind.
 func removeMembers(kind string) func(*txn, []string) (reply, error) {
 	return func(tx *txn, args []string) (reply, error) {
 		return tx.removeIf(args[0], kind, func(m member) bool { return slices.Contains(args[1:], m.name) })
 	}
 }
 
-// readCommand returns the implementation of a read-only command for structures of type kind.
-// makeReply computes the reply from the members and from the arguments after the key.
+// readCommand returns the implementation of a read-only command for structures of the given kind.
+// The makeReply function computes the reply from the members and from the arguments after the key.
 func readCommand(kind string, makeReply func(all []member, args []string) reply) func(*txn, []string) (reply, error) {
 	return func(tx *txn, args []string) (reply, error) {
 		_, all, err := tx.members(args[0], kind)

@@ -35,10 +35,10 @@ type subscriber struct {
 	callers       map[subscription]*auth.Caller
 	stopAuthWatch func() // unregisters checkPermissions
 
-	// writing is held while data is written to the connection. SUBSCRIBE holds it until its reply
-	// has been written, so that no message from the channel precedes the reply.
+	// The writing mutex is held while data is written to the connection. SUBSCRIBE holds it until
+	// its reply has been written, so that no message from the channel precedes the reply.
 	writing sync.Mutex
-	paused  bool // whether pause has locked the writing mutex
+	paused  bool // whether subscriber.pause has locked the writing mutex
 }
 
 func newSubscriber(b *broker, keyring *auth.Keyring, conn net.Conn, protocol int) *subscriber {
@@ -63,8 +63,8 @@ func newSubscriber(b *broker, keyring *auth.Keyring, conn net.Conn, protocol int
 	return s
 }
 
-// receive queues m for the client, or disconnects the client if its queue is full. pattern is the
-// pattern that matched, or empty for a subscription to the channel itself.
+// receive queues m for the client, or disconnects the client if its queue is full. The pattern
+// argument is the pattern that matched m. It is empty for a subscription to the channel itself.
 func (s *subscriber) receive(m message, pattern string) {
 	caller := s.callers[subscription{cmp.Or(pattern, m.channel), pattern != ""}]
 	if (m.lock != "" || pattern != "") && mayUse(caller, auth.Lock, cmp.Or(m.lock, m.channel)) != nil {
@@ -112,8 +112,8 @@ func (s *subscriber) count() int {
 	return len(s.callers)
 }
 
-// pause suspends the delivery of messages until resume, so that replies can be written. s may be
-// nil.
+// pause suspends the delivery of messages, so that replies can be written. Delivery continues when
+// s.resume is called. The receiver may be nil.
 func (s *subscriber) pause() {
 	if s != nil && !s.paused {
 		s.writing.Lock()
@@ -220,8 +220,8 @@ func (s *session) subscribe(to subscription) error {
 	r.broker.mu.Lock()
 	defer r.broker.mu.Unlock()
 	// Check the permission while holding broker.mu, because the auth file may be reloaded right
-	// after the check. checkPermissions then has to wait for the mutex, and so is certain to see
-	// the new subscription.
+	// after the check. The reload calls checkPermissions, which needs the same mutex. It therefore
+	// runs after the subscription has been added, and checks that subscription too.
 	err := s.maySubscribe(to)
 	if followsKeys && (err != nil || r.broker.table(to.pattern)[to.name][r]) {
 		r.broker.keyspace.end() // undo keyspace.begin above, because no subscription is added
@@ -242,9 +242,9 @@ func (s *session) maySubscribe(to subscription) error {
 	return mayReceive(s.caller, to)
 }
 
-// mayReceive returns an error if caller may not receive the messages of a subscription. A channel
-// requires the lock permission for the channel's name. A pattern requires that permission for all
-// names that start with the pattern's literal prefix.
+// mayReceive returns an error if the caller may not receive the messages of a subscription. For a
+// channel, the caller needs permission to lock the key with the channel's name. For a pattern, it
+// needs that permission for all keys that start with the pattern's literal prefix.
 func mayReceive(caller *auth.Caller, to subscription) error {
 	switch {
 	case strings.HasPrefix(to.name, "__key") && to.followsKeys():

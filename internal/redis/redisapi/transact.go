@@ -28,7 +28,9 @@ func (tx *txn) transact(toCompare, toAcquire, toChange []*entry) error {
 		t.Floor = tx.token
 	}
 	for _, e := range toCompare {
-		if !e.held || e.uid != "" { // a key that is only reserved for a queued request has no holder to compare
+		// Skip a key that is only reserved for a queued request, because it has no holder to
+		// compare.
+		if !e.held || e.uid != "" {
 			t.Changes = append(t.Changes, storeapi.Update{UID: e.uid, Token: holdfast.Token{Key: e.key, Version: e.version}, Note: e.note})
 		}
 	}

@@ -58,7 +58,8 @@ func (a *access) read(key string) (holdfast.Lock, error) {
 }
 
 // txn is an optimistic transaction in which one command, script or MULTI block runs. It caches the
-// locks that are read and buffers all changes, which commit then applies atomically.
+// locks that are read, and buffers all changes. Its commit method then applies the changes
+// atomically.
 type txn struct {
 	*access
 	database int
@@ -74,7 +75,9 @@ type txn struct {
 
 	readOnly bool // set while a read-only script runs
 
-	granted holdfast.UnlockRequest // the unlock request that would release the locks that tx has acquired
+	// The granted field describes the locks that the txn has acquired, in the form of a request
+	// that would release them.
+	granted holdfast.UnlockRequest
 
 	messages []message // published after the commit
 }
@@ -83,19 +86,23 @@ type txn struct {
 type attempt struct {
 	snapshot map[string]holdfast.Lock // the states of several keys, read atomically
 
-	// token is the fencing token that INCR returns in this txn instead of the counter's next value;
-	// see newToken. It is zero if the txn does not use a counter as a fencing token.
+	// The token field is used if the txn treats a counter as a fencing token, and is zero
+	// otherwise. INCR then returns this token instead of the counter's next value; see newToken.
 	token uint64
 
-	// floorKey is usually empty. It is set if a counter was already ahead of the service's lock
-	// versions. token is then taken from the counter, and floorKey is the counter's key. The commit
-	// must raise the service's version counter to token, or later tokens would be lower.
+	// floorKey is the key of a counter that was already ahead of the service's lock versions. It is
+	// empty if there is no such counter, which is the usual case.
+	//
+	// If floorKey is set, the fencing token was taken from that counter. The commit must then raise
+	// the service's version counter to the token, or later tokens would be lower.
 	floorKey string
 
-	// tokenBlockedReads remembers that the script's counter is probably not a fencing token; see
-	// incrementsToken. In an earlier attempt, INCR returned a fencing token, and the script then
-	// acquired no lock. tokenBlockedReads holds the entries that the earlier attempt read. Later
-	// attempts let INCR count normally, provided that they find those locks unchanged.
+	// tokenBlockedReads is set when the script's counter has turned out not to act as a fencing
+	// token; see incrementsToken. That happens if an attempt lets INCR return a fencing token, and
+	// the script then acquires no lock.
+	//
+	// The field holds the entries read by that attempt. As long as later attempts find those
+	// locks unchanged, they let INCR count normally.
 	tokenBlockedReads []*entry
 
 	// rejected contains the keys that earlier attempts could not acquire. The value gives the
@@ -193,13 +200,13 @@ func (tx *txn) readSnapshot(keys []string) error {
 	return nil
 }
 
-// isTorn reports whether tx may have seen an inconsistent view of its keys. err is the error of its
-// commands.
+// isTorn reports whether tx may have seen an inconsistent view of its keys. The err argument is the
+// error that the commands of tx returned.
 //
-// Keys that are read one by one can change between the reads. The commit normally detects that,
-// because it checks every read again. But there is no commit if tx changes nothing, or if its
-// commands have failed with an error reply. In those cases nothing validates the separate reads,
-// and isTorn returns true.
+// Keys that are read one by one can change between the reads. A commit detects such a change,
+// because it checks every read again. isTorn therefore returns true only if keys were read
+// separately and there will be no commit. There is no commit if tx changes nothing, or if its
+// commands have failed with an error reply.
 func (tx *txn) isTorn(err error) bool {
 	if tx.separateReads == 0 || len(tx.entries) < 2 || len(tx.entries) > holdfast.MaxKeys {
 		return false
@@ -301,8 +308,9 @@ var (
 	errAgain   = errors.New("more is known now")  // the txn must run again with newer information; see [attempt]
 )
 
-// finish commits tx and publishes its messages. err is the error of its commands; if it is not nil,
-// nothing is committed. finish returns errChanged or errAgain if the commands must be run again.
+// finish completes tx after its commands have run. The err argument is the error that the commands
+// returned. If it is nil, finish commits tx and publishes its messages. If the commands must be run
+// again, finish returns errChanged or errAgain instead.
 func (tx *txn) finish(err error, ticket *ticket) error {
 	if tx.isTorn(err) {
 		return cmp.Or(tx.readSnapshot(lists.Map(tx.entries, func(e *entry) string { return e.key })), errAgain)
@@ -355,7 +363,8 @@ func (tx *txn) commit() error {
 	return tx.transact(read, free, held)
 }
 
-// split returns the leading entries whose change equals kind, and the remaining entries.
+// split divides the entries into two parts. The first part is the run of entries at the start that
+// make the given kind of change, and the second part is the rest.
 func split(entries []*entry, kind change) (same, rest []*entry) {
 	n := 0
 	for n < len(entries) && entries[n].change() == kind {
@@ -364,7 +373,7 @@ func split(entries []*entry, kind change) (same, rest []*entry) {
 	return entries[:n], entries[n:]
 }
 
-// change is the kind of change that commit makes to a lock.
+// change is the kind of change that txn.commit makes to a lock.
 type change int
 
 const (
@@ -406,8 +415,8 @@ func (tx *txn) acquire(e *entry) error {
 	return err
 }
 
-// markRejected records that keys could not be acquired. reserved says whether that is because of a
-// waiter, as opposed to a holder.
+// markRejected records that the given keys could not be acquired. The reserved argument is true if
+// they were reserved for a waiter, and false if they had a holder.
 func (tx *txn) markRejected(reserved bool, keys ...string) {
 	if tx.rejected == nil {
 		tx.rejected = map[string]bool{}

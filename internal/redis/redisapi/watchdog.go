@@ -24,8 +24,8 @@ const (
 	eagerChecks = 10
 
 	// halfClosedTime is how long a command may keep running after its client has closed its sending
-	// side. The client may still be waiting for the reply, but most such clients have given up, and
-	// a lock granted to them would go unused.
+	// side. Most such clients have given up, so a lock granted to them would go unused. The command
+	// is not canceled immediately, because some of these clients still wait for the reply.
 	halfClosedTime = 250 * time.Millisecond
 )
 

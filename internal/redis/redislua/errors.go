@@ -40,9 +40,9 @@ func (e *evaluator) lineAt(level float64) int {
 	return 0
 }
 
-// raise implements Lua's error(value, level). If value is a string or a number, it is prefixed with
-// a line number. level selects the function whose line is used: 1 is the function that called
-// error, 2 is its caller, and 0 omits the prefix.
+// raise implements Lua's error(value, level). If the value is a string or a number, it is prefixed
+// with a line number. The level selects the function whose line is used: 1 is the function that
+// raised the error, and 2 is its caller. Level 0 omits the prefix.
 func raise(e *evaluator, args []value) value {
 	raised := at(args, 0)
 	level := e.integerOr(at(args, 1), 1)
@@ -81,8 +81,8 @@ func assert(e *evaluator, args []value) value {
 	return raise(e, []value{message})
 }
 
-// catch calls run, and returns its result or the error that it raises. An [Error], such as a
-// command's error reply, is caught as a table with the field "err".
+// catch calls the given function, and returns its result or the error that it raises. An [Error],
+// such as a command's error reply, is caught as a table with the field "err".
 func (e *evaluator) catch(run func() value) (result value, failure *luaError) {
 	depth, line, callers := e.depth, e.line, len(e.callers)
 	defer func() {
@@ -101,8 +101,8 @@ func (e *evaluator) catch(run func() value) (result value, failure *luaError) {
 	return run(), nil
 }
 
-// callProtected calls the Lua value called with args, and catches any error that the call raises.
-// pcall and xpcall are built on it.
+// callProtected calls a Lua value with args, and catches any error that the call raises. It is the
+// basis of pcall and xpcall.
 func (e *evaluator) callProtected(called value, args []value) (value, *luaError) {
 	return e.catch(func() value {
 		e.enterFunction()

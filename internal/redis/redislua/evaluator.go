@@ -71,7 +71,9 @@ type evaluator struct {
 	depth  int
 	random randomState
 
-	line    int   // line of the running statement; 0 directly inside pcall, which has no line
+	// line is the line number of the running statement. It is 0 while pcall itself is the running
+	// function, because pcall is built in and has no source line.
+	line    int
 	callers []int // the line of each active call, outermost first
 
 	returned value // the values of the last return statement
@@ -255,7 +257,8 @@ func (e *evaluator) statement(statement ast.Stmt, s *scope) completion {
 	return fellThrough
 }
 
-// loop runs body once in each scope that next returns, until next returns nil.
+// loop runs the body of a Lua loop. Before each iteration, it calls the next function to get the
+// scope for that iteration. The loop ends when that function returns nil.
 func (e *evaluator) loop(body []ast.Stmt, next func() *scope) completion {
 	for s := next(); s != nil; s = next() {
 		switch e.block(body, s) {
@@ -310,8 +313,8 @@ func (e *evaluator) genericFor(st *ast.GenericForStmt, s *scope) completion {
 	})
 }
 
-// iterator is the result of ipairs, pairs and string.gmatch. next returns the next key and its
-// value, or a nil key at the end.
+// iterator is the result of ipairs, pairs and string.gmatch. Each call of its function returns the
+// next key and that key's value. At the end, the key is nil.
 type iterator struct{ next func() (key, value value) }
 
 // assign runs an assignment. It evaluates all expressions before it assigns anything, so "i, t[i] =

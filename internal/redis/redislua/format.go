@@ -11,9 +11,9 @@ import (
 // directives. Its groups are the flags, the width, and the precision including its dot.
 var formatPart = regexp.MustCompile(`%([-+ #0]{0,5})([0-9]{0,2})(\.[0-9]{0,2})?[a-zA-Z%]|[^%]+|%`)
 
-// directive is a string.format conversion such as %-5d. Redis formats it with C's sprintf, so it
-// cannot simply be passed to package fmt. In sprintf, widths count bytes, and flags apply to fewer
-// conversions.
+// directive is a string.format conversion such as %-5d. It cannot simply be passed to package fmt,
+// because Redis formats it with C's sprintf, which differs from fmt. In sprintf, widths count
+// bytes, and flags apply to fewer conversions.
 type directive struct {
 	flags     string
 	width     int

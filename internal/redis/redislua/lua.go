@@ -46,7 +46,7 @@ func init() { // assigned here to avoid an initialization cycle through the eval
 	maps.Copy(library["redis"].(*module).functions, redisConstants)
 }
 
-// unsupportedGlobals lists the globals that Redis provides and library does not.
+// unsupportedGlobals lists the globals that Redis provides but this package does not.
 var unsupportedGlobals = map[string]bool{
 	"bit": true, "cmsgpack": true, "collectgarbage": true, "coroutine": true, "gcinfo": true, "getmetatable": true, "load": true,
 	"loadstring": true, "os": true, "setmetatable": true, "struct": true, "_G": true,
@@ -60,8 +60,8 @@ func newModule(name string, functions map[string]call) *module {
 	return m
 }
 
-// needsValue wraps run so that it fails if it is called without arguments. An explicit nil counts
-// as an argument.
+// needsValue wraps a library function so that it fails if it is called without arguments. An
+// explicit nil counts as an argument.
 func needsValue(run call) call {
 	return func(e *evaluator, args []value) value {
 		e.check(len(args) > 0, "bad argument: a value is needed")
@@ -83,7 +83,7 @@ func (e *evaluator) number(arg value) float64 {
 
 func (e *evaluator) integer(arg value) float64 { return math.Trunc(e.number(arg)) }
 
-// integerOr is like integer, but returns fallback if arg is nil.
+// integerOr is like e.integer, but returns the fallback value if arg is nil.
 func (e *evaluator) integerOr(arg value, fallback float64) float64 {
 	if arg == nil {
 		return fallback

@@ -24,7 +24,8 @@ const (
 
 const maxCaptures = 32
 
-// find returns the bounds of the first match at or after start. end is -1 if there is none.
+// find returns the bounds of the first match that begins at or after the given offset. If there is
+// no match, the second result is -1.
 func (m *matcher) find(start int) (begin, end int) {
 	anchored := strings.HasPrefix(m.pattern, "^")
 	from := 0

@@ -8,22 +8,22 @@ import (
 
 // This file implements the string functions that take a pattern.
 
-// newMatcher returns a matcher for the first two of args, the text and the pattern.
+// newMatcher returns a matcher that searches the text in args[0] for the pattern in args[1].
 func newMatcher(e *evaluator, args []value) *matcher {
 	return &matcher{e: e, text: e.text(at(args, 0)), pattern: e.text(at(args, 1))}
 }
 
-// startOf returns the zero-based offset in text at which a search starts, given by the optional
-// third argument.
+// startOf returns the zero-based offset in the text at which a search starts. The script can give
+// this position as an optional third argument.
 func (e *evaluator) startOf(args []value, text string) int {
 	return max(1, position(text, e.integerOr(at(args, 2), 1))) - 1
 }
 
 // values returns the captures of a match, or the whole match if the pattern has no captures.
 //
-// A capture that lacks its closing parenthesis normally raises an error. If m.lazy is set, values
-// raises nothing and returns a *luaError as the value of that capture. checkCapture raises the
-// error later, if the capture is used.
+// A capture that lacks its closing parenthesis is an error. If m.lazy is false, the error is raised
+// immediately. If m.lazy is true, the error is returned as the value of that capture, and
+// checkCapture raises it when the capture is used.
 func (m *matcher) values(begin, end int) []value {
 	if len(m.captures) == 0 {
 		m.e.allocate(16)

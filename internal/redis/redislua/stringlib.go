@@ -67,8 +67,8 @@ func stringChar(e *evaluator, args []value) value {
 	return string(text)
 }
 
-// flipCase flips the case of the ASCII letters from first to last. Like Redis, it leaves all other
-// bytes unchanged.
+// flipCase flips the case of the ASCII letters in the range [first, last], such as 'a' to 'z'. Like
+// Redis, it leaves all other bytes unchanged.
 func flipCase(text string, first, last byte) string {
 	changed := []byte(text)
 	for i, c := range changed {
@@ -88,7 +88,7 @@ func position(text string, p float64) int {
 	return int(math.Max(0, math.Min(p, float64(len(text)+1))))
 }
 
-// sub returns the substring of text from the Lua index first to last, inclusive.
+// sub returns the part of the text between two Lua indexes. Both ends are inclusive.
 func sub(text string, first, last float64) string {
 	from, to := max(1, position(text, first)), min(len(text), position(text, last))
 	if from > to {

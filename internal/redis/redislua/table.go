@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// table is a Lua table. items holds the values for the keys 1, 2 and so on, and fields holds all
-// others.
+// table is a Lua table. The values for the keys 1, 2 and so on are stored in the items slice. All
+// other values are stored in the fields map.
 type table struct {
 	items  []value
 	fields map[value]value

@@ -31,8 +31,8 @@ type Conn struct {
 	reconnectedAt   time.Time              // when LeaveFormerPrimary last reconnected
 }
 
-// New returns a Conn for the Redis at url, configured for calls that wait at most timeout for a
-// reply. It does not connect; call [Conn.Connect] for that.
+// New returns a Conn for the Redis at the given URL. The timeout is the longest that a call will
+// wait for a reply. New does not connect; call [Conn.Connect] for that.
 func New(url string, timeout time.Duration) (*Conn, error) {
 	option, err := parseURL(url)
 	if err != nil {
@@ -79,9 +79,11 @@ func (c *Conn) Credentials() (user, password string) {
 // Database returns the database number in the URL.
 func (c *Conn) Database() int { return c.option.SelectDB }
 
-// Connect opens the connections, or replaces the existing ones. The subscription connection is kept
-// if it leads to the same Redis process as the new connection for calls. Once connected, rueidis
-// reconnects automatically after network errors.
+// Connect opens the connection for calls and the connection for subscriptions. If c is already
+// connected, Connect always replaces the connection for calls. It replaces the subscription
+// connection only if that does not lead to the same Redis process as the new connection.
+//
+// Once connected, rueidis reconnects automatically after network errors.
 func (c *Conn) Connect(ctx context.Context) error {
 	calls, err := dial(c.option)
 	if err != nil && c.Client() == nil {

@@ -21,7 +21,8 @@ var rejections = []string{
 	"LOADING", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "MOVED", "BUSY",
 }
 
-// explanations replaces the text of Redis errors that would not help an operator, by error code.
+// explanations maps the codes of some Redis errors to better messages. The original text of these
+// errors would not help an operator.
 var explanations = map[string]string{
 	"MOVED":    "it is a node of a cluster, so the URL must begin with redis+cluster://",
 	"TRYAGAIN": "the cluster is moving the keys of this service to another node; wait until it has finished",

@@ -55,8 +55,8 @@ func (c *Conn) hasMoved(ctx context.Context, timeout time.Duration) bool {
 	return err == nil && id != "" && id != *before && infoField(info, "role") == "master" && c.runID.Load() == before
 }
 
-// leadsTo reports whether client, which must have a single connection, gets a timely reply from the
-// Redis process with the given runID.
+// leadsTo reports whether the client gets a timely reply from the Redis process with the given
+// runID. The client must have a single connection.
 func (c *Conn) leadsTo(ctx context.Context, client rueidis.Client, runID string) bool {
 	if runID == "" {
 		return false

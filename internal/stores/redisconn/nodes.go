@@ -12,8 +12,8 @@ import (
 // cluster nodes, sentinels, and the primary that the sentinels report.
 //
 // By default these servers announce IP addresses, whereas their certificates contain host names.
-// When the function dials an IP address, it therefore also accepts a certificate for any name in
-// hosts. hosts are the host names in the Redis URL.
+// When the function dials an IP address, it therefore also accepts a certificate for any host name
+// in the Redis URL. The hosts argument lists those names.
 func nodeDialer(hosts []string) func(context.Context, string, *net.Dialer, *tls.Config) (net.Conn, error) {
 	return func(ctx context.Context, address string, dialer *net.Dialer, config *tls.Config) (net.Conn, error) {
 		host, _, err := net.SplitHostPort(address)

@@ -21,9 +21,9 @@ const (
 	// maxPrimaryDials limits the connection attempts in one search for the primary.
 	maxPrimaryDials = 20
 
-	// searchPause limits the load on Redis while there is no primary, because each search opens
-	// many connections. After a search has found only replicas, the dialer connects without
-	// searching for this long.
+	// searchPause is how long the dialer stops searching for the primary after a search has found
+	// only replicas. During the pause, it connects without checking the role. Each search opens
+	// many connections, so the pause limits the load on Redis while there is no primary.
 	searchPause = time.Second
 
 	// maxHelloReply limits the size of the reply to HELLO, in bytes.

@@ -89,8 +89,9 @@ func quoteWord(text string) string {
 	return strconv.Quote(text)
 }
 
-// splitHosts parses rest, the part of the URL after "://". Because net/url does not support a list
-// of hosts, it returns the list separately and puts a placeholder host in u.
+// splitHosts parses a Redis URL, given the part after "://". Package net/url does not support a
+// list of hosts. splitHosts therefore returns the list separately, and the parsed URL has a
+// placeholder as its host.
 func splitHosts(base, rest string) (u *url.URL, hosts string, err error) {
 	authority := rest
 	if i := strings.IndexAny(rest, "/?#"); i >= 0 {

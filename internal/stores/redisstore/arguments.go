@@ -52,8 +52,8 @@ func appendUpdates(args []string, updates []storeapi.Update) []string {
 	return args
 }
 
-// appendToBatch appends a single-key request to batch, the arguments of batch.lua. args are the
-// arguments that lock.lua or unlock.lua would take for the same request.
+// appendToBatch appends a single-key request to the arguments of batch.lua. The request is given in
+// args, in the form that lock.lua or unlock.lua would take.
 func appendToBatch(batch []string, lock bool, args []string) []string {
 	if lock {
 		uid, exp, note, key := args[0], args[1], args[2], args[argsBeforeAsks+1]

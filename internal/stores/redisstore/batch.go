@@ -110,9 +110,9 @@ func (s *Store) sendBatches() {
 				counter = max(counter, r.reply.number)
 			} else if r.reply.number == fastReleased {
 				// An unbatched unlock returns the version counter instead of a status code, so make
-				// this reply look the same. The counter can be as low as a status code if an
-				// operator has deleted it in Redis. Using at least firstCounter keeps the two
-				// apart.
+				// this reply look the same. If an operator has deleted the counter in Redis, its
+				// value can be low enough to be mistaken for a status code. Report at least
+				// firstCounter to prevent that.
 				r.reply.number = max(counter, firstCounter)
 			}
 			close(r.done)

@@ -34,9 +34,11 @@ const (
 
 // redisClock estimates the Redis clock, as reported by TIME. All times are in µs.
 type redisClock struct {
-	mu        sync.Mutex
-	known     bool
-	low, high int64 // lower and upper bound on Redis time minus local time (Store.micros)
+	mu    sync.Mutex
+	known bool
+	// The offset between the clocks is Redis time minus local time (see Store.micros). It is known
+	// to lie between low and high.
+	low, high int64
 	at        int64 // when the bounds were computed; see Store.micros
 }
 
@@ -56,9 +58,9 @@ func (c *redisClock) observe(reading, sentAt, receivedAt int64) {
 	c.known, c.low, c.high, c.at = true, low, high, receivedAt
 }
 
-// bounds returns c.low and c.high as of the local time now. The two clocks drift apart, so the
-// bounds widen by 0.1% of the time since c.at. The actual drift is assumed to be smaller. The
-// caller must hold c.mu.
+// bounds returns the bounds on the clock offset that are valid at the given local time. The two
+// clocks drift apart, so it widens c.low and c.high by 0.1% of the time since they were computed.
+// The actual drift is assumed to be smaller. The caller must hold c.mu.
 func (c *redisClock) bounds(now int64) (low, high int64) {
 	drift := max(0, now-c.at) / 1000
 	return c.low - drift, c.high + drift
@@ -76,9 +78,9 @@ type window struct {
 	from, to string // limits in Redis time (µs), formatted as script arguments
 }
 
-// window returns the time window for a call that starts now. A new window has a deadline of
-// Options.Timeout from now. The call may instead join a recent window, which shortens its timeout
-// by at most one eighth.
+// window returns the time window for a call that starts now. If a window was created very recently,
+// the call joins it, which shortens the call's timeout by at most one eighth. Otherwise the call
+// gets a new window, which lasts for Options.Timeout.
 func (s *Store) window() *window {
 	w := s.sharedWindow.Load()
 	if w == nil || time.Since(w.start) > w.sharedFor {
@@ -94,9 +96,11 @@ func (s *Store) window() *window {
 	return w
 }
 
-// setTimes computes w.from and w.to, the range of Redis time in which a script may start. now is
-// the earliest local time at which the script will be sent. For a first attempt, the range ends
-// about maxStartDelay after the script is sent. For a retry, it lasts until the call's deadline.
+// setTimes computes the range of Redis time in which a script may start, and stores it in w.from
+// and w.to. The now argument is the earliest local time at which the script will be sent.
+//
+// For a first attempt, the range ends about maxStartDelay after the script is sent. For a retry, it
+// lasts until the call's deadline.
 func (s *Store) setTimes(w *window, now time.Time, retry bool) {
 	c := &s.clock
 	c.mu.Lock()

@@ -25,9 +25,9 @@ type changeLog struct {
 	current, previous []change // the last two generations, in reply order
 	older             []change // changes from earlier generations, except grants; see rotate
 	rotatedAt         int64    // when current last became previous
-	// confirmedAt is the point in time at which the age of a change is measured. It is the send
-	// time of a heartbeat that Redis has acknowledged; see expire. No heartbeat succeeds during an
-	// outage, so changes do not age then.
+	// confirmedAt serves as the current time when the age of a change is computed. It is the time
+	// at which an acknowledged heartbeat was sent; see changeLog.expire. No heartbeat succeeds
+	// during an outage, so changes do not age then.
 	confirmedAt int64
 	// replayedAt is when toReplay last collected the changes to replay after a failover. A script
 	// that was sent before then may have run on the old primary.
@@ -55,10 +55,12 @@ type change struct {
 	update      *update       // set if kind is updated
 }
 
-// update describes how a transaction has changed a hold. The new value and the new TTL are in
-// change.hold; either is zero if it has not changed.
+// update describes how a transaction has changed a hold. The new value and the new TTL are stored
+// in change.hold. Each of the two is zero if it has not changed.
 type update struct {
-	number   uint64 // taken from the version counter; orders updates across servers
+	// The number orders updates that were made through different servers. It is taken from Redis's
+	// version counter.
+	number   uint64
 	shortens bool   // the update moved the expiry earlier
 	replaced string // the previous value, if the value has changed
 }
@@ -184,9 +186,10 @@ func (c *changeLog) expire(beat heartbeat) {
 	}
 }
 
-// foundHeartbeat is called after a failover. clock is the Redis time of this server's last
-// heartbeat that the new primary has received. The new primary also has all changes from before
-// that heartbeat, so the next call of toReplay omits them.
+// foundHeartbeat records how far replication had progressed before a failover. The new primary
+// reports the last heartbeat that it has from this server, and the clock argument is the Redis time
+// of that heartbeat. The new primary also has all earlier changes, so the next call of toReplay
+// omits them.
 func (c *changeLog) foundHeartbeat(clock int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -204,10 +207,10 @@ func (c *changeLog) toReplay(counter uint64, now int64) []change {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.replayedAt = now
-	// Changes that Redis acknowledged before cutoff need no replay, because the new primary already
-	// has them. That follows from replication preserving order: a primary that has received a
-	// heartbeat or a grant has also received everything before it. cutoff is therefore the send
-	// time of the latest heartbeat or grant that the new primary has.
+	// Replication preserves order, so a primary that has received a heartbeat or a grant has also
+	// received everything before it. Find the latest heartbeat or grant that the new primary has,
+	// and use the time at which it was sent as the cutoff. Changes that Redis acknowledged before
+	// the cutoff need no replay.
 	cutoff := c.replicatedUntil
 	shortened := map[holdfast.Token]int64{}
 	c.each(func(change *change) {
@@ -257,7 +260,7 @@ func (c *changeLog) grantedKeys() []string {
 }
 
 // forgetGrants keeps the grants of the given keys from being replayed. It affects only grants that
-// Redis acknowledged before the time cutoff.
+// Redis acknowledged before the given cutoff time.
 func (c *changeLog) forgetGrants(keys map[string]bool, cutoff int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -290,8 +293,8 @@ func (c *changeLog) withdraw(uid string, tokens []holdfast.Token) {
 	}
 }
 
-// delivered reports whether this server has delivered a grant to a client. version identifies the
-// grant: it is the version of the holds that the grant created.
+// delivered reports whether this server has delivered a grant to a client. The grant is identified
+// by the version of the holds that it created.
 //
 // Normally Redis knows which grants were delivered, because a server claims each grant in Redis
 // before delivering it. After a failover, however, the new primary may have received the grant but
@@ -403,9 +406,9 @@ func changesOf(kind changeKind, uid string, tokens []holdfast.Token, exp time.Du
 	return all
 }
 
-// recordEnds records in the change log that the given holds have ended. sent is when the script
-// that ended them was sent. recordEnds returns false if a failover has happened since then. The
-// holds may then still exist on the new primary.
+// recordEnds records in the change log that a script has ended the given holds. The sent argument
+// is the time at which the script was sent. If a failover has happened since then, the holds may
+// still exist on the new primary, and recordEnds returns false.
 func (s *Store) recordEnds(sent time.Time, holds []history.Ended) bool {
 	var all []change
 	for i := range holds {
@@ -418,8 +421,9 @@ func (s *Store) recordEnds(sent time.Time, holds []history.Ended) bool {
 // recordRelease records in the change log that every hold in req has ended. That includes holds
 // that had already expired.
 //
-// sent is when the unlock was sent. If a failover has happened since then, the new primary may
-// still have the holds. In that case recordRelease sends the unlock again.
+// The sent argument is the time at which the unlock was sent. If a failover has happened since
+// then, the new primary may still have the holds. In that case recordRelease sends the unlock
+// again.
 func (s *Store) recordRelease(sent time.Time, req holdfast.UnlockRequest) error {
 	req.Returned = nil
 	for !s.recordChanges(sent, changesOf(ended, req.UID, req.Tokens, 0, "")...) {

@@ -35,8 +35,9 @@ func (s *Store) addTask() bool {
 	return true
 }
 
-// afterGracePeriod calls f(false) in the background after Options.GracePeriod. If the store stops
-// earlier, it calls f(true) at that moment instead.
+// afterGracePeriod calls f once, in one of two ways. Normally it calls f(false) in the background
+// after Options.GracePeriod. If the store stops before then, it calls f(true) as soon as the store
+// has stopped.
 func (s *Store) afterGracePeriod(f func(closed bool)) {
 	if !s.addTask() {
 		f(true)
@@ -58,7 +59,8 @@ func (s *Store) afterGracePeriod(f func(closed bool)) {
 }
 
 // reserve detaches a request whose client may reconnect, and keeps its queue position for the grace
-// period. It calls onLeave if the client does not return and the waiter leaves the queue.
+// period. If the client does not return in that time, the waiter leaves the queue and the onLeave
+// function is called.
 func (q *waiters) reserve(w *waiter, onLeave func()) {
 	q.mu.Lock()
 	w.requests--

@@ -58,8 +58,8 @@ func readFast(message rueidis.RedisMessage) (reply fastReply, err error) {
 // holdSize is the size in bytes of the numeric fields of a hold record; see HOLD in lua/head.lua.
 const holdSize = 3*8 + 2*4 + 1
 
-// readRecord decodes a hold record as it is stored under k:KEY (see inlineHold in lua/keys.lua),
-// and reports whether it is well-formed. now is the Redis time in ms.
+// readRecord decodes a hold record, and reports whether it is well-formed. Redis stores such
+// records under k:KEY; see inlineHold in lua/keys.lua. The now argument is the Redis time in ms.
 func readRecord(key, record string, now int64) (*table.HistoryRecord, bool) {
 	record, isHold := strings.CutPrefix(record, "!")
 	if !isHold || len(record) < holdSize {
@@ -87,8 +87,8 @@ func readRecord(key, record string, now int64) (*table.HistoryRecord, bool) {
 	return p, complete
 }
 
-// endedHold returns the history entry for a hold that has ended. record is empty if it was not
-// requested from Redis.
+// endedHold returns the history entry for a hold that has ended. The record argument is the hold as
+// Redis stored it, or "" if Redis was not asked to return the record.
 func endedHold(uid string, token holdfast.Token, counter uint64, record string, now int64) history.Ended {
 	hold, _ := readRecord(token.Key, record, now)
 	return history.Ended{Released: holdfast.Released{Key: token.Key, UID: uid, Version: token.Version}, Counter: counter, Hold: hold}
@@ -118,7 +118,8 @@ func (s *Store) readRecords(reply []rueidis.RedisMessage, keyOf func(i int) stri
 }
 
 // followEnds tells the history about holds that end without a call to this server, for example by
-// expiring. It runs until ctx is done. It calls subscribed as soon as it is receiving messages.
+// expiring. It runs until ctx is done. As soon as it is receiving messages, it calls the given
+// function.
 //
 // Redis publishes the end of each such hold to all servers; see the function "ending" in
 // lua/head.lua. Scripts from commit 7561f031 or earlier do not publish these messages.

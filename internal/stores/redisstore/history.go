@@ -97,8 +97,8 @@ func (s *Store) History(ctx context.Context, req holdfast.HistoryRequest, visibl
 	return h, err
 }
 
-// eachCurrentLock calls yield with the current state of each key that matches req and that the
-// caller is allowed to see.
+// eachCurrentLock passes the current state of each key that matches req to the yield function. It
+// skips keys that the caller is not allowed to see.
 func (s *Store) eachCurrentLock(ctx context.Context, req holdfast.HistoryRequest, visible storeapi.Scope, yield func(*holdfast.Lock)) error {
 	if req.Key != "" {
 		lock, err := s.GetLimited(ctx, req.Key, holdfast.MaxPage)
@@ -110,8 +110,8 @@ func (s *Store) eachCurrentLock(ctx context.Context, req holdfast.HistoryRequest
 	return s.eachListed(ctx, holdfast.ListRequest{Prefix: req.Prefix, UID: req.UID, Limit: holdfast.MaxPage, Waiters: holdfast.MaxPage}, visible, yield)
 }
 
-// eachListed calls yield with the current state of each key that matches the list request and that
-// the caller is allowed to see.
+// eachListed passes the current state of each key that matches the list request to the yield
+// function. It skips keys that the caller is not allowed to see.
 func (s *Store) eachListed(ctx context.Context, list holdfast.ListRequest, visible storeapi.Scope, yield func(*holdfast.Lock)) error {
 	for lock, err := range visible.Locks(ctx, s, list) {
 		if err != nil {

@@ -36,11 +36,11 @@ func (s *Store) Jobs(ctx context.Context, req holdfast.JobsRequest, visible stor
 	return summary, nil
 }
 
-// scanCurrent returns a function that iterates over the current holds of some keys. Those keys
-// start with prefix and are in the scope given by visible. The function combines two sources:
+// scanCurrent returns a function that iterates over current holds. It covers the keys that start
+// with the given prefix and are in the given scope. The function combines two sources:
 //
 //   - the holds that were granted through this server, and
-//   - the holds in Redis, but only those of the first maxListedForJobs keys.
+//   - the holds of the first maxListedForJobs keys in Redis.
 func (s *Store) scanCurrent(ctx context.Context, prefix string, visible storeapi.Scope) (jobs.Scan, error) {
 	var listed []holdfast.PastHold
 	keys := 0

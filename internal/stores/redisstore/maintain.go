@@ -154,8 +154,10 @@ type tickReply struct {
 	event uint64 // ID of the last event
 	full  error  // Redis's out-of-memory error, if any
 
-	beat           heartbeat
-	firstHeartbeat bool // Redis had no earlier heartbeat of this server, so it may have lost its data
+	beat heartbeat
+	// firstHeartbeat is set if Redis had no earlier heartbeat from this server. That can mean that
+	// Redis has lost its data.
+	firstHeartbeat bool
 }
 
 // tick runs the maintenance script tick.lua once, which sends this server's heartbeat and ends

@@ -181,8 +181,8 @@ func (s *Store) awaitedKeys(ctx context.Context, uid, prefix string) ([]string, 
 	return slices.Compact(keys), nil
 }
 
-// appendAwaited appends to args the next batch of keys for list.lua to read. keys must be sorted.
-// The batch starts at the first key after cursor, and has at most limit keys.
+// appendAwaited appends to args the next batch of keys for list.lua to read. The keys must be
+// sorted. The batch starts at the first key after the cursor, and the limit is its maximum size.
 //
 // Before the batch, appendAwaited appends the script's REST argument. It is "1" if more keys follow
 // the batch, and "0" otherwise.

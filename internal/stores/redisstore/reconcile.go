@@ -84,13 +84,12 @@ func (q *waiters) positions(ctx context.Context) (all []rueidis.RedisMessage, er
 	}
 }
 
-// compare finds the differences between this server's waiters and its queue positions in Redis.
-// found lists the positions that only Redis has. missing contains copies of the waiters that only
-// this server has. compare also wakes each waiter that Redis has granted, in case the wake-up
-// message was lost.
+// compare finds the differences between this server's waiters and its queue positions in Redis. It
+// returns the positions that only Redis has, and copies of the waiters that only this server has.
+// It also wakes each waiter that Redis has granted, in case the wake-up message was lost.
 //
-// ok is false if Redis did not reply, or if the store has stopped. A stopped store must not clean
-// up its positions, because their clients may reconnect to another server.
+// The ok result is false if Redis did not reply, or if the store has stopped. A stopped store must
+// not clean up its positions, because their clients may reconnect to another server.
 func (q *waiters) compare(ctx context.Context) (found []orphan, missing []waiter, ok bool) {
 	q.mu.Lock()
 	if q.store.stopping() {

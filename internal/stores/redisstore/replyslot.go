@@ -22,8 +22,8 @@ type replySlots struct {
 
 // replySlot is a field of a Redis hash in which a script saves a copy of its reply.
 //
-// Slots are reused, so a slot may still contain the reply of an earlier script. To detect that,
-// calls counts the uses of the slot, and each reply is saved together with the current count.
+// Slots are reused, so a slot may still contain the reply of an earlier script. To detect that, the
+// calls field counts the uses of the slot, and each reply is saved together with the current count.
 type replySlot struct {
 	field string
 	calls int
@@ -53,7 +53,8 @@ func (p *replySlots) put(free *replySlot, reply rueidis.RedisMessage) {
 }
 
 // noteVersion records a version that this server has seen, by raising p.newest if necessary. Call
-// it for scripts that do not use a slot. For scripts that do, put records the versions.
+// it for scripts that do not use a slot. The versions of all other scripts are recorded by
+// replySlots.put.
 func (p *replySlots) noteVersion(version int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -96,11 +97,11 @@ func (s *Store) runSavingReply(ctx context.Context, w *window, script *script, a
 }
 
 // revokeLost revokes the grants of a script whose reply never reached this server. It does nothing
-// if slot is nil.
+// if the slot is nil.
 //
 // The work happens in the background. As soon as Redis is reachable, revokeLost fetches the copy of
-// the reply from slot and passes it to revocations. That function must return the arguments of
-// revoke.lua for each grant in the reply.
+// the reply from the slot. It passes the copy to the revocations function, which must return the
+// arguments of revoke.lua for each grant in the reply.
 func (s *Store) revokeLost(slot *replySlot, revocations func(reply rueidis.RedisMessage) [][]string) {
 	if slot == nil {
 		return

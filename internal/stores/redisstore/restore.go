@@ -24,9 +24,11 @@ type restoration struct {
 	next      *term           // the latest term into which this server has replayed its changes
 	pastTerms map[string]bool // names of earlier terms
 	lost      []change
-	reached   int64 // estimated time of the lease clock when its script was replaced, in µs
-	late      bool  // Redis resumed granting locks before this server finished its replay
-	evaluate  bool  // reconcile still has to call waiters.evaluate for the new term
+	// The reached field is this server's estimate of the lease clock, in µs. The estimate is taken
+	// when the server finds that the lease script has been replaced.
+	reached  int64
+	late     bool // Redis resumed granting locks before this server finished its replay
+	evaluate bool // reconcile still has to call waiters.evaluate for the new term
 
 	// The next three fields let a failed replay resume where it stopped. Starting over would take
 	// too long, because all servers are waiting for the replay.
@@ -77,9 +79,9 @@ func (s *Store) openTerm(ctx context.Context) error {
 	return errRestoring
 }
 
-// restore replays to Redis the changes that a failover may have lost. name is the name of the new
-// term. open reports whether Redis grants locks again. It is false while Redis is still waiting for
-// other servers to replay their changes.
+// restore replays to Redis the changes that a failover may have lost. It takes the name of the new
+// term, and reports whether Redis grants locks again. The result is false while Redis is still
+// waiting for other servers to replay their changes.
 func (s *Store) restore(ctx context.Context, name string) (open bool, err error) {
 	r, step := &s.restoration, "last"
 	if r.next == nil && !r.missedRedis {
@@ -106,8 +108,8 @@ func (s *Store) restore(ctx context.Context, name string) (open bool, err error)
 	return reply.state == "open", err
 }
 
-// replayChanges sends this server's recent changes and its waiters to Redis for the term called
-// name. done is false if that fails, or if another term has started in the meantime.
+// replayChanges sends this server's recent changes and its waiters to Redis, for the term with the
+// given name. It returns false if that fails, or if another term has started in the meantime.
 func (s *Store) replayChanges(ctx context.Context, name string) (done bool, err error) {
 	r := &s.restoration
 	if r.replaying != name {
@@ -138,8 +140,9 @@ func (s *Store) replayChanges(ctx context.Context, name string) (done bool, err 
 	return true, nil
 }
 
-// beginTerm makes s.restoration.next the current term, which unblocks all calls. sentAt is the send
-// time of the last check that found the term's Redis process to be the primary.
+// beginTerm makes s.restoration.next the current term, which unblocks all calls. The caller must
+// just have checked that the term's Redis process is the primary. The sentAt argument is the time
+// at which that check was sent.
 func (s *Store) beginTerm(sentAt time.Time) {
 	r := &s.restoration
 	r.next.confirmed.Store(s.micros(sentAt))
@@ -171,9 +174,9 @@ type termState struct {
 	heartbeat int64 // time of this server's latest heartbeat in Redis; set only by step "first"
 }
 
-// runTerm calls lua/term.lua to replay the given changes into the term called name. step tells the
-// script how far this server's replay has progressed. The script documents the values, which
-// include "first" and "last".
+// runTerm calls lua/term.lua to replay changes into the term with the given name. The step argument
+// tells the script how far this server's replay has progressed, for example "first" or "last". The
+// script documents all of its values.
 func (s *Store) runTerm(ctx context.Context, name, step string, changes []change) (termState, error) {
 	reached, previous := int64(0), ""
 	if step == "first" {

@@ -40,9 +40,9 @@ type retryTask struct {
 	expires time.Time // the task is not retried if it fails at or after this time
 }
 
-// retryInBackground calls run in the background until it returns nil or maxRetryAge has passed. An
-// error means that Redis did not reply. The task is dropped if the queue is full or the store has
-// stopped.
+// retryInBackground calls the given function in the background until it returns nil or maxRetryAge
+// has passed. The function must return an error if Redis did not reply. The task is dropped if the
+// queue is full or the store has stopped.
 func (s *Store) retryInBackground(run func() error) {
 	q := &s.retries
 	q.mu.Lock()
@@ -91,12 +91,12 @@ func (q *retryQueue) front() retryTask {
 	return q.tasks[0]
 }
 
-// finishAttempt removes the first task from the queue after an attempt to run it. err is the result
-// of the attempt. A task that failed and has not expired goes to the back of the queue, so that it
-// cannot block the other tasks.
+// finishAttempt removes the first task from the queue after an attempt to run it. The err argument
+// is the result of the attempt. A task that failed and has not expired goes to the back of the
+// queue, so that it cannot block the other tasks.
 //
-// more reports whether any tasks remain. If none do, the worker goroutine must exit, because adding
-// a task to an empty queue starts a new worker.
+// finishAttempt reports whether any tasks remain. If none do, the worker goroutine must exit,
+// because adding a task to an empty queue starts a new worker.
 func (q *retryQueue) finishAttempt(err error) (more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

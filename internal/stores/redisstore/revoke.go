@@ -18,8 +18,8 @@ func (s *Store) Revoke(_ context.Context, uid string, tokens []holdfast.Token) (
 	return s.revokeGrant(uid, tokens)
 }
 
-// newHoldsOnly prepares a revocation for replay on a new primary. args and the result are arguments
-// of revoke.lua, and counter is the new primary's version counter.
+// newHoldsOnly prepares a revocation for replay on a new primary. It takes and returns arguments of
+// revoke.lua. The counter argument is the new primary's version counter.
 //
 // A grant can contain both new holds and holds that the owner already had. The result revokes only
 // the new holds. It is nil if there are none, or if the new primary never received the grant.

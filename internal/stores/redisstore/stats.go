@@ -49,9 +49,9 @@ func (c *counts) waited(startedAt time.Time, outcome string) {
 
 // released counts a released hold and records how long it was held.
 //
-// A version is normally the Redis time of its grant in µs. released can therefore compute the
-// duration without asking Redis, as the local time minus the token's version. Any skew between the
-// local clock and the Redis clock distorts the result. A negative duration is not recorded.
+// A version is normally the Redis time of its grant in µs. The duration is therefore computed
+// without asking Redis, as the local time minus the token's version. Any skew between the local
+// clock and the Redis clock distorts the result. A negative duration is not recorded.
 func (c *counts) released(token holdfast.Token) {
 	c.Releases.Add(1)
 	if held := time.Now().UnixMicro() - int64(token.Version); held >= 0 {

@@ -24,8 +24,8 @@ type term struct {
 	name string             // empty between terms; all calls then wait, because Redis may lack locks
 	sums map[*script]string // the SHA-1 of each script
 
-	// confirmed is when this server last verified that the term's Redis process is still the
-	// primary. It is the send time of that check, in the units of Store.micros.
+	// A server checks regularly that the term's Redis process is still the primary. The confirmed
+	// field is the time at which the last successful check was sent; see Store.micros.
 	confirmed atomic.Int64
 	begun     atomic.Int64 // when this server started running calls in the term; see Store.micros
 
@@ -53,12 +53,12 @@ func (s *Store) newTerm(name string) *term {
 	return t
 }
 
-// text returns the source of script for the term t. It adds a first line that contains the name of
-// the term.
+// text returns the source of a script for the term t. It adds a first line that contains the name
+// of the term.
 //
 // The added line also makes the script return immediately if it is called without keys. That lets
-// load use EVAL where SCRIPT LOAD is not available: Redis caches the script, but runs only its
-// first line.
+// Store.load use EVAL where SCRIPT LOAD is not available: Redis caches the script, but runs only
+// its first line.
 func (t *term) text(script *script) string {
 	return "if #KEYS == 0 then return 0 end -- " + t.name + "\n" + script.source
 }
@@ -78,9 +78,9 @@ type termRecord struct {
 	begun int64 // when the script's term began (term.begun); 0 if no script was sent in a term
 }
 
-// awaitTerm returns the current term, waiting for the next one if none is open. It takes two
-// contexts: ctx limits the wait, and caller is the original context of the call, which is used only
-// for its values.
+// awaitTerm returns the current term, waiting for the next one if none is open. The ctx argument
+// limits the wait. The caller argument is the original context of the call, and is used only for
+// its values.
 func (s *Store) awaitTerm(caller, ctx context.Context) (*term, error) {
 	for {
 		t := s.term.Load()
@@ -93,8 +93,8 @@ func (s *Store) awaitTerm(caller, ctx context.Context) (*term, error) {
 	}
 }
 
-// exec runs script in the current term, or in the next one if none is open. It loads the script if
-// Redis does not know it. caller and ctx are as for awaitTerm.
+// exec runs a script in the current term, or in the next one if none is open. It loads the script
+// if Redis does not know it. See awaitTerm for the meaning of the two contexts.
 func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script *script, args []string) rueidis.RedisResult {
 	if script.runsBetweenTerms {
 		return script.Exec(ctx, client, s.keys, args)

@@ -36,8 +36,10 @@ type waiter struct {
 	claiming chan struct{} // a semaphore: one request claims the grant on behalf of all
 
 	// Guarded by waiters.mu.
-	requests    int                    // number of requests that are waiting
-	timedOut    int                    // number of timed-out requests that are checking for a last-moment grant
+	requests int // number of requests that are waiting
+	// A request that times out checks once more whether it has been granted. timedOut is the number
+	// of requests that are making this check.
+	timedOut    int
 	position    string                 // position in the queue; empty until known
 	lastRequest *holdfast.LockRequest  // the latest request; set together with position
 	since       time.Time              // when the first request arrived
@@ -132,14 +134,16 @@ func (q *waiters) lockWaiting(ctx context.Context, req holdfast.LockRequest, arg
 		outcome, reply, err := q.awaitGrant(ctx, w, timeout, func() { q.store.addToHistory(&req, holdfast.Grant{}, context.Canceled, sent, began) })
 		q.store.counts.waited(w.since, outcome)
 		if outcome == statusStays {
-			*queuedAt = time.Time{} // the position is still queued, so the history must not record an abandoned wait
+			// The waiter is still in the queue, so the history must not record an abandoned wait.
+			*queuedAt = time.Time{}
 		}
 		switch {
 		case err != nil:
 			return holdfast.Grant{}, err
 		case outcome != statusGone:
 			q.mu.Lock()
-			// Use the send time of the claim. Another request of this waiter may have sent it.
+			// Use the time at which the claim was sent. The claim may have been sent by another
+			// request of this waiter.
 			sent := w.claimedAt
 			q.mu.Unlock()
 			return q.store.readGrant(reply, req, began, sent)
@@ -381,10 +385,12 @@ func (w *waiter) outcome() (string, []rueidis.RedisMessage, error) {
 }
 
 // leave detaches a request from w. If that was the last request, it also removes w from the queue
-// in Redis. reason is "gone" if the client has disconnected, and "over" if the wait has timed out.
+// in Redis. The reason argument is "gone" if the client has disconnected, and "over" if the wait
+// has timed out.
 //
-// Redis may grant the request just before it times out. The returned reply then contains the grant.
-// After any other timeout, the reply lists the holds and waiters that block the request.
+// After a timeout, the returned reply contains one of two things. If Redis granted the request at
+// the last moment, the reply contains the grant. Otherwise it lists the holds and waiters that
+// block the request.
 func (q *waiters) leave(ctx context.Context, w *waiter, reason string) (string, []rueidis.RedisMessage, error) {
 	q.mu.Lock()
 	w.requests--
