@@ -117,9 +117,9 @@ func expandAliases(args []string) []string {
 	return args
 }
 
-// restoreRawArgs copies the original bytes of args into the child command of "holdfast run" or
-// "holdfast fence". The parser replaces invalid UTF-8, but file names may contain it. Invalid UTF-8
-// in any other argument is a usage error.
+// restoreRawArgs restores the original bytes of the child command in "holdfast run" and "holdfast
+// fence". The parser has replaced any invalid UTF-8, but the child command may name a file whose
+// name is not valid UTF-8. In any other argument, invalid UTF-8 is a usage error.
 func restoreRawArgs(cli *commandLine, args []string) error {
 	command := cli.Run.Command
 	if len(command) == 0 {

@@ -31,8 +31,8 @@ func buildVersion() string {
 	return versionWithCommit(holdfast.ReleaseVersion(), module.Version)
 }
 
-// pseudoVersion matches the commit time and hash at the end of the module version that the go
-// command gives to an untagged commit, such as v0.0.0-20260301020000-0123456789ab.
+// pseudoVersion matches the commit time and hash at the end of a pseudo-version such as
+// v0.0.0-20260301020000-0123456789ab. The go command assigns such a version to an untagged commit.
 var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})$`)
 
 // versionWithCommit returns the version of a binary that was built without the Makefile, such as

@@ -49,8 +49,8 @@ type component struct {
 	PURL    string `json:"purl,omitempty"`
 }
 
-// writeSBOM writes an SBOM to file. The SBOM lists the modules that are recorded in the build
-// information of the binary at the path program.
+// writeSBOM writes an SBOM to the named file. The program argument is the path of a Go binary. The
+// SBOM lists the modules in that binary's build information.
 func writeSBOM(file, program, version string) error {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
@@ -79,8 +79,8 @@ func writeSBOM(file, program, version string) error {
 	return os.WriteFile(file, append(text, '\n'), 0o644)
 }
 
-// pack writes the files in dir, sorted by name, to the archive file. Only program is marked
-// executable.
+// pack writes the files in dir, sorted by name, to the archive file. The program argument names the
+// only file that is marked executable.
 func pack(file, dir, program string, at time.Time) (err error) {
 	out, err := os.Create(file)
 	if err != nil {

@@ -50,8 +50,8 @@ func (d *certDir) validity(defaultDays int) (time.Duration, error) {
 	return time.Duration(cmp.Or(d.Days, defaultDays)) * 24 * time.Hour, nil
 }
 
-// save writes pair to new files with the given base name, and prints their paths. It never
-// overwrites a file.
+// save writes a certificate and its key to new files with the given base name, and prints their
+// paths. It never overwrites a file.
 func (d *certDir) save(name string, pair certs.Pair) error {
 	if err := os.MkdirAll(d.Dir, 0o700); err != nil {
 		return err
@@ -85,7 +85,8 @@ func writeNew(path string, text []byte, mode fs.FileMode) error {
 	return errors.Join(err, file.Close())
 }
 
-// sign creates a certificate, signs it with the CA in the directory, and saves it as name.
+// sign creates a certificate, signs it with the CA in the directory, and saves it under the given
+// name.
 func (d *certDir) sign(kind certs.Kind, name string, hosts []string) error {
 	if name == "" || name == caName || strings.ContainsAny(name, `/\`) {
 		return exit.UsageError(fmt.Sprintf("%q cannot be used as a file name", name))

@@ -19,8 +19,8 @@ var compressions = []struct{ magic, command string }{
 	{"PK\x03\x04", "unzip -p"},
 }
 
-// decompress returns a reader for the content of file, which may be gzip-compressed. For other
-// known formats it returns an error that names the right tool.
+// decompress returns a reader for the content of a file, which may be gzip-compressed. If the file
+// uses one of the formats in compressions, the error names the tool that can decompress it.
 func decompress(file io.Reader) (io.Reader, error) {
 	in := bufio.NewReader(file)
 	first, err := in.Peek(6)

@@ -107,9 +107,9 @@ func (c *Health) Run() error {
 	return err
 }
 
-// checkHealthResponse returns an error unless response comes from a Holdfast server and its body
-// contains the given status. The HTTP status code is not enough, because an unrelated service on
-// the port may respond to any path with 200.
+// checkHealthResponse checks that the response comes from a Holdfast server and that its body
+// contains the given status. Checking the HTTP status code would not be enough, because an
+// unrelated service on the port may respond to any path with 200.
 func checkHealthResponse(response *http.Response, status string) error {
 	body, err := io.ReadAll(io.LimitReader(response.Body, 1<<16))
 	if err != nil {
@@ -148,9 +148,11 @@ func (c *Health) URL() string {
 // for a client certificate.
 //
 // With --server, the client trusts the CAs in HOLDFAST_CA, or the system's CAs if that variable is
-// unset. Without --server, the client checks the local server and skips certificate verification.
-// Verification could fail, because the certificate is issued for the names that other machines use.
-// Skipping it is safe, because the request contains no secrets.
+// unset.
+//
+// Without --server, the client connects to the local server and skips certificate verification. The
+// certificate is issued for the names that other machines use, so it may not be valid for the local
+// address. Skipping verification is safe, because the request contains no secrets.
 func (c *Health) client() (client *http.Client, certRequested *atomic.Bool, _ error) {
 	certRequested = new(atomic.Bool)
 	config := new(tls.Config)

@@ -43,9 +43,10 @@ type authFile struct {
 
 func (a *authFile) read() (*auth.File, error) { return settings.ReadAuthFile(string(a.AuthFile)) }
 
-// edit applies change to the auth file and replaces the file atomically. The temporary file has a
-// fixed name, so it also acts as a lock against concurrent edits. The file keeps its owner, so that
-// the server can still read it after root has edited it.
+// edit calls the change function on the contents of the auth file, and replaces the file atomically
+// with the result. The result is first written to a temporary file with a fixed name, which also
+// acts as a lock against concurrent edits. The auth file keeps its owner, so that the server can
+// still read it after root has edited it.
 func (a *authFile) edit(change func(*auth.File) error) (err error) {
 	path := string(a.AuthFile)
 	if target, err := filepath.EvalSymlinks(path); err == nil {

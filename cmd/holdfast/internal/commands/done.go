@@ -16,9 +16,9 @@ import (
 	"holdfast/internal/locks/jobs"
 )
 
-// explainDone prints when the job on key was last done and by whom, or that its last run failed.
-// This tells the user why machines skip a job although its key is free. It reports whether the job
-// is done or has failed.
+// explainDone prints the state of the job that uses the key, so that the user learns why machines
+// skip a job although its key is free. If the job is done, it prints when and by whom. If the last
+// run failed, it prints that instead. It reports whether either case applies.
 //
 // The key argument may be either the job's key or KEY/done, the lock that records the job's
 // completion.
@@ -46,7 +46,8 @@ func explainDone(ctx context.Context, locks *client.Client, key string) bool {
 	return explainFailure(ctx, locks, job)
 }
 
-// explainFailure prints how the last run on key failed, and reports whether it did fail.
+// explainFailure reports whether the last run on the key failed. If so, it also prints how the run
+// failed.
 func explainFailure(ctx context.Context, locks *client.Client, key string) bool {
 	past, err := locks.History(ctx, holdfast.HistoryRequest{Key: key, Limit: 1})
 	if err != nil || len(past.Holds) == 0 {
@@ -61,9 +62,9 @@ func explainFailure(ctx context.Context, locks *client.Client, key string) bool 
 	return true
 }
 
-// describeUnusedKey explains why key has no entries in history. The history must have been read
-// without a time range. The result is "" if there are entries, or if the caller may lack permission
-// to see them.
+// describeUnusedKey returns a message that explains why the given history has no entries for the
+// key. The history must have been read without a time range. The result is "" if there are entries,
+// or if the caller may lack permission to see them.
 func describeUnusedKey(ctx context.Context, locks *client.Client, key string, history holdfast.History, covered coverage) string {
 	if permissionSuffix(history) != "" || len(history.Holds)+len(history.Abandoned)+len(history.Deadlocks)+len(history.Waiting) > 0 {
 		return ""
@@ -79,8 +80,8 @@ func describeUnusedKey(ctx context.Context, locks *client.Client, key string, hi
 		"may not have been started, or may not have reached the server", key, through, output.Since(max(0, history.Now.Sub(history.Since))), similarKeySuffix(ctx, locks, key))
 }
 
-// suggestKeysUnder returns a message that lists the most recently used keys that start with key +
-// "/", such as the runs of a job. It returns "" if there are none.
+// suggestKeysUnder returns a message that lists the most recently used keys with the prefix KEY/,
+// such as the keys of a job's runs. It returns "" if there are none.
 func suggestKeysUnder(ctx context.Context, locks *client.Client, key string) string {
 	const maxSuggestions = 3
 	prefix := strings.TrimSuffix(key, "/") + "/"

@@ -15,9 +15,11 @@ import (
 	"holdfast/cmd/holdfast/internal/output"
 )
 
-// releaseOwners force-releases the holds of every owner whose uid starts with c.UIDPrefix, except
-// holds that are renewed after being listed. It prints the holds first and, on a terminal, asks for
-// confirmation. It continues after errors and reports each hold that it did not release.
+// releaseOwners lists the holds of every owner whose uid starts with c.UIDPrefix, and prints them.
+// On a terminal, it asks for confirmation. It then force-releases each hold that has not been
+// renewed since it was listed.
+//
+// releaseOwners continues after errors, and reports each hold that it did not release.
 func (c *Force) releaseOwners(ctx context.Context, locks *client.Client) (released []holdfast.Released, err error) {
 	holds, err := c.holdsOfOwners(ctx, locks)
 	if err != nil {
@@ -56,7 +58,8 @@ func (c *Force) releaseOwners(ctx context.Context, locks *client.Client) (releas
 	return released, err
 }
 
-// announce lists holds on stderr, so that the user notices if the prefix matches unintended owners.
+// announce prints the holds to stderr, so that the user notices if the prefix matches unintended
+// owners.
 func (c *Force) announce(holds []holdfast.ForceRequest, among string) {
 	owners := map[string]bool{}
 	for _, hold := range holds {
@@ -75,8 +78,8 @@ func count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// confirm prompts on stderr and reads a line from in. It returns an error unless the user types y
-// or yes.
+// confirm prints a prompt to stderr and reads one line of input. It returns nil if the user types y
+// or yes, and an error otherwise.
 func confirm(ctx context.Context, in io.Reader) error {
 	fmt.Fprint(os.Stderr, "Release them? [y/N] ")
 	input := make(chan string, 1)

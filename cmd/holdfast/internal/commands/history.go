@@ -143,7 +143,8 @@ func permissionSuffix(h holdfast.History) string {
 	return ""
 }
 
-// readHistory reads pages until it has limit entries or the history ends.
+// readHistory reads pages of the history until it has reached the given limit on entries or the
+// history ends.
 func readHistory(ctx context.Context, locks *client.Client, req holdfast.HistoryRequest, limit int) (holdfast.History, error) {
 	var all holdfast.History
 	for {
@@ -169,7 +170,8 @@ func readHistory(ctx context.Context, locks *client.Client, req holdfast.History
 	}
 }
 
-// waitingRows returns a row for each request that was waiting at the requested time and still is.
+// waitingRows returns a row for each request that was waiting at the queried time and is still
+// waiting now.
 func waitingRows(history holdfast.History) (rows []historyRow) {
 	for _, w := range history.Waiting {
 		rows = append(rows, historyRow{"waits", holdfast.PastHold{Key: w.Key, UID: w.UID, From: w.From, Waited: max(0, history.Now.Sub(w.From)), Note: w.Note}})
@@ -192,8 +194,8 @@ func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History,
 	case req.Until.After(a.now):
 		span += "to now "
 	case !req.Until.IsZero():
-		// req.Until is the last millisecond of the range, so add one: --to 02:10 prints as
-		// 02:11:00.
+		// req.Until is the last millisecond within the range. Add a millisecond to get the end of
+		// the range, so that --to 02:10 prints as 02:11:00.
 		span += "to " + localTime(req.Until.Add(time.Millisecond)) + " "
 	}
 	say("%sin local time (%s); %s", span, zoneOf(req), describeCompleteness(history, a.coverage))
@@ -205,7 +207,7 @@ func (c *History) explain(req holdfast.HistoryRequest, history holdfast.History,
 	}
 }
 
-// describeCompleteness returns a message that says how far back history is complete, and what it
+// describeCompleteness returns a message that says since when the history is complete, and what it
 // may still lack.
 func describeCompleteness(history holdfast.History, covered coverage) string {
 	text := "complete since " + localTime(history.Since)
@@ -227,8 +229,8 @@ func describeCompleteness(history holdfast.History, covered coverage) string {
 // say prints a message for people to stderr.
 func say(format string, args ...any) { fmt.Fprintf(os.Stderr, "holdfast: "+format+"\n", args...) }
 
-// zoneOf returns the name of the local time zone at the requested time, which depends on daylight
-// saving time.
+// zoneOf returns the name of the local time zone at the queried time. The name depends on whether
+// daylight saving time was in effect.
 func zoneOf(req holdfast.HistoryRequest) string {
 	at := time.Now()
 	if !req.From.IsZero() {

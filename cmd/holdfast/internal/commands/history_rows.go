@@ -20,9 +20,9 @@ type historyRow struct {
 	holdfast.PastHold
 }
 
-// historyRows returns a row for each entry of h, normally newest first. If req has an end time, the
-// order is different: the holds come first, then the other entries, and each group is sorted oldest
-// first.
+// historyRows returns a row for each entry of h. If req has no end time, all rows are sorted newest
+// first. If req has an end time, the holds come before the other entries, and each of the two
+// groups is sorted oldest first.
 func historyRows(h holdfast.History, req holdfast.HistoryRequest) []historyRow {
 	var held, others []historyRow
 	for _, p := range h.Holds {
@@ -65,8 +65,8 @@ func cycleText(cycle []holdfast.Link) string {
 	return strings.Join(parts, ", ")
 }
 
-// printHistory prints rows as a table. On a terminal, it omits the optional columns that are empty,
-// and the key column if sameKey is true.
+// printHistory prints the rows as a table. On a terminal, it omits the optional columns that are
+// empty. If sameKey is true, it also omits the key column on a terminal.
 func printHistory(rows []historyRow, sameKey bool) error {
 	// The heading is printed only on a terminal. The columns from OUTCOME on are optional.
 	heading := []string{"KEY", "STATE", "UID", "VERSION", "FROM", "UNTIL", "WAITED", "END", "OUTCOME", "EXP", "BY", "REASON", "NOTE"}
@@ -128,8 +128,8 @@ func printHistory(rows []historyRow, sameKey bool) error {
 	return err
 }
 
-// historyTime formats a time for a table cell. On a terminal, it omits the date if the time is on
-// the same day as previous.
+// historyTime formats a time for a table cell. On a terminal, it omits the date if the previous
+// argument has the same date.
 func historyTime(t *output.Table, at, previous time.Time) string {
 	local := at.Local()
 	switch {

@@ -28,9 +28,10 @@ const (
 // queryAllHint tells the user how to query every server that shares a Redis backend.
 const queryAllHint = "use --server A,B to query all of them"
 
-// readMergedHistory returns the newest limit entries of the history. All nodes of a cluster have
-// the same history, so one response is enough. With the Redis backend, each server records
-// different locks, so it merges the responses of all servers in flags.
+// readMergedHistory returns the newest entries of the history, up to the given limit. All nodes of
+// a cluster have the same history, so one response is enough. With the Redis backend, each server
+// records different locks. In that case the function queries all servers in --server and merges
+// their responses.
 func readMergedHistory(
 	ctx context.Context, flags connect.Flags, locks *client.Client, req holdfast.HistoryRequest, limit int,
 ) (holdfast.History, coverage, error) {
@@ -53,8 +54,9 @@ func readMergedHistory(
 	return mergeHistories(histories, req.From, limit), covered, nil
 }
 
-// readEachServer calls read concurrently for each server in flags, with a client that does not
-// retry. It returns the results that it got, and prints to stderr which servers gave none.
+// readEachServer calls the read function concurrently for each server in --server, passing it a
+// client that does not retry. It returns the successful results, and reports the other servers on
+// stderr.
 func readEachServer[T any](ctx context.Context, flags connect.Flags, read func(*client.Client) (T, error)) ([]T, coverage) {
 	servers := flags.Servers()
 	results, failures := make([]T, len(servers)), make([]error, len(servers))
@@ -96,8 +98,8 @@ func readEachServer[T any](ctx context.Context, flags connect.Flags, read func(*
 }
 
 // mergeHistories combines the histories of servers that share a Redis backend. The result contains
-// the newest entries, about as many as limit. It lists each hold once, and omits holds that ended
-// before cutoff.
+// the newest entries, and their number is approximately the given limit. It lists each hold once,
+// and omits holds that ended before the cutoff time.
 func mergeHistories(histories []holdfast.History, cutoff time.Time, limit int) holdfast.History {
 	// Every server reports the same waiting requests.
 	all := holdfast.History{Partial: histories[0].Partial, Now: histories[0].Now, Waiting: histories[0].Waiting, AllKeys: histories[0].AllKeys}
@@ -170,8 +172,8 @@ func deduplicateHolds(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
 			*h, p = p, *h
 		}
 		h.Waited, h.By = max(h.Waited, p.Waited), cmp.Or(h.By, p.By)
-		// The job succeeded if any server says so. A server recognizes success by the lock on
-		// KEY/done, and the other servers may not have seen that lock.
+		// The job succeeded if any server says so. A server learns of the success when it sees
+		// KEY/done being locked, and the other servers may not have seen that lock.
 		if p.Outcome == holdfast.JobSucceeded {
 			h.Outcome = p.Outcome
 		}
@@ -179,17 +181,19 @@ func deduplicateHolds(holds []holdfast.PastHold) (unique []holdfast.PastHold) {
 	return unique
 }
 
-// inferMissingEnds fills in the end of each hold that no server saw ending. Such a hold must have
-// ended by the time that the next conflicting hold was granted, so that time is used. The function
-// reorders holds.
+// inferMissingEnds estimates an end time for each hold whose end no server recorded. Such a hold
+// must have ended before the next conflicting hold was granted, so the time of that grant is used.
+// The function reorders the slice.
 //
-// Without this step, the key would seem to have two owners at once. A hold that ended between the
-// responses of two servers would also seem to be still active.
+// Without this step, the key would seem to have two owners at once. Also, a hold may end after one
+// server has responded and before another does. That hold would seem to be still active.
 func inferMissingEnds(holds []holdfast.PastHold) {
 	slices.SortFunc(holds, func(a, b holdfast.PastHold) int {
 		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(b.Version, a.Version))
 	})
-	var next, nextExclusive time.Time // the grant times of the key's next hold and next exclusive hold
+	// next is the grant time of the key's next hold, and nextExclusive is that of its next
+	// exclusive hold.
+	var next, nextExclusive time.Time
 	for i := range holds {
 		h := &holds[i]
 		if i > 0 && holds[i-1].Key != h.Key {
@@ -203,10 +207,10 @@ func inferMissingEnds(holds []holdfast.PastHold) {
 			h.End, h.Until = holdfast.EndUnknown, timing.Later(h.From, excluded)
 		}
 		if h.End == holdfast.EndUndelivered || h.From.Equal(h.Until) {
-			// Do not assume that h ended the previous hold, for one of two reasons:
+			// In these two cases, h does not show when the previous hold ended:
 			//
-			//   - h was never delivered, and was revoked. It may have been an upgrade, in which
-			//     case the owner's shared hold continued.
+			//   - The client never received h, so the grant was revoked. It may have been an
+			//     upgrade, in which case the owner's shared hold continued.
 			//   - From equals Until, which means that the grant time of h is unknown.
 			continue
 		}

@@ -11,14 +11,15 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// period is the time range of a history query, together with the server's current time and the
-// servers that responded.
+// period is the time range of a history query. It also records the server's current time, and which
+// servers responded.
 type period struct {
 	from, until, now time.Time
 	coverage         coverage
 }
 
-// ongoingSuffix returns a message suffix if the period extends to the present, and "" otherwise.
+// ongoingSuffix returns a remark to append to a message if the period is not over yet. Otherwise it
+// returns "".
 func (a period) ongoingSuffix() string {
 	if a.until.Before(a.now) {
 		return ""
@@ -72,8 +73,9 @@ func inGrantOrder(holds []holdfast.PastHold, cutoff time.Time) []holdfast.PastHo
 			h.Until = excluded.From
 		}
 		if h.End == holdfast.EndUndelivered {
-			// The client never received h, so the grant was revoked. Do not assume that h ended the
-			// previous hold. If h was an upgrade, the owner's shared hold continued.
+			// The client never received this grant, so it was revoked. A revoked grant does not
+			// prove that the previous hold had ended. It may have been an upgrade, in which case
+			// the owner's shared hold continued.
 			continue
 		}
 		next = h
@@ -100,8 +102,8 @@ func coversPeriod(holds []holdfast.PastHold, a period) bool {
 	return held.After(a.until)
 }
 
-// coverageSuffix returns a message suffix if other servers that share the Redis backend may know
-// more, and "" otherwise.
+// coverageSuffix returns a remark such as ", as far as this server knows". The remark is needed if
+// other servers that share the Redis backend may know more. Otherwise the result is "".
 func coverageSuffix(h holdfast.History, a period) string {
 	switch {
 	case a.coverage == allServers:
@@ -114,9 +116,9 @@ func coverageSuffix(h holdfast.History, a period) string {
 	return ", as far as this server knows"
 }
 
-// earlierOwnersSuffix returns a message suffix that warns of unknown owners from before the start
-// of the history. It returns "" if the period can have no such owners. The argument first is the
-// earliest known hold.
+// earlierOwnersSuffix returns a warning to append to a message if the period starts before the
+// history does. The key may then have had owners that the history does not show. If no such owners
+// are possible, the result is "". The argument named first is the earliest known hold.
 func earlierOwnersSuffix(h holdfast.History, first holdfast.PastHold, a period, at func(time.Time) string) string {
 	excludesOthers := first.Mode == holdfast.Exclusive && !first.From.After(a.from)
 	if !a.from.Before(h.Since) || excludesOthers {
@@ -138,7 +140,7 @@ func describeLastOwner(p *holdfast.PastHold, at func(time.Time) string) string {
 // ownerSpan is the time from the start of an owner's first hold to the end of its last one.
 type ownerSpan struct {
 	uid         string
-	from, until time.Time // until is forever while the key is still held
+	from, until time.Time // until equals the variable forever if the key is still held
 	hasGaps     bool      // the owner released the key in between
 	shared      bool      // at least one hold is shared
 }
@@ -146,8 +148,8 @@ type ownerSpan struct {
 // forever is later than the end of any hold.
 var forever = time.Unix(1<<40, 0)
 
-// describeOwners lists the owners of holds, which must be in grant order, and says when during the
-// period each one held the key.
+// describeOwners returns a text that lists the owner of each hold, and says when during the period
+// that owner held the key. The holds must be in grant order.
 func describeOwners(holds []holdfast.PastHold, a period, at func(time.Time) string) string {
 	var groups [][]ownerSpan // owners who held the key at overlapping times form one group
 	var latest time.Time     // the latest time at which an owner seen so far held the key
@@ -178,8 +180,8 @@ func describeOwners(holds []holdfast.PastHold, a period, at func(time.Time) stri
 	return strings.Join(parts, ", then ")
 }
 
-// text describes s for a message, as in "UID from TIME until TIME". It omits a time that is outside
-// the queried period a.
+// text describes the span for a message, as in "UID from TIME until TIME". It omits the start or
+// end time if that time is outside the queried period.
 func (s ownerSpan) text(a period, at func(time.Time) string) string {
 	text := s.uid
 	if s.from.After(a.from) {
@@ -219,8 +221,8 @@ func ownerSpans(holds []holdfast.PastHold) []ownerSpan {
 const noMatch = "no matching locks or requests"
 
 // describeAbsence returns the text to print when the history has no entries in the queried period.
-// It takes message, such as "nobody held it", and adds a remark on how complete the history is. If
-// the history does not cover the period, the text starts with "unknown" instead.
+// If the history does not cover the period, the text starts with "unknown". Otherwise the text is
+// the given message, such as "nobody held it", with a remark on how complete the history is.
 func describeAbsence(h holdfast.History, a period, at func(time.Time) string, message string) string {
 	message += permissionSuffix(h)
 	switch {

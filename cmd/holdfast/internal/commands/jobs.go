@@ -65,8 +65,8 @@ func (c *Jobs) Run() error {
 	})
 }
 
-// read returns the jobs. With the Redis backend, each server knows different runs, so read merges
-// the responses of all servers in --server.
+// read returns the jobs. With the Redis backend, each server knows different runs, so the method
+// merges the responses of all servers in --server.
 func (c *Jobs) read(ctx context.Context, locks *client.Client) (holdfast.Jobs, coverage, error) {
 	req := holdfast.JobsRequest{Prefix: c.Prefix, Limit: int(c.Limit)}
 	first, err := readJobs(ctx, locks, req)

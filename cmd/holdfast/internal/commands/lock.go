@@ -70,7 +70,7 @@ func (c *Lock) Run() error {
 		c.UID = settings.NonEmpty(connect.NewUID())
 		fmt.Fprintln(os.Stderr, "uid", c.UID)
 	}
-	signal.Ignore(syscall.SIGPIPE) // survive a closed stdout, so that the keys can be released below
+	signal.Ignore(syscall.SIGPIPE) // if stdout is closed, keep running and release the keys below
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		req := holdfast.LockRequest{
 			UID: string(c.UID), Keys: asks, Exp: time.Duration(c.Exp), Wait: c.Wait, Note: c.Note, Within: connect.OuterOwners(),
@@ -84,9 +84,9 @@ func (c *Lock) Run() error {
 		} else {
 			err = printTokens(grant.Tokens)
 		}
-		// If the lock tokens could not be printed, the user cannot unlock the keys, so release them
-		// here. Keep them if the user gave --uid: that owner can retry to get the tokens, and may
-		// have held the keys before this command.
+		// If the lock tokens could not be printed, the user cannot unlock the keys. If the uid was
+		// generated, release the keys here. If the user gave --uid, leave them locked. That owner
+		// can retry to get the tokens, and may have held the keys before this command.
 		if err != nil && own {
 			_, left := locks.Unlock(ctx, holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens})
 			err = errors.Join(err, left)

@@ -50,8 +50,8 @@ uid, fencing token (0 for a waiter), mode, limit (0 for none), remaining TTL, ti
 since the grant or request, note, time since the last renewal, and time until the next
 renewal (negative if late, 0 if unknown).`
 
-// Run lists the keys. It sorts them locally, because the server paginates only results that are
-// ordered by key.
+// Run lists the keys. It fetches all pages and sorts the keys locally, because the server can
+// paginate only in key order.
 func (c *List) Run() error {
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		all, err := listAll(ctx, locks, holdfast.ListRequest{Prefix: c.Prefix, UID: string(c.UID), Waited: c.Waited, Search: string(c.Search)})
@@ -126,8 +126,8 @@ func appendTrailingCells(t *output.Table, note, heard, due string, cells ...stri
 	return append(cells, note, heard, due)
 }
 
-// lateBy returns how overdue the renewal of h is. It returns 0 for less than a second, which
-// network latency could explain.
+// lateBy returns how overdue the holder's renewal is. A delay of less than a second counts as 0,
+// because network latency could explain it.
 func lateBy(h holdfast.Holder) time.Duration {
 	if -h.Due < time.Second {
 		return 0

@@ -61,9 +61,9 @@ func (c *Show) Run() error {
 	})
 }
 
-// explainLock prints remarks about lock to stderr: whether the job that uses the key is done, and
-// when the holders last renewed their locks. It returns true if it has printed the result of the
-// job's last run.
+// explainLock prints remarks about the lock to stderr. They say whether the job that uses the key
+// is done, and when the holders last renewed their locks. It returns true if it has printed the
+// result of the job's last run.
 func explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock) bool {
 	explained := explainDone(ctx, locks, lock.Key)
 	if stats.RecordsJob(lock.Key) {
@@ -83,7 +83,7 @@ func explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock)
 	return explained
 }
 
-// describeOverdue explains what it means that h has missed a renewal.
+// describeOverdue returns the likely reason why the holder h has missed a renewal.
 func describeOverdue(h holdfast.Holder) string {
 	why := "has probably crashed or is disconnected"
 	if h.Heard == h.Held {
@@ -95,11 +95,12 @@ func describeOverdue(h holdfast.Holder) string {
 // lastEntries is the number of past holds and requests that the command prints.
 const lastEntries = 5
 
-// printLatest prints the key's recent history if stdout is a terminal.
+// printLatest prints the key's recent history if stdout is a terminal. It also returns a sentence
+// for the user, which depends on the history:
 //
-// It returns a sentence for the user, which says how the newest entry ended. For a free key with no
-// entries, the sentence says why there are none. If the newest entry has not ended, the result is
-// "".
+//   - If the newest entry has ended, the sentence says how it ended.
+//   - If the key is free and has no entries, the sentence says why there are none.
+//   - Otherwise the sentence is empty.
 func (c *Show) printLatest(ctx context.Context, locks *client.Client, isFree bool) (string, error) {
 	history, covered, err := readMergedHistory(ctx, c.Flags, locks, holdfast.HistoryRequest{Key: c.Key}, 2*lastEntries)
 	if err != nil {

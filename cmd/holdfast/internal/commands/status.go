@@ -51,7 +51,9 @@ type status struct {
 
 	single bool // the server is not a cluster node
 
-	noVersion, noCluster, noCount, noOldest string // text to print if the matching field is missing
+	// These fields hold the text to print in place of a missing value. For example, noCluster is
+	// printed if Cluster is nil.
+	noVersion, noCluster, noCount, noOldest string
 }
 
 const (

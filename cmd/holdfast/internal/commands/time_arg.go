@@ -62,8 +62,8 @@ func datedLayouts() (all []layout) {
 // dayOfWeek matches the weekday that some programs print before a date.
 var dayOfWeek = regexp.MustCompile(`^(Mon|Tue|Wed|Thu|Fri|Sat|Sun),? +`)
 
-// parseTimeArg parses text as a time of day, a date, a timestamp in one of datedLayouts, or a
-// duration before now.
+// parseTimeArg parses the value of a time flag. The value may be a time of day, a date, a timestamp
+// in one of datedLayouts, or a duration that says how long ago the time was.
 func parseTimeArg(text string, now time.Time) (timeArg, error) {
 	text = strings.Trim(text, " \t[]") // nginx encloses timestamps in brackets
 	if ago, ok := parseAgo(text); ok {
@@ -139,10 +139,12 @@ func parseClock(text string, now time.Time) (timeArg, bool) {
 	return timeArg{}, false
 }
 
-// lastBefore returns the most recent occurrence of m's month, day and time that is not after now.
+// lastBefore chooses a year for m. It returns the most recent time that has m's month, day and time
+// of day, and is not later than the now argument.
 func (m timeArg) lastBefore(now time.Time) timeArg {
 	for year := now.In(m.Location()).Year(); ; year-- {
-		// Outside leap years, February 29 turns into March 1. Comparing the days skips those years.
+		// In a year without February 29, that date turns into March 1. The comparison of the days
+		// skips such a year.
 		if last := m.on(year, m.Month(), m.Day()); !last.After(now) && last.Day() == m.Day() {
 			return last
 		}
@@ -150,8 +152,8 @@ func (m timeArg) lastBefore(now time.Time) timeArg {
 }
 
 // localTimeArg returns a timeArg that starts at the local time t and has the given span. When
-// daylight saving time ends, t may occur twice. [time.Date] picks just one occurrence, so the
-// result is widened to cover both.
+// daylight saving time ends, the same local time may occur twice, and t is only one of the two
+// occurrences. In that case the span is widened to cover both.
 func localTimeArg(t time.Time, span time.Duration) timeArg {
 	first, second := t, t
 	for _, turned := range []time.Duration{30 * time.Minute, time.Hour, 2 * time.Hour} {
@@ -168,13 +170,14 @@ func localTimeArg(t time.Time, span time.Duration) timeArg {
 	return timeArg{Time: first, span: second.Sub(first) + span, twice: first != second}
 }
 
-// after chooses a date for m if the user entered only a time of day. m is the end of a range that
-// begins at start. If m already has a date, it is returned unchanged.
+// after chooses a date for m, which is the end of a time range. The start argument is the beginning
+// of the range. If the user entered m with a date, m is returned unchanged. Otherwise there are two
+// cases:
 //
-// Normally the range ends at the first occurrence of m's time of day after start. The rule differs
-// if start was entered as a whole day or as a duration. The range then ends at the most recent
-// occurrence, provided that this is after start. For example, "--from 3d --to 03:00" ends at the
-// most recent 03:00.
+//   - If the start was entered as a whole day or as a duration, the range ends at the most recent
+//     occurrence of m's time of day. For example, "--from 3d --to 03:00" ends at the most recent
+//     03:00. If that occurrence is before the start, the range ends one day later.
+//   - For any other start, the range ends at the first occurrence after the start.
 func (m timeArg) after(start timeArg) timeArg {
 	if !m.daily {
 		return m
@@ -191,10 +194,10 @@ func (m timeArg) after(start timeArg) timeArg {
 	return m
 }
 
-// on returns the same time of day on the given date.
+// on returns a timeArg with the same time of day as m, but with the given date.
 func (m timeArg) on(year int, month time.Month, date int) timeArg {
 	// If m occurs twice because daylight saving time ends, localTimeArg has widened its span by a
-	// multiple of 30 minutes. That does not apply to the new date, so restore the original span.
+	// multiple of 30 minutes. The widening does not apply to the new date, so remove it.
 	span := m.span % (30 * time.Minute)
 	other := localTimeArg(time.Date(year, month, date, m.Hour(), m.Minute(), m.Second(), 0, m.Location()), span)
 	other.daily = m.daily

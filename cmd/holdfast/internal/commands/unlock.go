@@ -51,8 +51,9 @@ func (c *Unlock) Run() error {
 	})
 }
 
-// checkAllReleased returns an error for the first lock token that released nothing. The response
-// lists only keys, so if two tokens name the same key, the error cannot say which one matched.
+// checkAllReleased returns an error for the first lock token that released nothing. The unlocked
+// argument lists the keys that the server released, without their versions. If two tokens name the
+// same key, the error therefore cannot say which of them matched.
 func (c *Unlock) checkAllReleased(unlocked []string) error {
 	of := map[string]settings.Token{}
 	for _, t := range c.Token {

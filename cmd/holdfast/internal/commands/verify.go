@@ -54,8 +54,8 @@ func (c *Verify) Run() error {
 	stream := verify.StreamChecker{Filtered: c.Filtered, Prefix: c.Prefix}
 	files := sortByFirstEvent(c.File)
 	for i, name := range files {
-		// Every file but the last may be empty. A log is empty right after rotation, and
-		// sortByFirstEvent sorts empty files first.
+		// Any file except the last one may be empty. A log file is empty right after rotation, and
+		// sortByFirstEvent moves empty files to the front of the list.
 		mayBeEmpty := i < len(files)-1
 		if err := readEvents(&stream, name, mayBeEmpty); err != nil {
 			return err
@@ -81,11 +81,11 @@ func (c *Verify) checkServer(ctx context.Context, locks *client.Client) error {
 	return c.print(past.Report(), "holds")
 }
 
-// sortByFirstEvent orders names by the ID of each file's first event. This is necessary because a
-// shell glob lists events.log, the newest file, before events.log.1.
+// sortByFirstEvent sorts the file names by the ID of each file's first event. This is necessary
+// because a shell glob lists the newest file, events.log, before the older events.log.1.
 //
-// Sorting reads each file an extra time, which would consume a pipe. If any name is not a regular
-// file, the order is therefore left unchanged.
+// Sorting reads each file an extra time, and a pipe can be read only once. The names are therefore
+// sorted only if all of them are regular files.
 func sortByFirstEvent(names []string) []string {
 	first := map[string]uint64{}
 	for _, name := range names {

@@ -53,8 +53,8 @@ type parseState struct {
 	servers        []string    // values of --server
 }
 
-// complete returns the candidates for the last element of words. It calls keys to fetch the lock
-// keys that start with a prefix.
+// complete returns the completion candidates for the last word of a command line. The keys function
+// fetches the lock keys that start with a given prefix.
 func complete(root *kong.Node, words []string, keys func(servers []string, prefix string) []string) []candidate {
 	if len(words) == 0 {
 		words = []string{""}
@@ -139,8 +139,9 @@ func (state *parseState) flagNamed(name string) *kong.Flag {
 	return nil
 }
 
-// candidates returns the possible completions of word. Lock keys are already filtered by the prefix
-// word. The caller must filter all other candidates.
+// candidates returns the possible completions of a partly typed word. If the candidates are lock
+// keys, they already start with that word. All other candidates are unfiltered, and the caller must
+// filter them.
 func (state *parseState) candidates(word string, keys func([]string, string) []string) []candidate {
 	switch {
 	case state.inChildCommand:

@@ -14,8 +14,8 @@ import (
 	"holdfast/internal/access/clientenv"
 )
 
-// ExitError converts a server error to an error that carries the matching exit status. If the keys
-// were locked, it uses the client to look up details about their holders.
+// ExitError converts a server error to an error that carries the matching exit status. If the error
+// says that the keys are locked, ExitError uses the client to look up details about their holders.
 func ExitError(ctx context.Context, locks *client.Client, err error) error {
 	e, ok := errors.AsType[*holdfast.Error](err)
 	if !ok {

@@ -70,8 +70,8 @@ func (a *Flags) token() string {
 // Client returns a client configured from the flags. The caller must close it.
 func (a *Flags) Client() (*client.Client, error) { return a.ClientWith(client.Options{}) }
 
-// ClientWith is like [Flags.Client], but starts from options. It overwrites their Token, TLS and
-// Patience fields.
+// ClientWith is like [Flags.Client], but accepts additional client options. The Token, TLS and
+// Patience fields of the options are overwritten.
 func (a *Flags) ClientWith(options client.Options) (*client.Client, error) {
 	secure, err := a.tls()
 	if err != nil {
@@ -101,8 +101,9 @@ func (a *Flags) tls() (*tls.Config, error) {
 	return secure, nil
 }
 
-// Call runs work with a new client and converts its error with [ExitError]. The first SIGINT or
-// SIGTERM cancels the context passed to work, and a second one terminates the process.
+// Call creates a client and passes it to the work function. It converts the function's error with
+// [ExitError]. The first SIGINT or SIGTERM cancels the function's context, and a second signal
+// terminates the process.
 func (a *Flags) Call(work func(ctx context.Context, locks *client.Client) error) error {
 	locks, err := a.Client()
 	if err != nil {

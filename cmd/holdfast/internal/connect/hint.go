@@ -22,7 +22,8 @@ func (a *Flags) Hint(err error) error {
 	if !unreachable && !misdirected {
 		return err
 	}
-	endsWithQuestion := strings.HasSuffix(message, " (holdfast serve)?") // the client adds this if the connection is refused
+	// If the connection was refused, the client's message ends with a question.
+	endsWithQuestion := strings.HasSuffix(message, " (holdfast serve)?")
 	separator := "; "
 	if endsWithQuestion {
 		separator = " "
@@ -38,8 +39,8 @@ func (a *Flags) Hint(err error) error {
 	return err
 }
 
-// urlHint describes a likely mistake in the server URL, or returns "" if it finds none. It is only
-// a hint, because such a URL can be correct behind a proxy.
+// urlHint describes a likely mistake in the server URL, or returns "" if it finds none. The mistake
+// is not treated as an error, because such a URL can be correct behind a proxy.
 func urlHint(server string, unreachable bool) string {
 	if !strings.Contains(server, "://") {
 		server = "http://" + server

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// ServiceName returns the service name that server reports. It returns "" if the server does not
-// respond or runs release 6b439c89, which reports none.
+// ServiceName asks the given server for its service name. It returns "" if the server does not
+// respond. It also returns "" for release 6b439c89, which reports no service name.
 func (a *Flags) ServiceName(ctx context.Context, server string) string {
 	if !strings.Contains(server, "://") {
 		server = "http://" + server

@@ -72,11 +72,11 @@ func Status(err error) int {
 // value is missing.
 const kongMissingValue = `expected value value but got "EOL" (<EOL>)`
 
-// OneLine returns the message of err as a single line. It redacts secrets, because the message may
-// quote any argument or variable.
+// OneLine returns the message of err as a single line.
 //
-// Messages with the exit status NotAcquired, Lost or Done are not redacted. They quote lock keys,
-// which can look like secrets but must stay readable.
+// If the exit status is NotAcquired, Lost or Done, the message is not redacted. Such messages quote
+// lock keys, which can look like secrets but must stay readable. All other messages have secrets
+// redacted, because they may quote any argument or variable.
 func OneLine(err error) string {
 	message := strings.ReplaceAll(err.Error(), kongMissingValue, "needs a value")
 	if status := Status(err); status != NotAcquired && status != Lost && status != Done {
@@ -84,8 +84,8 @@ func OneLine(err error) string {
 	}
 	// The client puts "context canceled: " before the cause of a cancellation. Keep only the cause.
 	message = strings.TrimPrefix(message, context.Canceled.Error()+": ")
-	// An error of type Signal has an empty message, so an error of the form "SIGNAL: details"
-	// starts with a stray ": ".
+	// If err wraps a Signal, the message has the form "SIGNAL: details". The SIGNAL part is empty,
+	// so remove the ": " that is left at the start.
 	message = strings.TrimPrefix(message, ": ")
 	return strings.Join(strings.FieldsFunc(message, func(r rune) bool { return r == '\n' || r == '\r' }), " ")
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// WithSignal terminates this process with signal s. It returns if s was already ignored when the
-// process started.
+// WithSignal terminates this process with the signal s, provided that s was not ignored when the
+// process started. If s was ignored, WithSignal simply returns.
 func WithSignal(s syscall.Signal) {
 	signal.Reset(s)
 	if signal.Ignored(s) || syscall.Kill(syscall.Getpid(), s) != nil {

@@ -48,13 +48,13 @@ func pages(root *kong.Node) map[string]string {
 	return all
 }
 
-// pageName returns the name of the page for command. The hyphenated form lets "man holdfast lock"
-// find holdfast-lock.
+// pageName returns the name of a command's page, such as holdfast-lock. The words are joined with
+// hyphens, because that is the name that "man holdfast lock" looks for.
 func pageName(command *kong.Node) string {
 	return strings.ReplaceAll(fullPath(command), " ", "-")
 }
 
-// fullPath returns the words that invoke command, such as "holdfast token new".
+// fullPath returns the words that invoke the given command, such as "holdfast token new".
 func fullPath(command *kong.Node) string {
 	if command.Parent == nil {
 		return command.Name
@@ -120,7 +120,8 @@ func (p *page) section(title, text string) {
 	}
 }
 
-// startGroup writes a subsection heading for group, unless group is nil or already current.
+// startGroup writes a subsection heading for a group. It does nothing if the group is nil or if its
+// subsection is already the current one.
 func (p *page) startGroup(group *kong.Group) {
 	if group != nil && group.Title != p.group {
 		p.group = group.Title

@@ -37,8 +37,8 @@ type collector func(sink)
 
 func (s *Set) add(collect func(sink)) { s.registry.MustRegister(collector(collect)) }
 
-// Describe sends no descriptors. That makes the collector unchecked, so its set of metrics may vary
-// between scrapes.
+// Describe sends no descriptors. Prometheus then treats the collector as "unchecked", which allows
+// its set of metrics to vary between scrapes.
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 func (c collector) Collect(to chan<- prometheus.Metric) { c(sink(to)) }

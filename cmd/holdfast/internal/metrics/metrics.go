@@ -76,8 +76,8 @@ type Set struct {
 	http.Handler
 }
 
-// New returns a Set with the Go runtime and process metrics, and with info metrics that report
-// version and store.
+// New returns a Set with the Go runtime and process metrics. It also adds info metrics that report
+// the given server version and kind of store.
 func New(version, store string) *Set {
 	registry := prometheus.NewRegistry()
 	s := &Set{registry, promhttp.HandlerFor(registry, promhttp.HandlerOpts{})}
@@ -91,7 +91,7 @@ func New(version, store string) *Set {
 	return s
 }
 
-// Ready adds the readiness metric, which is 1 if check returns nil.
+// Ready adds the readiness metric, which is 1 if the check function returns nil.
 func (s *Set) Ready(check func(context.Context) error) {
 	s.add(func(to sink) {
 		ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
@@ -127,7 +127,8 @@ func (s *Set) Requests(read func() api.Stats) {
 	})
 }
 
-// Locks adds the lock metrics. If read fails, the numbers of holds and waiters are omitted.
+// Locks adds the lock metrics. If the read function fails, the numbers of holds and waiters are
+// omitted.
 func (s *Set) Locks(read func(context.Context) (stats.Locks, error)) {
 	s.add(func(to sink) {
 		ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)

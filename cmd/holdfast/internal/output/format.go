@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Since formats a past time, given as a duration before now, as in "2026-03-01 02:10:00 (5m0s
-// ago)".
+// Since formats a past time, as in "2026-03-01 02:10:00 (5m0s ago)". Its argument says how long ago
+// that time was.
 func Since(ago time.Duration) string {
 	return time.Now().Add(-ago).Format(time.DateTime) + " (" + Rounded(ago) + " ago)"
 }

@@ -49,8 +49,9 @@ func (t *Table) Row(cells ...string) {
 // Flush writes the buffered rows to stdout.
 func (t *Table) Flush() error { return t.out.Flush() }
 
-// Printable returns text unchanged, or quoted if it contains control or invisible characters. Such
-// characters could break the line, control the terminal, or make two different keys look the same.
+// Printable quotes the text if it contains control or invisible characters, and otherwise returns
+// it unchanged. Such characters could break the line, control the terminal, or make two different
+// keys look the same.
 func Printable(text string) string {
 	if !strings.ContainsFunc(text, invisible) {
 		return text

@@ -18,8 +18,9 @@ import (
 
 // tracker finds the processes of a job.
 type tracker struct {
-	// inherited is the set of descendants that this process had before it started the command, such
-	// as the tee in "holdfast run … > >(tee log)". They are not part of the job.
+	// inherited is the set of descendants that this process already had before it started the
+	// command. They are not part of the job. An example is the tee in "holdfast run … > >(tee
+	// log)".
 	inherited map[processID]bool
 }
 
@@ -54,9 +55,10 @@ func (t *tracker) roots() ([]*process, error) {
 	}
 	ownGroup := syscall.Getpgrp()
 	return slices.DeleteFunc(childrenOf(os.Getpid(), snapshot), func(p *process) bool {
-		// Exclude the processes that existed before the command started (t.inherited), and any
-		// orphans that they have left. The job runs in a process group of its own, so an orphan in
-		// this process's group must come from an inherited process.
+		// Exclude the processes in t.inherited, which existed before the command started. Also
+		// exclude the orphans that they have left, which can be recognized by their process group.
+		// The job has a group of its own, so an orphan in the same group as this process is not
+		// from the job.
 		return t.inherited[p.processID] || len(t.inherited) > 0 && p.group == ownGroup
 	}), nil
 }
@@ -88,8 +90,8 @@ func (g *group) signalJob(s syscall.Signal) {
 		case s == syscall.SIGTERM:
 			p.signal(syscall.SIGCONT, signaledGroup)
 			g.signaled[p.processID] = s
-		// A process that is stopped or ignores s will not act on it. Do not record it as signaled,
-		// so that it still gets SIGTERM when the command exits.
+		// If the process is stopped or ignores the signal, it will not act on the signal. Leave it
+		// out of g.signaled, so that it still gets SIGTERM when the command exits.
 		case !p.running || p.ignores(s):
 		case g.signaled[p.processID] != syscall.SIGTERM:
 			g.signaled[p.processID] = s
@@ -121,9 +123,9 @@ func (g *group) killJob() {
 // terminateOrphans sends SIGTERM to the processes that outlive the command. The cause argument is
 // the signal that ended the command.
 //
-// A process that has already received SIGTERM or cause is shutting down, so it is skipped. Its
-// children are skipped too, because they may be part of its cleanup. If they outlive their parent,
-// a later call signals them.
+// It skips a process that has already received that signal or SIGTERM, because the process is
+// already shutting down. It also skips the children of such a process, because they may be part of
+// its cleanup. If the children outlive their parent, a later call signals them.
 func (g *group) terminateOrphans(cause syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -147,7 +149,8 @@ func (g *group) terminateOrphans(cause syscall.Signal) {
 	})
 }
 
-// jobExited reports whether all processes of the job have exited. The command must have exited.
+// jobExited reports whether all processes of the job have exited. It must be called only after the
+// command itself has exited.
 func (g *group) jobExited() bool {
 	// After SIGKILL, the process group may still contain zombies that their parents have not
 	// reaped. Once zombieDelay has passed, all remaining members are assumed to be zombies.
@@ -165,9 +168,9 @@ func (g *group) jobExited() bool {
 	case len(g.tracker.inherited) == 0:
 		return false
 	}
-	// Scan for remaining processes of the job. A process may fork and exit during the scan, and the
-	// scan may miss its new child. The job still counts as running in that case: nothing is reaped
-	// while g.mu is held, so the scan finds the parent as a zombie.
+	// Scan for remaining processes of the job. If a process forks and exits during the scan, the
+	// scan may miss the new child. This does no harm. Nothing is reaped while g.mu is held, so the
+	// scan finds the parent as a zombie, and the job still counts as running.
 	roots, err := g.tracker.roots()
 	return err == nil && len(roots) == 0
 }
@@ -223,15 +226,15 @@ func (g *group) groupStopped() bool {
 }
 
 // freeze stops the running processes of the job with SIGSTOP, which they cannot ignore. It must be
-// called before this process stops itself. A stopped process cannot renew the lock, so a job that
-// kept running could outlast its lock.
+// called before this process stops itself. While this process is stopped, nothing renews the lock,
+// so a job that kept running could outlast the lock.
 func (g *group) freeze() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.killGroup(syscall.SIGSTOP, nil)
 	seen := map[processID]bool{}
-	// A process may fork before it stops, so rescan until no new process appears. The scans are
-	// limited because another user's processes cannot be stopped and may keep forking.
+	// A process may fork just before it stops, so rescan until no new process appears. Limit the
+	// number of scans, because another user's processes cannot be stopped and may keep forking.
 	const maxSearches = 20
 	for range maxSearches {
 		before := len(g.frozen)
@@ -248,11 +251,11 @@ func (g *group) freeze() {
 	}
 }
 
-// resume continues the command's process group, and the processes that freeze has stopped.
+// resume sends SIGCONT to the command's process group and to the processes in g.frozen.
 func (g *group) resume() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	// Children continue first, so that their parents do not see them stopped.
+	// Resume children before their parents, so that a parent does not find its children stopped.
 	for _, p := range slices.Backward(g.frozen) {
 		p.signal(syscall.SIGCONT, noGroup)
 	}

@@ -20,8 +20,9 @@ import (
 )
 
 // With --done, a job runs only once. A successful run records the completion by locking a second
-// key, KEY/done, before it unlocks KEY. Every run checks KEY/done after it has locked KEY. Even a
-// run that was waiting for KEY while the job ran therefore sees that the job is done.
+// key, KEY/done, before it unlocks KEY. Every run checks KEY/done after it has locked KEY. Because
+// of this order, a run sees the completion even if it was already waiting for KEY while the job
+// ran.
 
 // jobExp and jobPatience are the defaults of --exp and --patience when --done is set. They are long
 // enough for a job to survive a restart of the server or a reboot of the server's machine.

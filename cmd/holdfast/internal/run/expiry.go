@@ -26,15 +26,17 @@ import (
 //	1      the hold may have expired on the server
 const pollsPerTTL = 30
 
-// terminationLead returns how long the command has between SIGTERM and SIGKILL if a hold with the
-// TTL exp cannot be renewed. SIGTERM is sent after 2/3 of the TTL, and SIGKILL after 9/10.
+// terminationLead returns how long the command has between SIGTERM and SIGKILL when its hold cannot
+// be renewed. The exp argument is the hold's TTL. SIGTERM is sent after 2/3 of the TTL, and SIGKILL
+// after 9/10.
 func terminationLead(exp time.Duration) time.Duration { return exp * 7 / 30 }
 
 // graceAfterExpiry returns the time between SIGTERM and SIGKILL when the hold is already gone.
 func graceAfterExpiry(exp time.Duration) time.Duration { return min(exp/5, 2*time.Second) }
 
 // watchExpiry returns a channel that is closed when the hold is about to expire or ctx is done. It
-// polls, because timers do not advance while the machine is suspended.
+// polls the hold instead of setting one timer, because timers do not advance while the machine is
+// suspended.
 func watchExpiry(ctx context.Context, held *client.Held, exp time.Duration) <-chan struct{} {
 	expiring := make(chan struct{})
 	go func() {

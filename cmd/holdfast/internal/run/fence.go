@@ -116,8 +116,8 @@ func lockFile(path string) (*os.File, error) {
 	return file, nil
 }
 
-// execLocked replaces this process with the command at path. The command inherits lock, so the
-// kernel releases the lock when the command exits, even if it is killed.
+// execLocked replaces this process with the command at path. The command inherits the locked file.
+// The kernel therefore releases the lock when the command exits, even if the command is killed.
 func execLocked(lock *os.File, path string, args []string) error {
 	if _, err := unix.FcntlInt(lock.Fd(), unix.F_SETFD, 0); err != nil {
 		return err

@@ -37,9 +37,11 @@ type Command struct {
 
 	connect.Flags
 
-	owner  string // the value of --uid, or a generated uid
-	slot   int    // with --slots, the slot number that was granted
-	outage string // with --keep-going, why the command starts without the lock, or ""
+	owner string // the value of --uid, or a generated uid
+	slot  int    // with --slots, the slot number that was granted
+	// outage is set if --keep-going starts the command without the lock. It says why the lock could
+	// not be acquired.
+	outage string
 }
 
 func (Command) Help() string {

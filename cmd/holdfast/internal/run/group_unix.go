@@ -31,8 +31,9 @@ type group struct {
 	terminal *os.File            // the controlling terminal, or nil
 	tracker  *tracker            // nil if descendants cannot be tracked
 
-	// mu is held while children are reaped or signaled. The kernel does not reuse the PID of a
-	// child before it is reaped, so no signal reaches an unrelated process.
+	// mu is held while children are reaped or signaled, so a child cannot be reaped while it is
+	// being signaled. The kernel reuses a child's PID only after the child is reaped. A signal
+	// therefore never reaches an unrelated process.
 	mu              sync.Mutex
 	commandReaped   bool
 	groupEmpty      bool                         // the group is gone, so its ID may have been reused
@@ -116,8 +117,9 @@ func (g *group) reap() (hasChildren bool) {
 	}
 }
 
-// reportStop is called when a signal (how) has stopped the child pid. It sends the signal to
-// g.stopped, so that relayStop handles it. g.mu must be held.
+// reportStop sends a stop signal to g.stopped, so that relayStop handles it. The pid argument is
+// the child that was stopped, and the how argument is the signal that stopped it. g.mu must be
+// held.
 //
 // While the command is running, only a stop of the command itself is reported. After the command
 // has exited, a stop of any child in its process group is reported.
@@ -139,12 +141,12 @@ func (g *group) reportStop(pid int, how syscall.Signal) {
 	}
 }
 
-// killGroup sends s to the command's process group, and returns the group's ID. If the ID may have
-// been reused by another group, it sends nothing and returns noGroup. roots is the result of
-// g.roots, or nil. g.mu must be held.
+// killGroup sends the signal s to the command's process group, and returns the group's ID. If the
+// ID may have been reused by another group, it sends nothing and returns noGroup. The roots
+// argument is the result of g.roots, or nil. g.mu must be held.
 //
-// Unlike signals to single processes, a signal to a group also reaches a child that is being
-// forked.
+// Signaling the group has an advantage over signaling each process: the signal also reaches a child
+// that is being forked at that moment.
 func (g *group) killGroup(s syscall.Signal, roots []*process) int {
 	if g.commandReaped && g.tracker != nil {
 		// The command has been reaped, so the kernel may reuse its process group ID once the group
@@ -192,11 +194,15 @@ func (g *group) signalCommand(s syscall.Signal) {
 	}
 }
 
-// relayStop handles a command that a job-control signal has stopped, as a shell would.
+// relayStop is called when a job-control signal has stopped the command. It responds as a shell
+// would:
 //
-// If the command needs the terminal and this process is in the foreground, relayStop hands the
-// terminal over. Otherwise it stops this process too, so that the parent shell sees a stopped job,
-// and waits to be resumed. Finally, it resumes the command if mayResume returns true.
+//   - If the command needs the terminal and this process is in the foreground, relayStop hands the
+//     terminal over.
+//   - Otherwise relayStop stops this process too, so that the parent shell sees a stopped job. It
+//     then waits to be resumed.
+//
+// In both cases, relayStop finally resumes the command if mayResume returns true.
 func (g *group) relayStop(stopSignal syscall.Signal, mayResume func() bool) {
 	if g.terminal == nil {
 		// There is no job control without a terminal. The process that stopped the command must
@@ -228,9 +234,9 @@ func (g *group) relayStop(stopSignal syscall.Signal, mayResume func() bool) {
 	}
 }
 
-// relayTTIN handles a SIGTTIN sent to this process. This happens in a background pipeline: when
-// another member, such as a pager, reads from the terminal, the kernel signals the whole process
-// group.
+// relayTTIN handles a SIGTTIN sent to this process. The signal arrives when this process is part of
+// a background pipeline. If a pager or another program in the pipeline reads from the terminal, the
+// kernel sends SIGTTIN to the whole pipeline.
 //
 // relayTTIN stops the job and then this process. When this process is resumed, relayTTIN resumes
 // the job if mayResume returns true.
@@ -303,12 +309,14 @@ func (g *group) foreground() int {
 // ownProcessGroup can be passed to suspend to stop all processes in this process's group.
 const ownProcessGroup = 0
 
-// suspend stops target as Ctrl-Z would, and returns when this process resumes. The target is either
-// this process's PID or ownProcessGroup. If there is no shell that could resume this process, the
-// kernel does not stop it, and suspend returns after a moment.
+// suspend stops this process as Ctrl-Z would, and returns when the process is resumed. The target
+// argument is either this process's PID, or ownProcessGroup to stop its whole process group.
 //
-// The signal sent is SIGTTIN instead of SIGTSTP. This process catches SIGTSTP, and Go cannot
-// restore the default action of a caught signal.
+// The kernel stops the process only if there is a shell that could resume it. Without a shell,
+// suspend returns after a moment.
+//
+// Ctrl-Z sends SIGTSTP, but suspend sends SIGTTIN. SIGTSTP would not stop this process, because the
+// process catches it and Go cannot restore the default action of a caught signal.
 func suspend(target int) {
 	const delivered = 100 * time.Millisecond
 	resumed := make(chan os.Signal, 1)

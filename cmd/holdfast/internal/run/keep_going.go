@@ -64,8 +64,8 @@ func (c *Command) reacquire(ctx context.Context, locks *client.Client) (*client.
 	}
 }
 
-// mayKeepGoing reports whether --keep-going allows the command to continue although the hold has
-// expired or is about to.
+// mayKeepGoing is called when the hold has expired or is about to expire. It reports whether
+// --keep-going allows the command to continue anyway.
 func (g *supervisor) mayKeepGoing() bool {
 	err := g.held.Err()
 	return g.reacquire != nil && !g.lost && (err == nil || errors.Is(err, client.ErrNotExtended))
@@ -115,8 +115,9 @@ func (g *supervisor) printMessage(message string) {
 	}
 }
 
-// releaseBestEffort tries briefly to release the keys after the command has exited during an outage
-// or after losing its hold. If it fails, the keys expire on their own.
+// releaseBestEffort makes a brief attempt to release the keys. It is used when the command has
+// exited during an outage, or after the hold was lost. If the attempt fails, the keys expire on
+// their own.
 func (g *supervisor) releaseBestEffort() {
 	ctx, cancel := context.WithTimeout(context.Background(), unlockLostTimeout)
 	defer cancel()

@@ -25,9 +25,9 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// lockDirPrefix, followed by the user ID, is the directory for lock files. All of a user's
-// processes must agree on the directory, so it does not depend on TMPDIR, XDG_RUNTIME_DIR or HOME,
-// which often differ between a terminal, cron and an editor's shell.
+// lockDirPrefix is the path of the lock file directory, without the user ID that is appended to it.
+// All of a user's processes must agree on the directory. It therefore does not depend on TMPDIR,
+// XDG_RUNTIME_DIR or HOME, which often differ between a terminal, cron and an editor's shell.
 const lockDirPrefix = "/tmp/holdfast-"
 
 // envOuterFiles is the environment variable that lists the lock files held by enclosing runs.
@@ -39,8 +39,10 @@ func outerFileNames() []string {
 
 // keyFile is the lock file for one key. Holdfast never deletes these files.
 type keyFile struct {
-	key  string
-	name string // a hash of the key, so it is unique on case-insensitive file systems too
+	key string
+	// name is a hash of the key. Keys that differ only in case thus get different files, even on a
+	// case-insensitive file system.
+	name string
 	path string
 	file *os.File
 }
@@ -53,11 +55,12 @@ type localHolder struct {
 	Since   time.Time `json:"since"`
 }
 
-// openLockFiles returns the lock files for keys, not yet locked, and their directory. The files are
-// sorted, so that all processes lock them in the same order and cannot deadlock.
+// openLockFiles returns the lock files for the given keys, and the directory that contains them. It
+// does not lock the files. They are sorted, so that all processes lock them in the same order and
+// cannot deadlock.
 //
-// It takes a shared lock on the directory, because systemd-tmpfiles deletes old files even if they
-// are locked, but skips a locked directory.
+// openLockFiles takes a shared lock on the directory to protect the files from systemd-tmpfiles.
+// That program deletes old files even if they are locked, but it skips a locked directory.
 func openLockFiles(keys []string) ([]*keyFile, *os.File, error) {
 	dir := lockDirPrefix + strconv.Itoa(os.Getuid())
 	var files []*keyFile
@@ -102,9 +105,9 @@ func (f *keyFile) lock(how int) (err error) {
 	return err
 }
 
-// lockPath opens path by calling open, locks the file, and makes it inheritable by the command. The
-// how argument is the operation for flock(2). If the file was deleted while lockPath was waiting,
-// it starts over.
+// lockPath opens the file at path with the given open function, locks the file, and makes it
+// inheritable by the command. The how argument is the operation for flock(2). If the file is
+// deleted while lockPath is waiting for the lock, lockPath starts over.
 func lockPath(path string, how int, open func() (*os.File, error)) (*os.File, error) {
 	for {
 		file, err := open()

@@ -22,7 +22,7 @@ func mayHavePrivateTmp() bool {
 	machine, _ := tmpMount("1")
 	processes, _ := os.Readlink("/proc/self/ns/pid")
 	return own != "" && (machine != "" && own != machine ||
-		strings.Contains(own, "/systemd-private-") || // systemd's PrivateTmp, even if PID 1 is hidden
+		strings.Contains(own, "/systemd-private-") || // systemd's PrivateTmp; detected even if PID 1 is hidden
 		whole && processes != hostPIDNamespace || // a sandbox with its own /tmp and its own PID 1
 		!isSharedTmp("/tmp"))
 }
@@ -42,9 +42,9 @@ func isSharedTmp(dir string) bool {
 // tmpMount identifies the directory that a process sees as /tmp. The process argument is a PID or
 // "self".
 //
-// The first result is the directory's device number followed by its path on that device, or "" if
-// they are unknown. The second result reports whether /tmp is a whole file system, and not just a
-// subdirectory of one.
+// The source result consists of a device number and the directory's path on that device. It is ""
+// if they are unknown. The second result is true if /tmp is an entire file system, and false if it
+// is a subdirectory of a file system.
 func tmpMount(process string) (source string, whole bool) {
 	text, _ := os.ReadFile("/proc/" + process + "/mountinfo")
 	found := ""

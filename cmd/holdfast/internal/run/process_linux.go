@@ -60,7 +60,8 @@ func readProcess(pid int) (*process, error) {
 
 // parseStat parses the content of /proc/PID/stat; see proc_pid_stat(5).
 func parseStat(pid int, stat string) (*process, error) {
-	// The indexes of the fields that follow the name.
+	// These constants are the positions of the fields, counted from the first field after the
+	// process name.
 	const state, parent, group, start, ignored = 0, 1, 2, 19, 30
 
 	// The name is in parentheses, and may itself contain parentheses and spaces.

@@ -30,11 +30,13 @@ func (p *process) ignores(s syscall.Signal) bool { return p.ignored&(1<<(s-1)) !
 // noGroup is a process group ID that matches no group.
 const noGroup = -1
 
-// signal sends s to the process, unless it has exited or is now a member of exceptGroup. It
-// reports whether the signal was sent.
+// signal sends s to the process, and reports whether the signal was sent. It sends nothing if the
+// process has exited or currently belongs to the process group exceptGroup.
 func (p *process) signal(s syscall.Signal, exceptGroup int) bool {
-	// On Linux 5.3 and later the handle is a pidfd, which always refers to the same process. The
-	// start time is compared after the handle is opened, so a reused PID is never signaled.
+	// The process may have exited since the snapshot, and its PID may have been reused. So open a
+	// handle first, and then check that the process with this PID still has the same start time. On
+	// Linux 5.3 and later the handle is a pidfd, which keeps referring to the process that was
+	// checked.
 	handle, err := os.FindProcess(p.pid)
 	if err != nil {
 		return false
@@ -60,7 +62,8 @@ func childrenOf(pid int, snapshot []*process) []*process {
 		case p.pid == pid:
 		case p.parent == pid:
 			children = append(children, p)
-		// A process that started after p cannot be its parent; it has only reused the parent's PID.
+		// Compare the start times, because the parent's PID may have been reused. A process that
+		// started after p cannot be the parent of p.
 		case parent != nil && parent.start <= p.start:
 			parent.children = append(parent.children, p)
 		}

@@ -15,18 +15,23 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// atLeastSlack is how far a hold may overrun --at-least if release leaves it to expire. If the hold
-// would last longer, release waits and unlocks it on time.
+// atLeastSlack is how much longer than --at-least a hold may last if it is left to expire. If the
+// hold would expire later than that, Command.release waits and unlocks it on time.
 const atLeastSlack = time.Second
 
 // release releases the keys after the command has exited, and reports whether the hold was lost
-// while the command ran. If part of --at-least remains, the keys stay locked for that remaining
-// time.
+// while the command ran.
 //
-// To let this process exit early, release renews the hold with the remaining time as its TTL, and
-// leaves the hold to expire. But a renewal never shortens a TTL, so the hold may still last too
-// long. In that case release sleeps for the remaining time and then unlocks. After a signal,
-// release neither sleeps nor unlocks, and the keys expire within --exp.
+// The remaining argument is the part of --at-least that has not passed yet. If none is left,
+// release unlocks immediately. Otherwise it renews the hold for the remaining time. A renewal never
+// shortens a TTL, so the hold may then expire later than required. There are three cases:
+//
+//   - If the hold will expire on time (see atLeastSlack), release leaves it to expire. This process
+//     can then exit early.
+//   - If the hold will expire late and a signal has interrupted the run, release also leaves it to
+//     expire. That happens within --exp.
+//   - If the hold will expire late and no signal arrives, release sleeps for the remaining time and
+//     then unlocks.
 func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Duration) (lost bool) {
 	if remaining <= 0 {
 		c.unlock(g.held)
@@ -36,9 +41,9 @@ func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Du
 	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)
 	defer cancel()
 	if c.Bind {
-		// With --bind, the hold ends when its connection closes, but now the hold must outlive this
-		// process. A renewal over plain HTTP unbinds the hold. Close the client's stream, so that
-		// the renewal below uses plain HTTP.
+		// The hold must outlive this process, but --bind has bound it to the client's connection. A
+		// renewal over plain HTTP removes that binding. Close the client's stream, so that the
+		// renewal below uses plain HTTP.
 		locks.Close()
 	}
 	tokens := g.held.Tokens()

@@ -14,9 +14,9 @@ import (
 	"syscall"
 )
 
-// startFile calls start to execute the file at path. If the kernel rejects the file as a script
-// without a "#!" line, startFile retries with /bin/sh. POSIX requires this of execvp, so flock,
-// timeout and env behave the same way.
+// startFile executes the file at path by calling the given start function. If the kernel rejects
+// the file because it is a script without a "#!" line, startFile retries with /bin/sh. POSIX
+// requires the same of execvp, so flock, timeout and env behave this way too.
 func startFile(path string, args []string, start func(path string, args []string) error) error {
 	err := start(path, args)
 	if !errors.Is(err, syscall.ENOEXEC) || !isScript(readHead(path)) {
@@ -29,8 +29,8 @@ func startFile(path string, args []string, start func(path string, args []string
 	return err
 }
 
-// isScript reports whether a file that starts with head can be passed to /bin/sh: it must be text,
-// and must not name an interpreter.
+// isScript reports whether a file can be passed to /bin/sh, judging by its first bytes. The file
+// must be text and must not have a "#!" line.
 func isScript(head []byte) bool {
 	return !bytes.ContainsRune(head, 0) && !bytes.HasPrefix(bytes.TrimPrefix(head, byteOrderMark), []byte("#!"))
 }

@@ -33,16 +33,17 @@ const (
 	// for.
 	reportShutdownAfter = 2 * time.Second
 
-	// abandonAfter is how long the supervisor waits for processes that survive SIGKILL, such as
-	// another user's processes. The limit applies only after the lock is lost. Until then, the
-	// supervisor keeps waiting, so that the lock still protects those processes.
+	// abandonAfter is how long the supervisor waits for processes that survive SIGKILL once the
+	// lock is lost. Another user's processes, for example, cannot be killed. While the lock is
+	// still held, the supervisor waits without a limit, so that the lock keeps protecting those
+	// processes.
 	abandonAfter = 2 * time.Second
 )
 
 // shutdown is the state of an interrupted job whose command has exited.
 type shutdown struct {
 	began    time.Time
-	reported bool             // the remaining processes have been printed
+	reported bool             // the names of the remaining processes have been printed
 	poll     <-chan time.Time // fires when the job must be checked again
 	reaped   <-chan struct{}  // receives when a child of this process has exited
 }
@@ -59,8 +60,8 @@ func exitCode(status syscall.WaitStatus) int {
 func (g *supervisor) commandExited(status syscall.WaitStatus) {
 	g.status = &status
 	// A service manager may signal this process and the command at the same time. The supervisor
-	// may then notice the command's exit before its own signal. Handle pending signals first, so
-	// that the job still counts as interrupted.
+	// may then see the command exit before it has handled the signal that was sent to this process.
+	// Handle pending signals first, so that the job still counts as interrupted.
 	for len(g.signals) > 0 {
 		g.forward((<-g.signals).(syscall.Signal))
 	}
@@ -68,9 +69,10 @@ func (g *supervisor) commandExited(status syscall.WaitStatus) {
 	code := exitCode(status)
 	interrupted := g.interrupted || code == timedOut || code > exit.SignalBase
 	if !g.lost && !g.mayRun() {
-		// Renewals have failed, but the hold may still exist on the server. Asking the server can
-		// be slow, and would delay terminating the rest of an interrupted job. So if any of its
-		// processes are still running, assume that the hold has expired.
+		// Renewals have failed, but the hold may still exist on the server, so g.stillHeld asks the
+		// server. That request can be slow, and must not delay the termination of an interrupted
+		// job. If such a job still has running processes, skip the request and assume that the hold
+		// has expired.
 		stillRunning := interrupted && !g.group.jobExited()
 		if stillRunning || !g.stillHeld() {
 			g.holdExpired()

@@ -24,9 +24,9 @@ func catchTTIN() chan os.Signal {
 	return signals
 }
 
-// withDefaultTTIN calls stop while SIGTTIN has its default action, which is to stop this process.
-// Package os/signal cannot restore the default action of a caught signal, so withDefaultTTIN uses a
-// system call.
+// withDefaultTTIN temporarily restores the default action of SIGTTIN, which is to stop this
+// process, and calls the given function. It uses a system call, because package os/signal cannot
+// restore the default action of a caught signal.
 //
 // Stopping with SIGSTOP would be simpler, but has two problems:
 //

@@ -20,8 +20,8 @@ const (
 	// reportAfter is how long a lock request waits before a message says who holds the key.
 	// outageAfter is how long it waits before a message says that no server is available.
 	//
-	// With the default --patience, a request fails before outageAfter has passed. The user then
-	// sees only the error, and not a second message about the same outage.
+	// outageAfter is longer than the default --patience, so the request normally fails first. The
+	// user then sees only the error, instead of two messages about the same outage.
 	reportAfter = time.Second
 	outageAfter = 10 * time.Second
 
@@ -70,12 +70,14 @@ func (w *waitReporter) report(ctx context.Context) (stop func(locked bool)) {
 
 // reportWait prints progress messages in the background while a lock request is waiting.
 //
-// It calls lookup after delay, and then periodically. The lookup function returns the owner that
-// blocks the request, and a message to print. The message is empty if nothing blocks the request. A
-// message is printed only if the blocker has changed or repeatAfter has passed.
+// It calls the lookup function after the given delay, and then periodically. That function returns
+// the owner that blocks the request, together with a message. If nothing blocks the request, the
+// message is empty. reportWait prints the message only if the blocker has changed or repeatAfter
+// has passed since the last message.
 //
-// The returned stop function ends the reporting. If locked is true and a message was printed, stop
-// also prints how long the wait took. If stderr is blocked, stop gives up after reportAfter.
+// The returned stop function ends the reporting. Its argument says whether the lock was acquired.
+// If it was, and a message has been printed, stop also prints how long the wait took. If stderr is
+// blocked, stop waits for at most reportAfter.
 func reportWait(ctx context.Context, delay time.Duration, lookup func(context.Context) (holdfast.Blocker, string)) (stop func(locked bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended, done := make(chan bool, 1), make(chan struct{})

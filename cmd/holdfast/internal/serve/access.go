@@ -104,9 +104,9 @@ func (c *Command) tls(ctx context.Context, log *slog.Logger) (*tls.Config, error
 	return source.Server(), nil
 }
 
-// reloadOnChange reloads source whenever the watched files change, until ctx is done. The caller
-// must call watchFiles before it first loads source. In the opposite order, a change between the
-// two steps would be missed.
+// reloadOnChange reloads the certificate source whenever the watched files change, until ctx is
+// done. The caller must call watchFiles first and load the certificates afterward. In the opposite
+// order, a change between the two steps would be missed.
 func reloadOnChange(ctx context.Context, log *slog.Logger, what string, files *reload.Files, source *certs.Source) {
 	go files.Watch(ctx, func() error {
 		if err := source.Reload(); err != nil {

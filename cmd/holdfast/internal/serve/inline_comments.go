@@ -25,8 +25,9 @@ import (
 
 const defaultDataDir = "holdfast-data"
 
-// checkDataDir rejects a DATA_DIR value that contains an inline comment. If that directory already
-// holds state, it only logs a warning.
+// checkDataDir checks the DATA_DIR variable for an inline comment. If there is one, the result
+// depends on the directory with that name. An empty or missing directory is an error. A directory
+// that already holds state causes only a warning.
 func (c *Command) checkDataDir(log *slog.Logger) error {
 	name := string(c.DataDir)
 	plain, commented := dotenv.WithoutComment(name)
@@ -44,9 +45,9 @@ func (c *Command) checkDataDir(log *slog.Logger) error {
 // redisRetryInterval is the delay between attempts to check Redis for existing state.
 const redisRetryInterval = time.Second
 
-// checkRedisPrefix rejects a REDIS_PREFIX value that contains an inline comment. If Redis already
-// has state under that prefix, it only logs a warning. To find that out, it blocks until Redis
-// responds.
+// checkRedisPrefix checks the REDIS_PREFIX variable for an inline comment. If there is one, it asks
+// Redis whether the prefix is in use, and blocks until Redis responds. An unused prefix is an
+// error. A prefix that already has state causes only a warning.
 func (c *Command) checkRedisPrefix(ctx context.Context, log *slog.Logger, options redisstore.Options) error {
 	plain, commented := dotenv.WithoutComment(options.Prefix)
 	if !commented || c.sources.Source("redis-prefix") != settings.Environment {
@@ -69,7 +70,7 @@ func (c *Command) checkRedisPrefix(ctx context.Context, log *slog.Logger, option
 }
 
 // hasRedisState reports whether a store with the given options has ever written to Redis. It
-// retries until Redis responds, and logs message after the first failure.
+// retries until Redis responds. After the first failed attempt, it logs the given message.
 func hasRedisState(ctx context.Context, log *slog.Logger, options redisstore.Options, message string) (bool, error) {
 	for logged := false; ; logged = true {
 		found, err := redisstore.Exists(ctx, options)

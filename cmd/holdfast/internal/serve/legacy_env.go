@@ -76,7 +76,8 @@ func (c *Command) legacySettings() (legacy Command, ignored []string) {
 	} {
 		if value, differs := c.sources.LegacyValue(setting.flag); differs {
 			ignored = append(ignored, c.sources.Variable(setting.flag))
-			reflect.ValueOf(setting.field).Elem().SetZero() // stays zero if the value is empty
+			// Reset the field first. If the value is empty, the field stays zero.
+			reflect.ValueOf(setting.field).Elem().SetZero()
 			_ = setting.field.UnmarshalText([]byte(value))
 		}
 	}
@@ -113,9 +114,9 @@ func (c *Command) checkLegacyLocation(ctx context.Context, log *slog.Logger) err
 // hasState reports whether a store has ever written to loc. The chosen argument is the location
 // that this server is about to use.
 //
-// If loc and chosen are on the same Redis server, hasState blocks until Redis responds. If loc is
-// on another Redis server, hasState tries only once. That server may never have existed, because
-// earlier releases default to Redis on localhost.
+// If both locations are on the same Redis server, hasState blocks until Redis responds. If loc is
+// on another Redis server, hasState tries only once. Earlier releases default to Redis on
+// localhost, so loc may name a server that has never existed.
 func (loc storeLocation) hasState(ctx context.Context, log *slog.Logger, chosen storeLocation) (bool, error) {
 	if loc.kind == onDisk {
 		empty, err := raftstore.IsEmpty(loc.dir)

@@ -92,8 +92,9 @@ func (l *limitSettings) apiLimits() (api.Limits, error) {
 	return limits, exit.UsageError(problem)
 }
 
-// defaultMaxConnections derives the connection limit from files, the limit on open files. It
-// reserves descriptors for the store and for peer connections. A result of zero means no limit.
+// defaultMaxConnections derives the connection limit from the given limit on open files. It
+// reserves some file descriptors for the store and for peer connections. A result of zero means no
+// limit.
 func defaultMaxConnections(files uint64) int {
 	const reserved = 256
 	if files > math.MaxInt32 {

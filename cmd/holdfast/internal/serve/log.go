@@ -76,7 +76,8 @@ func (o *logOutput) writer(level slog.Level) io.Writer {
 	return o.withPriority(o.Queue, level)
 }
 
-// withPriority wraps w to add the priority for level to each line, if the log goes to the journal.
+// withPriority returns a writer that adds the syslog priority of the given level to each line. If
+// the log does not go to the systemd journal, it returns w unchanged.
 func (o *logOutput) withPriority(w io.Writer, level slog.Level) io.Writer {
 	if o.journal {
 		return journalWriter{w, level}

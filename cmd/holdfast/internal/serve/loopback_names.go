@@ -35,8 +35,8 @@ func lookupWithTimeout(host string) ([]net.IP, error) {
 	return net.DefaultResolver.LookupIP(ctx, "ip", host)
 }
 
-// warnLoopbackNames logs a warning for each host in names, other than localhost, that resolves only
-// to loopback addresses.
+// warnLoopbackNames logs a warning for each of the given host names that resolves only to loopback
+// addresses. It skips localhost and IP addresses.
 func warnLoopbackNames(log *slog.Logger, names map[string]string, lookup func(host string) ([]net.IP, error)) {
 	for setting, host := range names {
 		if host == "" || certs.IsLoopbackHost(host) || net.ParseIP(host) != nil {

@@ -57,9 +57,9 @@ func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Co
 		if err != nil {
 			return nil, nil // raftstore.Node.Valid reports the error
 		}
-		// A peer port without TLS is normally acceptable on loopback. But a local client could use
-		// the port to bypass authentication, so log a warning if the server requires
-		// authentication.
+		// On loopback, a peer port without TLS is allowed. However, a local client could use that
+		// port to bypass authentication. Log a warning if the server requires clients to
+		// authenticate.
 		authenticates := c.AuthFile != "" || c.TLSClientCA != ""
 		switch isLoopback := certs.IsLoopbackHost(host); {
 		case isLoopback && !authenticates:
@@ -192,8 +192,8 @@ func (c *Command) Node(ctx context.Context, url string, log *slog.Logger) (*raft
 	return node, nil
 }
 
-// checkUnexpanded rejects settings that still contain a $(NAME) reference, which Kubernetes leaves
-// in place when it cannot expand it.
+// checkUnexpanded rejects settings that still contain a $(NAME) reference. Kubernetes leaves such a
+// reference in place if the variable NAME is not defined.
 func (c *Command) checkUnexpanded() error {
 	for name, value := range map[string]settings.NonEmpty{
 		"--node-id (NODE_ID)": c.NodeID, "--peer-addr (PEER_ADDR)": c.PeerAddr, "--peer-listen (PEER_LISTEN)": c.PeerListen,

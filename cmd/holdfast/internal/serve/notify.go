@@ -14,7 +14,8 @@ import (
 // notification socket; see sd_notify(3).
 const notifySocket = "NOTIFY_SOCKET"
 
-// States that can be passed to notify. notifyStatus must be followed by a human-readable text.
+// These are the states that can be passed to notify. The caller must append a human-readable text
+// to notifyStatus.
 const (
 	notifyReady    = "READY=1"
 	notifyStopping = "STOPPING=1"

@@ -46,7 +46,8 @@ func watchReady(ctx context.Context, log *slog.Logger, ready func(context.Contex
 	}
 }
 
-// whyNotReady calls ready and returns its error message, or "" if it succeeds.
+// whyNotReady runs the given readiness check. It returns the check's error message, or "" if the
+// check succeeds.
 func whyNotReady(ctx context.Context, ready func(context.Context) error) string {
 	ctx, cancel := context.WithTimeout(ctx, readyInterval)
 	defer cancel()

@@ -8,10 +8,10 @@ import (
 	"holdfast/internal/stores/redisconn"
 )
 
-// warnRedisVariables logs a warning for each variable that other programs use for the Redis
-// password, user or database. Holdfast ignores these variables because they may be meant for
-// another program in the same environment. Applying them could move the locks to another database
-// or break a working login.
+// warnRedisVariables warns about variables that other programs use for the Redis password, user or
+// database. Holdfast ignores these variables, because they may be meant for another program in the
+// same environment. Applying them could move the locks to another database or break a working
+// login.
 //
 // There is no warning for a variable that agrees with the Redis URL, because the URL is often built
 // from these variables.

@@ -25,7 +25,8 @@ func (k *storeKind) UnmarshalText(text []byte) error {
 	return readWord(k, text, "disk", "memory", "redis")
 }
 
-// readWord finds the element of choices that matches text, ignoring case, and stores it in *word.
+// readWord checks that the text is one of the given choices, ignoring case. It stores the matching
+// choice in *word.
 func readWord[W ~string](word *W, text []byte, choices ...string) error {
 	lower := strings.ToLower(string(text))
 	if !slices.Contains(choices, lower) {
@@ -51,8 +52,8 @@ func (c *Command) chosenStore() storeKind {
 	}
 }
 
-// AfterApply is a kong hook. It returns an error if a variable that the selected store uses is
-// invalid.
+// AfterApply is a kong hook that checks the variables of the selected store. It returns an error if
+// one of them is invalid.
 func (c *Command) AfterApply(sources *settings.Sources) error {
 	c.sources = sources
 	chosen := c.chosenStore()

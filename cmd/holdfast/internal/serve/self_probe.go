@@ -24,11 +24,13 @@ import (
 // and watching for it to arrive. Comparing URLs is not enough: a node may have several names, and a
 // port on its machine may belong to another container.
 type selfProbe struct {
-	url         string
-	id          string // X-Request-Id of the probe requests
-	arrived     atomic.Bool
-	joining     atomic.Bool // true while the node is waiting to join a cluster
-	firstNodeID string      // random ID if --first-node names this node, or ""; see bootstrapCheck
+	url     string
+	id      string // X-Request-Id of the probe requests
+	arrived atomic.Bool
+	joining atomic.Bool // true while the node is waiting to join a cluster
+	// firstNodeID is a random ID that is sent in firstNodeHeader. It is set only if --first-node
+	// names this node; see bootstrapCheck.
+	firstNodeID string
 }
 
 func newSelfProbe(url string) *selfProbe { return &selfProbe{url: url, id: rand.Text()} }
@@ -51,8 +53,8 @@ func (n selfProbeHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.Handler.ServeHTTP(w, r)
 }
 
-// probe sends a probe request to server. It reports whether any server responded, and whether a
-// probe has reached this process.
+// probe sends a probe request to the given server URL. It reports whether there was a response, and
+// whether this probe or an earlier one has arrived at this process.
 func (s *selfProbe) probe(ctx context.Context, client *http.Client, server string) (responded, isSelf bool) {
 	_, err := connect.ProbeLiveness(ctx, client, server, s.id)
 	return err == nil, s.arrived.Load()
@@ -108,15 +110,15 @@ func (c *Command) probeClient() (*http.Client, error) {
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: secure, IdleConnTimeout: time.Minute}}, nil
 }
 
-// selfProbeTimeout is how long a new node probes --join if --join is the node's own URL. The probe
-// is necessary because that URL may still lead to another server. If nothing responds in time, the
-// node creates a cluster.
+// selfProbeTimeout applies when --join is a new node's own URL. That URL may still lead to another
+// server, so the node probes it. If nothing responds within selfProbeTimeout, the node creates a
+// cluster.
 const selfProbeTimeout = 2 * time.Second
 
-// checkJoin decides whether a new node joins a cluster or creates one. It applies only if --join is
-// a single URL on the node's own host, which may lead to the node itself. To find out, checkJoin
-// probes the URL. If the probe arrives at this process, checkJoin clears node.Join, so that the
-// node creates a cluster.
+// checkJoin decides whether a new node joins a cluster or creates one. The question arises only if
+// --join is a single URL on the node's own host, because that URL may lead to the node itself.
+// checkJoin sends a probe to the URL. If the probe arrives at this process, checkJoin clears
+// node.Join, so that the node creates a cluster.
 //
 // A URL with a different host name is never probed, because the name may belong to a load balancer
 // for all nodes. If the other nodes were down, the probe would arrive here, and this node would
@@ -155,7 +157,7 @@ func (c *Command) checkJoin(ctx context.Context, node *raftstore.Node, self *sel
 	}
 }
 
-// sameHost reports whether the URL server and the HOST:PORT address name the same host. Either may
+// sameHost reports whether a server URL and a HOST:PORT address name the same host. Either name may
 // omit the domain, and all loopback hosts are considered equal.
 func sameHost(server, address string) bool {
 	at, err := url.Parse(server)

@@ -167,7 +167,7 @@ func (c *Command) serve(line *kong.Context, version Version, log *slog.Logger, l
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	if store.kind == "raft" { // only the disk store gains from adapting GOMAXPROCS; see package maxprocs
+	if store.kind == "raft" { // only the disk store benefits from adapting GOMAXPROCS; see package maxprocs
 		go maxprocs.Adapt(ctx)
 	}
 	log.Info("listening", "url", c.scheme()+listener.Addr().String(), "store", store.name, "version", string(version), c.sources.LogAttr(line))
@@ -260,8 +260,9 @@ func newHandler(store *store, options api.Options, expiries *certExpiries, versi
 	return handler, metricSet
 }
 
-// hostNames returns the configured host names that may refer to this server. It includes the hosts
-// in --join, because all nodes of a cluster may share the same list.
+// hostNames returns the configured names that this server accepts in the Host header. They are
+// --host and the hosts in --join. All nodes of a cluster may use the same --join list, so one of
+// the hosts in that list may be this server.
 func (c *Command) hostNames() []string {
 	names := []string{string(c.Host)}
 	for text := range strings.SplitSeq(string(c.Join), ",") {

@@ -24,6 +24,8 @@ func serveWhileOpening(listener *listen.Listener, secure *tls.Config, options ap
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		_ = server.Shutdown(ctx) // a request that is cut off is retried by its client
-		<-ended                  // ignore the error; if it persists, the main server reports it
+		// Ignore the error from serving. If the problem persists, the main server runs into it too
+		// and reports it.
+		<-ended
 	}
 }

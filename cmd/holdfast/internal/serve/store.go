@@ -43,14 +43,18 @@ type store struct {
 
 	serviceName func() string // returns the name that all servers of this service report
 
-	locks    func(context.Context) (stats.Locks, error) // returns the lock counters
-	ready    func(context.Context) error                // returns nil if the store is ready
-	canServe func(context.Context) error                // returns nil if the store can serve requests, even if not yet ready
-	backup   func(context.Context, io.Writer) error     // writes a snapshot; nil if unsupported
-	failed   <-chan error                               // receives a fatal error; nil if the store cannot fail
+	locks func(context.Context) (stats.Locks, error) // returns the lock counters
+	ready func(context.Context) error                // returns nil if the store is ready
+	// canServe returns nil if the store can serve requests. This can be the case before the store
+	// reports that it is ready.
+	canServe func(context.Context) error
+	backup   func(context.Context, io.Writer) error // writes a snapshot; nil if unsupported
+	failed   <-chan error                           // receives a fatal error; nil if the store cannot fail
 
-	cluster     api.Cluster // nil unless the store is a cluster node
-	nonBlocking bool        // true if no call blocks, except for a lock request that waits for a key
+	cluster api.Cluster // nil unless the store is a cluster node
+	// nonBlocking is true if the store never blocks for I/O. A lock request may still wait for its
+	// keys.
+	nonBlocking bool
 }
 
 // openStore opens the selected store. It never falls back to a different one.

@@ -21,12 +21,12 @@ var otherVariables = []string{"NODE_IP", "REDIS_URI", "REDIS_URLS", "REDIS_HOSTS
 // such as REDIS_SERVICE_HOST. It does not match the plain form NAME_PORT.
 var serviceLinkVariable = regexp.MustCompile(`_SERVICE_HOST$|_SERVICE_PORT(_.+)?$|_PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$`)
 
-// Misspellings returns the variables in the environment and in .env that differ from a setting by
-// one or two letters, or that lack a required [Prefix]. The environment argument has the format of
-// [os.Environ].
+// Misspellings returns the variables in the environment and in .env that were probably meant to be
+// settings. Such a variable differs from a setting by one or two letters, or lacks a required
+// [Prefix]. The environment argument has the format of [os.Environ].
 func (s *Sources) Misspellings(line *kong.Context, environment []string) []Misspelling {
-	// known has the variable name of every setting, both with and without Prefix. settings has only
-	// the names without Prefix.
+	// Both slices list the variable names of all settings. The known slice has the names with and
+	// without Prefix, and the settings slice has only the names without Prefix.
 	var known, settings []string
 	for _, flag := range line.Flags() {
 		if variable := flag.Tag.Get(VariableTag); variable != "" {
@@ -69,11 +69,12 @@ func (s *Sources) Misspellings(line *kong.Context, environment []string) []Missp
 	return found
 }
 
-// isNearMiss reports whether the variable name is probably a typo for setting. The prefixed
-// argument says whether the variable starts with [Prefix].
+// isNearMiss reports whether a variable's name is probably a typo for the given setting. The
+// prefixed argument says whether the variable starts with [Prefix].
 //
-// Variables of other programs often resemble a short setting name. For a short name without the
-// prefix, only a swap of two adjacent letters therefore counts as a typo.
+// The test is stricter if the setting's name is short and the variable has no prefix, because
+// variables of other programs often resemble short names. In that case, only a swap of two adjacent
+// letters counts as a typo.
 func isNearMiss(name, setting string, prefixed bool) bool {
 	switch {
 	case len(setting) < 7 && !prefixed:
@@ -86,8 +87,8 @@ func isNearMiss(name, setting string, prefixed bool) bool {
 
 func sortLetters(letters string) string { return string(slices.Sorted(slices.Values([]byte(letters)))) }
 
-// Within reports whether at most n edits turn a into b. An edit inserts, deletes or replaces one
-// letter, or swaps two adjacent letters.
+// Within reports whether the strings a and b differ by at most n edits. An edit inserts, deletes or
+// replaces one letter, or swaps two adjacent letters.
 func Within(n int, a, b string) bool {
 	for a != "" && b != "" && a[0] == b[0] {
 		a, b = a[1:], b[1:]

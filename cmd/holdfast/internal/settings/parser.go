@@ -15,8 +15,8 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 )
 
-// NewParser returns a parser that fills cli from the command line and takes the remaining flags
-// from settings.
+// NewParser returns a parser that fills the cli struct from the command line. Flags that are not on
+// the command line get their values from the given sources.
 func NewParser(cli any, settings *Sources, options ...kong.Option) (*kong.Kong, error) {
 	return kong.New(cli, append(options,
 		kong.Name("holdfast"),
@@ -33,8 +33,8 @@ func NewParser(cli any, settings *Sources, options ...kong.Option) (*kong.Kong, 
 // Explain also prints the list of commands to stderr.
 func Explain(err error) error {
 	if dotenv, ok := errors.AsType[*dotenvError](err); ok {
-		// Return the error without kong's prefix, which names whichever flag was resolved first.
-		// That flag has nothing to do with the unreadable .env file.
+		// Return the error without the flag name that kong has put in front of it. That flag merely
+		// happened to be resolved first, and has nothing to do with the unreadable .env file.
 		return dotenv
 	}
 	parse, ok := errors.AsType[*kong.ParseError](err)
@@ -114,8 +114,9 @@ var flagSuggestions = map[string][]string{
 	"-c":          {"clients", "certificate"},
 }
 
-// explainFlag improves the error for an unknown flag using flagSuggestions. It also removes kong's
-// suggestions for short flags, which are arbitrary because any two letters are one edit apart.
+// explainFlag improves the error for an unknown flag, using flagSuggestions. It also removes kong's
+// own suggestion if the unknown flag is a short flag. That suggestion is arbitrary, because any
+// short flag is only one edit away from every other.
 func explainFlag(parse *kong.ParseError) error {
 	flag, unknown := strings.CutPrefix(parse.Error(), kongUnknownFlag)
 	if !unknown {

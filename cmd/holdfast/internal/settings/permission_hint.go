@@ -11,9 +11,11 @@ import (
 	"runtime"
 )
 
-// AddPermissionHint appends a suggested chgrp and chmod command to a file permission error, and
-// returns other errors unchanged. The error is common when root runs "holdfast cert" or "holdfast
-// token" and the server runs as another user.
+// AddPermissionHint adds a hint to a file permission error. The hint suggests chgrp and chmod
+// commands. Other errors are returned unchanged.
+//
+// Permission errors are common when root runs "holdfast cert" or "holdfast token" and the server
+// runs as another user.
 func AddPermissionHint(err error) error {
 	failed, ok := errors.AsType[*fs.PathError](err)
 	if !ok || !errors.Is(err, fs.ErrPermission) || runtime.GOOS == "windows" {

@@ -25,8 +25,8 @@ const (
 	// It replaces kong's env tag, which does not read .env and treats an empty variable as set.
 	VariableTag = "variable"
 
-	// UsedByTag names the only store that uses a flag. An invalid value in the flag's variable is
-	// an error only if that store is selected.
+	// UsedByTag marks a flag that only one store uses, and names that store. An invalid value in
+	// the flag's variable is an error only if that store is selected.
 	UsedByTag = "usedby"
 
 	// exactTag marks a flag whose value says where data is stored. A value with surrounding quotes
@@ -61,8 +61,8 @@ type InvalidValue struct {
 	Err  error
 }
 
-// NewSources returns a Sources that looks up variables with environment and reads the .env file at
-// path.
+// NewSources returns a Sources that reads the .env file at path. It calls the environment function
+// to look up environment variables.
 func NewSources(environment func(string) string, path string) *Sources {
 	return &Sources{
 		environment: environment,
@@ -119,8 +119,8 @@ func (s *Sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, 
 	return nil, nil
 }
 
-// matchesLoosely reports whether name equals variable if case is ignored and hyphens are read as
-// underscores, so that "--data-dir" matches "DATA_DIR".
+// matchesLoosely reports whether a name is a loose spelling of the given variable. It ignores case
+// and treats hyphens as underscores, so that "--data-dir" matches "DATA_DIR".
 func matchesLoosely(name, variable string) bool {
 	return strings.EqualFold(strings.ReplaceAll(strings.TrimLeft(name, "-"), "-", "_"), variable)
 }
@@ -132,15 +132,16 @@ func decode(flag *kong.Flag, value string) (any, error) {
 	return target.Interface(), err
 }
 
-// Source returns where the value of flag came from: [Environment], [DotenvFile], or "" for the
-// command line or the default.
+// Source returns where the named flag's value came from: [Environment] or [DotenvFile]. It returns
+// "" for a value from the command line and for the default.
 func (s *Sources) Source(flag string) string { return s.resolved[flag].source }
 
-// Variable returns the name of the variable that set flag, or "" if none did.
+// Variable returns the name of the variable that set the given flag, or "" if no variable did.
 func (s *Sources) Variable(flag string) string { return s.resolved[flag].variable }
 
-// LegacyValue returns the value that flag would have in releases up to 7561f031, which ignore
-// variables that start with [Prefix]. If those variables make no difference, ok is false.
+// LegacyValue returns the value that the named flag would have in releases up to 7561f031. Those
+// releases ignore variables that start with [Prefix]. If the value would be the same as in this
+// release, ok is false.
 func (s *Sources) LegacyValue(flag string) (value string, ok bool) {
 	value, ok = s.legacy[flag]
 	return value, ok

@@ -17,7 +17,8 @@ import (
 	"holdfast"
 )
 
-// parseInt parses text as a decimal integer from minimum to maximum and stores it in n.
+// parseInt parses a decimal integer and stores it in *n. The value must be between the given
+// minimum and maximum, inclusive.
 func parseInt[N ~int | ~uint8 | ~uint16](n *N, text []byte, minimum, maximum int) error {
 	read, err := strconv.ParseUint(string(text), 10, 31)
 	if err != nil || int(read) < minimum || int(read) > maximum {

@@ -23,8 +23,8 @@ type resolvedValue struct {
 	err      error // non-nil if the value is invalid
 }
 
-// variableNames returns the accepted names of variable in order of precedence: first with [Prefix],
-// then without.
+// variableNames returns the names that are accepted for a variable, in order of precedence: first
+// with [Prefix], then without.
 func variableNames(variable string) []string {
 	if strings.HasPrefix(variable, Prefix) {
 		return []string{variable}
@@ -35,8 +35,8 @@ func variableNames(variable string) []string {
 // Assignment is a variable's value together with its source, [Environment] or [DotenvFile].
 type Assignment struct{ Name, Source, Value string }
 
-// Lookup returns every non-empty assignment of variable, with or without [Prefix]. It is for
-// variables that do not correspond to a flag.
+// Lookup returns every non-empty assignment of the named variable, with or without [Prefix]. It is
+// meant for variables that do not correspond to a flag.
 func (s *Sources) Lookup(variable string) []Assignment {
 	file, _ := s.dotenv() // Resolve has already reported any error
 	var all []Assignment
@@ -51,13 +51,14 @@ func (s *Sources) Lookup(variable string) []Assignment {
 	return all
 }
 
-// platformVariables lists the variables that shells and hosting platforms often set. Setting a
-// variable both with and without [Prefix] to different values is normally an error. For these
-// variables, the prefixed form wins instead.
+// platformVariables lists the variables that shells and hosting platforms often set. If one of them
+// is also set with [Prefix], the prefixed form wins. For any other variable, it is an error if the
+// two forms have different values.
 var platformVariables = map[string]bool{"HOST": true, "PORT": true}
 
-// find returns the value of flag from the first source that sets any of names. If one source sets
-// two of the names to different values, the result carries an error.
+// find looks for a flag's value in the environment and then in .env. It uses the first source that
+// sets any of the given variable names. If that source sets two of the names to different values,
+// the result carries an error.
 func (s *Sources) find(flag *kong.Flag, file dotenv.File, names []string) resolvedValue {
 	for _, read := range []func(name string) resolvedValue{
 		func(name string) resolvedValue { return fromEnvironment(flag, name, s.environment(name)) },
