@@ -74,8 +74,9 @@ func (a *Attempts) Delay(remoteAddr string, log *slog.Logger, disconnected, stop
 }
 
 // ClientNetwork returns the prefix used as the key for per-address limits: the address itself for
-// IPv4, and its /64 network for IPv6. Providers assign at least a /64 to each customer, who could
-// otherwise use a new address for every connection.
+// IPv4, and its /64 network for IPv6. Providers assign at least a /64 to each customer. If single
+// IPv6 addresses were limited, a customer could evade the limit with a new address for every
+// connection.
 func ClientNetwork(a netip.Addr) netip.Prefix {
 	a = a.Unmap().WithZone("")
 	bits := a.BitLen()

@@ -79,7 +79,7 @@ func ParseFile(text []byte) (*File, error) {
 	return file, file.valid()
 }
 
-// withLineNumber prefixes a JSON decoding error with the number of its line in text.
+// withLineNumber prefixes a JSON decoding error with the number of the line where it occurred.
 func withLineNumber(text []byte, err error) error {
 	var offset int64
 	if syntactic, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
@@ -130,7 +130,7 @@ func (f *File) Text() []byte {
 	return append(text, '\n')
 }
 
-// valid checks each entry, and that names and credentials are unique.
+// valid checks that each entry is valid, and that no two entries share a name or a credential.
 func (f *File) valid() error {
 	names := map[string]bool{}
 	knownBy := map[any]string{}

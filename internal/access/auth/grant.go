@@ -48,9 +48,9 @@ func (g grants) allowAll(verb Verbs, prefix string) bool {
 	})
 }
 
-// allowedRoots returns the prefixes to search in order to find all keys under prefix on which verb
-// is allowed. The prefixes are sorted and do not overlap. They may also match keys on which verb is
-// denied.
+// allowedRoots narrows a search to the parts of the given prefix where the caller has the given
+// permission. It returns sorted prefixes that do not overlap, and that together cover every
+// permitted key. They may also cover keys that are not permitted.
 func (g grants) allowedRoots(verb Verbs, prefix string) []string { return g.scope(verb).Roots(prefix) }
 
 // scope returns the set of keys on which verb is allowed.
@@ -60,7 +60,8 @@ func (g grants) scope(verb Verbs) storeapi.Scope {
 		scope = append(scope, storeapi.PrefixRule{Prefix: grant.Prefix, Allowed: grant.Verbs&verb != 0})
 	}
 	if len(g) == 0 || g[len(g)-1].Prefix != "" {
-		scope = append(scope, storeapi.PrefixRule{Prefix: "", Allowed: false}) // an empty scope would allow all keys
+		// Deny all remaining keys explicitly, because an empty scope would allow all keys.
+		scope = append(scope, storeapi.PrefixRule{Prefix: "", Allowed: false})
 	}
 	return scope
 }

@@ -88,9 +88,11 @@ func (e *entry) wrapLockCall(
 	return lock, nil
 }
 
-// authorize returns the auth file entry of the caller in ctx. The invalid argument is the request's
-// validation error, or nil. authorize checks, in this order, that the caller has an entry, that the
-// request is valid, and that verb is allowed on all keys.
+// authorize returns the auth file entry of the caller in ctx. It fails at the first of these checks
+// that is not met:
+// 1. The caller has an entry.
+// 2. The request is valid. The second argument is the request's validation error, or nil.
+// 3. The caller has the given permission on all of the given keys.
 func authorize(ctx context.Context, invalid error, verb Verbs, keys ...string) (*entry, error) {
 	e, err := currentEntry(ctx)
 	err = cmp.Or(err, invalid)
@@ -123,9 +125,11 @@ func (g *guard) StartUnlock(ctx context.Context, req holdfast.UnlockRequest) (st
 	return g.store.StartUnlock(ctx, req)
 }
 
-// Extend requires the lock permission on every key. A request without tokens normally extends all
-// holds of its owner. If the caller may lock only some keys, it extends only the holds on those
-// keys, and the response has Restricted set.
+// Extend requires the lock permission on every key. A request without tokens selects holds by their
+// owner:
+//   - If the caller may lock all keys, it extends all holds of the owner.
+//   - If the caller may lock only some keys, it extends only the holds on those keys, and sets
+//     the Restricted flag in the response.
 func (g *guard) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	_, invalid := req.Normal()
 	e, err := authorize(ctx, invalid, Lock)
@@ -141,11 +145,11 @@ func (g *guard) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfas
 	return g.store.Extend(ctx, req)
 }
 
-// extendAllowed extends the holds of req.UID on the keys that the caller may lock. The owner's
-// other holds are listed in Skipped, if the caller may list their keys.
+// extendAllowed extends the holds of req.UID on the keys that the caller may lock. It reports the
+// owner's other holds in Extension.Skipped, but only on keys that the caller may list.
 //
-// The response always has Restricted set, even if no hold was left out. Otherwise the flag would
-// tell the caller whether the owner holds any keys that the caller may not see.
+// It always sets Extension.Restricted, even if no hold was left out. Otherwise the flag would tell
+// the caller whether the owner holds any keys that the caller may not see.
 func (g *guard) extendAllowed(ctx context.Context, e *entry, req holdfast.ExtendRequest) (holdfast.Extension, error) {
 	if len(e.grants.allowedRoots(Lock, "")) == 0 {
 		return holdfast.Extension{}, e.errNoKeysAllowed(Lock, "")
@@ -289,14 +293,15 @@ func (e *entry) mayChange(uid string, tokens []holdfast.Token) error {
 	return nil
 }
 
-// hidden replaces the keys and uids in a deadlock cycle that the caller may not see.
+// hidden is the placeholder for a key or uid that the caller may not see in a deadlock cycle.
 const hidden = "(hidden)"
 
 // redact hides the keys and owners in a deadlock error that the caller may not see. A key is
 // visible if the caller may lock or list it. An owner is visible if it holds or waits for a visible
 // key.
 //
-// Other errors need no redaction, because blockers are always on keys that the caller may lock.
+// Other errors need no redaction. They name only blockers on the requested keys, and the caller has
+// permission to lock those keys.
 func (e *entry) redact(err error) error {
 	deadlock, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || deadlock.Code != holdfast.CodeDeadlock {

@@ -50,7 +50,8 @@ func (k *Keyring) Replace(f *File) {
 	k.long.check()
 }
 
-// OnChange calls check immediately and after each call of Replace, until stop is called.
+// OnChange calls the given function once immediately, and again after each call of
+// [Keyring.Replace]. Calling the returned function stops these calls.
 func (k *Keyring) OnChange(check func()) (stop func()) {
 	_, stop = k.long.begin(context.Background(), func() error {
 		check()
@@ -111,8 +112,8 @@ func (c *Caller) entry() (*entry, error) {
 func (c *Caller) Name() string { return c.name }
 
 // AuthorizeService authorizes an operation that concerns the whole service instead of specific
-// keys. It returns a CodeForbidden error unless the caller has at least one of the given verbs.
-// List counts only if the caller may list every key.
+// keys. It returns a CodeForbidden error unless the caller has at least one of the given verbs. The
+// List verb is sufficient only if the caller may list every key.
 func (c *Caller) AuthorizeService(verbs Verbs) error {
 	e, err := c.entry()
 	if err != nil {
@@ -134,8 +135,8 @@ func (c *Caller) AuthorizeKey(verbs Verbs, key string) error {
 	return e.may(verbs, key)
 }
 
-// AuthorizePrefix returns a CodeForbidden error unless the caller has verb on every key that starts
-// with prefix.
+// AuthorizePrefix returns a CodeForbidden error unless the caller has the given permission on every
+// key that starts with prefix.
 func (c *Caller) AuthorizePrefix(verb Verbs, prefix string) error {
 	e, err := c.entry()
 	if err == nil && !e.grants.allowAll(verb, prefix) {

@@ -31,10 +31,12 @@ type longCalls struct {
 	open map[*longCall]struct{}
 }
 
-// begin registers a long-running call and returns its context. The allowed function checks the
-// caller's permission, and is called again after every change to the keyring. The context is
-// canceled when allowed returns an error or ctx is done. The release function must be called when
-// the call ends.
+// begin registers a long-running call and returns its context, along with a function that must be
+// called when the call ends.
+//
+// The allowed argument is a function that checks the caller's permission. It runs immediately, and
+// again after every change to the keyring. The returned context is canceled when that check fails
+// or ctx is done.
 func (all *longCalls) begin(ctx context.Context, allowed func() error) (_ *longCall, release func()) {
 	l := &longCall{allowed: allowed}
 	l.Context, l.end = context.WithCancelCause(ctx)

@@ -29,8 +29,8 @@ func (e *entry) errNoKeysAllowed(verb Verbs, prefix string) error {
 	return forbidden("prefix %q: %q has no permission to %v any key with this prefix", prefix, e.Name, verb)
 }
 
-// list returns a page of the keys on which verb is allowed. It sets Next only if another allowed
-// key follows, so the page does not reveal hidden keys.
+// list returns a page of the keys on which the caller has the given permission. It sets Page.Next
+// only if another permitted key follows, so the page does not reveal that hidden keys exist.
 func (g *guard) list(ctx context.Context, e *entry, verb Verbs, req holdfast.ListRequest) (holdfast.Page, error) {
 	var page holdfast.Page
 	for lock, err := range e.grants.scope(verb).Locks(ctx, g.store, req) {

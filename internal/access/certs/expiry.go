@@ -6,19 +6,20 @@ import (
 	"time"
 )
 
-// maxNotice limits how long before its expiry a certificate is due for renewal.
+// maxNotice is the earliest that a certificate can be due for renewal, measured back from its
+// expiry.
 const maxNotice = 30 * 24 * time.Hour
 
-// Expiry says when a certificate expires (At) and when it is due for renewal. Renewal is due 30
-// days before expiry. For a short-lived certificate, it is due later, once 75% of the lifetime has
-// passed.
+// Expiry holds the time at which a certificate expires and the time at which it is due for renewal.
+// Renewal is due 30 days before expiry or once 75% of the lifetime has passed, whichever is later.
 type Expiry struct{ At, Renewal time.Time }
 
-// ExpiryOf returns the expiry of the leaf certificate in file.
+// ExpiryOf returns the expiry of a certificate in the given file. The second argument says whether
+// the file is a CA bundle.
 //
-// If the authorities argument is true, the file is a CA bundle, and ExpiryOf returns the expiry of
-// the CA that expires last. During a CA rotation, the bundle contains both the old and the new CA,
-// and the old one may be left to expire.
+// For a certificate chain, ExpiryOf uses the leaf certificate. For a CA bundle, it uses the CA that
+// expires last. During a CA rotation, the bundle contains both the old and the new CA, and the old
+// one may be left to expire.
 func ExpiryOf(file string, authorities bool) (Expiry, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {

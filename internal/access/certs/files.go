@@ -80,8 +80,9 @@ type Source struct {
 	current atomic.Pointer[tls.Config]
 }
 
-// OpenServer loads the configuration for a server that offers the ALPN protocols protos. auth is
-// its policy for client certificates, which are verified against files.CA only.
+// OpenServer loads the configuration for a server. The auth argument is the server's policy for
+// client certificates, which are verified against files.CA only. The remaining arguments are the
+// ALPN protocols that the server offers.
 func OpenServer(files Files, auth tls.ClientAuthType, protos ...string) (*Source, error) {
 	s := &Source{files: files, auth: auth, protos: protos}
 	if files.Cert == "" {

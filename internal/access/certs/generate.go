@@ -28,7 +28,8 @@ const (
 // backdated is how far in the past a new certificate becomes valid, to tolerate clock skew.
 const backdated = time.Hour
 
-// NewCA generates a self-signed CA with the given common name. It expires at now plus lifetime.
+// NewCA generates a self-signed CA with the given common name. The now argument is the current
+// time, from which the CA's lifetime is counted.
 func NewCA(name string, now time.Time, lifetime time.Duration) (Pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -42,8 +43,8 @@ func NewCA(name string, now time.Time, lifetime time.Duration) (Pair, error) {
 	return sign(template, template, key, key)
 }
 
-// New generates a certificate signed by authority. name is its common name, and hosts lists the DNS
-// names and IP addresses of a server or node.
+// New generates a certificate with the given common name, signed by the receiver, which must be a
+// CA. The hosts argument lists the DNS names and IP addresses of a server or node.
 func (authority Pair) New(kind Kind, name string, hosts []string, now time.Time, lifetime time.Duration) (Pair, error) {
 	signer, err := authority.parse()
 	if err != nil {

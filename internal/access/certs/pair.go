@@ -16,8 +16,8 @@ type certificate struct {
 	line int
 }
 
-// parseCertificates returns the certificates in text, and fails if there are none. It skips keys
-// and parameters, because some tools write everything to one file.
+// parseCertificates returns the certificates in a PEM file, and fails if there are none. It skips
+// blocks with keys or parameters, because some tools write everything to one file.
 //
 // Any other block is an error. Skipping a revocation list, for example, would leave the user
 // believing that the list is enforced.
@@ -86,7 +86,7 @@ func (b *block) isKey() bool {
 	return b.kind == "PRIVATE KEY" || strings.HasSuffix(b.kind, " PRIVATE KEY")
 }
 
-// parseKeys returns the private keys in text, each encoded as a PEM block.
+// parseKeys returns the private keys in a PEM file, each encoded as a separate PEM block.
 func parseKeys(text []byte) ([][]byte, error) {
 	blocks, err := readBlocks(text)
 	if err != nil {

@@ -43,8 +43,10 @@ func readBlocks(content []byte) ([]block, error) {
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(decoded))
 
 	var blocks []block
-	var outside strings.Builder // the text outside the blocks, with their newlines kept for line numbers
-	line := 1                   // line number of the start of text
+	// outside collects the text between the blocks. Each block is replaced by its newlines, so that
+	// line numbers stay correct.
+	var outside strings.Builder
+	line := 1 // number of the line at which the remaining text starts
 	for {
 		before, kind, rest, found := cutMarker(text, "BEGIN")
 		if !found {
@@ -52,7 +54,8 @@ func readBlocks(content []byte) ([]block, error) {
 		}
 		body, endKind, rest, found := cutMarker(rest, "END")
 		if !found {
-			// This BEGIN marker has no END marker. It stays in text, so checkOutside reports it.
+			// This BEGIN marker has no END marker. It becomes part of the text outside the blocks,
+			// where checkOutside reports it.
 			break
 		}
 		beginLine := line + countNewlines(before)
@@ -81,8 +84,8 @@ func readBlocks(content []byte) ([]block, error) {
 
 func countNewlines(text string) int { return strings.Count(text, "\n") }
 
-// cutMarker slices text around the first marker of the form "-----WORD label-----". The label may
-// be anything without a hyphen.
+// cutMarker splits the text around the first marker of the form "-----WORD label-----". The word
+// argument is BEGIN or END. The label may be anything without a hyphen.
 func cutMarker(text, word string) (before, label, after string, found bool) {
 	opening := markerDashes + word + " "
 	for rest := text; ; {
@@ -154,8 +157,9 @@ func startsWithMarker(line, word string) bool {
 	return found && before == ""
 }
 
-// isDamagedMarker reports whether line starts with something that resembles a marker: any number of
-// dashes, including those that word processors substitute, and the word BEGIN or END in any case.
+// isDamagedMarker reports whether the line starts with something that resembles a marker: one or
+// more dashes, followed by BEGIN or END in any case. Typographic dashes count too, because word
+// processors substitute them for hyphens.
 func isDamagedMarker(line string) bool {
 	rest := strings.TrimLeft(line, "-‐‑‒–—−")
 	if rest == line {

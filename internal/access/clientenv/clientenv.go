@@ -35,11 +35,12 @@ func Read() Settings {
 	return s
 }
 
-// Get returns the value of the environment variable name, cleaned with [Unquote].
+// Get returns the value of the named environment variable, cleaned with [Unquote].
 func Get(name string) string { return Unquote(os.Getenv(name)) }
 
-// Unquote removes surrounding whitespace and one pair of matching quotes from text. Secret files,
-// the Windows set command and docker run --env-file all leave them in values.
+// Unquote removes surrounding whitespace and one pair of matching quotes from a value. Such
+// characters are often left in values that come from secret files, the Windows "set" command or
+// "docker run --env-file".
 func Unquote(text string) string {
 	text = strings.TrimSpace(text)
 	if last := len(text) - 1; last > 0 && (text[0] == '"' || text[0] == '\'') && text[0] == text[last] {

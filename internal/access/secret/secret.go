@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// hidden replaces a secret in a message.
+// hidden is the placeholder for a secret in a message.
 const hidden = "[secret]"
 
 // base64Line matches enough base64 characters to be a line of an encoded key.
@@ -28,17 +28,18 @@ var (
 	// accessToken matches the tokens of auth.NewToken.
 	accessToken = regexp.MustCompile(`\bhf_[A-Za-z0-9_-]{43,}`)
 
-	// base64Text matches base64 in one or more lines, of which the last may be short.
+	// base64Text matches one or more lines of base64. The last of several lines may be short.
 	base64Text = regexp.MustCompile(base64Line + `(?:(?:` + lineBreak + base64Line + `)+(?:` + lineBreak + `[A-Za-z0-9+/]+)?)?=*`)
 
-	// urlPassword matches "user:password@" in a URL, with the "://" before it in group 1.
+	// urlPassword matches "://user:password@" in a URL. Group 1 captures the "://".
 	urlPassword = regexp.MustCompile(`(://)[^\s"/:]*:[^\s"]*@`)
 
-	// urlParameter matches a URL parameter with a password or token, with its name in group 1.
+	// urlParameter matches a URL parameter that holds a password or token. Group 1 captures
+	// everything before the value.
 	urlParameter = regexp.MustCompile(`(?i)([?&,]\w*(?:password|token)=)[^\s"&]+`)
 )
 
-// Redact returns text without the private keys, access tokens and URL passwords in it.
+// Redact hides the private keys, access tokens and URL passwords in the given text.
 func Redact(text string) string {
 	text = pemBlock.ReplaceAllString(text, hidden)
 	text = urlPassword.ReplaceAllString(text, "${1}…@")
@@ -74,7 +75,7 @@ func HasPassword(value string) bool {
 // isToken distinguishes a random token from a long lowercase name that starts with "hf_".
 func isToken(match string) bool { return match != strings.ToLower(match) }
 
-// isEncoded reports whether match looks like base64 data, as opposed to a long path or a
+// isEncoded reports whether a string looks like base64 data, as opposed to a long path or a
 // hexadecimal hash. All three use the same characters, but only base64 has many letters of both
 // cases: about 40% uppercase and 40% lowercase.
 func isEncoded(match string) bool {
@@ -90,7 +91,8 @@ func isEncoded(match string) bool {
 	return upper > len(match)/4 && lower > len(match)/10
 }
 
-// ErrNotFileName is the error of ReadFile for a name that seems to be the content of a file.
+// ErrNotFileName is returned by ReadFile if its argument looks like a secret or the content of a
+// file, instead of a file name.
 var ErrNotFileName = errors.New("the value looks like a secret or the content of a file: " +
 	"save it to a file, and set the name of that file")
 

@@ -45,7 +45,9 @@ type Feed struct {
 
 	interrupted bool // see Interrupt
 
-	reset chan struct{} // closed and replaced by Reset, which terminates existing watchers
+	// reset signals the existing watchers to stop. [Feed.Reset] closes it, and creates a new
+	// channel for later watchers.
+	reset chan struct{}
 
 	closed    chan struct{}
 	closeOnce sync.Once
@@ -61,7 +63,7 @@ func New() *Feed {
 // watchers.
 func (f *Feed) Publish(events []holdfast.Event) { f.PublishAt(time.Now(), events) }
 
-// PublishAt is like Publish, but stamps the events with now.
+// PublishAt is like Publish, but stamps the events with the given time.
 func (f *Feed) PublishAt(now time.Time, events []holdfast.Event) {
 	if len(events) == 0 {
 		return

@@ -2,9 +2,9 @@ package feed
 
 import "holdfast"
 
-// PublishFrom is like Publish, but for events whose IDs another process has assigned. The IDs must
-// be consecutive, starting with the ID first for events[0]. PublishFrom skips events that the feed
-// already has. If events are missing before events[0], watchers receive a gap event.
+// PublishFrom is like Publish, but for events whose IDs another process has assigned. The first
+// argument is the ID of events[0], and the other IDs follow consecutively. PublishFrom skips events
+// that the feed already has. If events are missing before events[0], watchers receive a gap event.
 //
 // A feed must not mix Publish and PublishFrom.
 func (f *Feed) PublishFrom(first uint64, events []holdfast.Event) {

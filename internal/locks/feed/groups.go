@@ -12,9 +12,9 @@ type group struct {
 	filter filter
 	size   int
 	woken  chan struct{} // closed at the first matching event; no watcher joins after that
-	// after is the ID of the last event before the one that woke the group. No event up to this ID
-	// matched the filter while the group waited, so the watchers can skip those events. It is zero
-	// if a gap woke the group.
+	// after lets the woken watchers skip the events that did not match their filter while they
+	// waited. It is the ID of the last such event, just before the event that woke the group. It is
+	// zero if a gap woke the group.
 	after uint64
 }
 

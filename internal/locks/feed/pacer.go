@@ -13,13 +13,15 @@ const (
 
 // pacer limits the rate at which watchers wake.
 type pacer struct {
-	// allowed tracks how much of the permitted rate has been used. Each wake-up moves it forward by
-	// wakeInterval, so it runs ahead of the current time when wake-ups are too frequent. Watchers
-	// must pause while it is more than wakeBurst ahead.
+	// The allowed field tracks how much of the permitted rate has been used. Each wake-up moves
+	// this time forward by wakeInterval, so it runs ahead of the current time when wake-ups are too
+	// frequent. Watchers must pause while it is more than wakeBurst ahead.
 	allowed time.Time
 
-	segments int           // the number of segments added to the feed
-	backlog  chan struct{} // closed every Capacity/4 events; nil while no watcher is paused
+	segments int // the number of segments added to the feed
+	// backlog is closed every Capacity/4 events to end the pauses of all watchers. It is then nil
+	// until awaitBacklog creates the next channel.
+	backlog chan struct{}
 }
 
 // pause records a wake-up and returns how long the watcher must pause before it reads again. The
@@ -45,7 +47,8 @@ func (p *pacer) awaitBacklog() <-chan struct{} {
 func (p *pacer) segmentAdded() {
 	p.segments++
 	if p.backlog != nil && p.segments%(Capacity/segmentSize/4) == 0 {
-		go close(p.backlog) // there may be many watchers
+		// Close the channel in the background, because it may wake many watchers.
+		go close(p.backlog)
 		p.backlog = nil
 	}
 }

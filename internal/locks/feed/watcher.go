@@ -19,12 +19,14 @@ func (f *filter) matches(e *holdfast.Event) bool {
 type watcher struct {
 	feed   *Feed
 	filter filter
-	after  uint64          // the ID of the last event read
-	reset  <-chan struct{} // value of Feed.reset when the watcher started
+	after  uint64 // the ID of the last event read
+	// reset is the channel that Feed.reset held when the watcher started. When it is closed, the
+	// watcher must stop.
+	reset <-chan struct{}
 
-	// These two fields measure how often events match the filter; see rareMatchRatio. Both are
-	// reset each time the watcher waits. The from field saves the value that w.after had at that
-	// time.
+	// These two fields measure how often events match the filter; see rareMatchRatio. They cover
+	// the period since the watcher last waited. w.from is the ID of the last event read before that
+	// period.
 	from    uint64
 	matches uint64 // number of matching events since the watcher last waited
 }
@@ -79,10 +81,10 @@ func (w *watcher) read() (events []holdfast.Event, gap holdfast.Event) {
 	return events, gap
 }
 
-// rareMatchRatio exempts watchers with rare matches from the rate limit on wake-ups. A watcher is
-// exempt if fewer than one in this many events matches its filter. Waking such a watcher for each
-// match is cheaper than pausing it, because a paused watcher must afterwards filter every event
-// that was published during the pause.
+// rareMatchRatio is the threshold for exempting a watcher from the rate limit on wake-ups. A
+// watcher is exempt if fewer than one in this many events matches its filter. Waking such a watcher
+// for each match is cheaper than pausing it. After a pause, it would have to filter every event
+// that was published in the meantime.
 const rareMatchRatio = 1024
 
 // wait blocks until a matching event may be available or the watcher must stop.

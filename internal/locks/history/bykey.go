@@ -15,9 +15,9 @@ const typicalRecordSize = 50
 // ReadByKey returns a page for a request that has ByKey set. It adds the complete history of one
 // key after another, newest entry first, until the page has at least req.Limit entries.
 //
-// The current function must yield the current holds on a key. ReadByKey calls it only after copying
-// the key's records. A hold that is reported as current was therefore still held after all the
-// recorded holds had ended.
+// The last argument is a function that must yield the current holds on a key. ReadByKey calls it
+// only after copying the key's records. A hold that is reported as current was therefore still held
+// after all the recorded holds had ended.
 func (m *Memory) ReadByKey(
 	req holdfast.HistoryRequest, visible func(key string) bool, current func(key string, yield func(*table.HistoryRecord)),
 ) (holdfast.History, error) {

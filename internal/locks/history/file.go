@@ -49,11 +49,12 @@ var ErrDamaged = errors.New("the history is damaged")
 // flushSize is the number of buffered bytes at which Save writes to its output.
 const flushSize = 64 << 10
 
-// Save starts saving the history. It returns a function, finish, that completes the work by writing
-// the file to w. now is the time of the last command.
+// Save starts saving the history. Its argument is the time of the last command. It returns a
+// function that completes the work by writing the file to w.
 //
-// finish may run while records are being added. After writing all keys, it calls applied to learn
-// which commands ran in the meantime. applied must return the index of the latest applied command.
+// The returned function may run while records are being added, so it needs to know which commands
+// ran in the meantime. After writing all keys, it calls its second argument, which must return the
+// index of the latest applied command.
 func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64) error) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -129,8 +130,8 @@ func appendPart(b []byte, kind byte, fields func([]byte) []byte) []byte {
 	return slices.Insert(b, start, size...)
 }
 
-// Load restores a file written by Save into an empty memory. If the file is damaged, Load returns
-// [ErrDamaged] and the memory stays empty.
+// Load restores the history from a file written by Save. m must be empty. If the file is damaged,
+// Load returns [ErrDamaged] and m stays empty.
 func (m *Memory) Load(file []byte) error {
 	loaded := New(m.limit)
 	if err := loaded.read(file); err != nil {
@@ -229,9 +230,9 @@ func (m *Memory) readKey(in *reader, more keyDetails) {
 	m.evict()
 }
 
-// records validates the rest of the input as a list of records, and returns a copy and their
-// number. If deadlocks is true, all records must be deadlock records. If it is false, the input
-// must not contain any.
+// records validates the rest of the input as a list of records. It returns a copy of the list and
+// the number of records. If the argument is true, all records must be deadlock records. If it is
+// false, deadlock records are not allowed.
 func (in *reader) records(deadlocks bool) (records []byte, n int) {
 	for rest := in.rest; len(rest) > 0; n++ {
 		r, others, err := readRecord(rest)

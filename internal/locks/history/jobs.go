@@ -59,8 +59,8 @@ func eachHold(key string, records []byte, hold *holdfast.PastHold, yield func(*h
 	}
 }
 
-// Jobs summarizes the job runs in the history, together with the holds that the current function
-// yields. req must be normalized.
+// Jobs summarizes the job runs in the history. It also includes the runs among the current holds,
+// which the given Scan must yield. req must be normalized.
 //
 // Jobs ignores ended holds whose fencing token is above maxVersion. If the current holds come from
 // a snapshot, the caller can use maxVersion to exclude holds that were granted after the snapshot.
@@ -83,8 +83,8 @@ func (m *Memory) Jobs(req holdfast.JobsRequest, visible func(key string) bool, c
 	return summary
 }
 
-// EachHeld is a [jobs.Scan] of the holds that were granted through this process and are not known
-// to have ended.
+// EachHeld yields the holds that were granted through this process and, as far as the Recorder
+// knows, still exist. It can be used as a [jobs.Scan].
 func (c *Recorder) EachHeld(match func(key string) bool, yield func(*holdfast.PastHold)) {
 	var held []table.HistoryRecord
 	c.mu.Lock()
@@ -130,7 +130,8 @@ func (c *Recorder) countGrant(token holdfast.Token, at int64) {
 	c.runs.Granted(token.Key, token.Version, timeOf(at), true)
 }
 
-// countEnds reports holds to the job counter before their end is recorded. The caller must hold mu.
+// countEnds tells the job counter that the given holds have ended. It must be called before their
+// end is recorded, while they are still in c.held. The caller must hold mu.
 func (c *Recorder) countEnds(ended []Ended, end holdfast.End) {
 	if !c.runs.Enabled() {
 		return
@@ -151,8 +152,8 @@ func (c *Recorder) countEnds(ended []Ended, end holdfast.End) {
 	}
 }
 
-// forgetMarks removes the given holds, which have ended, from c.runs.marks, the map of KEY/done
-// keys that are currently held. The caller must hold mu.
+// forgetMarks is called with holds that have ended. It removes them from c.runs.marks, which tracks
+// the KEY/done keys that are currently held. The caller must hold mu.
 func (c *Recorder) forgetMarks(holds []table.HistoryRecord) {
 	if len(c.runs.marks) == 0 {
 		return

@@ -12,7 +12,7 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// DefaultLimit is the default size limit of a Memory, in bytes.
+// DefaultLimit is the default size limit of an in-memory history, in bytes.
 const DefaultLimit = 16 << 20
 
 // Memory is a size-limited, in-memory history of locks. It is safe for concurrent use, except that
@@ -25,8 +25,8 @@ type Memory struct {
 	limit  int // in bytes
 	size   int // total size of all logs and groups, in bytes
 	keys   map[string]*keyLog
-	all    []*keyLog // the same logs at stable indexes, with nil in unused slots
-	free   []int     // indexes of the unused slots in all
+	all    []*keyLog // the same logs as in m.keys, at stable indexes, with nil in unused slots
+	free   []int     // indexes of the unused slots in m.all
 	groups map[string]*group
 	bySize ranking[group]
 	unused []*keyLog // evicted logs, kept for reuse
@@ -34,8 +34,10 @@ type Memory struct {
 	// since is the time after which the history has no gaps, or zero if nothing has been recorded
 	// yet.
 	since   int64
-	created int64 // when the memory was created
-	begun   bool  // Add has initialized the since field; only Add uses this flag, so it needs no mutex
+	created int64 // when New was called
+	// begun is set once [Memory.Add] has initialized m.since. No other method uses this flag, so it
+	// needs no mutex.
+	begun bool
 
 	// These two fields buffer new records until [Memory.lock] moves them to the logs of their keys.
 	// A log is usually not in the CPU cache, and updating many logs in one batch is faster than
@@ -53,9 +55,9 @@ type Memory struct {
 // those commands are replayed from the Raft log, and they must not be recorded twice.
 type fileCoverage struct {
 	time int64 // no command in the file is later than this
-	// partialUpTo is the index of the last command that was applied while the file was being
-	// written. The file is written key by key, while commands continue. For a command from that
-	// period, the file may therefore have the records of some keys and lack those of others.
+	// partialUpTo is the index of the last command that the file may contain only in part. The file
+	// is written key by key, while commands continue to be applied. For a command from that period,
+	// the file may therefore have the records of some keys and lack those of others.
 	partialUpTo uint64
 }
 
@@ -105,8 +107,8 @@ const (
 	maxReused = 256 // an evicted log is reused only if its buffer has at most this many bytes
 )
 
-// New returns an empty memory that uses about limit bytes at most. Zero selects DefaultLimit, and a
-// negative limit disables recording.
+// New returns an empty history. The argument is its approximate size limit in bytes. Zero selects
+// DefaultLimit, and a negative limit disables recording.
 func New(limit int) *Memory {
 	return &Memory{limit: cmp.Or(limit, DefaultLimit), created: time.Now().UnixMilli(), keys: make(map[string]*keyLog), groups: make(map[string]*group)}
 }
@@ -114,15 +116,15 @@ func New(limit int) *Memory {
 // Prefix returns key up to and including its first slash or colon, or "" if it has neither.
 func Prefix(key string) string { return key[:strings.IndexAny(key, "/:")+1] }
 
-// Enabled reports whether the memory records anything.
+// Enabled reports whether recording is enabled.
 func (m *Memory) Enabled() bool { return m.limit > 0 }
 
 // ContinueAfter must be called when a snapshot is loaded, because the history does not see the
-// commands that the snapshot replaces. index is the index of the snapshot's last command. now is
-// the time of that command, or zero if unknown.
+// commands that the snapshot replaces. The arguments are the index and the time of the snapshot's
+// last command. The time is zero if unknown.
 //
-// If the history has not recorded all commands up to index, it has a gap. It then claims to be
-// complete only from the time of that command onward.
+// If the history has not recorded all commands up to that index, it has a gap. It then claims to be
+// complete only from the given time onward.
 func (m *Memory) ContinueAfter(index uint64, now int64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -133,8 +135,8 @@ func (m *Memory) ContinueAfter(index uint64, now int64) {
 	m.since, m.waits.since = now, now
 }
 
-// TimeOrStart returns millis, unless millis is zero, which stands for an unknown time. For zero, it
-// returns the time since which the history is complete.
+// TimeOrStart supplies a substitute for an unknown time. If millis is zero, which means unknown, it
+// returns the time since which the history is complete. Otherwise it returns millis.
 func (m *Memory) TimeOrStart(millis int64) int64 {
 	if millis != 0 {
 		return millis
@@ -271,7 +273,8 @@ func (m *Memory) resize(g *group, delta int) {
 	}
 }
 
-// add appends record to its key's log, and evicts old records if the memory is full.
+// add appends a record to its key's log, and evicts old records if the history exceeds its size
+// limit.
 func (m *Memory) add(r *recentRecord, record []byte) {
 	l := m.log(r.key)
 	if r.old && bytes.Contains(l.records, record) {
@@ -346,13 +349,13 @@ func (m *Memory) addDeadlock(now int64, cycle []holdfast.Link) {
 
 // deadlocksSince returns the time after which no deadlock is missing from the history.
 //
-// It takes the start of recording from m.waits.since, not from m.since. Evicting keys advances
-// m.since, although it removes no deadlocks.
+// It takes the start of recording from m.waits.since. It cannot use m.since, which also advances
+// when keys are evicted, because evicting a key removes no deadlocks.
 func (m *Memory) deadlocksSince() int64 {
 	return max(cmp.Or(m.waits.since, m.created), m.deadlocks.dropped)
 }
 
-// completeSinceForKey returns the time after which the memory has all records of key.
+// completeSinceForKey returns the time after which no record of key is missing from the history.
 func (m *Memory) completeSinceForKey(key string) int64 {
 	if l, ok := m.keys[key]; ok {
 		return max(m.completeSince(), l.dropped)

@@ -21,7 +21,9 @@ type Page struct {
 	until   int64
 	after   sortKey
 	found   []entry // candidates for the page; sorted only by prune
-	oldest  int64   // once the page is full, the end time below which entries can be skipped
+	// oldest is set once the page is full. An entry that ended before this time cannot be on the
+	// page, so it can be skipped.
+	oldest  int64
 	waiting []holdfast.PastWait
 
 	deadlocksSince int64
@@ -35,8 +37,8 @@ type entry struct {
 	record
 }
 
-// sortKey determines the order of history entries, also from one page to the next. Entries with
-// higher sort keys come first. An entry has the same sortKey on every node.
+// sortKey determines the order of history entries, both within a page and across pages. Entries
+// with higher sort keys come first. An entry has the same sortKey on every node.
 type sortKey struct {
 	// time is when the entry ended. For a current hold, it is the time of the grant plus
 	// currentOffset, which puts current holds before all ended entries.
@@ -61,13 +63,13 @@ func SortTime(h *holdfast.PastHold) int64 {
 	return h.Until.UnixMilli()
 }
 
-// CursorAfter returns a value for HistoryRequest.After that skips all entries whose [SortTime] is
-// sortTime or later. The cursor is valid on every server that uses the same Redis backend, which is
-// not true of History.Next.
+// CursorAfter returns a cursor for HistoryRequest.After. The cursor skips all entries whose
+// [SortTime] is at or after the given time. Unlike History.Next, it is valid on every server that
+// uses the same Redis backend.
 func CursorAfter(sortTime int64) string { return sortKey{time: sortTime}.String() }
 
-// NewPage validates req and returns an empty page for it. The page includes only keys for which
-// visible returns true; a nil visible includes all keys.
+// NewPage validates req and returns an empty page for it. The given function selects the keys that
+// the page may include. If it is nil, the page may include all keys.
 func NewPage(req holdfast.HistoryRequest, visible func(key string) bool) (*Page, error) {
 	req, err := req.Normal()
 	if err != nil {
@@ -109,7 +111,8 @@ func (p *Page) AddCurrent(h *table.HistoryRecord) {
 	p.add(sortKey{currentOffset + h.Since, h.Version, hash(h.Key, h.UID, 0)}, record{past: *h})
 }
 
-// addEnded adds an ended hold that has no record in the memory.
+// addEnded adds a hold that ended at the given time, if it matches the request. It is for holds
+// that have vanished from the store and have no history record yet; see [Recorder.Read].
 func (p *Page) addEnded(h *table.HistoryRecord, end int64) {
 	if end >= p.from && h.Since-h.Waited <= p.until && p.matches(h.Key, h.UID) && p.matchesSearch(h.Key, h.UID, h.Note) {
 		p.add(sortKey{end, h.Version, hash(h.Key, h.UID, uint64(h.Since))}, record{end: end, past: *h})
@@ -164,8 +167,8 @@ func (p *Page) addRecords(key string, records []byte) {
 	}
 }
 
-// addBefore decodes the first of the given records, if any, and stores it in p.before as the last
-// hold that ended before the requested period.
+// addBefore sets p.before, the last hold that ended before the requested period. That hold must be
+// the first of the given records. If there are no records, addBefore does nothing.
 func (p *Page) addBefore(key string, records []byte) {
 	if len(records) == 0 {
 		return

@@ -25,8 +25,8 @@ func (r *ranking[T]) top() *T {
 	return nil
 }
 
-// move puts element at the back of the given class, and removes it from its previous class, if any.
-// position is the element's rank, which move updates.
+// move puts an element at the back of the given class, and removes it from its previous class, if
+// any. The position argument points to the element's rank, which move updates.
 func (r *ranking[T]) move(element *T, position *rank, class int) {
 	position.leave()
 	for len(r.classes) <= class {

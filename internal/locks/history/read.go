@@ -39,9 +39,9 @@ func (m *Memory) Read(p *Page) holdfast.History {
 	return p.result(max(since, m.completeSinceForPrefix(p.req.Prefix)))
 }
 
-// completeSinceForPrefix returns the time after which the history of the keys under prefix is
-// complete, as far as evicted keys are concerned. A key that is still in the memory may have lost
-// newer records, so the caller must also check each keyLog.dropped.
+// completeSinceForPrefix returns the time after which evicting whole keys has lost no records under
+// the given prefix. Keys that were not evicted may have lost records too, so the caller must also
+// check keyLog.dropped for each of them.
 func (m *Memory) completeSinceForPrefix(prefix string) (last int64) {
 	m.lock()
 	defer m.mu.Unlock()

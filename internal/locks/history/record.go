@@ -27,8 +27,8 @@ import (
 // A deadlock continues with the uid and key of each link, as strings. Holds and waits do not store
 // their key, because each key has its own log of records.
 
-// ends maps a record's kind to the way its hold ended. Kinds are stored in files, so new values
-// must be appended.
+// The ends slice maps a record's kind to the way its hold ended. Kinds are stored in files, so new
+// values must be appended.
 var ends = []holdfast.End{
 	holdfast.EndUnlocked, holdfast.EndExpired, holdfast.EndForced, holdfast.EndUndelivered, holdfast.EndUpgraded, holdfast.EndUnknown,
 }
@@ -45,7 +45,7 @@ const (
 	headSize   = lengthSize + 8 + 1
 )
 
-// appendPast appends the record of a hold or wait that ended at now.
+// appendPast appends the record of a hold or wait that ended at the given time.
 func appendPast(b []byte, now int64, p *table.HistoryRecord) []byte {
 	kind := kindWait
 	if p.End != "" {

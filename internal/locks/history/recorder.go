@@ -21,10 +21,9 @@ type Recorder struct {
 
 	mu      sync.Mutex
 	applied uint64
-	offset  int64 // Timestamp.Offset after the last clock step
-	// steppedAt is when the wall clock last jumped, in Unix milliseconds. The clock has two
-	// readings for that moment, one before the jump and one after, and steppedAt is the greater of
-	// the two.
+	offset  int64 // Timestamp.Offset as of the last jump of the wall clock
+	// steppedAt is when the wall clock last jumped, in Unix milliseconds. Of the two readings just
+	// before and just after the jump, it is the greater one.
 	steppedAt int64
 	held      map[holdfast.Released]*heldLock
 	scans     uint64 // number of calls of BeginScan
@@ -41,13 +40,19 @@ type Timestamp struct{ Monotonic, Offset int64 }
 // Time returns the wall-clock time in Unix milliseconds.
 func (m Timestamp) Time() int64 { return m.Monotonic + m.Offset }
 
-// heldLock is a hold that was granted through this process and has not been seen to end.
+// heldLock is a hold that was granted through this process and, as far as the Recorder knows, still
+// exists.
 type heldLock struct {
-	table.HistoryRecord        // here, its Since field is a monotonic time (Timestamp.Monotonic)
-	expires             int64  // monotonic deadline; another process may have extended it
-	lastScan            uint64 // value of Recorder.scans when the store last reported the hold
-	// missingAt is the monotonic time at which a scan first failed to find the hold in the store,
-	// although its end had not been reported. It is zero if the hold is not missing.
+	// Unlike in other records, HistoryRecord.Since is a monotonic time here (Timestamp.Monotonic).
+	table.HistoryRecord
+	// expires is the hold's deadline as a monotonic time. The real deadline may be later, because
+	// another process may have extended the hold.
+	expires int64
+	// lastScan is the value of Recorder.scans when the hold was granted or last seen in the store.
+	// A later scan that does not find the hold marks it as missing; see [Recorder.Read].
+	lastScan uint64
+	// missingAt is set if the hold has vanished from the store without any report of its end. It is
+	// the monotonic time at which a scan first failed to find the hold. Otherwise it is zero.
 	missingAt int64
 }
 
@@ -69,17 +74,17 @@ type earlyEnd struct {
 	Ended
 	end    holdfast.End
 	reason string
-	at     int64 // a Timestamp.Monotonic
+	at     int64 // when the release was reported, as a monotonic time
 }
 
 const minSweep = 1024
 
-// sweepMargin is how long after a hold's deadline the Recorder still waits for a report of the
-// hold's end, in milliseconds.
+// sweepMargin is a grace period, in milliseconds. After a hold's deadline has passed, the Recorder
+// waits this long for a report that the hold has ended.
 const sweepMargin = 5000
 
-// NewRecorder returns an empty recorder that reads the time from clock. limit is a size in bytes,
-// as for [New].
+// NewRecorder returns an empty recorder that reads the time from the given clock. The limit
+// argument is the size limit in bytes, as for [New].
 func NewRecorder(limit int, clock func() Timestamp) *Recorder {
 	return &Recorder{
 		Memory: New(limit), clock: clock, began: clock().Monotonic,
@@ -110,7 +115,7 @@ func (c *Recorder) now() Timestamp {
 	return now
 }
 
-// add records out as the outcome of the next command. The caller must hold mu.
+// add records the given outcome as that of the next command. The caller must hold mu.
 func (c *Recorder) add(now int64, out table.Outcome) {
 	c.applied++
 	c.forgetMarks(out.History)
@@ -256,7 +261,7 @@ func (c *Recorder) Knows(uid string, tokens []holdfast.Token) bool {
 	return !slices.ContainsFunc(tokens, func(t holdfast.Token) bool { return c.held[idOfToken(uid, t)] == nil })
 }
 
-// Extended records that uid's holds with these tokens were renewed for exp.
+// Extended records that uid's holds with these tokens were renewed with the given TTL.
 func (c *Recorder) Extended(uid string, tokens []holdfast.Token, exp time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -268,8 +273,8 @@ func (c *Recorder) Extended(uid string, tokens []holdfast.Token, exp time.Durati
 	}
 }
 
-// Changed records a hold's new TTL, which may be shorter, and its new note. Zero values leave them
-// unchanged.
+// Changed records a hold's new TTL and new note. The new TTL may be shorter than the old one. A
+// zero TTL or an empty note leaves the old value unchanged.
 func (c *Recorder) Changed(uid string, token holdfast.Token, exp time.Duration, note string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -283,7 +288,8 @@ func (c *Recorder) Changed(uid string, token holdfast.Token, exp time.Duration, 
 	h.Note = cmp.Or(note, h.Note)
 }
 
-// Ended records that holds have ended. reason and by describe a forced release.
+// Ended records that holds have ended. For a forced release, the last two arguments are the
+// operator's explanation and name.
 func (c *Recorder) Ended(ended []Ended, end holdfast.End, reason, by string) {
 	if len(ended) == 0 || !c.Enabled() {
 		return
@@ -294,9 +300,10 @@ func (c *Recorder) Ended(ended []Ended, end holdfast.End, reason, by string) {
 	c.ended(c.now(), ended, end, reason, by)
 }
 
-// EndedElsewhere records that another process has released a hold. It writes a record only if the
-// hold was granted through this process. The Recorder may not have learned of that grant yet, so it
-// remembers the release of an unknown hold for a while; see earlyEnd.
+// EndedElsewhere records that another process has released a hold. There are two cases:
+//   - If the Recorder knows that the hold was granted through this process, it writes a record.
+//   - Otherwise it only remembers the release for a while, in case the grant is still on its way.
+//     See earlyEnd.
 func (c *Recorder) EndedElsewhere(ended Ended, end holdfast.End, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -351,18 +358,19 @@ func (c *Recorder) Abandoned(req *holdfast.LockRequest, queued time.Time) {
 	c.add(now, out)
 }
 
-// Deadlock records that a request was rejected because it would have completed cycle.
+// Deadlock records that a request was rejected because it would have completed the given cycle.
 func (c *Recorder) Deadlock(cycle []holdfast.Link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.add(c.now().Time(), table.Outcome{Status: table.Deadlock, Cycle: cycle})
 }
 
-// Observe records that the hold p currently exists in the store, with a remaining TTL of exp. It
-// fills in p.Since and, if known, p.Waited.
+// Observe records that the hold p currently exists in the store. It fills in p.Since and, if known,
+// p.Waited. The age and exp arguments come from the store: they are how long the hold has existed,
+// and its remaining TTL.
 //
 // If another process granted the hold, the Recorder does not know when it began. It then estimates
-// p.Since from age, which is how long the hold has existed according to the store.
+// p.Since from the hold's age.
 func (c *Recorder) Observe(p *table.HistoryRecord, age, exp time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

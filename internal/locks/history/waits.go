@@ -16,9 +16,11 @@ type waits struct {
 }
 
 const (
-	hours        = 25 // the current hour, and the 24 before it
-	hourMillis   = int64(time.Hour / time.Millisecond)
-	hourPrefixes = 256 // prefixes kept per hour; those with the longest total wait win
+	hours      = 25 // the current hour, and the 24 before it
+	hourMillis = int64(time.Hour / time.Millisecond)
+	// hourPrefixes is the maximum number of prefixes per hour. When there are more, those with the
+	// longest total wait are kept.
+	hourPrefixes = 256
 )
 
 type hour struct {
@@ -87,9 +89,9 @@ type Contention struct {
 	totals  map[string]*total
 }
 
-// NewContention returns an empty report of the waits that ended at or after the given time, which
-// is rounded down to the hour. The report includes only prefixes for which the visible function
-// returns true. If that function is nil, it includes all prefixes.
+// NewContention returns an empty report of the waits that ended at or after the given time. That
+// time is rounded down to the hour. The given function selects the prefixes that the report may
+// include. If it is nil, the report may include all prefixes.
 func NewContention(from time.Time, visible func(prefix string) bool) *Contention {
 	return &Contention{from: from.UnixMilli(), visible: visible, totals: make(map[string]*total)}
 }

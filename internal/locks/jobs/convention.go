@@ -53,8 +53,8 @@ func IsRunUID(uid string) bool {
 	return slash >= 0 && strings.HasPrefix(uid[slash+1:], runMarker)
 }
 
-// StatusNote returns the note of a run whose command exited with status. Like ErrorNote and
-// SkippedNote, it appends the user's note, so the result may exceed [holdfast.MaxNote].
+// StatusNote returns the note of a run whose command exited with the given status. Like ErrorNote
+// and SkippedNote, it appends the user's note, so the result may exceed [holdfast.MaxNote].
 func StatusNote(status int, note string) string {
 	return withNote(failedWithStatus+strconv.Itoa(status), note)
 }

@@ -27,14 +27,17 @@ type Stats struct {
 // If several servers see the same run, the caller must make sure that only one of them counts it.
 // The zero value has no prefixes. A Counter is safe for concurrent use.
 type Counter struct {
-	prefixes atomic.Pointer[[]*Stats] // mu guards all fields of the elements except Prefix
+	// prefixes has one Stats for each configured prefix. The Stats.Prefix field never changes, and
+	// mu guards all other fields.
+	prefixes atomic.Pointer[[]*Stats]
 	mu       sync.Mutex
 
 	loading sync.Mutex  // makes concurrent calls of Read wait for the scan
 	loaded  atomic.Bool // Read has scanned the store for existing KEY/done holds
 }
 
-// SetPrefixes starts counting from zero for prefixes. It ignores empty and duplicate prefixes.
+// SetPrefixes sets the key prefixes for which runs are counted, and resets all counts to zero. It
+// ignores empty and duplicate prefixes.
 func (c *Counter) SetPrefixes(prefixes []string) {
 	var all []*Stats
 	for i, prefix := range prefixes {
@@ -56,7 +59,7 @@ func (c *Counter) all() []*Stats {
 // Enabled reports whether the Counter has any prefix.
 func (c *Counter) Enabled() bool { return len(c.all()) > 0 }
 
-// update calls change on the Stats of each configured prefix that matches key.
+// update calls the given function on the Stats of each configured prefix that matches key.
 func (c *Counter) update(key string, change func(*Stats)) {
 	for _, stats := range c.all() {
 		if strings.HasPrefix(key, stats.Prefix) {
@@ -67,9 +70,9 @@ func (c *Counter) update(key string, change func(*Stats)) {
 	}
 }
 
-// Granted tells the counter about a new hold. A hold on KEY/done means that a run succeeded, and
-// all other holds are ignored. Granted updates the time of the last success. If count is true, it
-// also counts the success.
+// Granted tells the counter about a new hold. It ignores all holds except those on KEY/done, which
+// mean that a run succeeded. For such a hold, it updates the time of the last success. If the count
+// argument is true, it also counts the success.
 func (c *Counter) Granted(key string, version uint64, at time.Time, count bool) {
 	key, isMark := runKey(key)
 	if !isMark {
@@ -114,8 +117,9 @@ func (c *Counter) Reload() { c.loaded.Store(false) }
 
 // Read returns a copy of the Stats of each prefix.
 //
-// The first call, and the first call after Reload, scans the store for earlier successes. It calls
-// the open function to get a Scan for each prefix. If that fails, the next Read tries again.
+// On the first call, and again after each Reload, Read scans the store for earlier successes. It
+// calls the given function to get a Scan for each prefix. If that function fails, the next Read
+// tries again.
 func (c *Counter) Read(open func(prefix string) (Scan, error)) []Stats {
 	c.loading.Lock()
 	defer c.loading.Unlock()

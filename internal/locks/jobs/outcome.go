@@ -13,12 +13,12 @@ func mayBeRun(h *holdfast.PastHold) bool {
 	return !isMark && h.Mode == holdfast.Exclusive && h.End != holdfast.EndUndelivered && h.Exp != NoteTTL
 }
 
-// ownOutcome determines the outcome of a job run from the run's own lock, h, alone. It returns ""
-// if h is not recognized as a run.
+// ownOutcome determines the outcome of a job run by looking only at h, the run's own lock. It
+// returns "" if h is not recognized as a run.
 //
-// A result of JobFailed or JobSkipped is final. With any other result, the run may in fact have
-// succeeded. Success is recorded by a lock on a separate key, KEY/done, which ownOutcome does not
-// examine.
+// A successful run records its success by locking a separate key, KEY/done, which ownOutcome does
+// not examine. Only the results JobFailed and JobSkipped are therefore final. With any other
+// result, the run may in fact have succeeded.
 func ownOutcome(h *holdfast.PastHold) (outcome holdfast.JobOutcome, failure string) {
 	if !mayBeRun(h) {
 		return "", ""
@@ -37,14 +37,14 @@ func ownOutcome(h *holdfast.PastHold) (outcome holdfast.JobOutcome, failure stri
 	return holdfast.JobUnknown, ""
 }
 
-// dependsOnMark reports whether the outcome of h depends on the done mark, the hold on KEY/done
-// that a successful run creates. It does if h could be a run and its note records no outcome.
+// dependsOnMark reports whether the caller must look at KEY/done to learn the outcome of h. That is
+// the case if h could be a job run and its note records no outcome.
 func dependsOnMark(h *holdfast.PastHold) bool {
 	noted, _, _ := parseNote(h.Note)
 	return noted == "" && mayBeRun(h)
 }
 
-// isValidMark reports whether mark, a hold on KEY/done, can serve as the record of a success. It
+// isValidMark reports whether the given hold on KEY/done can serve as the record of a success. It
 // returns false in two cases:
 //   - The grant was revoked.
 //   - The time of the grant is unknown. With the Redis backend, this happens if the server saw
@@ -54,9 +54,9 @@ func isValidMark(mark *holdfast.PastHold) bool {
 	return mark.End != holdfast.EndUndelivered && !onlyEndKnown
 }
 
-// createdMark reports whether the job run h recorded its success with mark, a hold on KEY/done. It
-// returns true if the same machine locked KEY/done while the run held its own lock. Clocks can be
-// wrong, so createdMark orders the two holds by their fencing tokens where possible.
+// createdMark reports whether the job run h created the given hold on KEY/done to record its
+// success. It returns true if the same machine locked KEY/done while the run held its own lock.
+// Clocks can be wrong, so createdMark orders the two holds by their fencing tokens where possible.
 func createdMark(h, mark *holdfast.PastHold) bool {
 	switch {
 	case mark.Version <= h.Version:

@@ -14,9 +14,9 @@ import (
 // returns.
 type Scan func(match func(key string) bool, yield func(*holdfast.PastHold))
 
-// Summarize returns a summary of the jobs whose holds scan yields. req must be normalized. The
-// visible function selects the keys that the caller may list. The caller must fill in the Since,
-// Partial and AllKeys fields of the result.
+// Summarize returns a summary of the jobs, based on the holds that the given Scan yields. req must
+// be normalized. The visible argument selects the keys that the caller may list. The caller must
+// fill in the Since, Partial and AllKeys fields of the result.
 //
 // Summarize scans twice. The first scan keeps a fixed amount of state per job, however many runs
 // the job has. The second scan reads only a few keys of each job in the result.
@@ -41,9 +41,9 @@ func Summarize(scan Scan, req holdfast.JobsRequest, visible func(key string) boo
 	return result
 }
 
-// firstJobs returns the first limit jobs, ordered by [rank] and then by name. It avoids sorting all
-// jobs because there can be very many: with keys such as event/ID/handle, every run is a separate
-// job.
+// firstJobs returns the jobs that sort first by [rank] and then by name, up to the given limit. It
+// avoids sorting all jobs, because there can be very many. For example, with keys such as
+// event/ID/handle, every run is a separate job.
 func firstJobs(all []*latest, limit int) []*latest {
 	compare := func(a, b *latest) int {
 		return cmp.Or(cmp.Compare(rank(a.outcome()), rank(b.outcome())), strings.Compare(a.name, b.name))
@@ -73,7 +73,8 @@ func rank(outcome holdfast.JobOutcome) int {
 	return 3
 }
 
-// latest holds the newest hold of each kind for one job. A field is nil if there is no such hold.
+// The latest type stores the newest hold of each kind for one job. A field is nil if there is no
+// such hold.
 type latest struct {
 	name    string
 	mark    *holdfast.PastHold // the done mark: a hold on KEY/done, which records a success
@@ -81,10 +82,13 @@ type latest struct {
 	run     *holdfast.PastHold // a run with any outcome except skipped
 	skipped *holdfast.PastHold
 	failed  *holdfast.PastHold
-	lost    *holdfast.PastHold // a run that looks lost; resolve clears it if the run in fact succeeded
+	// lost is a run whose lock expired or was force-released. If the run turns out to have
+	// succeeded, resolve clears this field.
+	lost *holdfast.PastHold
 }
 
-// keepNewer stores a copy of h in *kept, unless *kept already has a higher fencing token.
+// keepNewer keeps whichever of two holds has the higher fencing token. It stores a copy of h in
+// *kept if *kept is nil, or if h's token is at least as high.
 func keepNewer(kept **holdfast.PastHold, h *holdfast.PastHold) {
 	if *kept == nil {
 		*kept = new(*h)
@@ -228,7 +232,7 @@ func runOf(h *holdfast.PastHold, now time.Time) holdfast.JobRun {
 	}
 }
 
-// ScanOf returns a Scan of holds, which may be in any order.
+// ScanOf returns a Scan that yields the given holds. They may be in any order.
 func ScanOf(holds []holdfast.PastHold) Scan {
 	return func(match func(key string) bool, yield func(*holdfast.PastHold)) {
 		var h holdfast.PastHold

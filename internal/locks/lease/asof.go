@@ -18,9 +18,11 @@ func (c *Clock) AsOf() uint64 { return c.renewals }
 // says nothing about which holds have been renewed since.
 func (c *Clock) IsCurrent(asOf uint64) bool { return c.firstRenewal <= asOf && asOf <= c.renewals }
 
-// EndUnlessRenewed reports whether uid's hold on key exists and has not been renewed since asOf, a
-// result of [Clock.AsOf]. If it returns true, the caller must propose a command that ends the hold.
-// [Clock.EndPending] returns true for the hold from then on, until the hold is renewed or ends.
+// EndUnlessRenewed reports whether uid's hold on key exists and has not been renewed since the
+// timestamp asOf. The timestamp must come from [Clock.AsOf].
+//
+// If the result is true, the caller must propose a command that ends the hold. [Clock.EndPending]
+// then returns true for the hold until it is renewed or ends.
 func (c *Clock) EndUnlessRenewed(key, uid string, asOf uint64) bool {
 	_, l := c.find(holdID{key, uid})
 	if l == nil || l.renewal > asOf {

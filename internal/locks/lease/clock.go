@@ -24,15 +24,17 @@ import (
 // responses can contain the same hold, for example after a retry. The clock counts them, and the
 // hold is revoked only if all of them are lost.
 type Clock struct {
-	// OnEnd, if not nil, is called for every hold that the clock removes. held is how long the hold
-	// lasted, in whole milliseconds.
+	// OnEnd, if not nil, is called for every hold that the clock removes. Its argument is how long
+	// the hold lasted, in whole milliseconds.
 	OnEnd func(held time.Duration)
 
 	start  time.Time
 	leases index
 	queue  queue
 
-	inherited func(key, uid string) *holdfast.Hold // see NewLeader; nil once every hold has a lease
+	// inherited looks up a hold that an earlier leader granted, so that the clock can create its
+	// lease; see NewLeader. It is nil once every hold has a lease.
+	inherited func(key, uid string) *holdfast.Hold
 
 	// The clock numbers all renewals consecutively, and the numbers serve as logical timestamps;
 	// see AsOf. The firstRenewal field is the value at which the count started, and the renewals
@@ -46,14 +48,19 @@ type holdID struct{ key, uid string }
 // lease is the clock's state for one hold. All times are milliseconds since Clock.start.
 type lease struct {
 	holdID
-	next      *lease // next lease with the same hash in Clock.leases
-	version   uint64
-	since     int64  // time of the grant
-	renewed   int64  // time of the grant or the last renewal
-	deadline  int64  // time at which the hold expires
-	nextCheck int64  // when Expired next yields the hold: the deadline, then each retry
-	renewal   uint64 // Clock.renewals at the last renewal; zero if that was before this clock started
-	index     int    // position in Clock.queue
+	next     *lease // next lease with the same hash in Clock.leases
+	version  uint64
+	since    int64 // time of the grant
+	renewed  int64 // time of the grant or the last renewal
+	deadline int64 // time at which the hold expires
+	// nextCheck is when [Clock.Expired] will next report the hold. At first it equals the deadline.
+	// After each report it moves ahead by expiryRetryInterval, so the report is repeated until the
+	// hold ends or is renewed.
+	nextCheck int64
+	// renewal is the sequence number of the hold's last renewal; see Clock.renewals. It is zero if
+	// the hold has not been renewed since this clock started.
+	renewal uint64
+	index   int // position in Clock.queue
 	status
 
 	// shared is set if the hold was upgraded from shared to exclusive. It describes the original
@@ -110,9 +117,9 @@ func New() *Clock {
 	return &Clock{start: time.Now(), leases: newIndex(), firstRenewal: first, renewals: first}
 }
 
-// Apply updates the clock with the events of a command that was applied at now, which must have a
-// monotonic reading. It renews each hold that was granted or extended, and removes each hold that
-// was released, expired or force-released.
+// Apply updates the clock with the events of a command. It renews each hold that was granted or
+// extended, and removes each hold that was released, expired or force-released. The now argument is
+// the time at which the command was applied, and must have a monotonic reading.
 func (c *Clock) Apply(now time.Time, events []holdfast.Event) {
 	at := c.roundedUp(now)
 	for i := range events {
@@ -130,13 +137,13 @@ func (c *Clock) Apply(now time.Time, events []holdfast.Event) {
 	}
 }
 
-// renew starts or restarts the TTL of a hold at the given time. Normally it never moves the
-// deadline earlier.
+// renew starts or restarts the TTL of a hold at the given time. It never moves the deadline
+// earlier, except after a revoked upgrade.
 //
-// The exception is a revoked upgrade. When an upgrade from shared to exclusive is revoked, the
-// table restores the shared hold, and renew is called with that hold's lower version. renew then
-// discards the upgrade's deadline and uses only the TTL of the shared hold. The table no longer
-// stores the upgrade's TTL, so a new leader could not honor the old deadline.
+// When an upgrade from shared to exclusive is revoked, the table restores the shared hold, and
+// renew is called with that hold's lower version. renew then discards the upgrade's deadline and
+// uses only the TTL of the shared hold. The table no longer stores the upgrade's TTL, so a new
+// leader could not honor the old deadline.
 //
 // The restored hold expires immediately if the owner never received it, or has unlocked it since.
 func (c *Clock) renew(now int64, key, uid string, version uint64, exp time.Duration) {
@@ -191,8 +198,8 @@ func (c *Clock) remove(now int64, id holdID) {
 	}
 }
 
-// Remaining returns the remaining TTL of uid's hold on key, rounded down to milliseconds, and the
-// time since its grant. Both are zero if there is no such hold.
+// Remaining returns two durations for uid's hold on key: the remaining TTL and the time since the
+// grant. The TTL is rounded down to milliseconds. Both are zero if there is no such hold.
 func (c *Clock) Remaining(key, uid string) (left, held time.Duration) {
 	_, l := c.find(holdID{key, uid})
 	if l == nil {
@@ -202,9 +209,11 @@ func (c *Clock) Remaining(key, uid string) (left, held time.Duration) {
 	return millis(max(0, l.deadline-now)), millis(now - l.since)
 }
 
-// Deliver records that a response with tokens is about to be sent to uid. It returns the earliest
-// deadline among the holds, with a monotonic reading, or the zero time if none of them exists. If
-// the response cannot be sent, the caller must call [Clock.Undelivered].
+// Deliver records that a response with the given tokens is about to be sent to uid. If the response
+// cannot be sent, the caller must call [Clock.Undelivered].
+//
+// Deliver returns the earliest deadline among the holds, as a time with a monotonic reading. It
+// returns the zero time if none of the holds exists.
 func (c *Clock) Deliver(uid string, tokens []holdfast.Token) (until time.Time) {
 	first := int64(math.MaxInt64)
 	c.eachLease(uid, tokens, func(l *lease, s *status) {
@@ -227,10 +236,10 @@ func (c *Clock) Reserve(uid string, tokens []holdfast.Token) (until time.Time) {
 }
 
 // Undelivered records that a response could not be sent after Deliver was called for it. It returns
-// the tokens that the caller must revoke, which are those that no other response delivers to the
-// owner. It also returns the result that the caller should report after revoking them.
+// the tokens that no other response delivers to the owner, and the caller must revoke them. The
+// second result is the status that the caller should report afterwards.
 //
-// The result is RevokeUnknown if a hold is not revoked although its owner may not know about it.
+// That status is RevokeUnknown if a hold is not revoked although its owner may not know about it.
 // This happens in two cases:
 //   - An earlier leader may have delivered the hold.
 //   - Another response contains the hold, but is waiting for its client to reconnect.
@@ -288,15 +297,17 @@ func (c *Clock) eachLease(uid string, tokens []holdfast.Token, do func(*lease, *
 	}
 }
 
-// EndPending reports whether a command that ends uid's hold on key may be in flight. This is the
-// case if Expired, Undelivered or EndUnlessRenewed has selected the hold since its last renewal.
+// EndPending reports whether a command that ends uid's hold on key may be in flight. Three methods
+// ask the caller to propose such a command: [Clock.Expired], [Clock.Undelivered] and
+// [Clock.EndUnlessRenewed]. The result is true if one of them has done so since the hold's last
+// renewal.
 func (c *Clock) EndPending(key, uid string) bool {
 	_, l := c.find(holdID{key, uid})
 	return l != nil && l.endPending
 }
 
-// NextDeadline returns when Expired should next be called, with a monotonic reading, or the zero
-// time if the clock has no holds.
+// NextDeadline returns the time at which the caller should next call [Clock.Expired]. The time has
+// a monotonic reading. It is zero if the clock has no holds.
 func (c *Clock) NextDeadline() time.Time {
 	if c.queue.n == 0 {
 		return time.Time{}

@@ -10,7 +10,7 @@ import (
 // and is presumed to have been delivered by an earlier leader.
 //
 // NewLeader takes constant time, because the clock creates each lease only when it is first needed.
-// At that point the clock calls inherited to look up the hold. That function must return:
+// At that point the clock calls the given function to look up the hold. The function must return:
 //   - the current state of the hold, if it was granted before the clock was created;
 //   - the original shared hold, if a hold from before the clock has since been upgraded;
 //   - nil in all other cases.
@@ -27,7 +27,8 @@ func NewLeader(inherited func(key, uid string) *holdfast.Hold) *Clock {
 // has ended.
 func (c *Clock) Inherit(h *holdfast.Hold) { c.find(holdID{h.Key, h.UID}) }
 
-// AllInherited records that every hold has a lease, which turns off lazy creation.
+// AllInherited records that every hold has a lease. From then on, the clock no longer looks up
+// unknown holds in the table.
 func (c *Clock) AllInherited() { c.inherited = nil }
 
 // find returns the lease for id, or nil. A hold that was granted by an earlier leader has no lease

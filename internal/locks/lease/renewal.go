@@ -2,8 +2,9 @@ package lease
 
 import "time"
 
-// SinceRenewal returns the time since uid last locked or extended key, or since the clock started
-// if that is later. It returns zero if there is no such hold.
+// SinceRenewal returns the time since uid last locked or extended key. If that happened before the
+// clock started, it returns the time since the clock started. It returns zero if there is no such
+// hold.
 func (c *Clock) SinceRenewal(key, uid string) time.Duration {
 	_, l := c.find(holdID{key, uid})
 	if l == nil {
@@ -12,11 +13,12 @@ func (c *Clock) SinceRenewal(key, uid string) time.Duration {
 	return millis(c.roundedUp(time.Now()) - l.renewed)
 }
 
-// RenewedSince reports whether uid has locked or extended key since the given moment. exp is the
-// hold's full TTL.
+// RenewedSince reports whether uid has locked or extended key since the given moment. The exp
+// argument is the hold's full TTL.
 //
-// RenewedSince infers a renewal from the deadline: without one, the deadline cannot be later than
-// moment plus exp. It may therefore miss a renewal that asked for a TTL shorter than exp.
+// RenewedSince infers a renewal from the hold's deadline. Without a renewal, the deadline is at
+// most one full TTL after the given moment, so a later deadline proves a renewal. A renewal that
+// asked for a shorter TTL may go unnoticed.
 func (c *Clock) RenewedSince(key, uid string, exp time.Duration, moment time.Time) bool {
 	_, l := c.find(holdID{key, uid})
 	switch {

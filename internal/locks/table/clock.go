@@ -12,7 +12,7 @@ type clock struct {
 	offset  int64  // wall-clock time minus table time
 	process uint64 // Command.Process of the last command
 	steps   int64  // Command.ClockSteps of the last command
-	began   int64  // table time of the current process's first command
+	began   int64  // table time of the current leader's first command
 }
 
 // follow advances the clock to the time of cmd. It returns how far the leader's wall clock has
@@ -38,8 +38,8 @@ func (c *clock) follow(cmd *Command) (step int64) {
 	return step
 }
 
-// wall converts a table time to the leader's current wall clock. Zero, which means unknown, stays
-// zero.
+// wall converts a table time to a time on the current leader's wall clock. A zero time means
+// unknown and is returned unchanged.
 func (c *clock) wall(at int64) int64 {
 	if at == 0 {
 		return 0
@@ -67,8 +67,8 @@ func (t *Table) QueuedAt(position uint64) int64 {
 	return 0
 }
 
-// historyRecord returns the history record for h. version is the current value of the version
-// counter.
+// historyRecord returns the history record for h. The caller passes the current value of the
+// version counter.
 func (c *clock) historyRecord(h *hold, version uint64) HistoryRecord {
 	return HistoryRecord{
 		Hold: h.Hold, Since: c.wall(h.since), Waited: h.waited, Counter: version,

@@ -166,20 +166,24 @@ func (r *request) fields(m *message) {
 	m.time(8, &r.since)
 }
 
-// message is both a protobuf encoder and a decoder, so that each type has to list its fields only
-// once. The type does that in its fields method, which calls one method of message for each field,
-// in the order of the field numbers.
+// message is both a protobuf encoder and a decoder, so that each encoded type has to list its
+// fields only once. Each type has a method named fields for this purpose. It makes one call on the
+// message for each field, in the order of the field numbers.
 //
-// When message is writing, each call appends the field to b. The value is never modified, so it can
-// be shared. When message is reading, each call sets the field if that field comes next in the
-// input.
+// When the message is being written, each call appends the field to b. The value is never modified,
+// so it can be shared. When the message is being read, each call sets the field if that field comes
+// next in the input.
 type message struct {
-	b     []byte // writing: the output; reading: the input after next
-	clock clock  // writing: converts the table's internal times to wall-clock times
+	// When writing, b is the output. When reading, it is the input that remains to be decoded.
+	b []byte
+	// When writing, clock converts the table's internal times to wall-clock times.
+	clock clock
 	err   error
 
 	reading bool
-	next    field // reading: the next field, with number zero at the end
+	// When reading, next is the field that has been decoded but not yet consumed. Its number is
+	// zero at the end of the input.
+	next field
 }
 
 // field is one decoded field, holding either bytes or a varint.
@@ -279,8 +283,8 @@ func (m *message) millis(n protowire.Number, v *time.Duration) {
 	}
 }
 
-// time writes or reads a table time (see [clock]). The time is stored as a wall-clock time,
-// converted with the leader's current offset.
+// time writes or reads a timestamp. In memory, a timestamp is in table time (see [clock]). It is
+// converted to the current leader's wall-clock time when it is written.
 func (m *message) time(n protowire.Number, v *int64) {
 	if wall := m.uint(n, uint64(m.clock.wall(*v))); m.reading {
 		*v = int64(wall)
@@ -309,7 +313,8 @@ func (m *message) texts(n protowire.Number, list *[]string) {
 	}
 }
 
-// embedded writes or reads a nested message as field n, calling fields for its contents.
+// embedded writes or reads a nested message as field n. The given function must write or read the
+// nested message's own fields.
 func (m *message) embedded(n protowire.Number, fields func()) {
 	switch {
 	case m.reading && m.next.number == n:

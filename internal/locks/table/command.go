@@ -67,7 +67,8 @@ type Command struct {
 
 	// AsOf keeps a delayed Expire, Cancel or Revoke command from undoing a newer renewal or retry.
 	// The caller sets AsOf to [Table.Applied] when it creates the command. The command then skips
-	// any hold that has been renewed since, and any request that has been retried since.
+	// any hold that was renewed after that point, and any request that was retried after that
+	// point.
 	AsOf     uint64
 	Position uint64 // Cancel: the queue position
 	Key      string // Force: the key whose holds are released
@@ -83,9 +84,10 @@ type Command struct {
 	// timestamps, such as those in the lock history. It never affects whether a lock is granted.
 	Time int64
 
-	// Process identifies the process whose wall clock supplied Time. ClockSteps is the total amount
-	// by which that clock has jumped since the process started, in milliseconds. Like Time, both
-	// fields affect only timestamps. Process is not part of the encoded command.
+	// These two fields describe the wall clock that supplied the Time field. Process identifies the
+	// process that read the clock. ClockSteps is the total amount by which the clock has jumped
+	// since that process started, in milliseconds. Both fields affect only timestamps. The Process
+	// field is not part of the encoded command.
 	Process    uint64
 	ClockSteps int64
 }
@@ -125,9 +127,9 @@ type Outcome struct {
 	Lost   []holdfast.Token    // Extend, Shorten: the tokens whose holds have ended
 	Freed  []holdfast.Released // Force, Expire with Forced: the released holds
 
-	// Position is the request's queue position if Status is Queued. A retry gets the position of
-	// the original request. If Status is Rejected, Position is the position of an identical request
-	// that is still queued, or 0 if there is none.
+	// Position is a queue position, whose meaning depends on Status:
+	//  - Queued: the position of the request. A retry gets the position of the original request.
+	//  - Rejected: the position of an identical request that is still queued, or 0 if there is none.
 	Position uint64
 
 	// Blockers lists the holds and waiters that block the request. It is set if Status is Rejected,

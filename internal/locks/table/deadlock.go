@@ -53,8 +53,8 @@ type waitSearch struct {
 	known map[string]bool // for each visited owner, whether it waits for a target
 }
 
-// waitsForTarget reports whether v waits, directly or transitively, for a target as defined in
-// [waitSearch]. If so, s.r may overtake v (rule 3).
+// waitsForTarget reports whether the request s.r may overtake the waiter v (rule 3). It may if v
+// waits, directly or transitively, for one of the holds that [waitSearch] calls targets.
 func (s *waitSearch) waitsForTarget(v *waiter) bool {
 	if !s.t.blocksOthers(s.r) {
 		return false
@@ -73,9 +73,9 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 		}
 	}
 	if found {
-		// The search stopped as soon as it found a target. The owners that it visited are cached as
-		// not waiting for a target, but they have not been fully checked. Remove them from the
-		// cache, and keep only the result for v.
+		// The search stopped as soon as it found a target, so the visited owners have not been
+		// fully checked. They were provisionally cached as not waiting for a target, which may be
+		// wrong. Remove them from the cache, and keep only the result for v.
 		for _, uid := range walk {
 			delete(s.known, uid)
 		}
@@ -92,9 +92,9 @@ func (s *waitSearch) waitsForTarget(v *waiter) bool {
 func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 	stopUID := s.r.uid
 	if len(s.r.within) > 0 {
-		// The search normally does not look at what the owner of s.r waits for. If s.r is nested,
-		// the holds of its outer owners are targets too. The owner of s.r may be waiting indirectly
-		// for one of those holds, so the search must continue through that owner.
+		// The search normally stops at the owner of s.r. But s.r is a nested request, so the search
+		// is also looking for the holds of its outer owners. The owner of s.r may be waiting
+		// indirectly for one of those holds, so the search must continue through that owner.
 		stopUID = ""
 	}
 	return !s.t.waitsFor(w, s.r, stopUID, func(uid string, holds bool) bool {
@@ -117,9 +117,9 @@ func (s *waitSearch) step(w *waiter, walk *[]string) bool {
 // argument of yield is true if the owner blocks w with a hold, and false if it blocks w with an
 // earlier request.
 //
-// To save time, waitsFor may omit an owner that the caller's search will reach anyway, through an
-// owner that was yielded. The search does not continue through the request r or the owner stopUID.
-// waitsFor therefore never omits an owner that is reachable only through those two.
+// The caller searches onward from each yielded owner. To save time, waitsFor may omit an owner that
+// this search will reach anyway. The search stops at the request r and at the owner stopUID, so an
+// owner that is reachable only through those two is never omitted.
 func (t *Table) waitsFor(w *waiter, r *request, stopUID string, yield func(uid string, holds bool) bool) bool {
 	for i := range w.entries {
 		e := &w.entries[i]
@@ -225,7 +225,7 @@ func (t *Table) findCycle(r *request) []holdfast.Link {
 // number in the thousands.
 func (t *Table) leadsBack(r *request) bool {
 	met := map[string]bool{}    // owners already seen
-	passed := map[string]bool{} // shared keys whose holders have all been seen
+	passed := map[string]bool{} // keys that are held in shared mode and whose holders have all been seen
 	var next []string
 	visit := func(req *request) (found bool) {
 		for i := range req.asks {
@@ -244,10 +244,9 @@ func (t *Table) leadsBack(r *request) bool {
 			}) {
 				return true
 			}
-			// If all holders of this shared key have now been seen, later requests can skip the
-			// key. The loop above saw every holder except req's own owner, which eachHolderConflict
-			// leaves out. So mark the key only if that owner has been seen before or does not hold
-			// the key.
+			// Later requests can skip this key once all of its holders have been seen. The call
+			// above visited every holder except req's own owner. So mark the key only if that owner
+			// has been seen before or does not hold the key.
 			if shared && (met[req.uid] || t.holdOf(req.uid, key) == nil) {
 				passed[key] = true
 			}
@@ -273,8 +272,10 @@ func (t *Table) eachHolderConflict(r *request, ask *holdfast.Ask, yield func(con
 // If there are several cycles, the choice among them must never change from one version of Holdfast
 // to the next. Nodes that run different versions apply the same log, and must get the same result.
 type cycleSearch struct {
-	t       *Table
-	start   searchedOwner   // where the search starts; waits only for the keys of the new request
+	t *Table
+	// start is the node where the search starts. It stands for the new request, and waits only for
+	// that request's keys.
+	start   searchedOwner
 	targets []searchedOwner // the new request's owner, then its outer owners
 	owners  map[string]*searchedOwner
 	keys    map[[2]string]*searchedKey // indexed by the two arguments of cycleSearch.key
@@ -288,10 +289,13 @@ type cycleSearch struct {
 // release its holds: it either waits for nothing, or needs only other free owners to release
 // theirs. All other owners are stuck.
 type searchedOwner struct {
-	uid     string
-	waits   []*searchedKey // keys whose holds block its requests, in request order
-	holds   []*searchedKey
-	blocked int  // number of requested keys that it cannot get while their holders are stuck
+	uid string
+	// waits lists the keys that the owner waits for because others hold them, in request order.
+	waits []*searchedKey
+	holds []*searchedKey
+	// blocked counts the requested keys that the owner cannot get, because too many of their
+	// holders are stuck.
+	blocked int
 	free    bool // not stuck
 
 	isTarget bool
@@ -308,17 +312,18 @@ type searchedKey struct {
 	stuck   int              // number of holders that are stuck
 
 	// blocked lists the requests that are blocked by the holders of this key. releaseAll sorts the
-	// list by maxStuck, highest first. The requests become grantable in that order as holders turn
-	// out to be free.
+	// list by maxStuck, highest first. As more holders turn out to be free, the requests become
+	// grantable in the order of the list.
 	blocked []blockedAsk
 
 	ofTarget bool // the key is held by the new request's owner or by one of its outer owners
 	visited  bool // shortestCycle has visited the holders
 }
 
-// blockedAsk records that an owner waits for a key. The owner can eventually get the key if at most
-// maxStuck of the key's holders are stuck (see searchedOwner). maxStuck is normally zero, but a
-// shared request with a limit needs only some of the holders to release the key.
+// blockedAsk records that an owner waits for a key. The maxStuck field is how many of the key's
+// holders may be stuck (see searchedOwner) without blocking the owner forever. It is normally zero.
+// It can be higher for a shared request with a limit, which needs only some of the holders to
+// release the key.
 type blockedAsk struct {
 	owner    *searchedOwner
 	maxStuck int
@@ -340,8 +345,8 @@ func (s *cycleSearch) visitAll(r *request) {
 	}
 }
 
-// visit adds an edge from o to each key that r waits for. o cannot proceed while r waits, because o
-// is either r's owner or one of r's outer owners.
+// visit adds r to the wait-for graph, with an edge from o to each key that r waits for. The node o
+// must be r's owner or one of r's outer owners, since those cannot proceed while r waits.
 func (s *cycleSearch) visit(o *searchedOwner, r *request) {
 	for i := range r.asks {
 		ask := &r.asks[i]
@@ -492,7 +497,8 @@ func (s *cycleSearch) firstTarget(k *searchedKey) *searchedOwner {
 	return &s.targets[i]
 }
 
-// cycleTo returns the path from the start of the search to the given owner, which waits for key.
+// cycleTo returns the path from the start of the search to the given owner. The key argument is the
+// key that this last owner waits for, which closes the cycle.
 func cycleTo(last *searchedOwner, key string) []holdfast.Link {
 	var cycle []holdfast.Link
 	for o := last; o != nil; o, key = o.from, o.fromKey {

@@ -14,11 +14,12 @@ type HistoryRecord struct {
 	// Counter is the value of the version counter when the hold ended, or zero if unknown. All
 	// later grants have higher versions.
 	Counter uint64
-	// TwoClocks means that the start and the end were timed by different processes, because the
-	// leader changed or restarted in between. It is also set if Since is unknown.
+	// TwoClocks means that the start and the end of the hold were timed by different processes,
+	// because the leader changed or restarted in between. It is also set if the start time is
+	// unknown.
 	TwoClocks bool
-	Reason    string // set for EndForced
-	By        string // set for EndForced
+	Reason    string // the operator's explanation; set only for EndForced
+	By        string // the operator's name; set only for EndForced
 }
 
 // recordHold adds a hold that is ending to Outcome.History.
@@ -28,7 +29,8 @@ func (t *Table) recordHold(h *hold, end holdfast.End, reason string) {
 	t.out.History = append(t.out.History, p)
 }
 
-// recordRequest adds one key of a request that is leaving the queue to Outcome.History.
+// recordRequest adds a record to Outcome.History for a request that is leaving the queue. The
+// record covers one of the request's keys.
 func (t *Table) recordRequest(r *request, ask *holdfast.Ask) {
 	t.out.History = append(t.out.History, HistoryRecord{
 		Hold:  holdfast.Hold{Key: ask.Key, UID: r.uid, Mode: ask.Mode, Limit: ask.Limit, Note: r.note},
@@ -63,8 +65,8 @@ func (t *Table) EachHeldOn(key string, yield func(*HistoryRecord)) {
 	}
 }
 
-// HeldBy returns the current holds of uid, ordered by key. It returns false if there are more than
-// limit.
+// HeldBy returns the current holds of uid, ordered by key. It returns false if their number exceeds
+// the given limit.
 func (t *Table) HeldBy(uid string, limit int) ([]HistoryRecord, bool) {
 	var held []HistoryRecord
 	t.holds.eachOf(uid, "", func(h *hold) bool {

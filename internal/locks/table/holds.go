@@ -29,8 +29,8 @@ type holdSet struct {
 	replaying bool // see BeginReplay
 
 	// These two lists recycle the memory of holds that never reached the trees. A removed hold
-	// first goes to the ended list, because the current command may still refer to it. The next
-	// command moves the hold to the unused list, where alloc finds it.
+	// first goes to s.ended, because the current command may still refer to it. The next command
+	// moves the hold to s.unused, where alloc finds it.
 	ended, unused []*hold
 
 	byKey, byUID *btree.BTreeG[*hold] // ordered by (key, uid) and by (uid, key)
@@ -82,8 +82,8 @@ func (s *holdSet) beginCommand() {
 	s.ended = s.ended[:0]
 }
 
-// alloc returns a zeroed hold, reusing an ended one if possible. With millions of holds, garbage
-// collection would otherwise dominate the cost of a command.
+// alloc returns a zeroed hold, reusing the memory of an ended hold if possible. Without this reuse,
+// garbage collection would dominate the cost of a command in a table with millions of holds.
 func (s *holdSet) alloc() *hold {
 	last := len(s.unused) - 1
 	if last < 0 {

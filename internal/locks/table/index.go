@@ -12,9 +12,9 @@ import (
 // The order of [keyIndex.each] depends on the random hash seed. The table stays deterministic,
 // because the callers of that method sort the holds or only count them.
 type keyIndex struct {
-	// segments maps the leading bits of a hash to a segment. The depth field is the number of bits
-	// used. A segment whose own depth is smaller covers several values of those bits, and so
-	// appears in several consecutive elements.
+	// segments is indexed by the leading bits of a key's hash, and keyIndex.depth is the number of
+	// bits used. One segment can serve several consecutive indexes. That is the case when the
+	// segment's own depth is less than keyIndex.depth.
 	segments []*segment
 	depth    uint8
 }
@@ -95,8 +95,9 @@ func (s *segment) remove(i int) {
 	s.holds[s.n] = nil
 }
 
-// split divides the full segment s in two. hash is any hash that belongs to s. The hashes in s
-// share their first s.depth bits, and the holds whose next bit is 1 move to a new segment.
+// split divides the full segment s in two. The hashes in s share their first s.depth bits, and the
+// holds whose next bit is 1 move to a new segment. The hash argument may be any hash that belongs
+// to s.
 func (x *keyIndex) split(s *segment, hash uint64) {
 	if s.depth == x.depth {
 		twice := make([]*segment, 0, 2*len(x.segments))
@@ -117,7 +118,7 @@ func (x *keyIndex) split(s *segment, hash uint64) {
 	x.assign(upper, hash>>(64-s.depth)|1)
 }
 
-// assign makes s the segment of all hashes that begin with prefix.
+// assign points the index at s for all hashes whose leading bits equal the given prefix.
 func (x *keyIndex) assign(s *segment, prefix uint64) {
 	elements := uint64(1) << (x.depth - s.depth)
 	for i := range elements {

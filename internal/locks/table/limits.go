@@ -23,8 +23,8 @@ const (
 	LimitWaitersOfKey = "waiters of a key"
 )
 
-// ExceededMessage returns the error message for the limit called name. owner is the uid or key that
-// reached the limit.
+// ExceededMessage returns the error message for the limit with the given name. The owner argument
+// is the uid or key that reached the limit.
 func (l *Limits) ExceededMessage(name, owner string) string {
 	switch name {
 	case LimitHolds:

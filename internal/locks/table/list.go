@@ -13,11 +13,11 @@ func (t *Table) Version() uint64 { return t.version }
 // Applied returns the number of commands applied.
 func (t *Table) Applied() uint64 { return t.applied }
 
-// HoldAtVersion returns uid's hold on key, provided that its version is at most the given version.
-//
-// The hold's version may be too high because the hold was upgraded from shared to exclusive.
-// HoldAtVersion then returns the shared hold from before the upgrade, if that hold's version
-// qualifies. In all other cases it returns nil.
+// HoldAtVersion returns uid's hold on key as it was at the given version. The result is:
+//   - the current hold, if its version is at most the given version;
+//   - otherwise the shared hold that the current hold was upgraded from, if the shared hold's
+//     version is at most the given version;
+//   - nil in all other cases.
 func (t *Table) HoldAtVersion(uid, key string, version uint64) *holdfast.Hold {
 	switch h := t.holdOf(uid, key); {
 	case h == nil:
@@ -43,8 +43,8 @@ func (t *Table) AnyHeld(keys []string) bool {
 }
 
 // HoldsUpTo lists the holds on key whose version is at most the given version, ordered by uid. It
-// works in batches: each call examines up to limit holds whose uids sort after afterUID. To get the
-// next batch, pass the returned next value as afterUID. That value is empty after the last batch.
+// works in batches: each call examines up to limit holds whose uids sort after afterUID. The second
+// result is the afterUID for the next batch, or "" after the last batch.
 func (t *Table) HoldsUpTo(key string, version uint64, afterUID string, limit int) (holds []OwnedToken, next string) {
 	last := afterUID
 	t.holds.each(key, afterUID, func(h *hold) bool {
@@ -79,8 +79,9 @@ func (t *Table) TokensOf(uid, afterKey string, limit int) []holdfast.Token {
 // IsQueued reports whether a request is queued at position.
 func (t *Table) IsQueued(position uint64) bool { return t.waiterAt(position) != nil }
 
-// Blockers returns the blockers of the request at position. It overwrites the last Outcome, and the
-// slice is valid only until the next Apply.
+// Blockers returns the holds and waiters that block the request at the given queue position. It
+// overwrites the Outcome that Apply last returned. The returned slice is valid only until the next
+// Apply.
 func (t *Table) Blockers(position uint64) []holdfast.Blocker {
 	t.out.reset()
 	if w := t.waiterAt(position); w != nil {

@@ -11,13 +11,17 @@ import (
 // request is a lock request and its queue position. A queued request is immutable; a change
 // replaces it, so that snapshots can share it.
 type request struct {
-	position  uint64
-	uid       string
-	asks      []holdfast.Ask
-	exp       time.Duration
-	note      string
-	sentIndex uint64 // Table.applied when it was queued or last retried; see Command.AsOf
-	since     int64  // table time when it was queued; zero if unknown or not queued
+	position uint64
+	uid      string
+	asks     []holdfast.Ask
+	exp      time.Duration
+	note     string
+	// sentIndex is the value of Table.applied when the request was queued or last retried. A Cancel
+	// command with a lower AsOf is stale and leaves the request in the queue.
+	sentIndex uint64
+	// since is when the request was queued, in table time (see [clock]). It is zero if the time is
+	// unknown or the request is not queued.
+	since int64
 
 	// within lists the request's outer owners: the owners whose locks the client holds while this
 	// request waits. They cannot proceed until the wait ends. See outerOwners.
@@ -56,9 +60,10 @@ type queueEntry struct {
 type queue struct {
 	first, last *queueEntry
 
-	// These two fields let a search for conflicts skip part of the queue. exclusive is the first
-	// entry that asks for an exclusive hold, or nil. limited is the number of entries that have a
-	// limit. If limited is zero, the entries ahead of q.exclusive cannot conflict with each other.
+	// These two fields let a search for conflicts skip part of the queue. q.exclusive is the first
+	// entry that asks for an exclusive hold, or nil. q.limited is the number of entries that have a
+	// limit. If that number is zero, the entries ahead of q.exclusive cannot conflict with each
+	// other.
 	exclusive *queueEntry
 	limited   int
 
@@ -114,8 +119,8 @@ func (t *Table) addContended(uid string, delta int) {
 	t.updateOwner(o)
 }
 
-// addContendedToHolders updates the contended count of every holder of key. delta is 1 when the key
-// gets its first waiter, and -1 when its last waiter leaves.
+// addContendedToHolders updates owner.contended for every holder of key. The caller passes 1 when
+// the key gets its first waiter, and -1 when its last waiter leaves.
 func (t *Table) addContendedToHolders(key string, delta int) {
 	for h := range t.holdsOn(key) {
 		t.addContended(h.UID, delta)
@@ -264,7 +269,8 @@ func (t *Table) shortestQueue(asks []holdfast.Ask) *queue {
 	return shortest
 }
 
-// refresh copies the TTL and the note from a retried request to w, the queued original.
+// refresh updates the queued request w when its client has retried it. It copies the TTL and the
+// note from the retry.
 func (t *Table) refresh(w *waiter, retry *request) {
 	changed := *w.request
 	changed.exp, changed.note, changed.sentIndex = retry.exp, retry.note, t.applied

@@ -17,15 +17,16 @@ import (
 func (t *Table) BeginReplay() { t.holds.replaying = true }
 
 // EndReplay builds the B-trees that BeginReplay has postponed. This takes a few tenths of a second
-// for a million holds. The trees are built earlier if a command or a reader needs the holds in
-// order, and EndReplay then does nothing.
+// for a million holds. If a command or a reader has needed the holds in order during the replay,
+// the trees already exist and EndReplay does nothing.
 func (t *Table) EndReplay() {
 	if t.holds.replaying {
 		t.holds.endReplay()
 	}
 }
 
-// replay implements put during a replay, when the trees contain only shared holds.
+// replay is the variant of [holdSet.put] that is used while a log is being replayed. At that time
+// the trees contain only shared holds, and exclusive holds are only in the hash index.
 func (s *holdSet) replay(h *hold) (before *hold) {
 	hash := hashKey(h.Key)
 	first := s.index.find(hash, h.Key)
@@ -86,8 +87,8 @@ func (s *holdSet) endReplay() {
 	other.Wait()
 }
 
-// treeOf sorts holds with the less function and bulk-loads them into a tree. sortField must return
-// the primary sort key that less uses.
+// treeOf sorts holds with the given comparison function and bulk-loads them into a tree. The
+// sortField function must return the field that the comparison looks at first.
 func treeOf(holds []*hold, less func(a, b *hold) bool, sortField func(*hold) string) *btree.BTreeG[*hold] {
 	tree := newTree(less)
 	if len(holds) == 0 {

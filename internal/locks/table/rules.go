@@ -71,8 +71,8 @@ func (t *Table) covered(uid string, ask *holdfast.Ask) bool {
 }
 
 // conflictingHolders yields the holders of ask.Key that conflict with uid's request for that key
-// (rule 2). The parameter named first must be the key's first hold, as returned by firstHold. The
-// caller must have checked that uid does not already have a hold that satisfies ask.
+// (rule 2). The caller must pass the result of firstHold for that key as the third argument. It
+// must also have checked that none of uid's own holds satisfies ask.
 func (t *Table) conflictingHolders(uid string, ask *holdfast.Ask, first *hold, yield func(conflict) bool) bool {
 	if ask.Mode == holdfast.Shared && first.Mode == holdfast.Shared &&
 		(ask.Limit == 0 || t.countShared(ask.Key) < ask.Limit) {
@@ -122,8 +122,8 @@ func (t *Table) updateShared(h *hold, delta int) {
 	}
 }
 
-// conflictingWaiters yields the waiters ahead of r in q that would conflict with ask if they
-// already held the key (rule 3).
+// conflictingWaiters yields the earlier waiters in q that block r's request for one key. Under rule
+// 3, a waiter ahead of r is treated as if it already held the key.
 func (t *Table) conflictingWaiters(r *request, ask *holdfast.Ask, q *queue, passOver func(*waiter) bool, yield func(conflict) bool) bool {
 	e := q.first
 	if ask.Mode == holdfast.Shared && q.limited == 0 && ask.Limit == 0 {
@@ -148,20 +148,23 @@ func (t *Table) conflictingWaiters(r *request, ask *holdfast.Ask, q *queue, pass
 	return true
 }
 
-// sharers is used to check a shared request against limits. It counts the owners that would share
-// the key by the time that the request is granted. These are the current holders and the waiters
-// ahead of the request.
+// sharers is a counter for checking a shared request against limits. It counts the owners that
+// would share the key by the time that the request is granted. These are the current holders and
+// the waiters ahead of the request.
 type sharers struct {
-	t       *Table
-	key     string
-	holders int // -1 until a limit requires the count
+	t   *Table
+	key string
+	// holders is the number of shared holds on the key. It is computed only when a limit has to be
+	// checked, and is -1 until then.
+	holders int
 	waiters int
 	counted map[string]bool // prevents counting an owner twice if it has several queued requests
 }
 
-// add counts the owner of e, a shared waiter that is ahead of the shared request being checked.
-// limit is the limit of that request, or zero if it has none. add reports whether e blocks the
-// request, which it does in two cases:
+// add counts the owner of e, a shared waiter that is ahead of the shared request being checked. The
+// limit argument is the limit of the request being checked, or zero if it has none.
+//
+// It reports whether e blocks the request, which is true in two cases:
 //   - Granting the request first would leave no slot for e under e's limit.
 //   - Granting e first would leave no slot for the request under the request's limit.
 func (c *sharers) add(e *queueEntry, limit int) bool {

@@ -49,8 +49,8 @@ func (t *Table) addCandidate(w *waiter) {
 // conflictRemoved is called after a hold on key has ended or a waiter has left the key's queue. It
 // schedules the key's waiters that may have become grantable, so that settle evaluates them.
 //
-// mode describes what was removed. Shared means a shared hold, or a shared waiter without a limit.
-// In every other case the caller must pass Exclusive, which schedules more waiters.
+// The mode argument describes what was removed. Pass Shared for a shared hold, or for a shared
+// waiter without a limit. In every other case pass Exclusive, which schedules more waiters.
 func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	if t.queues.Len() == 0 {
 		return
@@ -67,10 +67,12 @@ func (t *Table) conflictRemoved(key string, mode holdfast.Mode) {
 	if mode == holdfast.Shared && q.limited == 0 {
 		e = q.exclusive
 	}
-	// sharing lets the loop below stop at an entry whose limit blocks the entries behind it. It
-	// counts the owners that would hold the key by the time that e is granted: the current holders
-	// and the waiters ahead of e. The count must never be too high. It therefore leaves out any
-	// owner that has several requests, which could be counted twice.
+	// The loop below can stop at an entry whose limit is used up, because that entry blocks the
+	// entries behind it. To detect this, the variable sharing counts the owners that would hold the
+	// key by the time that e is granted. These are the current holders and the waiters ahead of e.
+	//
+	// If the count were too high, the loop would stop too early. An owner with several requests
+	// could be counted twice, so the loop does not count such owners.
 	sharing := 0
 	if q.limited > 0 {
 		sharing = t.countShared(key)
@@ -123,8 +125,9 @@ func (t *Table) holdGained(r *request, h *hold) {
 	}
 	asksMore := len(t.waitersOf(h.UID)) > 0 || t.hasNested(h.UID)
 	if asksMore || q.limited > 0 {
-		// The requests that h blocks now wait for h's owner, and transitively for every owner that
-		// h's owner waits for. Those owners may now overtake the blocked requests (rule 3).
+		// The new hold h may block some requests. Those requests now wait for h's owner, and so,
+		// transitively, for every owner that h's owner waits for. Under rule 3, the latter owners
+		// may now overtake the blocked requests.
 		//
 		// This matters only if h's owner is still waiting for something, or if a waiter has a
 		// limit. In all other cases, each blocked request was already waiting for r or for another
@@ -138,8 +141,8 @@ func (t *Table) holdGained(r *request, h *hold) {
 	}
 }
 
-// mayHaveFilledLimit reports whether the limit of r may have been blocking other waiters in q until
-// r was granted h.
+// mayHaveFilledLimit is called after the request r has been granted the hold h. It reports whether
+// r's limit may have been blocking other waiters in q until then.
 //
 // A queued request with a limit reserves one of the slots that its limit allows. A later request is
 // not granted if it would take the reserved slot. The reservation ends when the queued request is
@@ -155,12 +158,12 @@ func (t *Table) mayHaveFilledLimit(r *request, h *hold, q *queue) bool {
 	return sharing >= h.Limit
 }
 
-// holdLost is called after uid has lost a hold or an upgrade. It schedules the waiters that may
-// have become grantable as a result.
+// holdLost is called after the owner uid has lost a hold or an upgrade. It schedules the waiters
+// that may have become grantable as a result.
 //
-// uid may have a queued request for several keys, including the key that it has just lost. That
-// request must now wait for other owners to get the key back. Under rule 3, those owners may now
-// overtake the request, and also any request that waits for uid.
+// The owner may have a queued request for several keys, including the key that it has just lost.
+// That request must now wait for other owners to get the key back. Under rule 3, those owners may
+// now overtake the request. They may also overtake any request that waits for uid.
 func (t *Table) holdLost(uid string) {
 	if len(t.waitersOf(uid)) > 0 {
 		t.addWaitingHolders()

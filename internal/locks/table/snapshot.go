@@ -116,8 +116,8 @@ func (s *Snapshot) EachWaiting(yield func(*Waiting) bool) {
 	})
 }
 
-// LeaderSince returns the time of the current leader's first command, in Unix milliseconds. Earlier
-// times came from other clocks.
+// LeaderSince returns the time of the current leader's first command, in Unix milliseconds. Any
+// earlier timestamp in the snapshot came from the clock of a previous leader.
 func (s *Snapshot) LeaderSince() int64 { return s.clock.leaderSince() }
 
 // header is the first record of a snapshot.
@@ -267,9 +267,10 @@ func (in *checkedReader) read(n int) []byte {
 	return in.buf
 }
 
-// damaged returns the error for an unreadable snapshot. If all reads have succeeded, the error
-// describes the damage with the text how. If a read has failed with an error other than EOF,
-// damaged returns that error unchanged.
+// damaged returns the error for an unreadable snapshot:
+//   - If all reads have succeeded, it returns ErrDamaged with the argument as the explanation.
+//   - If a read has hit EOF, it returns ErrDamaged and says that the snapshot ends too early.
+//   - If a read has failed in any other way, it returns that error unchanged.
 func (in *checkedReader) damaged(how string) error {
 	switch {
 	case in.err == nil:
@@ -280,7 +281,7 @@ func (in *checkedReader) damaged(how string) error {
 	return in.err
 }
 
-// record reads one record and decodes it by calling fields.
+// record reads one record, and calls the given function to decode the record's fields.
 func (in *checkedReader) record(fields func(*message)) {
 	length, err := binary.ReadUvarint(byteReader{in})
 	if err != nil {
@@ -331,8 +332,9 @@ func (in *checkedReader) request(t *Table) {
 	}
 }
 
-// valid checks a hold or a request from a snapshot, by validating it as if it were a lock request.
-// The table never validates these values again.
+// valid reports whether a hold or a request that was read from a snapshot is valid. The caller
+// passes it in the form of a lock request, so that the usual request validation applies. The table
+// never validates these values again.
 func (in *checkedReader) valid(req holdfast.LockRequest) bool {
 	if in.err != nil {
 		return false

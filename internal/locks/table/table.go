@@ -20,16 +20,17 @@ import (
 type Table struct {
 	Service string // the service name, if the table was read from a backup
 
-	// version is the version counter: the last version granted, unless New or a RaiseVersion
-	// command has set it higher. It never decreases, and no hold has a higher version (rule 5).
+	// version is the version counter, from which each grant takes its version. It never decreases,
+	// and no hold has a higher version (rule 5). Besides grants, New and the RaiseVersion command
+	// can raise it.
 	version uint64
 	clock   clock
 
 	// position is the last queue position assigned. Positions start at 1 and are never reused.
 	position uint64
 
-	// applied is the number of commands applied, including the current one. It is the logical clock
-	// for Command.AsOf.
+	// applied is the number of commands applied so far, including the current one. Command.AsOf
+	// uses this number as a logical timestamp.
 	applied uint64
 
 	// level is the feature level. It never decreases.
@@ -39,8 +40,8 @@ type Table struct {
 	// (rule 2).
 	holds holdSet
 
-	// requests indexes the queued requests by position. Together with holds, it is the state that a
-	// snapshot saves; all indexes and counts below are derived from these two.
+	// requests indexes the queued requests by position. A snapshot saves this field and the holds
+	// field. All indexes and counts below are derived from those two fields.
 	requests *btree.BTreeG[*request]
 
 	// queues has an entry for a key exactly while a queued request asks for that key.
@@ -72,11 +73,12 @@ type Table struct {
 type hold struct {
 	holdfast.Hold
 
-	// renewedIndex is the value of Table.applied when the hold was granted or last renewed. An
-	// Expire or Revoke command with a lower AsOf is stale and does not end the hold.
+	// renewedIndex is the value of Table.applied when the hold was granted or last renewed. If the
+	// AsOf field of an Expire or Revoke command is lower, the command is stale and does not end the
+	// hold.
 	renewedIndex uint64
 
-	since  int64 // table time of the grant; zero if unknown
+	since  int64 // time of the grant, in table time (see clock); zero if unknown
 	waited int64 // time spent in the queue before the grant, in ms
 
 	// prior is the shared hold that an upgrade replaced, or nil. It is restored if the upgrade is
@@ -87,7 +89,7 @@ type hold struct {
 // notQueued is the position of a request that is not queued. It sorts after every waiter.
 const notQueued = math.MaxUint64
 
-// New returns an empty table whose first version is greater than floor.
+// New returns an empty table. Every version that it grants is greater than the argument.
 func New(floor uint64) *Table {
 	return &Table{
 		version:        floor,
@@ -353,7 +355,8 @@ func (t *Table) grant(r *request, tokens []holdfast.Token) []holdfast.Token {
 	return tokens
 }
 
-// beginHold creates a hold for r's owner. own is the shared hold that it upgrades, or nil.
+// beginHold creates a hold for r's owner. For an upgrade, the last argument is the shared hold that
+// the new hold replaces. In all other cases it is nil.
 func (t *Table) beginHold(r *request, ask *holdfast.Ask, version uint64, own *hold) {
 	h := t.holds.alloc()
 	*h = hold{renewedIndex: t.applied, since: t.clock.now, waited: r.waited(t.clock.now), Hold: holdfast.Hold{
@@ -391,8 +394,9 @@ func (t *Table) endHold(h *hold, how holdfast.EventType, reason string) {
 // removeHold removes h, and records its end as an event and in the history. The caller must then
 // call conflictRemoved for the key.
 //
-// reason is an operator's explanation for a forced release, and goes into both the event and the
-// history record. The caller must fill in the fields that only the history record has, such as By.
+// The reason argument is an operator's explanation for a forced release. It goes into both the
+// event and the history record. The caller must fill in any field that only the history record has,
+// such as HistoryRecord.By.
 func (t *Table) removeHold(h *hold, how holdfast.EventType, reason string) {
 	t.holds.remove(h)
 	t.updateShared(h, -1)

@@ -9,19 +9,22 @@ import (
 
 // Change is the part of a Transact command that concerns one key.
 //
-// If UID is empty, the key must be free. A positive Exp then creates a hold for the command's
-// owner.
+// If UID is empty, the key must be free. If Exp is also positive, the key is then locked for the
+// owner in Command.UID.
 //
-// If UID is set, that owner must hold Token. Release ends the hold, and NewNote and Exp change it.
-// If none of the three is set, the Change is only a precondition.
+// If UID is set, that owner must have the hold that Token names. The Release field then ends the
+// hold, and the NewNote and Exp fields modify it. If none of these three fields is set, the Change
+// is only a precondition.
 type Change struct {
 	UID   string
-	Token holdfast.Token // has no version if UID is empty
+	Token holdfast.Token // if UID is empty, only the key is set
 	Note  string         // the note that the hold must have
 
 	Release bool
-	NewNote string        // replaces the note; empty keeps it
-	Exp     time.Duration // TTL of a new hold, or new remaining TTL; zero keeps it
+	NewNote string // replaces the note; empty keeps it
+	// Exp is the TTL of a new hold, or the new remaining TTL of an existing hold. Zero leaves the
+	// TTL of an existing hold unchanged.
+	Exp time.Duration
 }
 
 // createsHold reports whether c creates a hold on a free key.

@@ -15,9 +15,9 @@ const clockSkew = time.Second
 // HistoryChecker checks a server's history of past locks. The zero value is ready to use.
 //
 // Clocks can be wrong, so the checker uses versions to decide whether two holds overlapped. Each
-// hold records the version counter twice: at its grant in Version, and at its end in
-// PastHold.Newest. Another hold whose version lies in that range was granted while the first hold
-// existed, and must not conflict with it.
+// hold records the version counter twice: PastHold.Version is its value at the grant, and
+// PastHold.Newest is its value when the hold ended. If a second hold has a version in that range,
+// it was granted while the first hold existed. The two holds must then not conflict.
 //
 // Timestamps are used only to check queue order. If any timestamp contradicts the versions, that
 // check is skipped.
@@ -26,14 +26,19 @@ type HistoryChecker struct {
 	queues  queues
 	partial bool
 
-	unordered        int // number of holds for which PastHold.Newest is unknown
-	apparentOverlaps int // those of the unordered holds whose timestamps overlap a conflicting hold
+	// unordered counts the holds whose end cannot be ordered by version, because PastHold.Newest is
+	// unknown.
+	unordered int
+	// apparentOverlaps counts the unordered holds that overlap a conflicting hold according to
+	// their timestamps.
+	apparentOverlaps int
 	clocks           int // number of timestamps that contradict the versions
 	clockAt          time.Time
 }
 
-// Add checks a page of history in the form that HistoryRequest.ByKey returns: each key is complete,
-// and its holds are consecutive, most recently ended first.
+// Add checks one page of history, which must have been requested with HistoryRequest.ByKey. Such a
+// page has the complete history of each of its keys. The holds of a key are consecutive, most
+// recently ended first.
 func (p *HistoryChecker) Add(h holdfast.History) {
 	p.partial = p.partial || h.Partial
 	p.report.Events += len(h.Holds)
@@ -111,7 +116,8 @@ func (p *HistoryChecker) checkOwners(holds []holdfast.PastHold) {
 // checkClocks counts timestamps that contradict the order of the versions, and updates the time
 // span of the report.
 func (p *HistoryChecker) checkClocks(holds []holdfast.PastHold) {
-	var last time.Time // latest time known to precede the current hold
+	// last is the latest time that the versions prove to be before the start of the current hold.
+	var last time.Time
 	for i := range holds {
 		h := &holds[i]
 		if before := i - 1; before >= 0 {

@@ -6,11 +6,14 @@ import "holdfast"
 // except when [holdSet.excluding] finds a conflict. A pointer to a hold is valid until the next
 // call of put or remove. The zero value is an empty set.
 type holdSet struct {
-	holds      []hold         // in no particular order
-	byUID      map[string]int // indexes into holds; nil until the set exceeds maxUnindexed
+	holds []hold // in no particular order
+	// byUID maps each owner to the index of its hold in s.holds. It is nil until the set has more
+	// than maxUnindexed holds.
+	byUID      map[string]int
 	undisputed tally
 	added      int // the number of owners added so far; see hold.order
-	visited    int // the number of holds that searches have visited, for tests of the cost
+	// visited counts the holds that searches have examined. Tests use it to measure the cost.
+	visited int
 }
 
 // maxUnindexed is the size up to which a holdSet has no index. Most keys have a single hold, and a
@@ -34,7 +37,7 @@ func (s *holdSet) find(uid string) (index int, found bool) {
 	return 0, false
 }
 
-// of returns the hold of uid, or nil.
+// The of method returns uid's hold, or nil.
 func (s *holdSet) of(uid string) *hold {
 	if i, found := s.find(uid); found {
 		return &s.holds[i]
@@ -42,7 +45,8 @@ func (s *holdSet) of(uid string) *hold {
 	return nil
 }
 
-// put adds h, or replaces the hold of its owner.
+// put stores h in the set and returns a pointer to the stored copy. If h's owner already has a hold
+// in the set, h replaces that hold.
 func (s *holdSet) put(h hold) *hold {
 	s.count(&h, 1)
 	if own := s.of(h.uid); own != nil {
@@ -109,8 +113,9 @@ func (s *holdSet) tallyOfOthers(uid string) tally {
 // others returns the number of owners other than uid that have an undisputed hold.
 func (s *holdSet) others(uid string) int { return s.tallyOfOthers(uid).all }
 
-// excluding returns the earliest hold that conflicts with uid holding the key in the given mode, or
-// nil. It ignores disputed holds and uid's own hold.
+// excluding returns a hold that would prevent uid from holding the key in the given mode, or nil.
+// If there are several, it returns the one that was added first. It ignores disputed holds and
+// uid's own hold.
 func (s *holdSet) excluding(uid string, mode holdfast.Mode) *hold {
 	if s.tallyOfOthers(uid).excluding(mode) == 0 {
 		return nil

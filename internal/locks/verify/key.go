@@ -9,24 +9,29 @@ import (
 
 // hold is a hold as reconstructed from events.
 type hold struct {
-	uid      string
-	version  uint64
-	mode     holdfast.Mode
-	at       time.Time // time of the grant or, if the grant was not recorded, of the hold's first event
-	disputed bool      // already reported as a violation, and ignored from then on
-	order    int       // insertion order of its owner in the holdSet
+	uid     string
+	version uint64
+	mode    holdfast.Mode
+	// The at field is the time of the grant. If the grant is not in the recording, it is the time
+	// of the hold's first event.
+	at       time.Time
+	disputed bool // already reported as a violation, and ignored from then on
+	// order numbers the owners in the order in which they were added to the holdSet.
+	order int
 }
 
 type key struct {
-	name     string
-	holds    holdSet
-	complete bool // no unknown hold can exist, because an exclusive hold on the key was seen
+	name  string
+	holds holdSet
+	// complete is set if the checker knows all holds on the key. That is certain once it has seen
+	// an exclusive hold, because no other hold can exist at the same time.
+	complete bool
 	queue    queue
 
-	// grants lists the key's most recent grants, oldest first. It lets the checker find conflicts
-	// with a hold that it learns about only later. If that hold has a lower version than one of
-	// these grants, it already existed when the grant was made. That is true even if events are
-	// missing in between, so a gap does not clear this list.
+	// grants lists the key's most recent grants, oldest first. The checker may learn about a hold
+	// only after these grants. If that hold has a lower version than a grant, it already existed
+	// when the grant was made, and the two may conflict. This reasoning is valid even if events are
+	// missing in between, so a gap does not clear the list.
 	grants []hold
 
 	last  time.Time // time of the last event

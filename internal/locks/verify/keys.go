@@ -19,12 +19,14 @@ type keys struct {
 const (
 	defaultLimit = 256 << 20 // bytes
 
-	// Upper bounds on the bytes used by a key, and by a hold or waiter, excluding names.
+	// These constants are upper bounds on memory use in bytes, not counting names. keySize is for
+	// one key, and itemSize is for one hold or waiter.
 	keySize  = 400
 	itemSize = 200
 )
 
-// get returns the state of a key, first discarding anything that a gap has invalidated.
+// get returns the state of a key. If events may have been missed since the key's last event, it
+// first discards the state that they could have changed.
 func (s *keys) get(name string) *key {
 	if s.byName == nil {
 		s.byName = map[string]*list.Element{}

@@ -9,13 +9,20 @@ import (
 
 // overlap tracks which past holds on a key existed at the time of each grant. The caller iterates
 // over the holds in version order, and calls [overlap.advance] and then [overlap.add] for each
-// hold. A hold exists from its Version up to and including its Newest field.
+// hold.
+//
+// Time is measured in versions. A hold exists from h.Version up to and including h.Newest, which is
+// the value of the version counter when the hold ended.
 type overlap struct {
 	version uint64               // version of the grant being checked
 	byEnd   []*holdfast.PastHold // holds that end at or after that version, earliest end first
-	added   []*holdfast.PastHold // in the order of their versions; ended holds are removed lazily
-	total   tally                // counts the existing holds
-	byUID   map[string]tally     // an owner may have two holds: a shared one, and its upgrade
+	// added lists the holds passed to [overlap.add], in version order. Holds that have ended stay
+	// in the list until [overlap.excluding] needs to search it.
+	added []*holdfast.PastHold
+	total tally // counts the existing holds
+	// byUID counts the existing holds of each owner. An owner may have two: a shared hold and its
+	// upgrade.
+	byUID map[string]tally
 }
 
 func newOverlap(holds []holdfast.PastHold) *overlap {
@@ -29,12 +36,12 @@ func newOverlap(holds []holdfast.PastHold) *overlap {
 	return o
 }
 
-// hasSpan reports whether the checker can tell which grants were made while h existed. That
-// requires h.Newest, the version counter at the end of the hold, to be known and not below
-// h.Version.
+// hasSpan reports whether the range of versions during which h existed is known. The range runs
+// from h.Version to h.Newest, which is the value of the version counter when the hold ended. The
+// result is false if h.Newest is missing or less than h.Version.
 func hasSpan(h *holdfast.PastHold) bool { return h.Newest != 0 && h.Newest >= h.Version }
 
-// advance removes the holds that ended before the grant of version.
+// advance removes the holds that ended before the given version was granted.
 func (o *overlap) advance(version uint64) {
 	o.version = version
 	for len(o.byEnd) > 0 && o.byEnd[0].Newest < version {
@@ -77,7 +84,7 @@ func (o *overlap) excluding(h *holdfast.PastHold) *holdfast.PastHold {
 	return nil
 }
 
-// others returns the number of owners except uid that have an existing hold.
+// others returns the number of owners that currently hold the key, not counting uid.
 func (o *overlap) others(uid string) int {
 	if _, holds := o.byUID[uid]; holds {
 		return len(o.byUID) - 1

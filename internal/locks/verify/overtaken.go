@@ -22,8 +22,8 @@ type queues struct {
 	uncertain  bool     // the timestamps come from more than one clock
 	owners     []uint64 // hash of the owner of every request
 	suspicious []keyHistory
-	size       int // number of holds and waits in suspicious
-	more       int // suspicious keys omitted because of maxSuspicious
+	size       int // number of holds and waits in q.suspicious
+	more       int // number of keys that were not saved because maxSuspicious was reached
 }
 
 // maxSuspicious limits the number of holds and waits that are saved for the second check.
@@ -84,7 +84,7 @@ func (q *queues) hasOneRequest(uid string) bool {
 func hashOf(uid string) uint64 { return maphash.String(seed, uid) }
 
 // overtaken converts the key's history to events and returns the findings about overtaken requests.
-// It considers only owners for which eligible returns true.
+// The given function selects the owners to consider.
 func (past *keyHistory) overtaken(eligible func(uid string) bool) (found []Finding) {
 	var events []holdfast.Event
 	add := func(e holdfast.Event, what holdfast.EventType, version uint64, at time.Time) {

@@ -18,8 +18,10 @@ type request struct {
 	singleKey  bool // it asks for no other key
 	aheadKnown bool // all requests ahead of it are known
 	count      int  // number of this owner's requests for the key
-	several    bool // the owner had several requests queued, so the other fields may describe any of them
-	overtaken  bool // already reported as overtaken
+	// several is set if the owner had more than one request queued for the key. The other fields
+	// may then describe any of those requests.
+	several   bool
+	overtaken bool // already reported as overtaken
 }
 
 // queue lists the waiters for a key in order, with one entry per owner.
@@ -28,13 +30,13 @@ type queue struct {
 	byUID    map[string]*list.Element
 	size     int // bytes
 
-	// several marks the owners that had more than one request queued at once. The checker cannot
-	// tell which of those requests a later grant belongs to.
+	// The several map marks the owners that had more than one request queued at once. The checker
+	// cannot tell which of those requests a later grant belongs to.
 	several map[string]bool
 
-	// witnesses lists the owners whose grants are evidence that the key has no waiter from before
-	// the recording. If there had been such a waiter, it should have been granted the key first.
-	// See [queue.complete].
+	// witnesses collects evidence that no request from before the recording is still waiting for
+	// the key. It lists owners that were granted the key when such a request would have been ahead
+	// of them. See [queue.complete].
 	witnesses []string
 }
 
@@ -89,7 +91,7 @@ func (q *queue) leave(uid string) {
 	}
 }
 
-// of returns the first waiting request of uid, or nil.
+// The of method returns the first waiting request of uid, or nil.
 func (q *queue) of(uid string) *request {
 	if element := q.byUID[uid]; element != nil {
 		return element.Value.(*request)
@@ -138,8 +140,8 @@ func (s *StreamChecker) checkOrder(k *key) {
 }
 
 // checkPassed examines the waiters that the current grant overtook, and reports those that should
-// have been granted first. The own argument is the queue entry of the granted request, or nil if it
-// did not wait. The free argument is true if no other owner holds the key.
+// have been granted first. The second argument is the queue entry of the granted request, or nil if
+// that request did not wait. The third is true if no other owner holds the key.
 func (s *StreamChecker) checkPassed(k *key, own *request, free bool) {
 	e := &s.current
 	asked := e.Time

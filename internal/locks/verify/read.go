@@ -69,14 +69,16 @@ type reader struct {
 	begun bool  // an event or heartbeat has been seen
 	err   error // set once the file is known not to contain events
 
-	formatErr error // describes the first unreadable line; reported if the file has no events at its start
-	cut       int   // number of unreadable lines before the first event
+	// formatErr describes the first unreadable line. It is reported only if the file turns out not
+	// to start with events.
+	formatErr error
+	cut       int // number of unreadable lines before the first event
 
 	headers bool // inside the HTTP headers that curl -i prints
 
-	// unread is the number of the previous line if that line was incomplete, and zero otherwise. A
-	// recording may end in the middle of an event, so an incomplete last line is not an error. The
-	// line is therefore counted as unreadable only when another line follows.
+	// If the previous line was incomplete, unread is its line number. Otherwise it is zero. A
+	// recording may end in the middle of an event, so an incomplete last line is not an error. An
+	// incomplete line is therefore counted as unreadable only when another line follows.
 	unread int
 
 	id, event string // fields of the current server-sent event

@@ -39,7 +39,7 @@ const (
 	Forgotten       Reason = "forgotten"  // too many keys were in use to track them all
 	Passed          Reason = "passed"     // a request overtook an earlier one, possibly legitimately
 	Clocks          Reason = "clocks"     // timestamps contradict the versions
-	NoOrder         Reason = "no_order"   // the end of a hold has a timestamp but no version to order it by
+	NoOrder         Reason = "no_order"   // it is not known which grants came before the end of a hold
 	ApparentOverlap Reason = "seeming"    // conflicting holds overlap by their timestamps, which is not proof
 )
 
@@ -82,7 +82,7 @@ func (r *Report) addUnchecked(reason Reason, count int, format string, args ...a
 	}
 }
 
-// formatTime formats at in local time, for messages.
+// formatTime formats a time in the local time zone, for messages.
 func formatTime(at time.Time) string {
 	if at.IsZero() {
 		return "an unknown time"

@@ -30,16 +30,18 @@ type StreamChecker struct {
 
 	report Report
 	keys   keys
-	newest hold // the grant with the highest version
+	newest hold // the most recent grant, which should have the highest version
 
-	// current is the event being checked, and before and after are the events next to it. The
-	// events of a request for several keys are adjacent, so the neighbors show whether current is
-	// part of such a request. A neighbor is empty if events are missing on that side.
+	// These three fields are the event being checked (s.current) and its two neighbors. The events
+	// of a request for several keys are adjacent, so the neighbors show whether s.current is part
+	// of such a request. A neighbor is empty if events are missing on that side.
 	before, current, after holdfast.Event
 
-	lastID    uint64 // highest ID seen
-	resumed   bool   // a gap was just reported, so any higher ID may follow
-	owner     string // the uid of all events, as long as there is only one
+	lastID  uint64 // highest ID seen
+	resumed bool   // a gap was just reported, so any higher ID may follow
+	// owner is used to detect a recording that covers only one owner. It is the uid of the events
+	// so far, as long as they all have the same uid.
+	owner     string
 	unchecked uncheckedCounts
 	sums      []uint64 // hashes of recent events, indexed by ID modulo maxSums
 }
@@ -59,9 +61,9 @@ type uncheckedCounts struct {
 	gaps     int // gap events
 	holes    int // jumps in the sequence of IDs
 	repeated int // events whose ID is not higher than the previous one
-	copies   int // those of the repeated events that are exact copies of an earlier event
+	copies   int // repeated events that are exact copies of an earlier event
 	doubtful int // grants that passed a waiter, possibly legitimately
-	owners   int // distinct uids, counted up to 2
+	owners   int // distinct uids; counting stops at 2
 	cut      int // files that start in the middle of an event
 
 	unreadable, firstUnreadable int // count of unreadable lines, and the first one's number
@@ -226,7 +228,7 @@ func (s *StreamChecker) granted(k *key) {
 }
 
 // isRestoredShared reports whether the current grant restores a shared hold after its upgrade was
-// revoked. Such a hold keeps its old version.
+// revoked. Such a hold keeps its old version, so the low version is not a violation.
 func (s *StreamChecker) isRestoredShared(k *key, own *hold) bool {
 	e := &s.current
 	if e.Mode != holdfast.Shared || e.Version >= s.newest.version {

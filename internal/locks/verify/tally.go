@@ -5,7 +5,7 @@ import "holdfast"
 // tally counts holds, so that a grant can be checked without visiting each of them.
 type tally struct{ all, exclusive int }
 
-// add adds change, which is 1 or -1, to the count of holds in mode.
+// add adjusts the count of holds in the given mode. The change argument is 1 or -1.
 func (t *tally) add(mode holdfast.Mode, change int) {
 	t.all += change
 	if mode == holdfast.Exclusive {
