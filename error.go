@@ -48,8 +48,9 @@ func (e *Error) Error() string { return string(e.Code) + ": " + e.Message }
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// Blocker is a hold that blocks a request for a key or, if Waiting is set, a waiter that is ahead
-// in the queue. Exp is the hold's remaining TTL. Exp and Version are zero for a waiter.
+// Blocker is something that keeps a request from getting a key. If Waiting is false, it is a hold
+// on the key, and Exp is the hold's remaining TTL. If Waiting is true, it is a waiter that is ahead
+// in the queue, and Exp and Version are zero.
 type Blocker struct {
 	Key     string
 	UID     string

@@ -3,9 +3,12 @@ package holdfast
 import "time"
 
 // History is a server's record of past locks, or one page of that record. Each list is sorted
-// newest first. An entry's time determines its page: the time of the grant for a hold, the time of
-// leaving the queue for an abandoned wait, and the time of the rejection for a deadlock. Next is
-// empty on the last page.
+// newest first. The Next field is empty on the last page.
+//
+// Entries are assigned to pages by time. The time that counts depends on the kind of entry:
+//   - For a hold, it is the time of the grant.
+//   - For an abandoned wait, it is when the request left the queue.
+//   - For a deadlock, it is when the request was rejected.
 type History struct {
 	// Since is the time after which the history of the requested keys is
 	// complete. Holds and requests that ended earlier may be missing.
@@ -31,14 +34,14 @@ type History struct {
 	Deadlocks []PastDeadlock
 	Next      string
 
-	// Waiting lists the requests that were in a queue at the requested time and have not left it
-	// yet, so their Until field is zero. The list is set only on the first page, and has at most
+	// Waiting lists the requests that were in a queue at the requested time and are still waiting
+	// now. Their Until field is zero. The list is set only on the first page, and has at most
 	// HistoryRequest.Limit entries.
 	Waiting []PastWait
 
-	// Before is the last hold that ended before HistoryRequest.From, or nil if the server knows of
-	// none. It is set only on the first page. The request must set Key and From, and must leave UID
-	// and Search empty.
+	// Before is the last hold that ended before the time HistoryRequest.From. It is set only on the
+	// first page, and only for a request that sets Key and From and leaves UID and Search empty. It
+	// is nil if the server knows of no such hold.
 	Before *PastHold
 }
 
@@ -60,10 +63,12 @@ type PastHold struct {
 	// Exp is the hold's most recent TTL, or zero if the server does not know it.
 	Exp time.Duration
 
-	// Newest is the highest fencing token that the service had issued, on any key, when this hold
-	// ended. Any hold that was granted afterwards has a higher fencing token. If the hold is still
-	// active, Newest is the highest fencing token at the time of the response. It is zero if the
-	// server does not know it.
+	// Newest marks the end of this hold in the sequence of fencing tokens. It is the highest
+	// fencing token that the service had issued for any key when the hold ended. Every later grant
+	// therefore has a higher one.
+	//
+	// If the hold is still active, Newest is the highest fencing token at the time of the response.
+	// It is zero if the server does not know it.
 	Newest uint64
 
 	// TwoClocks reports that the hold's times (From, Until and the start of the wait) were not all
@@ -91,7 +96,9 @@ const (
 	EndForced      End = "forced"      // an operator released it
 	EndUndelivered End = "undelivered" // it was revoked because its client disconnected before the response
 	EndUpgraded    End = "upgraded"    // its owner replaced the shared hold with an exclusive one
-	EndUnknown     End = "unknown"     // the server did not see how it ended; PastHold.Until is the latest possible end
+	// EndUnknown means that the server did not see how the hold ended. PastHold.Until is then the
+	// latest time at which it can have ended.
+	EndUnknown End = "unknown"
 )
 
 // PastWait is a request that left a key's queue without a grant, because its wait timed out or its

@@ -117,11 +117,12 @@ type Hold struct {
 // the requested mode, the request only renews the hold (rule 4 in internal/README.md).
 func (h *Hold) Covers(mode Mode) bool { return h.Mode == Exclusive || mode == Shared }
 
-// LockRequest requests all of Keys atomically. Durations are rounded up to whole milliseconds.
+// LockRequest asks for a lock on one or more keys, which are granted all at once or not at all.
+// Durations are rounded up to whole milliseconds.
 //
-// Within lists the owners of enclosing holds, which the caller will release only after this request
-// has finished. Deadlock detection treats those holds as if UID held them. Within has no other
-// effect: each hold keeps its own owner.
+// The Within field lists the owners of enclosing holds. An enclosing hold is one that the caller
+// will release only after this request has finished. Deadlock detection treats those holds as if
+// UID held them. The field has no other effect: each hold keeps its own owner.
 type LockRequest struct {
 	UID  string
 	Keys []Ask
@@ -164,10 +165,10 @@ type ExtendRequest struct {
 // requested tokens that match no hold of the uid, for example because the hold has expired. Exp is
 // the time until the first renewed hold expires, or zero if none was renewed.
 //
-// Restricted and Skipped concern access control. A request without tokens normally renews all holds
-// of the uid. If the caller has permission to lock only some keys, only the holds on those keys are
-// renewed, and Restricted is set. Skipped then lists the holds that were not renewed, as far as the
-// caller has permission to see them.
+// The Restricted and Skipped fields concern access control. A request without tokens normally
+// renews all holds of the uid. If the caller has permission to lock only some keys, only the holds
+// on those keys are renewed, and Restricted is true. The Skipped field then lists the holds that
+// were not renewed, except those that the caller has no permission to see.
 type Extension struct {
 	Tokens     []Token
 	Lost       []Token
@@ -184,8 +185,8 @@ type ListRequest struct {
 	Limit  int    // locks in the page, at most MaxPage; zero means DefaultPage
 	After  string // only keys after this one; pass the previous page's Next field
 
-	// Waiters limits the number of waiters returned for each lock, to at most
-	// MaxPage; zero means all. A Service that does not support it returns all.
+	// Waiters is the maximum number of waiters to return for each lock. It must not exceed MaxPage,
+	// and zero means no limit. A Service that does not support this field returns all waiters.
 	Waiters int
 
 	// Search selects the locks that contain this text, ignoring case, in their key or in the uid or
@@ -206,9 +207,12 @@ const (
 	SortExp   Sort = "exp"   // the key that expires soonest comes first; keys without holders last
 	SortQueue Sort = "queue" // the longest queue first
 
-	// SortProblems puts locks with waiters first, then locks whose owner is overdue with a renewal.
-	// Locks with both problems precede all others. The KEY/done locks, which record that a job has
-	// finished, come last.
+	// SortProblems puts the locks that may need attention first. The order is:
+	//  1. Locks that have both waiters and an owner whose renewal is overdue.
+	//  2. Locks that have waiters.
+	//  3. Locks with an overdue renewal.
+	//  4. Other locks.
+	//  5. The KEY/done locks, which record that a job has finished, if they have no waiters.
 	SortProblems Sort = "problems"
 )
 
@@ -350,8 +354,9 @@ type Waiter struct {
 	// set only if the leader has changed or restarted since the request was queued.
 	Age time.Duration
 
-	// Position is the waiter's position in the queue, starting at 1. It is set only if Lock.Waiters
-	// skips some waiters, because the index in that list then does not give the position.
+	// Position is the waiter's position in the queue, starting at 1. It is set only if the
+	// Lock.Waiters list skips some waiters. Otherwise the position follows from the waiter's index
+	// in that list.
 	Position int
 }
 

@@ -84,7 +84,7 @@ type JobRun struct {
 	// the KEY/done lock that records the success, both From and Duration are zero.
 	From time.Time
 
-	// Until is when the run succeeded or its lock ended. It is zero until then.
+	// Until is when the run succeeded or its lock ended. It is zero if neither has happened yet.
 	Until time.Time
 
 	// Duration is how long the run took. If the run has not ended, it is the time so far.

@@ -121,8 +121,8 @@ func (r ListRequest) Normal() (ListRequest, error) {
 	return r, validLimit("waiters", r.Waiters)
 }
 
-// ValidLimit returns CodeInvalid unless limit, the maximum number of entries to return, is between
-// 0 and MaxPage.
+// ValidLimit validates a limit on the number of entries to return. It returns CodeInvalid unless
+// the limit is between 0 and MaxPage.
 func ValidLimit(limit int) error { return validLimit("limit", limit) }
 
 func validLimit(field string, limit int) error {

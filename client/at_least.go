@@ -26,8 +26,9 @@ func (h *Held) retention() time.Duration {
 	return max(0, h.atLeast-h.granted.Elapsed())
 }
 
-// retainFor extends h's [AtLeast] period so that at least the given duration remains. It is used
-// when h takes over the keys of an earlier hold whose period is not over.
+// retainFor extends h's [AtLeast] period, if necessary, so that the keys stay locked for at least
+// the given duration from now. For example, h may take over the keys of an earlier hold whose
+// period is not over yet.
 func (h *Held) retainFor(retention time.Duration) {
 	if retention > 0 {
 		h.mu.Lock()

@@ -55,8 +55,9 @@ func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, toke
 	}
 }
 
-// Lead logs a warning if its work function keeps returning immediately. That means returning nil in
-// less than briefWork, briefTerms times in a row.
+// Lead logs a warning if its work function keeps returning immediately. A run counts as immediate
+// if it returns nil in less than briefWork. The warning is logged after briefTerms such runs in a
+// row.
 const (
 	briefWork  = 100 * time.Millisecond
 	briefTerms = 3

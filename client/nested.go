@@ -64,8 +64,12 @@ func (c *Client) annotateSelfBlock(ctx context.Context, err error) error {
 }
 
 // outerHolds yields the holds that enclose a request made with ctx, innermost first. A hold
-// encloses the request if ctx is derived from the hold's context and is canceled when the hold
-// ends. Holds on other servers are skipped, and the sequence stops at a hold that has ended.
+// encloses the request if both of these conditions are met:
+//   - ctx is derived from the hold's context.
+//   - The end of the hold cancels ctx (see endsWith).
+//
+// outerHolds skips holds on other servers (see sharesServer), and stops at the first hold that has
+// ended.
 func (c *Client) outerHolds(ctx context.Context) iter.Seq[*Held] {
 	return func(yield func(*Held) bool) {
 		for {

@@ -29,8 +29,10 @@ type Event struct {
 	UID    string
 	Keys   []holdfast.Ask   // the requested keys; nil for [Client.Unlock]
 	Tokens []holdfast.Token // the tokens of the lock; nil for Refused
-	Took   time.Duration    // for Granted and Refused, the time waited; otherwise the time held, if known
-	Err    error            // why the request, renewal or unlock failed, or why the lock was lost
+	// Took is a duration whose meaning depends on Type. For Granted and Refused, it is how long the
+	// request waited. For other events, it is how long the lock has been held, if that is known.
+	Took time.Duration
+	Err  error // why the request, renewal or unlock failed, or why the lock was lost
 }
 
 // EventType is the type of an [Event]. More types may be added.

@@ -13,9 +13,9 @@ import (
 	"holdfast/internal/platform/monotonic"
 )
 
-// runJob calls work. If work returns an error or panics, runJob records the failure by changing the
-// note of held, the job's lock. The new note includes the user's original note, which is passed as
-// the note argument.
+// runJob calls the work function. If the function returns an error or panics, runJob records the
+// failure in the note of the job's lock. The note argument is the user's original note, which is
+// kept as part of the new note.
 func (c *Client) runJob(ctx context.Context, held *Held, note string, work func() error) error {
 	failure := "panic" // overwritten below unless work panics
 	defer func() {
@@ -66,7 +66,9 @@ func (c *Client) recordOutcome(ctx context.Context, held *Held, note string) {
 	})
 	switch {
 	case !rpc.Responded(ctx, err) && !pastDeadline:
-		c.recordOutage(sent) // so that the time spent here counts against the unlock's timeout
+		// Record the outage, so that the time spent here is subtracted from the timeout of the
+		// unlock that follows.
+		c.recordOutage(sent)
 	case err == nil && !slices.Equal(grant.Tokens, tokens):
 		// The job's lock had been force-released, so the request created a new hold instead of
 		// updating the note. Release that hold.

@@ -32,9 +32,11 @@ type owner struct {
 
 // pendingLock is a lock request in flight.
 type pendingLock struct {
-	keys     []holdfast.Ask
-	unlocks  int              // value of owner.unlocks when the request started
-	unlocked []holdfast.Token // tokens for the requested keys that the owner began to unlock during the request
+	keys    []holdfast.Ask
+	unlocks int // value of owner.unlocks when the request started
+	// The unlocked field lists the tokens that the owner started to unlock while this request was
+	// in flight. It includes only tokens for keys that the request asks for.
+	unlocked []holdfast.Token
 }
 
 // of returns the owner for uid, creating it if necessary. The caller must hold mu.
@@ -76,8 +78,9 @@ func (o *owner) isRequesting(tokens []holdfast.Token) bool {
 	})
 }
 
-// unlockedDuring reports whether an unlock of one of the granted tokens started while request was
-// in flight. request is nil for a uid that no other call uses.
+// unlockedDuring reports whether the owner started to unlock one of the granted tokens while the
+// lock request was in flight. The request argument is nil if no other call uses the uid, and the
+// result is then false.
 func (o *owners) unlockedDuring(request *pendingLock, granted []holdfast.Token) bool {
 	if request == nil {
 		return false

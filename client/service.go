@@ -109,9 +109,10 @@ func (c *Client) Unlock(ctx context.Context, req holdfast.UnlockRequest) ([]stri
 	if usual {
 		keys, _, err = c.unlock(ctx, req, true)
 	}
-	// If ctx is done, the unlock must still be sent. If the servers are known to be down, it must
-	// not block for long. Both cases need a detached context with its own time limit. The usual
-	// case above does without one, because creating it makes an unlock about 20% more expensive.
+	// An unlock must be sent even if ctx is done. It also must not block for long if the servers
+	// are known to be down. Both cases need a context that is detached from ctx and has its own
+	// time limit. The usual case above avoids creating such a context, which would make an unlock
+	// about 20% more expensive.
 	if !usual || ctx.Err() != nil && !rpc.Responded(ctx, err) {
 		detachedCtx, cancel := c.unlockContext(ctx, limit)
 		defer cancel()
@@ -142,8 +143,9 @@ func (c *Client) Release(ctx context.Context, uid string, tokens ...holdfast.Tok
 	return err
 }
 
-// send sends call. If ctx times out with errNoResponse, send returns the last attempt's error
-// instead, which says whether the server rejected the call or was unreachable.
+// send sends a call and returns the response body. If one of this package's own timeouts ends the
+// call (see errNoResponse), send returns the error of the last attempt. That error says whether the
+// server rejected the call or was unreachable.
 func (c *Client) send(ctx context.Context, call *rpc.Call) ([]byte, error) {
 	body, err := c.caller.Do(ctx, call)
 	if errors.Is(err, errNoResponse) {
@@ -152,7 +154,7 @@ func (c *Client) send(ctx context.Context, call *rpc.Call) ([]byte, error) {
 	return body, err
 }
 
-// callAndDecode sends call and decodes the response body with read.
+// callAndDecode sends a call, and decodes the response body with the given read function.
 func callAndDecode[A any](ctx context.Context, c *Client, call *rpc.Call, read func(body []byte) (A, error)) (result A, err error) {
 	body, err := c.send(ctx, call)
 	if err != nil {
@@ -164,9 +166,9 @@ func callAndDecode[A any](ctx context.Context, c *Client, call *rpc.Call, read f
 // unlock sends an unlock request, and retries it only until ctx is done. The firstAttempt result is
 // true if the request succeeded without a retry.
 //
-// If no server responds, unlock queues a background retry. A caller can set callerRetries to
-// promise that it will handle a done ctx by retrying with a new context. No background retry is
-// queued in that case.
+// If no server responds, unlock normally queues a background retry. Set callerRetries to promise
+// that the caller will retry with a new context if ctx is done. When ctx is done, unlock then
+// leaves the retry to the caller.
 func (c *Client) unlock(ctx context.Context, req holdfast.UnlockRequest, callerRetries bool) (_ []string, firstAttempt bool, err error) {
 	req, err = req.Normal()
 	if err != nil {

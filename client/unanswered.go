@@ -69,7 +69,8 @@ func (u *unansweredUnlocks) remove(unlock *unansweredUnlock) {
 	u.count.Store(int64(len(u.all)))
 }
 
-// of returns the unlocks by uid in which at least one token satisfies match.
+// of returns the unanswered unlocks that uid sent. It includes an unlock only if the match function
+// returns true for at least one of its tokens.
 func (u *unansweredUnlocks) of(uid string, match func(holdfast.Token) bool) (found []*unansweredUnlock) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -99,9 +100,9 @@ func (c *Client) finishUnlocks(ctx context.Context, uid string, timeout time.Dur
 		if !rpc.Responded(ctx, err) {
 			if rejection, rejected := errors.AsType[*holdfast.Error](err); rejected {
 				before := *rejection
-				// OutcomeUnknown describes the unlock here, but the caller will return this error
-				// as the result of its lock request or renewal. That call has not been sent yet, so
-				// it cannot have taken effect.
+				// The error's OutcomeUnknown field refers to the unlock. However, the caller will
+				// return this error as the result of its own lock request or renewal. That call has
+				// not been sent yet and cannot have taken effect, so clear the field.
 				before.OutcomeUnknown = false
 				err = &before
 			}
@@ -121,11 +122,12 @@ type outage struct {
 	last  time.Time // when the most recent call failed
 }
 
-// maxOutageGap is the longest gap between two failed calls that count as the same outage. A program
-// that is shutting down makes its calls back to back.
+// maxOutageGap is the longest gap between two failed calls that count as the same outage. The limit
+// can be short, because outages are tracked for a program that is shutting down. Such a program
+// makes its calls back to back.
 const maxOutageGap = rpc.DefaultTimeout
 
-// recordOutage records that a call that started at began got no response.
+// recordOutage records that a call got no response. The began argument is when the call started.
 func (c *Client) recordOutage(began time.Time) {
 	o := &c.outage
 	o.mu.Lock()

@@ -50,7 +50,7 @@ func (c *Client) longestUnlock() time.Duration {
 
 // unlockContext returns the context for an unlock, which must get a chance to finish even if ctx is
 // done. The returned context ends at the earliest of these times:
-//   - after limit;
+//   - when the duration in the limit argument has passed;
 //   - unlockGrace after ctx is canceled;
 //   - deadlineGrace after the deadline of ctx.
 //
@@ -78,8 +78,9 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (detach
 	if ctx.Err() != nil {
 		return detachedCtx, cancel
 	}
-	// Copy cancel for the closures below. cancel is a named result, so the return statement
-	// replaces it with the last closure, which would then call itself.
+	// The closures below must use a copy of the cancel function. The cancel variable is a named
+	// result, so the return statement overwrites it with the last closure. If that closure used the
+	// variable, it would call itself.
 	end := cancel
 	stop := context.AfterFunc(ctx, func() {
 		if ctx.Err() == context.Canceled {
@@ -89,9 +90,9 @@ func (c *Client) unlockContext(ctx context.Context, limit time.Duration) (detach
 	return detachedCtx, func() { stop(); end() }
 }
 
-// withContextCause makes an unlock's error wrap ctx.Err() and the cause of ctx, if the unlock
-// failed because ctx was done. err does not wrap them yet, because the unlock ran with a detached
-// context (see unlockContext).
+// withContextCause adds detail to the error of an unlock that failed because ctx was done. The
+// unlock ran with a detached context (see unlockContext), so its error says nothing about ctx. The
+// result also wraps ctx.Err() and the cause of ctx. Other errors are returned unchanged.
 func withContextCause(ctx context.Context, err error) error {
 	if ctx.Err() == nil || !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
 		return err
@@ -105,8 +106,9 @@ func withContextCause(ctx context.Context, err error) error {
 	return err
 }
 
-// unlockTime returns how long an unlock may block: limit, minus the time for which the servers have
-// already been unreachable. The result is always positive, so that each unlock is still sent.
+// unlockTime returns how long an unlock may block. It starts with the given limit, and subtracts
+// the time for which the servers have already been unreachable. The result is always positive, so
+// that each unlock is still sent.
 //
 // The subtraction helps a program that shuts down during an outage and unlocks its holds one after
 // another. Without it, the program would wait for the full limit once per hold, instead of once in
@@ -206,7 +208,8 @@ func (h *Held) ownTokens() []holdfast.Token {
 }
 
 // checkReleased detects a forced release during Unlock. It is called when a server reports that
-// some of the hold's keys were no longer held. heldKeys lists the keys that were still held.
+// some of the hold's keys were no longer held. The heldKeys argument lists the keys that were still
+// held.
 //
 // The missing keys have either expired or been released by force. If the hold still has time left,
 // they cannot have expired, and checkReleased sets the hold's error to ErrEnded.

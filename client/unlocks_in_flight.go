@@ -26,7 +26,9 @@ type unlocksInFlight struct {
 type unlockInFlight struct {
 	uid    string
 	tokens []holdfast.Token
-	ended  chan struct{} // closed by endUnlock; nil until a request waits. unlocksInFlight.mu guards it.
+	// The ended channel is created when the first request waits for this unlock, and endUnlock
+	// closes it. The field is guarded by unlocksInFlight.mu.
+	ended chan struct{}
 }
 
 // beginUnlock registers an unlock call. The caller must pass the result to endUnlock.

@@ -69,8 +69,9 @@ func (g *Guard) Do(ctx context.Context, tokens []holdfast.Token, fn func() error
 	return fn()
 }
 
-// check returns ErrStale if a token is older than the newest version seen for its key. If remember
-// is true, it records the versions, and the caller must have exclusive access to the keys.
+// check returns ErrStale if a token is older than the newest version seen for its key. If the
+// remember argument is true, check also records the tokens' versions. In that case the caller must
+// have exclusive access to the keys.
 func (g *Guard) check(tokens []holdfast.Token, remember bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -19,8 +19,8 @@ import (
 // separate them. The header may be repeated.
 const Header = "Holdfast-Token"
 
-// maxField is the maximum size in bytes of one header field, unless a single token is longer. nginx
-// rejects fields larger than 8 KiB.
+// maxField limits the size of one header field in bytes, because nginx rejects fields larger than 8
+// KiB. A single token that exceeds the limit is still sent in one field.
 const maxField = 4 << 10
 
 // SetTokens adds tokens to the header of a request that a [Handler] will check. It replaces any

@@ -94,10 +94,12 @@ func checkTx(ctx context.Context, tx *sql.Tx, tokens []holdfast.Token) (isPostgr
 	return isPostgres, nil
 }
 
-// DoTx starts a transaction, calls [CheckTx] and then fn, and commits if both succeed. If either
-// fails, DoTx rolls back and returns that error. If the commit fails, the error is [ErrRolledBack]
-// or [ErrInDoubt] and wraps the database's error. If ctx is done, errors also wrap its cause. opts
-// may be nil. fn must not commit or roll back tx.
+// DoTx starts a transaction, calls [CheckTx] and then fn, and commits if both succeed. The function
+// fn must not commit or roll back the transaction itself. The opts argument may be nil.
+//
+// If CheckTx or fn fails, DoTx rolls back and returns that error. If the commit fails, the error is
+// [ErrRolledBack] or [ErrInDoubt] and wraps the database's error. If ctx is done, errors also wrap
+// its cause.
 func DoTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, tokens []holdfast.Token, fn func(tx *sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, opts)
 	if err != nil {
@@ -159,8 +161,8 @@ func isDisconnectState(state string) bool {
 	return slices.ContainsFunc([]string{"08", "40003", "57P", "58", "XX"}, func(class string) bool { return strings.HasPrefix(state, class) })
 }
 
-// withCause adds the error and the cause of ctx to err if ctx is done. Drivers often report only
-// that the transaction or the connection was closed.
+// withCause returns err, extended to wrap ctx.Err() and the cause of ctx if ctx is done. Drivers
+// often report only that the transaction or the connection was closed, without saying why.
 func withCause(ctx context.Context, err error) error {
 	for _, reason := range []error{ctx.Err(), context.Cause(ctx)} {
 		if reason != nil && !errors.Is(err, reason) {

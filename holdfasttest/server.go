@@ -115,8 +115,8 @@ type trackingTransport struct {
 	background sync.WaitGroup
 }
 
-// RunInBackground runs tasks in a tracked goroutine. The client detects this method with a type
-// assertion.
+// RunInBackground runs the client's background tasks in a goroutine that the test waits for. The
+// client detects this method with a type assertion.
 func (t *trackingTransport) RunInBackground(tasks func()) { t.background.Go(tasks) }
 
 // URL returns the server's URL, for use by other processes and by code that creates its own client.

@@ -26,7 +26,8 @@ INTERRUPTS = 200
 
 
 def lose(lock, release):
-    """Releases a lock externally, and returns what its block observes."""
+    """Releases a lock from outside its block, and returns what the block
+    observes."""
     went_on = False
     try:
         with lock("lost"):
@@ -61,7 +62,8 @@ def _kill(delay):
 
 
 def crowd(lock):
-    """Returns how long 64 threads take until each has held a key for 10 ms."""
+    """Lets 64 threads each hold the same key for 10 ms, and returns the total
+    time."""
 
     def work():
         with lock("popular"):

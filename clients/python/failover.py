@@ -100,8 +100,8 @@ class Cluster:
         await_answer(complete)
 
     def trial(self, number):
-        """Returns whether there were two owners, and for how long no key could
-        be locked."""
+        """Runs one failover. Returns whether a lock had two owners, and how
+        long it was impossible to lock any key."""
         one, two = Client(self.urls), Client(self.urls)
         leader = self.leader()
         with one.hold(f"failover/{number}", exp=30) as held:

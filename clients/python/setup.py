@@ -17,7 +17,7 @@ def version() -> str:
             stderr=subprocess.DEVNULL,
         )
     except (OSError, subprocess.CalledProcessError):
-        return RELEASE  # a copy without its history
+        return RELEASE  # this copy of the source has no Git history
     return f"{RELEASE}+{int(commits)}"
 
 

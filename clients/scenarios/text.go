@@ -27,7 +27,8 @@ func (w *work) sendText(encodedText, encodedNote string) {
 	w.say("intact")
 }
 
-// roundTrip uses text as a key and as a uid, and note as a note and as a reason.
+// roundTrip sends two strings to the server and checks that they come back unchanged. It uses the
+// text argument as a key and as a uid, and the note argument as a note and as a reason.
 func roundTrip(text, note string, plain bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()

@@ -9,8 +9,8 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// closedLimit is how long a background task is retried once the Caller is closed, counted from when
-// the task was queued.
+// closedLimit limits the retries of a background task after the Caller has been closed. The task is
+// dropped once this much time has passed since it was queued.
 const closedLimit = time.Minute
 
 // backgroundRunner is implemented by test transports that need to wait for the Caller's background
@@ -55,7 +55,8 @@ func (c *Caller) Background(run func(ctx context.Context) (done bool)) {
 	}
 }
 
-// retryTask calls task until it returns true or expires. The task was queued at the time since.
+// retryTask calls the task function until it returns true or the task is too old to retry. The
+// since argument is when the task was queued.
 func (c *Caller) retryTask(task func(ctx context.Context) (done bool), since clock.Instant) {
 	expired := func() bool {
 		age := since.Elapsed()

@@ -87,9 +87,12 @@ func (c *Call) isRenewal() bool { return c.Op == wire.OpExtend }
 // because the holds would otherwise stay locked until they expire.
 func (c *Call) isUnlock() bool { return c.Op == wire.OpUnlock || c.Final }
 
-// appendBody appends the request body to dst, for an attempt that starts at the time now. It also
-// returns how long the server may keep the request waiting, which is the remainder of Lock.Wait. As
-// with a context deadline, time during which the machine is suspended does not count.
+// appendBody appends the request body for one attempt to dst. The now argument is when the attempt
+// starts.
+//
+// appendBody also returns how long the server may keep the request waiting, which is what remains
+// of Lock.Wait. As with a context deadline, time during which the machine is suspended does not
+// count.
 func (c *Call) appendBody(dst []byte, now time.Time) (body []byte, wait time.Duration) {
 	wait = max(0, c.waitUntil.Sub(now))
 	switch c.Op {

@@ -42,22 +42,26 @@ type Options struct {
 
 // Caller sends calls to several servers. It is safe for concurrent use.
 type Caller struct {
-	options       Options
-	servers       servers
-	header        http.Header // sent with every request
-	transport     http.RoundTripper
-	transports    []*http.Transport // used to dial the individual addresses of host names
-	forwards      bool              // see Forwards
-	invalid       error             // if not nil, the error that every call returns
-	served        atomic.Bool       // a server has responded, so the configuration has worked at least once
-	InOutage      atomic.Bool       // set by the client after a call got no response; cleared by any response
-	service       service
-	Holds         atomic.Int64  // number of holds being renewed; idle streams stay open while it is not zero
+	options    Options
+	servers    servers
+	header     http.Header // sent with every request
+	transport  http.RoundTripper
+	transports []*http.Transport // used to dial the individual addresses of host names
+	forwards   bool              // see Forwards
+	invalid    error             // if not nil, the error that every call returns
+	served     atomic.Bool       // a server has responded, so the configuration has worked at least once
+	InOutage   atomic.Bool       // set by the client after a call got no response; cleared by any response
+	service    service
+	// Holds is the number of holds that the client is renewing. While there are any, idle streams
+	// stay open.
+	Holds         atomic.Int64
 	requestPrefix string        // random prefix of all request IDs
 	requestSeq    atomic.Uint64 // sequence number of the latest request ID
 
-	mu     sync.Mutex
-	broken chan struct{} // returned by Broken, which creates it; closed and set to nil when a stream breaks
+	mu sync.Mutex
+	// The Broken method creates this channel on demand. When a stream breaks, the channel is closed
+	// and the field is reset to nil.
+	broken chan struct{}
 
 	tasks  Queue // see Background
 	closed atomic.Bool
@@ -71,7 +75,7 @@ func New(servers []*url.URL, options Options) *Caller {
 		header:        http.Header{"User-Agent": {"holdfast-go"}},
 		transport:     options.Transport,
 		invalid:       checkToken(options.Token),
-		requestPrefix: rand.Text()[:14] + "-", // a sequence number completes the required 16 characters
+		requestPrefix: rand.Text()[:14] + "-", // the sequence number brings an ID to the minimum length of 16
 	}
 	if c.transport == nil {
 		own := newTransport()

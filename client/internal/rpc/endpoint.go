@@ -17,9 +17,11 @@ import (
 
 // endpoint is one server address, with its stream and what the Caller has learned about it.
 type endpoint struct {
-	caller    *Caller
-	url       *url.URL
-	host      string // the Host header; keeps the host name when url has one of its IP addresses
+	caller *Caller
+	url    *url.URL
+	// The host field is the value of the Host header. It holds the server's host name even if the
+	// url field contains an IP address to which that name resolved.
+	host      string
 	transport http.RoundTripper
 	stream    *lazyStream
 

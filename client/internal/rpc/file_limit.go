@@ -23,8 +23,8 @@ const (
 	// evictionDelay is the time that a transport gets to close the connection of an evicted waiter.
 	evictionDelay = 20 * time.Millisecond
 
-	// evictionPause is how long new waiting requests are canceled after an eviction, so that they
-	// do not take the file descriptor that it freed.
+	// evictionPause is the period after an eviction during which new waiting requests are canceled.
+	// They could otherwise take the file descriptor that the eviction freed.
 	evictionPause = time.Second
 )
 

@@ -13,9 +13,10 @@ const (
 	// nothing, for example because it has stalled, the calls fail over after 6 to 8 s.
 	watchEvery = 2 * time.Second
 
-	// maxQuiet is how many heartbeat checks in a row may find that nothing was received from the
-	// server. Each of them pings the server. One more such check closes the stream. A stream
-	// without calls in flight is closed one check sooner.
+	// maxQuiet limits the number of quiet heartbeat checks in a row. A check is quiet if nothing
+	// has been received from the server since the previous check. Each of the first maxQuiet quiet
+	// checks pings the server, and the next one closes the stream. A stream without calls in flight
+	// is closed one check sooner.
 	maxQuiet = 2
 
 	// While this process or its machine is paused, a router may silently drop the connection.
@@ -40,8 +41,8 @@ type heartbeat struct {
 	received uint64        // value of stream.received at the last check
 	lastID   uint64        // value of stream.lastID at the last check
 	checked  clock.Instant // the time of the last check
-	alive    clock.Instant // a message arrived at or after this time
-	used     clock.Instant // the time of the last check that found the stream in use
+	alive    clock.Instant // the earliest time at which the latest message can have arrived
+	used     clock.Instant // when a check last saw calls on the stream
 }
 
 // probeAfterStall pings the server if this process appears to have been paused, and closes the

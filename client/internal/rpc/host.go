@@ -16,9 +16,11 @@ import (
 // so that the client can fail over between them after any error. A net.Dialer alone would try the
 // next address only if it could not connect.
 type host struct {
-	byName    *endpoint                      // connects to the URL as given
-	connect   func(address string) *endpoint // creates the endpoint for an IP address; nil if DNS lookups are skipped for this host
-	addresses []*endpoint                    // one per IP address if the name resolves to several; otherwise empty
+	byName *endpoint // connects to the URL as given
+	// The connect function creates the endpoint for one of the host's IP addresses. It is nil if
+	// the client does not look up this host in DNS.
+	connect   func(address string) *endpoint
+	addresses []*endpoint // one per IP address if the name resolves to several; otherwise empty
 }
 
 func (h *host) endpoints() []*endpoint {

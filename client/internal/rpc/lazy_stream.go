@@ -37,7 +37,7 @@ type lazyStream struct {
 	closed    bool          // do not open another stream, because nothing would close it
 	overflow  *lazyStream   // takes the calls beyond maxStreamCalls; nil until needed
 	refusedAt clock.Instant // when the last upgrade failed
-	retryIn   time.Duration // the backoff after refusedAt; zero if the last upgrade succeeded
+	retryIn   time.Duration // how long after refusedAt to try again; zero if the last upgrade succeeded
 	silent    atomic.Bool   // the last upgrade timed out
 }
 
@@ -215,7 +215,9 @@ func (l *lazyStream) upgrade(ctx context.Context) (*websocket.Conn, http.Header,
 	var socket *websocket.Conn
 	var response *http.Response
 	var err error
-	fips140.WithoutEnforcement(func() { // the handshake uses SHA-1, but not for security; TLS still follows FIPS
+	// The WebSocket handshake uses SHA-1, though not for security, so FIPS mode must not reject it.
+	// The TLS connection still follows FIPS.
+	fips140.WithoutEnforcement(func() {
 		socket, response, err = dialer.DialContext(ctx, "ws://"+l.endpoint.url.Host, nil)
 	})
 	if err != nil {

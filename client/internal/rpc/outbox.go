@@ -63,8 +63,8 @@ func (o *outbox) release() {
 	o.writing = nil
 }
 
-// finishMessage turns an unterminated JSON array of count requests into a message. A single request
-// is sent without the array.
+// finishMessage turns an unterminated JSON array of requests into a message. The count argument is
+// the number of requests in the array. A single request is sent without the array.
 func finishMessage(open []byte, count int) []byte {
 	if count == 1 {
 		return open[1:]

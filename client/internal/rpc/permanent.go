@@ -28,8 +28,8 @@ func diagnose(cause error) (text string, transient bool) {
 	return diagnosePermanent(cause, text), false
 }
 
-// diagnosePermanent is the part of diagnose that recognizes errors that retrying cannot fix. text
-// is cause.Error().
+// diagnosePermanent is the part of diagnose that recognizes errors that retrying cannot fix. The
+// text argument is the error message of cause.
 func diagnosePermanent(cause error, text string) string {
 	if _, ok := errors.AsType[wrongURL](cause); ok {
 		return text

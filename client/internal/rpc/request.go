@@ -74,8 +74,8 @@ func (c *Caller) request(ctx context.Context, e *endpoint, call *Call) ([]byte, 
 	return c.exchange(ctx, e, call, body, timeout)
 }
 
-// exchange sends one HTTP request and returns the response body. body may be nil. The connection is
-// closed if ctx is done first.
+// exchange sends one HTTP request and returns the response body. The body argument is the request
+// body, and may be nil. If ctx is done before the response arrives, the connection is closed.
 func (c *Caller) exchange(ctx context.Context, e *endpoint, call *Call, body []byte, timeout time.Duration) ([]byte, *failure) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -106,8 +106,8 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 // try makes one attempt on the current server.
 func (c *Caller) try(ctx context.Context, call *Call, timeout time.Duration) (server *endpoint, body []byte, failed *failure) {
 	server, failed = c.servers.choose(ctx)
-	// If choose found no available server, the attempt fails. The exception is a renewal or an
-	// unlock when a server is merely busy, because a busy server still accepts those calls.
+	// The attempt normally fails if no server is available. Renewals and unlocks are still sent to
+	// a server that is only busy, because a busy server accepts those calls.
 	if failed != nil && !(failed.Busy && (call.isRenewal() || call.isUnlock())) {
 		failed.allServers = true
 		return server, nil, failed
@@ -146,16 +146,20 @@ func ContextError(ctx context.Context) error {
 
 // retries is the retry state of one call.
 type retries struct {
-	timeout         time.Duration
-	urgent          bool      // the call is a renewal, which cannot wait for a busy server's Retry-After
-	began           time.Time // when the current series of failures started; timeout counts from here
+	timeout time.Duration
+	urgent  bool // the call is a renewal, which cannot wait for a busy server's Retry-After
+	// The began field is when the current series of failures started. The timeout is measured from
+	// this time.
+	began           time.Time
 	failures        int
 	backoff         time.Duration // the most recent backoff
 	retryAfter      time.Duration // the shortest Retry-After in this round; zero if there was none
 	outcomeUnknown  bool          // an attempt may have taken effect
 	permanentStreak int           // the number of consecutive permanent failures
 	mostInformative *failure      // the highest-ranked failure in this round
-	busy            *failure      // a busy server's rejection from an earlier round, if it still applies
+	// The busy field remembers that a busy server rejected the call in an earlier round. It is nil
+	// if the service no longer counts as overloaded; see stillBusy.
+	busy *failure
 }
 
 // errHalfTime is the context cause for an unlock attempt that is cut short to leave time for
@@ -200,13 +204,15 @@ func (r *retries) add(failed *failure, began time.Time) {
 	}
 }
 
-// next decides what to do after a failed attempt that add has recorded. If the call should end,
-// next returns the failure to report. Otherwise it returns nil, and roundOver reports whether all
-// serverCount servers have been tried in this round. The noRetry argument is Call.NoRetry.
+// next decides what to do after retries.add has recorded a failed attempt. If the call should end,
+// it returns the failure to report. Otherwise it returns nil, and roundOver reports whether every
+// server has been tried in this round. The noRetry argument is Call.NoRetry.
 //
-// A permanent failure on every server normally ends the call. It does not if everServed is true,
-// which means that a server has responded to this client before. The configuration has worked once,
-// so an operator may be about to fix it.
+// The everServed argument is true if any server has ever responded to this client. It matters when
+// every server fails permanently:
+//   - If everServed is false, the call ends.
+//   - If it is true, the call is retried. The configuration has worked before, so an operator may
+//     be about to fix it.
 func (r *retries) next(failed *failure, noRetry bool, serverCount int, everServed bool) (last *failure, roundOver bool) {
 	switch {
 	case !failed.retry || noRetry && failed.OutcomeUnknown:
@@ -282,7 +288,8 @@ func (r *retries) backOff() (_ time.Duration, timedOut bool) {
 	return pause, time.Since(r.began)+pause > r.timeout
 }
 
-// NextBackoff returns the backoff that follows backoff. Pass zero to get the initial value.
+// NextBackoff returns the next backoff delay, given the previous one. Pass zero to get the initial
+// delay.
 func NextBackoff(backoff time.Duration) time.Duration {
 	return min(max(minBackoff, 2*backoff), MaxBackoff)
 }

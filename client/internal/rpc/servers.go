@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// headStart is the delay between the pings that fastest sends to successive servers. A short
-	// delay means that an unreachable server costs little time. With no delay at all, every client
-	// would ping every server at once.
+	// The fastest function pings the servers one after another, and headStart is the delay between
+	// two pings. The delay is short, so that an unreachable server costs little time. With no delay
+	// at all, every client would ping every server at once.
 	headStart = 100 * time.Millisecond
 
 	lookUpTimeout = 2 * time.Second
@@ -41,9 +41,11 @@ type servers struct {
 
 // search is a search for the next server to use. All calls that need a server share one search.
 type search struct {
-	done   chan struct{}
-	found  *endpoint
-	failed *failure // set if no server is available; found is then the server that caused this failure
+	done  chan struct{}
+	found *endpoint
+	// The failed field is set if no server is available. In that case, the found field holds the
+	// server that caused this failure.
+	failed *failure
 }
 
 // rebuild recomputes s.all from the hosts, and drains the streams of endpoints that were removed.
@@ -96,8 +98,8 @@ func (s *servers) markFailed(e *endpoint) {
 	}
 }
 
-// next returns all servers in failover order, starting after the one that failed last. byPing is
-// true if a host name has several addresses, in which case the caller should select the first
+// next returns all servers in failover order, starting after the one that failed last. The byPing
+// result is true if a host name has several addresses. The caller should then select the first
 // server that responds to a ping. The caller must hold mu.
 func (s *servers) next() (all []*endpoint, byPing bool) {
 	after := slices.Index(s.all, s.lastFailed) + 1
@@ -190,8 +192,8 @@ func (s *servers) lookUpNames() (changed bool) {
 	return changed
 }
 
-// fastest returns the first of servers to respond to a ping. If none is available, it returns the
-// most informative failure and the server that caused it.
+// fastest pings the given servers and returns the first one that responds. If none is available, it
+// returns the most informative failure and the server that caused it.
 func fastest(servers []*endpoint) (*endpoint, *failure) {
 	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 	defer cancel()

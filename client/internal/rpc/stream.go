@@ -32,9 +32,10 @@ type stream struct {
 	received atomic.Uint64 // number of messages and pongs received
 	lastCall atomic.Int64  // when probeAfterStall was last called, in Unix nanoseconds
 
-	// missedCall remembers the last renewal or unlock that timed out, for use by suspect. It is
-	// zero if there has been none. Otherwise it is one more than the value of s.received when that
-	// call was sent. Comparing the two fields shows whether anything has been received since.
+	// missedCall records the last renewal or unlock that timed out. It stores the value that
+	// s.received had when that call was sent, plus one. Zero means that no such call has timed out.
+	// The suspect method compares the two fields to see whether anything has been received since
+	// the call was sent.
 	missedCall atomic.Uint64
 
 	calls sync.Pool // completed *pendingCall values, for reuse
@@ -57,20 +58,24 @@ type stream struct {
 	heartbeat  heartbeat
 	err        error // why the stream was closed; nil while it is open
 
-	// concurrent is true if the latest message contained several responses. Those callers are likely
-	// to send their next calls together. The first of them must not take the shortcuts for a single
-	// caller (see canWriteDirectly and parkReader), or its call would need a message and a disk sync
-	// of its own.
+	// The concurrent flag is true if the latest message contained responses for several callers.
+	// Those callers are likely to send their next calls at about the same time, so the calls can
+	// share a message. The flag turns off the shortcuts for a single caller (see canWriteDirectly
+	// and parkReader). Otherwise the first call would be sent alone, and would need a disk sync of
+	// its own on the server.
 	concurrent bool
 }
 
 // pendingCall is a call that is waiting for its response.
 type pendingCall struct {
-	id       uint64
-	response chan wire.Response // Status is zero if the stream was closed, or statusTimeout
-	deadline time.Time          // when the call times out
-	received uint64             // value of stream.received when the call was sent
-	reads    bool               // the caller reads the response itself; see readInline
+	id uint64
+	// The response channel delivers the call's result. If the server did not respond, the result's
+	// Status says why: it is zero if the stream was closed, and statusTimeout if the call timed
+	// out.
+	response chan wire.Response
+	deadline time.Time // when the call times out
+	received uint64    // value of stream.received when the call was sent
+	reads    bool      // the caller reads the response itself; see readInline
 }
 
 // statusTimeout is the Status delivered to a call whose response did not arrive in time.
@@ -83,7 +88,8 @@ var (
 	errTooLarge = errors.New("the call exceeds the maximum message size")
 )
 
-// newStream returns a stream that takes ownership of socket. header is from the handshake response.
+// newStream returns a stream that takes ownership of the socket. The header argument holds the
+// headers of the server's response to the WebSocket handshake.
 func newStream(e *endpoint, socket *websocket.Conn, header http.Header, interval time.Duration, closeIdle bool) *stream {
 	maxMessage, _ := strconv.Atoi(header.Get("Holdfast-Max-Message"))
 	s := &stream{
@@ -109,9 +115,10 @@ func newStream(e *endpoint, socket *websocket.Conn, header http.Header, interval
 	return s
 }
 
-// suspect reports whether a renewal or an unlock has timed out and nothing has been received since
-// it was sent. A firewall or router may have dropped the connection, and the hold could expire
-// before the heartbeat detects that.
+// suspect reports whether the connection may have died silently. That is the case if a renewal or
+// an unlock has timed out, and nothing has been received since that call was sent. A firewall or
+// router may have dropped the connection, and a hold could expire before the heartbeat detects the
+// problem.
 func (s *stream) suspect() bool { return s.missedCall.Load() == s.received.Load()+1 }
 
 // drain closes the stream once it has no calls in flight. If it has none now, it is closed before

@@ -74,8 +74,8 @@ func (s *stream) send(call *Call) (*pendingCall, error) {
 	return pending, nil
 }
 
-// withdraw asks the server to cancel the call with the given id, and waits at most grace for that
-// call's response before timing it out.
+// withdraw asks the server to cancel the call with the given ID. The grace argument is how much
+// longer that call may wait for its response before it times out.
 func (s *stream) withdraw(id uint64, grace time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

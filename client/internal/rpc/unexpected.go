@@ -17,7 +17,7 @@ import (
 // about the request's outcome, so the call is retried as if there had been no response.
 
 // isExpectedBody reports whether the body of a 200 response looks like a lock server's response to
-// c.
+// this call.
 func (c *Call) isExpectedBody(body []byte) bool {
 	return c.ResponseField == "" ||
 		bytes.HasPrefix(bytes.TrimLeft(body, " \t\r\n"), []byte("{")) && bytes.Contains(body, []byte(`"`+c.ResponseField+`"`))

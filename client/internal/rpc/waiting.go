@@ -18,12 +18,14 @@ const (
 	// when it finds that a proxy times out waiting requests early.
 	minResendInterval = 5 * time.Second
 
-	// minProxyTimeout is the shortest wait limit that a proxy or a server is assumed to have. A
-	// request that fails sooner failed for another reason.
+	// minProxyTimeout is the shortest time for which a proxy or a server is assumed to let a
+	// request wait. If a request fails sooner, the client does not attribute the failure to such a
+	// time limit.
 	minProxyTimeout = time.Second
 
-	// The old and the new request overlap for 1/overlapDivisor of the resend interval, so that the
-	// server receives the new one before the old one is dropped.
+	// When a waiting request is resent, the old and the new request are both open for a while. The
+	// server thus receives the new request before the old one is dropped. This overlap lasts for
+	// the resend interval divided by overlapDivisor.
 	overlapDivisor = 5
 )
 
@@ -78,8 +80,8 @@ type waitingCall struct {
 	open     []*waitingRequest // requests that have neither finished nor been dropped, oldest first
 }
 
-// send starts another request and returns true. If the call's remaining wait is no longer than
-// minWait, it returns false instead.
+// send starts another HTTP request for the call, and reports whether it did. It sends nothing if
+// the call has only minWait or less left to wait.
 func (w *waitingCall) send(ctx context.Context, minWait time.Duration) bool {
 	body, wait := w.appendBody(nil, time.Now())
 	if wait <= minWait {

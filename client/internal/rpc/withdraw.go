@@ -42,8 +42,9 @@ func (c *Caller) Withdraw(ctx context.Context, uid, requestID string) (withdrawn
 	return err == nil && json.Unmarshal(response, &read) == nil && read.Withdrawn, nil
 }
 
-// Responded reports whether err, the result of a call with ctx, is a definite response from a
-// server: success, or any error code other than CodeUnavailable and CodeLimit.
+// Responded reports whether a call got a definite response from a server. The ctx and err arguments
+// are the call's context and result. Success is always definite. An error is definite if it has a
+// code other than CodeUnavailable and CodeLimit, and ctx is not done.
 func Responded(ctx context.Context, err error) bool {
 	if err == nil {
 		return true

@@ -9,8 +9,9 @@ from ._errors import Error
 from ._types import Token, milliseconds
 
 
-# Matches the SQLSTATEs that mean that PostgreSQL did not commit. Others, such
-# as a server shutdown, can be reported after a successful commit.
+# Matches the SQLSTATEs that prove that PostgreSQL did not commit. Other
+# errors, such as a server shutdown, can be reported even after a successful
+# commit.
 _COMMIT_REJECTED = re.compile("(?!08|40003)([0-4].|55|P0)...$|57014$")
 
 

@@ -62,9 +62,10 @@ def _candidates(
         signature = inspect.signature(key)
         call = inspect.signature(function).bind(*given.args, **given.kwargs)
     except (TypeError, ValueError):
-        # The signatures cannot be used. Built-ins such as str.format have
-        # none. A wrapper made with functools.wraps shows the signature of the
-        # wrapped function, but may itself accept different arguments.
+        # The signatures are missing or misleading, so pass the arguments
+        # unchanged. For example, built-ins such as str.format have no
+        # signature. A wrapper made with functools.wraps shows the signature of
+        # the wrapped function, but may itself accept different arguments.
         return [given]
     in_order = Arguments(call.args, call.kwargs)
     call.apply_defaults()

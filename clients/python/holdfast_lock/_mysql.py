@@ -57,8 +57,9 @@ class MySQL(Database):
             return cursor.fetchone() is not None
 
     def before_commit(self) -> None:
-        """Checks that the savepoint still exists. Some errors, such as a
-        deadlock, roll back the whole transaction."""
+        """Detects whether the transaction has already ended, by checking that
+        its savepoint still exists. Some errors, such as a deadlock, roll back
+        the whole transaction, which removes the savepoint."""
         try:
             self._execute("RELEASE SAVEPOINT holdfast")
         except Exception as error:

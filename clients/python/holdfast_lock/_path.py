@@ -7,8 +7,8 @@ from pathlib import PurePath
 from ._arguments import text as read_text
 from ._types import Key
 
-# A lock's note lists paths up to about this many characters. The first path is
-# always listed, however long it is.
+# The approximate number of characters that the list of paths may take up in a
+# lock's note. The first path is listed even if it is longer.
 _MAX_NAMED = 256
 
 

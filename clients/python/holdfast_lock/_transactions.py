@@ -48,7 +48,8 @@ class Transaction:
         self.database.begin(idle)
 
     def work(self) -> Any:
-        """Returns what the block receives."""
+        """Returns the object that the fenced `with` block receives. For a
+        DB-API connection, this is a cursor."""
         return self.db.cursor()
 
     def commit(self) -> None:

@@ -74,9 +74,9 @@ class Grant:
 class Holder:
     """An owner that holds a key.
 
-    `exp` is the remaining TTL. `held` is the time since the grant, or since
-    the current leader took over. If the leader has changed or restarted, `age`
-    is the full time since the grant.
+    `exp` is the remaining TTL. The `held` field is the time since the grant or
+    since the current leader took over, whichever is shorter. If the leader has
+    changed or restarted, `age` is the full time since the grant.
     """
 
     uid: str
