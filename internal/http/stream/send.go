@@ -96,10 +96,10 @@ func (s *Stream) send(batch *responseBatch, finishedIDs ...uint64) {
 		return
 	}
 	s.writing = true
-	// If more responses are likely, wait briefly so that they can share this WebSocket message.
-	// They are likely after a worker has finished a call, or while other calls are running. For
-	// example, this batch may contain an unlock that has just unblocked a waiting lock request.
-	if len(finishedIDs) > 0 || len(s.calls) > 0 {
+	// If other calls are running, wait briefly so that their responses can share this WebSocket
+	// message. For example, this batch may contain an unlock that has just unblocked a waiting lock
+	// request.
+	if len(s.calls) > 0 {
 		s.collect()
 	}
 	s.write()
