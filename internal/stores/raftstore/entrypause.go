@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// A disk counts as slow if a write takes at least slowWrite. Log entries then pause to collect
-	// more commands; see entryPause. A pause lasts half as long as a write. On a faster disk, the
-	// pause would be over before the clients' next requests arrive.
+	// A disk counts as slow if a write takes at least slowWrite. Every log entry may then pause to
+	// collect more commands; see entryPause. On a faster disk, a pause is worthwhile only after a
+	// large entry.
 	slowWrite = time.Millisecond
 
 	// stalledWrite is the longest time that a new log entry waits for the previous entry's write to
@@ -24,11 +24,16 @@ const (
 	maxMisses = 6
 )
 
-// entryPause reduces the latency of requests on a slow disk, by delaying each log entry briefly.
+// entryPause delays a log entry briefly, so that more commands share its disk write. A pause lasts
+// at most half as long as the previous write.
 //
 // A client that has just received a response usually sends its next request immediately. Without a
 // pause, that request just misses the next entry, and must wait for two writes instead of one. The
 // clients end up in two groups that take turns. The pause lets all of them share one entry.
+//
+// On a fast disk, the pause mainly collects requests that have already arrived on other
+// connections. The Go scheduler usually looks for network input only when it has no goroutine to
+// run, so yielding the processor is not enough to get those requests read.
 //
 // If a pause collects too few commands, the following entries skip the pause, with exponential
 // backoff.
@@ -37,8 +42,8 @@ const (
 type entryPause struct {
 	lastWrite atomic.Int64 // latency of the previous entry, in nanoseconds
 
-	// The expected field is the number of commands that the current entry waits for. It assumes
-	// that every client of the previous entry sends another command.
+	// The expected field is the number of commands that the current entry waits for. It is based
+	// on the assumption that every client of the previous entry sends another command.
 	expected int
 	timeout  *time.Timer
 	initial  int // number of commands when the pause started
@@ -56,20 +61,24 @@ func (p *entryPause) recordWrite(took time.Duration) { p.lastWrite.Store(int64(t
 // it is, the caller should not start the next entry until the previous one has completed.
 func (p *entryPause) slow() bool { return time.Duration(p.lastWrite.Load()) >= slowWrite }
 
-// begin starts a new entry. The expected argument is the number of commands that the entry should
-// wait for.
+// begin starts a new entry. The expected argument is the number of commands that are likely to
+// arrive soon, or zero if the entry should not pause.
 func (p *entryPause) begin(expected int) {
 	if p.timeout != nil { // the previous entry filled up during its pause
 		p.end(p.expected)
 	}
 	p.expected = expected
+	if !p.slow() {
+		// Another write is cheap on a fast disk, so do not wait for the slowest clients.
+		p.expected = expected * 3 / 4
+	}
 }
 
 // next waits for another proposal to add to the current entry. The count argument is the number of
 // commands that the entry already has. A nil result means that the entry should be written.
 func (p *entryPause) next(queue <-chan *proposal, count int) *proposal {
 	if p.timeout == nil {
-		if count >= p.expected || !p.slow() {
+		if count >= p.expected {
 			return nil
 		}
 		if p.skip > 0 {

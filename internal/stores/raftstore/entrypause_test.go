@@ -23,8 +23,8 @@ func gatherWith(p *entryPause, expected int, delays ...time.Duration) (commands 
 	}
 }
 
-func TestEntryWaitsForClientsOnSlowDisk(t *testing.T) {
-	const ms = time.Millisecond
+func TestEntryWaitsForClients(t *testing.T) {
+	const ms, µs = time.Millisecond, time.Microsecond
 	for _, test := range []struct {
 		name     string
 		took     time.Duration
@@ -37,7 +37,9 @@ func TestEntryWaitsForClientsOnSlowDisk(t *testing.T) {
 		{"one command is late", 8 * ms, 3, []time.Duration{ms, 5 * ms}, 2, 4 * ms},
 		{"more commands than expected", 8 * ms, 2, []time.Duration{ms, ms}, 2, ms},
 		{"no command is expected", 8 * ms, 1, []time.Duration{ms}, 1, 0},
-		{"the disk is fast", ms - 1, 3, []time.Duration{0, 0}, 1, 0},
+		{"a fast disk after a small entry", ms - 1, 0, []time.Duration{0, 0}, 1, 0},
+		{"a fast disk skips the slowest clients", 400 * µs, 4, []time.Duration{µs, 2 * µs, 3 * µs}, 3, 2 * µs},
+		{"a fast disk waits for half a write", 400 * µs, 4, []time.Duration{µs, ms}, 2, 200 * µs},
 		{"the disk has stalled", time.Minute, 2, nil, 1, maxPause},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -437,7 +437,8 @@ func (s *Store) awaitEntries(slots chan struct{}) {
 // It tries to make the batch large, because a large entry costs no more to sync than a small one.
 // When the queue is empty, more proposals are often about to arrive from clients that have just
 // received a response. gather therefore yields the processor and checks again, until no more
-// proposals arrive. On a slow disk it also waits briefly for those clients; see entryPause.
+// proposals arrive. After a large entry or on a slow disk, it also waits briefly for those clients;
+// see entryPause.
 func (s *Store) gather(first *proposal, pause *entryPause) []*proposal {
 	gathered := []*proposal{first}
 	keys := first.keys()
