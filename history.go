@@ -2,11 +2,13 @@ package holdfast
 
 import "time"
 
-// History is a server's record of past locks, or one page of that record. Each list is sorted
-// newest first. The Next field is empty on the last page.
+// History is a server's record of past locks, or one page of that record. The Next field is empty
+// on the last page.
 //
-// Entries are assigned to pages by time. The time that counts depends on the kind of entry:
-//   - For a hold, it is the time of the grant.
+// Entries are sorted newest first, both within each list and across pages. The time that counts
+// depends on the kind of entry:
+//   - Current holds come first, ordered by the time of their grant.
+//   - For a hold that has ended, it is the time of the end.
 //   - For an abandoned wait, it is when the request left the queue.
 //   - For a deadlock, it is when the request was rejected.
 type History struct {

@@ -18,7 +18,7 @@ const (
 
 // JobsRequest selects the jobs to summarize.
 type JobsRequest struct {
-	Prefix string // only runs whose key starts with Prefix
+	Prefix string // restricts the result to runs whose key starts with Prefix
 	Limit  int    // the maximum number of jobs, at most MaxPage; zero means DefaultPage
 }
 

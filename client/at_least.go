@@ -85,7 +85,7 @@ func (h *Held) extendForRetention(ctx context.Context, tokens []holdfast.Token) 
 // unlock leaves it out.
 type retainedHold struct {
 	*Held
-	tokens  []holdfast.Token // tokens that no later hold has taken over; guarded by owners.mu
+	tokens  []holdfast.Token // excludes tokens that a newer hold has taken over; guarded by owners.mu
 	elapsed bool             // the AtLeast period is over; guarded by owners.mu
 }
 

@@ -2,8 +2,9 @@
 
     failover.py HOLDFAST_PROGRAM
 
-It starts a cluster of three nodes, and a Redis with a replica. Their servers
-are killed right after a program has locked a key. The replica receives each
+The script starts a three-node Holdfast cluster, and a Redis primary with a
+replica. In each trial a client locks a key, and the script then immediately
+kills the Holdfast leader or the Redis primary. The replica receives each
 change 5 ms after the primary has made it. internal/bench/README.md has the
 results.
 """

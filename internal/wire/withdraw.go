@@ -57,9 +57,9 @@ const (
 	maxRequestID = 64
 )
 
-// RequestID is the hash of the ID with which a client can withdraw its lock request. IDs are only
-// compared for equality, and a collision is unlikely in the lifetime of a process. Zero means no
-// ID.
+// RequestID identifies a lock request that its client can withdraw. It is a hash of the ID that the
+// client chose. A hash is enough, because the server only compares IDs for equality, and a
+// collision is unlikely in the lifetime of a process. Zero means that the request has no ID.
 type RequestID uint64
 
 var requestIDs = maphash.MakeSeed()

@@ -75,7 +75,7 @@ func New(servers []*url.URL, options Options) *Caller {
 		header:        http.Header{"User-Agent": {"holdfast-go"}},
 		transport:     options.Transport,
 		invalid:       checkToken(options.Token),
-		requestPrefix: rand.Text()[:14] + "-", // the sequence number brings an ID to the minimum length of 16
+		requestPrefix: rand.Text()[:14] + "-", // NewRequestID appends a number; an ID needs at least 16 characters
 	}
 	if c.transport == nil {
 		own := newTransport()

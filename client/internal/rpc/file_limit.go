@@ -42,7 +42,7 @@ func (f *failure) atFileLimit() bool {
 // the limit on open files applies to the whole process.
 var httpWaiters waiterList
 
-// waiterList tracks the lock calls that wait as HTTP requests.
+// waiterList tracks the waiting lock calls that were sent as HTTP requests instead of on a stream.
 type waiterList struct {
 	mu      sync.Mutex
 	cancels list.List // of context.CancelCauseFunc, oldest first

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// maxNotice is the earliest that a certificate can be due for renewal, measured back from its
-// expiry.
+// maxNotice is the longest time before its expiry at which a certificate becomes due for renewal.
 const maxNotice = 30 * 24 * time.Hour
 
 // Expiry holds the time at which a certificate expires and the time at which it is due for renewal.

@@ -59,7 +59,7 @@ info:
     | --- | --- | --- |
     | 400 | `invalid` | A field or parameter is missing, malformed or unknown. The request had no effect. |
     | 401 | `unauthenticated` | The access token is missing or invalid. |
-    | 403 | `forbidden` | The caller lacks a permission, or a browser sent a cross-origin request. A server that listens on localhost also returns this error if the `Host` header names another host. |
+    | 403 | `forbidden` | The caller lacks a permission, or a browser sent a cross-origin request. A server on localhost also returns this error for an unknown `Host` without an access token. |
     | 404 | `not_found` | The server does not know the path, cannot find the cluster node, or does not support the feature. |
     | 405 | `method_not_allowed` | The path does not support the method. The `Allow` header lists the supported methods. |
     | 409 | `locked` | Another owner holds one of the requested keys, or is ahead of this request in the queue for one of them. |

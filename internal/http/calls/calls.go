@@ -82,7 +82,8 @@ func New(service storeapi.Store, options Options) *Runner {
 	return r
 }
 
-// Close stops releasing bound holds. Holds that are still bound are left to expire.
+// Close stops the background work that releases the holds of closed connections. Holds that are
+// still bound to a connection are left to expire.
 func (r *Runner) Close() { r.bound.close() }
 
 // InFlight returns the number of calls in flight. Calls are counted only if Limits.MaxInFlight is

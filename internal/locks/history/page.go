@@ -20,7 +20,7 @@ type Page struct {
 	from    int64  // req.From in Unix ms
 	until   int64
 	after   sortKey
-	found   []entry // candidates for the page; sorted only by prune
+	found   []entry // candidates for the page; unsorted until prune runs
 	// oldest is set once the page is full. An entry that ended before this time cannot be on the
 	// page, so it can be skipped.
 	oldest  int64

@@ -21,9 +21,9 @@ type holdSet struct {
 	index keyIndex // for each held key, the hold with the lowest uid
 	n     int
 
-	// recent buffers holds that are not in the trees yet. A buffered hold is always the only hold
-	// on its key, and the key's hash determines its slot. The hold moves to the trees when another
-	// hold needs the slot, or when a reader needs the holds in order.
+	// The recent array is a buffer for new holds that are not in the trees yet. A buffered hold is
+	// always the only hold on its key, and the key's hash determines its slot. The hold moves to
+	// the trees when another hold needs the slot, or when a reader needs the holds in order.
 	recent [recentHolds]*hold
 
 	replaying bool // see BeginReplay

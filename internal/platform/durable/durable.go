@@ -44,7 +44,7 @@ func WriteFile(path string, b []byte) error {
 // the new file. Once Replace has succeeded, the new file is durable. Calls for the same path must
 // not run concurrently.
 //
-// If the process is killed, the next call cleans up its temporary file.
+// If the process is killed during a call, the next call removes the temporary file that was left.
 func Replace(path string, write func(io.Writer) error) error {
 	// Remove temporary files left by releases up to commit 7561f031, which used numbered names.
 	unfinished, _ := filepath.Glob(path + ".[0-9]*")

@@ -20,8 +20,7 @@ import (
 // script keeps any hold that its owner has since requested again, through any server.
 //
 // If the request's context was canceled with [storeapi.ErrMayReconnect], the client may come back.
-// Its queue position or grant is then reserved for Options.GracePeriod before it is removed or
-// revoked.
+// The server then keeps the client's queue position or grant for Options.GracePeriod.
 
 // addTask registers a task that Close must wait for. If the store is stopping, addTask registers
 // nothing and returns false.

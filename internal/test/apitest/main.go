@@ -16,8 +16,8 @@ var ignoreBackground = goleak.IgnoreAnyFunction("holdfast/client/internal/rpc.(*
 
 type main struct{ *testing.M }
 
-// Run runs the tests, and then waits for the streams to close. A server gives each client a second
-// to close its side, which is longer than goleak waits.
+// Run runs the tests, and then waits for the streams to close. A server waits up to one second for
+// each client to close its side. goleak alone would not wait that long.
 func (m main) Run() int {
 	status := m.M.Run()
 	for attempt := 0; attempt < 10 && goleak.Find(ignoreBackground) != nil; attempt++ { // each attempt takes 0.4 s

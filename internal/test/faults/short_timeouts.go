@@ -149,8 +149,8 @@ func (r *round) excuse(op *lincheck.Op) {
 		op.GaveUp = false
 	}
 	if during(op, r.withoutRedis, redisTimeout) {
-		// The server does not retry an unlock that got no reply from Redis, so allow the unlock to
-		// have had no effect.
+		// If an unlock gets no reply from Redis, the server retries it only in the background.
+		// Later requests may therefore still see the hold, so allow the unlock to have had no effect.
 		op.Unanswered = false
 	}
 	if r.leaderEndedAfter(op) {

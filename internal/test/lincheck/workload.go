@@ -78,7 +78,7 @@ type owner struct {
 	register Writer
 	keys     []string
 	name     string
-	number   int // uid suffix; incremented to start over as a new owner
+	number   int // uid suffix; incrementing it gives this owner a new uid
 	rng      *rand.Rand
 
 	held []holdfast.Token // tokens that the owner believes it holds

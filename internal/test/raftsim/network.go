@@ -40,8 +40,8 @@ const (
 	DefaultDelay = time.Millisecond
 	SlowDelay    = 20 * time.Millisecond // for a slow network
 
-	// straggler is the maximum factor by which a few messages take longer than usual. Later
-	// messages can then overtake them.
+	// A few messages are delayed, so that later messages can overtake them. Such a message takes up
+	// to straggler times as long as usual.
 	straggler    = 10
 	LongestDelay = straggler * SlowDelay
 )

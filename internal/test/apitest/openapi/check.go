@@ -35,8 +35,9 @@ func (d *Document) Check(request *http.Request, sent []byte, response *http.Resp
 	if err != nil {
 		return err.Error()
 	}
-	// The server must reject any request that the document does not allow. It may also reject valid
-	// requests, for example because a key is locked, so only accepted requests are validated.
+	// The server must reject any request that the document does not allow. It may also reject
+	// requests that are allowed, for example because a key is locked. Therefore, check a request
+	// against the document only if the server accepted it.
 	if response.StatusCode < 400 {
 		if err := operation.checkRequest(request, segment, sent); err != nil {
 			return "the document refuses the request: " + err.Error()
