@@ -25,11 +25,14 @@ func TestHoldsSurviveFailoversToOtherClocks(t *testing.T) {
 	for _, step := range []struct {
 		name              string
 		from, to, another *redistest.Server
-		late              time.Duration // how much longer holds last, since the clock is behind
+		// The late field is the difference between the two clocks. A hold always ends late by that
+		// much if the new clock is behind. If the new clock is ahead, the hold ends late only when
+		// both stores happen to postpone it; see lua/postpone.lua.
+		late time.Duration
 	}{
-		{"ahead", first, ahead, behind, 0},
+		{"ahead", first, ahead, behind, 3 * time.Second},
 		{"behind", ahead, behind, first, 5 * time.Second},
-		{"ahead of that", behind, ahead, first, 0},
+		{"ahead of that", behind, ahead, first, 5 * time.Second},
 		{"back", ahead, first, behind, 3 * time.Second},
 	} {
 		long := lock(t, s, "a", "long", time.Minute)
