@@ -51,7 +51,7 @@ type status struct {
 
 	single bool // the server is not a cluster node
 
-	// These fields hold the text to print in place of a missing value. For example, noCluster is
+	// These fields hold the text to print when a value is missing. For example, noCluster is
 	// printed if Cluster is nil.
 	noVersion, noCluster, noCount, noOldest string
 }
