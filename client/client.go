@@ -94,7 +94,6 @@ func (o Options) New(urls ...string) (*Client, error) {
 	c.patience, c.jobPatience = cmp.Or(o.Patience, rpc.DefaultTimeout), cmp.Or(o.Patience, jobPatience)
 	c.Operations.client = c
 	c.owners.byUID = map[string]*owner{}
-	c.inFlight.byUID = map[string][]*unlockInFlight{}
 	for _, text := range urls {
 		server, err := parseURL(text)
 		if err != nil {

@@ -150,9 +150,12 @@ func TestUnlockInFlightDelaysNoOtherKeyOrOwner(t *testing.T) {
 		if _, err := w.client.Lock(t.Context(), holdfast.LockRequest{UID: "me", Keys: holdfast.Keys("y")}); err != nil {
 			t.Errorf("Lock of another key: %v", err)
 		}
-		_, err := w.client.Lock(t.Context(), holdfast.LockRequest{UID: "you", Keys: holdfast.Keys("x")})
-		if holdfast.ErrorCode(err) != holdfast.CodeLocked {
-			t.Errorf("Lock of another owner: %v; want %s", err, holdfast.CodeLocked)
+		// With this many owners, some almost certainly hash to the same shard as "me".
+		for i := range 1000 {
+			_, err := w.client.Lock(t.Context(), holdfast.LockRequest{UID: fmt.Sprint("other-", i), Keys: holdfast.Keys("x")})
+			if holdfast.ErrorCode(err) != holdfast.CodeLocked {
+				t.Fatalf("Lock of another owner: %v; want %s", err, holdfast.CodeLocked)
+			}
 		}
 		if took := time.Since(began); took != 0 {
 			t.Errorf("the calls took %v; want no delay", took)

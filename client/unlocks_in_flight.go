@@ -2,9 +2,9 @@ package client
 
 import (
 	"context"
+	"hash/maphash"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"holdfast"
 	"holdfast/client/internal/rpc"
@@ -16,19 +16,33 @@ import (
 // the same owner and key, the server grants the request the old hold, and the unlock then releases
 // that hold. To prevent this, the lock request waits until the unlock has a response or is listed
 // in unansweredUnlocks.
+//
+// Every lock and unlock call uses this type, so the unlocks are sharded by uid. With a single
+// mutex, concurrent callers would contend for it three times per lock and unlock. The zero value is
+// ready to use.
 type unlocksInFlight struct {
-	count atomic.Int64 // number of unlocks; lets a lock request skip mu when there are none
+	shards [128]unlockShard
+}
 
-	mu    sync.Mutex
-	byUID map[string][]*unlockInFlight
+// unlockShard holds the unlocks of all uids that hash to it.
+type unlockShard struct {
+	mu      sync.Mutex
+	unlocks []*unlockInFlight
 }
 
 type unlockInFlight struct {
+	shard  *unlockShard
 	uid    string
 	tokens []holdfast.Token
 	// The ended channel is created when the first request waits for this unlock, and endUnlock
-	// closes it. The field is guarded by unlocksInFlight.mu.
+	// closes it. The field is guarded by shard.mu.
 	ended chan struct{}
+}
+
+var shardSeed = maphash.MakeSeed()
+
+func (u *unlocksInFlight) shardOf(uid string) *unlockShard {
+	return &u.shards[maphash.String(shardSeed, uid)%uint64(len(u.shards))]
 }
 
 // beginUnlock registers an unlock call. The caller must pass the result to endUnlock.
@@ -39,11 +53,11 @@ func (c *Client) beginUnlock(uid string, tokens []holdfast.Token) *unlockInFligh
 	if c.caller.Forwards() {
 		return nil
 	}
-	u, unlock := &c.inFlight, &unlockInFlight{uid: uid, tokens: tokens}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.byUID[uid] = append(u.byUID[uid], unlock)
-	u.count.Add(1)
+	shard := c.inFlight.shardOf(uid)
+	unlock := &unlockInFlight{shard: shard, uid: uid, tokens: tokens}
+	shard.mu.Lock()
+	defer shard.mu.Unlock()
+	shard.unlocks = append(shard.unlocks, unlock)
 	return unlock
 }
 
@@ -52,16 +66,10 @@ func (c *Client) endUnlock(unlock *unlockInFlight) {
 	if unlock == nil {
 		return
 	}
-	u := &c.inFlight
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	others := slices.DeleteFunc(u.byUID[unlock.uid], func(other *unlockInFlight) bool { return other == unlock })
-	if len(others) == 0 {
-		delete(u.byUID, unlock.uid)
-	} else {
-		u.byUID[unlock.uid] = others
-	}
-	u.count.Add(-1)
+	shard := unlock.shard
+	shard.mu.Lock()
+	defer shard.mu.Unlock()
+	shard.unlocks = slices.DeleteFunc(shard.unlocks, func(other *unlockInFlight) bool { return other == unlock })
 	if unlock.ended != nil {
 		close(unlock.ended)
 	}
@@ -70,9 +78,6 @@ func (c *Client) endUnlock(unlock *unlockInFlight) {
 // await waits for uid's unlocks that are in flight now. It considers an unlock only if match
 // returns true for at least one of its tokens. It fails only if ctx is done first.
 func (u *unlocksInFlight) await(ctx context.Context, uid string, match func(holdfast.Token) bool) error {
-	if u.count.Load() == 0 {
-		return nil
-	}
 	for _, ended := range u.endsOf(uid, match) {
 		select {
 		case <-ended:
@@ -86,10 +91,11 @@ func (u *unlocksInFlight) await(ctx context.Context, uid string, match func(hold
 // endsOf returns one channel for each unlock that await must wait for. The channel is closed when
 // the unlock ends.
 func (u *unlocksInFlight) endsOf(uid string, match func(holdfast.Token) bool) (ends []chan struct{}) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for _, unlock := range u.byUID[uid] {
-		if !slices.ContainsFunc(unlock.tokens, match) {
+	shard := u.shardOf(uid)
+	shard.mu.Lock()
+	defer shard.mu.Unlock()
+	for _, unlock := range shard.unlocks {
+		if unlock.uid != uid || !slices.ContainsFunc(unlock.tokens, match) {
 			continue
 		}
 		if unlock.ended == nil {
