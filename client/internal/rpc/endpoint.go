@@ -42,6 +42,8 @@ func newEndpoint(c *Caller, server *url.URL, transport http.RoundTripper) *endpo
 	return e
 }
 
+var typeJSON = []string{"application/json"} // shared by all requests; must not be modified
+
 // newRequest builds the HTTP request for call. body may be nil.
 func (e *endpoint) newRequest(ctx context.Context, call *Call, body []byte) *http.Request {
 	target := *e.url
@@ -58,7 +60,8 @@ func (e *endpoint) newRequest(ctx context.Context, call *Call, body []byte) *htt
 	if err != nil {
 		panic(err) // the method is a constant
 	}
-	request.URL, request.Host, request.Header = &target, e.host, maps.Clone(e.caller.header)
+	request.URL, request.Host = &target, e.host
+	maps.Copy(request.Header, e.caller.header)
 	maps.Copy(request.Header, call.Header)
 	if call.RequestID != "" {
 		request.Header[headerRequest] = []string{call.RequestID}
@@ -70,7 +73,7 @@ func (e *endpoint) newRequest(ctx context.Context, call *Call, body []byte) *htt
 		request.Header[headerKeepPlace] = keepPlace
 	}
 	if body != nil {
-		request.Header.Set("Content-Type", "application/json")
+		request.Header["Content-Type"] = typeJSON
 	}
 	return request
 }
@@ -130,15 +133,16 @@ func (e *endpoint) sharedPing(ctx context.Context) pingResult {
 // server is detected within pingEvery plus responseTimeout, which is under 10 s.
 const pingEvery = 4 * time.Second
 
-// awaitStall pings the server periodically until ctx is done. If a ping times out, it closes the
-// stalled channel and returns, because a request waiting on that server would never get a response.
+// awaitStall pings the server immediately, and then periodically until ctx is done. If a ping times
+// out, it closes the stalled channel and returns, because a request waiting on that server would
+// never get a response.
 func (e *endpoint) awaitStall(ctx context.Context, stalled chan<- struct{}) {
-	for timing.Sleep(ctx, pingEvery) {
-		if e.sharedPing(ctx).silent {
-			close(stalled)
+	for !e.sharedPing(ctx).silent {
+		if !timing.Sleep(ctx, pingEvery) {
 			return
 		}
 	}
+	close(stalled)
 }
 
 // canServe pings the server. It fails if there is no response, or if the response is an error that

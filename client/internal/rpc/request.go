@@ -71,13 +71,18 @@ func (c *Caller) request(ctx context.Context, e *endpoint, call *Call) ([]byte, 
 		body, wait = call.appendBody(make([]byte, 0, 160), time.Now()) // large enough for most bodies
 		timeout += wait
 	}
-	return c.exchange(ctx, e, call, body, timeout)
+	ctx, cancel := context.WithCancelCause(ctx)
+	return c.exchange(ctx, cancel, e, call, body, timeout)
 }
 
 // exchange sends one HTTP request and returns the response body. The body argument is the request
 // body, and may be nil. If ctx is done before the response arrives, the connection is closed.
-func (c *Caller) exchange(ctx context.Context, e *endpoint, call *Call, body []byte, timeout time.Duration) ([]byte, *failure) {
-	ctx, cancel := context.WithCancelCause(ctx)
+//
+// ctx must belong to this request alone, and the cancel argument must cancel it. exchange calls
+// that function when the request times out, and before it returns.
+func (c *Caller) exchange(
+	ctx context.Context, cancel context.CancelCauseFunc, e *endpoint, call *Call, body []byte, timeout time.Duration,
+) ([]byte, *failure) {
 	defer cancel(nil)
 	timer := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
 	defer timer.Stop()

@@ -59,7 +59,7 @@ func (c *Caller) hitProxyTimeout(ctx context.Context, e *endpoint, failed *failu
 // waitingRequest is one of the HTTP requests of a waitingCall.
 type waitingRequest struct {
 	began  time.Time
-	drop   context.CancelFunc // closes its connection
+	drop   context.CancelCauseFunc // closes its connection
 	body   []byte
 	failed *failure
 }
@@ -87,12 +87,11 @@ func (w *waitingCall) send(ctx context.Context, minWait time.Duration) bool {
 	if wait <= minWait {
 		return false
 	}
-	attempt, drop := context.WithCancel(ctx)
+	attempt, drop := context.WithCancelCause(ctx)
 	r := &waitingRequest{began: time.Now(), drop: drop}
 	w.open = append(w.open, r)
 	go func() {
-		defer drop()
-		r.body, r.failed = w.caller.exchange(attempt, w.endpoint, &w.Call, body, responseTimeout+wait)
+		r.body, r.failed = w.caller.exchange(attempt, drop, w.endpoint, &w.Call, body, responseTimeout+wait)
 		select {
 		case w.ended <- r:
 		case <-w.returned:
@@ -105,7 +104,7 @@ func (w *waitingCall) send(ctx context.Context, minWait time.Duration) bool {
 func (w *waitingCall) dropOlder() {
 	newest := len(w.open) - 1
 	for _, r := range w.open[:newest] {
-		r.drop()
+		r.drop(nil)
 	}
 	w.open = w.open[newest:]
 }
@@ -138,7 +137,9 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 		return nil, failed
 	}
 	silent := make(chan struct{}) // closed when the server stalls
-	go e.awaitStall(all, silent)
+	// Most calls end before the first ping is due, so a timer starts the goroutine only then.
+	firstPing := time.AfterFunc(pingEvery, func() { e.awaitStall(all, silent) })
+	defer firstPing.Stop()
 	interval := e.resendInterval()
 	overlap := interval / overlapDivisor
 	w.send(all, -1)
