@@ -46,14 +46,21 @@ type heartbeat struct {
 }
 
 // probeAfterStall pings the server if this process appears to have been paused, and closes the
-// stream if no pong arrives in time.
-func (s *stream) probeAfterStall() {
-	now := time.Now().UnixNano() // the wall clock keeps running while the machine is suspended
-	if last := s.lastCall.Swap(now); last <= now && now-last < int64(s.interval) {
-		// The previous call was recent, so the process cannot have been paused for long. Skip the
-		// full check below, which would double the cost of a call.
-		return
+// stream if no pong arrives in time. It returns the current time, which the caller also needs.
+func (s *stream) probeAfterStall() time.Time {
+	now := time.Now()
+	wall := now.UnixNano() // the wall clock keeps running while the machine is suspended
+	if last := s.lastProbe.Load(); last <= wall && wall-last < int64(s.interval) || !s.lastProbe.CompareAndSwap(last, wall) {
+		// Another call has checked recently, so the process cannot have been paused for long. Skip
+		// the full check, which would double the cost of a call.
+		return now
 	}
+	s.probe()
+	return time.Now()
+}
+
+// probe is the full check of probeAfterStall.
+func (s *stream) probe() {
 	s.mu.Lock()
 	stalled := s.err == nil && s.heartbeat.alive.Elapsed() > aliveBeats*s.interval
 	s.mu.Unlock()

@@ -60,8 +60,8 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 			return nil, nil, true
 		}
 		if s != nil {
-			s.probeAfterStall()
-			pending, err := s.send(call)
+			now := s.probeAfterStall()
+			pending, err := s.send(call, now)
 			if err == nil {
 				body, failed := s.await(ctx, call, pending)
 				if failed != nil && websocket.IsCloseError(failed.Cause, websocket.CloseMessageTooBig) && ctx.Err() == nil {

@@ -29,8 +29,8 @@ type stream struct {
 	supportsRequestID bool          // the server accepts Call.RequestID; false on a stream between cluster nodes
 	goroutines        sync.WaitGroup
 
-	received atomic.Uint64 // number of messages and pongs received
-	lastCall atomic.Int64  // when probeAfterStall was last called, in Unix nanoseconds
+	received  atomic.Uint64 // number of messages and pongs received
+	lastProbe atomic.Int64  // when probe last started, in Unix nanoseconds
 
 	// missedCall records the last renewal or unlock that timed out. It stores the value that
 	// s.received had when that call was sent, plus one. Zero means that no such call has timed out.
@@ -40,7 +40,9 @@ type stream struct {
 
 	calls sync.Pool // completed *pendingCall values, for reuse
 
-	delivering []*pendingCall // scratch space for deliver; only the reading goroutine uses it
+	// These fields are scratch space for the goroutine that is reading.
+	responses  []wire.Response
+	delivering []*pendingCall
 
 	mu         sync.Mutex
 	pending    map[uint64]*pendingCall // calls awaiting a response, by ID

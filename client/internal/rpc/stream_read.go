@@ -25,7 +25,7 @@ const inlineReadTimeout = 5 * time.Millisecond
 // readInline handles only the simple case, in which one complete message arrives quickly. For
 // anything else, it starts a goroutine that runs s.read.
 func (s *stream) readInline() {
-	if responses, err := wire.ReadResponses(s.conn.tryReadMessage(inlineReadTimeout), nil); err == nil {
+	if responses, err := wire.ReadResponses(s.conn.tryReadMessage(inlineReadTimeout), s.responses[:0]); err == nil {
 		s.conn.unread = nil
 		if err := s.deliver(responses); err != nil {
 			s.close(err)
@@ -70,15 +70,15 @@ func (s *stream) readIdle() {
 // read delivers responses until the stream is closed or parkReader stops it.
 func (s *stream) read() {
 	var message bytes.Buffer
-	var responses []wire.Response
 	for parked := false; !parked; {
+		var responses []wire.Response
 		_, r, err := s.socket.NextReader()
 		if err == nil {
 			message.Reset()
 			_, err = message.ReadFrom(r)
 		}
 		if err == nil {
-			responses, err = wire.ReadResponses(message.Bytes(), responses[:0])
+			responses, err = wire.ReadResponses(message.Bytes(), s.responses[:0])
 		}
 		if err == nil {
 			err = s.deliver(responses)
@@ -87,7 +87,6 @@ func (s *stream) read() {
 			s.close(err)
 			return
 		}
-		clear(responses)
 		if message.Cap() > maxKeptBuffer {
 			message = bytes.Buffer{}
 		}
@@ -98,7 +97,7 @@ func (s *stream) read() {
 }
 
 // deliver passes the responses in one message to their callers. If it returns an error, the stream
-// must be closed.
+// must be closed. It keeps the responses slice for the next message.
 func (s *stream) deliver(responses []wire.Response) error {
 	// Count this message before waking any caller. A woken caller may immediately send its next
 	// call, which records the current value of s.received. If the message were counted after that,
@@ -112,8 +111,9 @@ func (s *stream) deliver(responses []wire.Response) error {
 			call.response <- responses[i] // buffered, so this does not block
 		}
 	}
+	clear(responses)
 	clear(calls)
-	s.delivering = calls
+	s.responses, s.delivering = responses, calls
 	return err
 }
 

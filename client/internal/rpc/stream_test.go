@@ -93,7 +93,7 @@ func TestEachCallTimesOutAtItsOwnDeadline(t *testing.T) {
 		for _, wait := range []time.Duration{time.Minute, 0, 10 * time.Second, time.Second, time.Hour} {
 			all.Go(func() {
 				call := unlockCall(wait)
-				pending, err := s.send(call)
+				pending, err := s.send(call, time.Now())
 				if err != nil {
 					t.Error(err)
 					return
@@ -147,7 +147,7 @@ func TestAnswerWithoutStatusEndsTheStream(t *testing.T) {
 		s := disconnected()
 		s.writing = true
 		call := unlockCall(0)
-		pending, err := s.send(call)
+		pending, err := s.send(call, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -171,7 +171,7 @@ func TestAbandonedCallMayStillBeWritten(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := disconnected()
 			s.writing = true
-			call, err := s.send(unlockCall(0))
+			call, err := s.send(unlockCall(0), time.Now())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -191,7 +191,7 @@ func TestAbandonedCallMayStillBeWritten(t *testing.T) {
 func TestNothingIsWrittenAfterTheStreamEnded(t *testing.T) {
 	s := disconnected()
 	s.writing = true
-	if _, err := s.send(unlockCall(0)); err != nil {
+	if _, err := s.send(unlockCall(0), time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	s.err = errClosed

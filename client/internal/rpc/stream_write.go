@@ -6,7 +6,6 @@ import (
 
 	"github.com/gorilla/websocket"
 
-	"holdfast/internal/platform/monotonic"
 	"holdfast/internal/wire"
 )
 
@@ -24,9 +23,9 @@ const (
 // maxDirectWrite is the number of bytes that are sure to fit into an empty socket buffer.
 const maxDirectWrite = 4 << 10
 
-// send queues call for writing and registers it as pending. It fails with errEnded, errFull or
-// errTooLarge.
-func (s *stream) send(call *Call) (*pendingCall, error) {
+// send queues call for writing and registers it as pending. The call's timeout counts from the time
+// now. send fails with errEnded, errFull or errTooLarge.
+func (s *stream) send(call *Call, now time.Time) (*pendingCall, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -35,7 +34,6 @@ func (s *stream) send(call *Call) (*pendingCall, error) {
 	case len(s.pending)+s.unclaimed >= maxStreamCalls:
 		return nil, errFull
 	}
-	now := monotonic.Now()
 	body, wait := call.appendBody(s.body[:0], now)
 	s.body = body
 	if cap(body) > maxKeptBuffer {

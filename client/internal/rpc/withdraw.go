@@ -23,7 +23,8 @@ var keepPlace = []string{"true"} // shared by all requests; must not be modified
 
 // NewRequestID returns a unique ID for a lock request.
 func (c *Caller) NewRequestID() string {
-	return c.requestPrefix + strconv.FormatUint(c.requestSeq.Add(1), 36)
+	id := append(make([]byte, 0, 32), c.requestPrefix...) // the buffer stays on the stack
+	return string(strconv.AppendUint(id, c.requestSeq.Add(1), 36))
 }
 
 // Withdraw withdraws the lock request that uid sent with the given request ID. A true result means
