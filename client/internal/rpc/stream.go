@@ -28,6 +28,7 @@ type stream struct {
 	closeIdle         bool          // close the stream after one interval without calls
 	supportsRequestID bool          // the server accepts Call.RequestID; false on a stream between cluster nodes
 	goroutines        sync.WaitGroup
+	wakeWriter        chan struct{} // see wake; closed together with the stream
 
 	received  atomic.Uint64 // number of messages and pongs received
 	lastProbe atomic.Int64  // when probe last started, in Unix nanoseconds
@@ -54,7 +55,7 @@ type stream struct {
 	outbox     outbox                  // messages to be written
 	reading    bool                    // a goroutine is reading
 	idle       *time.Timer             // runs readIdle; nil until the reader first stops
-	writing    bool                    // a goroutine is writing
+	writing    bool                    // a goroutine is writing, or the writer has been woken
 	body       []byte                  // scratch buffer for encoding a request body
 	draining   bool                    // close the stream once no call is pending
 	heartbeat  heartbeat
@@ -101,6 +102,7 @@ func newStream(e *endpoint, socket *websocket.Conn, header http.Header, interval
 		interval:          interval,
 		closeIdle:         closeIdle,
 		supportsRequestID: strings.Contains(header.Get("Holdfast-Fields"), fieldRequest),
+		wakeWriter:        make(chan struct{}, 1),
 		pending:           map[uint64]*pendingCall{},
 		outbox:            outbox{maxMessage: maxMessage},
 	}
@@ -112,6 +114,7 @@ func newStream(e *endpoint, socket *websocket.Conn, header http.Header, interval
 		go socket.WriteControl(websocket.PongMessage, []byte(message), time.Now().Add(time.Second))
 		return nil
 	})
+	s.goroutines.Go(s.runWriter)
 	s.startHeartbeat()
 	s.readIdle()
 	return s
@@ -147,6 +150,7 @@ func (s *stream) close(err error) {
 		return
 	}
 	s.err = err
+	close(s.wakeWriter)
 	pending := s.pending
 	s.pending = nil
 	if s.expiry != nil {

@@ -16,7 +16,7 @@ import (
 // disconnected returns a stream without a socket: a write would panic.
 func disconnected() *stream {
 	return &stream{
-		reading:  true,
+		reading: true, wakeWriter: make(chan struct{}, 1),
 		endpoint: &endpoint{url: new(url.URL), caller: new(Caller)}, pending: map[uint64]*pendingCall{},
 	}
 }

@@ -99,12 +99,20 @@ func (s *stream) canWriteDirectly() bool {
 		s.unclaimed == 0 && len(s.outbox.open) <= maxDirectWrite
 }
 
-// wake starts a goroutine that writes the outbox. If a write is already in progress, wake does
+// wake tells the writer goroutine to write the outbox. If a write is already in progress, wake does
 // nothing, because flush calls wake again after that write. The caller must hold mu.
 func (s *stream) wake() {
 	if !s.writing && s.err == nil {
 		s.writing = true
-		s.goroutines.Go(s.write)
+		s.wakeWriter <- struct{}{} // does not block: the writing flag allows only one wake-up at a time
+	}
+}
+
+// runWriter is the writer goroutine, which runs until the stream is closed. Starting a goroutine
+// for each message instead would delay the message, because a new goroutine has to grow its stack.
+func (s *stream) runWriter() {
+	for range s.wakeWriter {
+		s.write()
 	}
 }
 
@@ -138,7 +146,7 @@ func (s *stream) awaitBatch() {
 }
 
 // flush writes the outbox. The caller must hold mu, which flush releases during the write. Requests
-// that arrive in the meantime are left to a new writer.
+// that arrive in the meantime are left to the writer goroutine.
 func (s *stream) flush() {
 	s.writing = s.err == nil
 	if !s.writing {
