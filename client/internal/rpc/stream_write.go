@@ -16,8 +16,8 @@ import (
 // The limit grows with the load. It is batchCalls or 1/batchShare of the calls in flight, whichever
 // is larger.
 const (
-	batchCalls = 8
-	batchShare = 8
+	batchCalls = 24
+	batchShare = 3
 )
 
 // maxDirectWrite is the number of bytes that are sure to fit into an empty socket buffer.
