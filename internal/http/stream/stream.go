@@ -376,6 +376,7 @@ func (s *Stream) respond(ctx context.Context, began time.Time, call *wire.Reques
 	outcome := calls.OutcomeOK
 	switch {
 	case pending.Finish != nil:
+		batch.text = text[:begin] // keep the buffer if it has grown, or every call would grow it again
 		batch.undo()
 		return pending
 	case err == nil:

@@ -67,10 +67,9 @@ func (n withdrawableCall) run(ctx context.Context, out []byte, step calls.Step) 
 // If the next step may wait in the queue, wrapNextStep also registers a function that cancels the
 // call. A withdrawal uses that function to interrupt the wait; see [withdrawal.Registry.Promote].
 func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
-	if n.queued == nil {
-		n.fast.Keys = slices.Clone(n.fast.Keys) // the original slice is reused for the next message
-	}
 	if n.queued == nil && !pending.InOrder {
+		// From now on, withdrawals read the keys from other goroutines, so they need a private copy.
+		n.fast.Keys = slices.Clone(n.fast.Keys)
 		n.stream.mu.Lock()
 		if _, inFlight := n.stream.calls[n.callID]; !inFlight {
 			// A withdrawal can call Stream.cancel as soon as Promote runs. Add the call to

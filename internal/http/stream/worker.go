@@ -14,7 +14,7 @@ import (
 // job is a call that could not complete immediately. The goroutine that reads the stream has
 // started it, and a worker goroutine must finish it.
 type job struct {
-	ctx     context.Context         // if nil, the worker runs the call with an acceptedContext
+	ctx     context.Context         // nil for a call that the store has accepted; see Stream.finish
 	cancel  context.CancelCauseFunc // nil if the client cannot cancel the call
 	began   time.Time
 	call    wire.Request
@@ -121,9 +121,13 @@ func (s *Stream) finish(jobs *[]job) {
 	for i := range slices.Backward(*jobs) {
 		j := &(*jobs)[i]
 		ctx := j.ctx
-		if ctx == nil {
+		switch {
+		case ctx != nil:
+		case j.call.Op == wire.OpLock:
 			accepted.id = j.call.ID
 			ctx = accepted
+		default:
+			ctx = s.detachedCtx // only lock requests can be cancelled
 		}
 		if i > 0 && ctx.Err() != nil {
 			// The call was cancelled. Finishing it may mean revoking a grant, which can block, so
@@ -159,9 +163,9 @@ func (s *Stream) finish(jobs *[]job) {
 	}
 }
 
-// acceptedContext is a cheap context for a call that the store has accepted and will complete soon.
-// It has no Done channel of its own, because creating one would cost more than the call itself. It
-// shares the connection's channel instead, which has two consequences:
+// acceptedContext is a cheap context for a lock request that the store has accepted and will
+// complete soon. It has no Done channel of its own, because creating one would cost more than the
+// call itself. It shares the connection's channel instead, which has two consequences:
 //   - If the connection closes, the context is cancelled as usual.
 //   - If the client cancels only this call, Err returns an error but the channel stays open.
 type acceptedContext struct {
