@@ -16,7 +16,6 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/platform/arrival"
-	"holdfast/internal/platform/monotonic"
 	"holdfast/internal/wire"
 )
 
@@ -218,9 +217,6 @@ func (r *Runner) lock(ctx context.Context, conn *Connection, body *wire.Request,
 		return out, Pending{}, err
 	}
 	call := lockCall{LockRequest: req, conn: conn, bind: body.Bind, returned: r.versions.highest(), unlocks: r.unlocks.now()}
-	if req.Wait > 0 {
-		call.waitEnd = monotonic.Now().Add(req.Wait)
-	}
 	lock, err := r.service.StartLock(ctx, req)
 	return r.lockStarted(ctx, &call, out, lock, err)
 }
@@ -247,10 +243,10 @@ func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lo
 	case err != nil:
 		return out, Pending{}, err
 	case lock.Receive != nil:
-		return out, Pending{InOrder: true, Finish: r.lockStep(*call, lock.Receive)}, nil
+		return out, Pending{InOrder: true, Finish: r.lockStep(call.continued(), lock.Receive)}, nil
 	case lock.Wait != nil:
 		req, conn, wait := call.LockRequest, call.conn, lock.Wait
-		return out, Pending{Finish: r.lockStep(*call, func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
+		return out, Pending{Finish: r.lockStep(call.continued(), func(ctx context.Context) (storeapi.Call[holdfast.Grant], error) {
 			grant, err := r.wait(ctx, conn, req, wait)
 			return storeapi.Call[holdfast.Grant]{Result: grant}, err
 		})}, nil
@@ -260,7 +256,7 @@ func (r *Runner) lockStarted(ctx context.Context, call *lockCall, out []byte, lo
 	r.bound.renewed(call.conn, call.bind, call.UID, grant.Tokens, max(call.Exp, grant.Exp))
 	if r.Arrivals != nil && call.mayBeRelock(grant.Tokens) {
 		if arrivals := r.Arrivals(ctx); arrivals != nil {
-			return out, Pending{Finish: r.confirmStep(*call, grant, arrivals)}, nil
+			return out, Pending{Finish: r.confirmStep(call.continued(), grant, arrivals)}, nil
 		}
 	}
 	return wire.AppendGrant(out, grant), Pending{Granted: grant.Tokens}, nil

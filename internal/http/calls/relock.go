@@ -40,11 +40,21 @@ type lockCall struct {
 	conn *Connection // nil unless the call arrived on a stream
 	bind bool
 
-	waitEnd time.Time // when Wait runs out; zero if the request does not wait
+	waitEnd time.Time // when Wait runs out; set by continued, and zero if the request does not wait
 	// The returned field is an upper bound on the versions that clients knew when the call started.
 	// A hold with a higher version must be new; see mayBeRelock.
 	returned uint64
 	unlocks  uint64 // value of unlockLog.clock when the call started
+}
+
+// continued returns a copy of call for the request's next step. It sets waitEnd after the first
+// step, which never blocks. A request that completes in that step thus avoids reading the clock.
+func (call *lockCall) continued() lockCall {
+	next := *call
+	if next.Wait > 0 && next.waitEnd.IsZero() {
+		next.waitEnd = monotonic.Now().Add(next.Wait)
+	}
+	return next
 }
 
 // returnedVersions maintains an upper bound on the versions that this server has sent to clients.

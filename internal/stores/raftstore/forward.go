@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/locks/engine"
 	"holdfast/internal/locks/latch"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/platform/monotonic"
 )
 
 // Every node accepts every request. A follower forwards requests to the leader through the ordinary
@@ -154,7 +155,7 @@ func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, startT
 // StartLock implements [storeapi.Store]. The leader queues the command for its log immediately. If
 // it loses leadership before responding, the request is retried at the next leader.
 func (s *Store) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	began := time.Now()
+	began := monotonic.Now()
 	var receive func(context.Context) (storeapi.Call[holdfast.Grant], error)
 	if !s.mustWait(latch.ForKeys(req.UID, req.Keys)) {
 		receive = engine.SendLock(s.local, replicatedLog{s}, req)
@@ -183,7 +184,7 @@ func (s *Store) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi
 
 // StartUnlock implements [storeapi.Store] in the same way as StartLock.
 func (s *Store) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
-	began := time.Now()
+	began := monotonic.Now()
 	holds := latch.ForTokens(req.UID, req.Tokens)
 	var sent func() ([]string, error)
 	if !s.mustWait(holds) {

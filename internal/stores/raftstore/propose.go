@@ -440,7 +440,7 @@ func (s *Store) awaitEntries(slots chan struct{}) {
 // proposals arrive. After a large entry or on a slow disk, it also waits briefly for those clients;
 // see entryPause.
 func (s *Store) gather(first *proposal, pause *entryPause) []*proposal {
-	gathered := []*proposal{first}
+	gathered := append(make([]*proposal, 0, 1+min(len(s.queue), maxEntryCommands)), first)
 	keys := first.keys()
 	for idle := 0; len(gathered) < maxEntryCommands && keys < maxEntryKeys; {
 		var p *proposal
