@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/url"
+	"slices"
 
 	"holdfast"
 	"holdfast/internal/access/auth"
@@ -11,6 +12,9 @@ import (
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/wire"
 )
+
+// typicalResponse is a size in bytes that is enough for the response to most calls.
+const typicalResponse = 128
 
 func callRoute(op wire.Op, allowed wire.Fields) func(*Handler, *exchange) error {
 	return func(h *Handler, x *exchange) error {
@@ -23,6 +27,7 @@ func callRoute(op wire.Op, allowed wire.Fields) func(*Handler, *exchange) error 
 			return err
 		}
 		body.Op = op
+		x.out = slices.Grow(x.out, typicalResponse)
 		x.operation = calls.Operation(&body)
 		return h.run(x, &body)
 	}

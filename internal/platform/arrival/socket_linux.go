@@ -138,7 +138,8 @@ func (s *socket) tryWrite(fd uintptr) (done bool) {
 // opError returns err in the form in which a net.TCPConn returns it. net/http depends on that.
 func (s *socket) opError(op string, err error) error {
 	if raw, ok := errors.AsType[*net.OpError](err); ok {
-		err = raw.Err
+		raw.Op = op // the RawConn has set it to "raw-read" or "raw-write"
+		return raw
 	}
 	return &net.OpError{Op: op, Net: "tcp", Source: s.LocalAddr(), Addr: s.RemoteAddr(), Err: err}
 }
