@@ -11,7 +11,12 @@ import (
 // twenty does the zeroing, and takes two to three times as long as the others.
 const zeroAhead = 256 << 10
 
-var zeros [zeroAhead]byte
+// maxZeroWrite is the size of the largest write of zeros. Linux may cache a larger write in a single
+// large block of memory (a folio). Allocating that block and later updating small parts of it can
+// take longer than the additional system calls.
+const maxZeroWrite = 16 << 10
+
+var zeros [maxZeroWrite]byte
 
 // zeroedFiles is a file system that speeds up appends by filling each file with zeros ahead of the
 // write position. The file contents are the same with or without it.
@@ -52,10 +57,18 @@ type zeroedFile struct {
 func (f *zeroedFile) WriteAt(p []byte, offset int64) (int, error) {
 	if end := offset + int64(len(p)); end > f.ready {
 		f.ready = min(f.size, (end/zeroAhead+1)*zeroAhead)
-		if end < f.ready {
-			// Zeroing is only an optimization. If the disk is failing, the real write reports it.
-			_, _ = f.WritableFile.WriteAt(zeros[:f.ready-end], end)
-		}
+		f.zero(end, f.ready)
 	}
 	return f.WritableFile.WriteAt(p, offset)
+}
+
+// zero fills the file with zeros from the offset start up to, but not including, the offset end.
+func (f *zeroedFile) zero(start, end int64) {
+	for start < end {
+		next := min(end, (start/maxZeroWrite+1)*maxZeroWrite)
+		if _, err := f.WritableFile.WriteAt(zeros[:next-start], start); err != nil {
+			return // zeroing is only an optimization; if the disk is failing, the real write reports it
+		}
+		start = next
+	}
 }

@@ -18,8 +18,11 @@ type piece struct{ at, length int64 }
 // recordedFiles record the writes to them.
 type recordedFiles struct {
 	types.VFS
-	writes []piece
-	refuse bool // zeros
+	writes []piece // consecutive writes of zeros are recorded as one
+	refuse bool    // reject writes of zeros
+
+	zerosEnd     int64 // where the previous write ended, if it wrote zeros
+	largestZeros int   // size of the largest write of zeros
 }
 
 func (n *recordedFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
@@ -38,10 +41,20 @@ type recordedFile struct {
 }
 
 func (f *recordedFile) WriteAt(p []byte, offset int64) (int, error) {
-	if f.files.refuse && !bytes.ContainsFunc(p, func(r rune) bool { return r != 0 }) {
+	n := f.files
+	onlyZeros := !bytes.ContainsFunc(p, func(r rune) bool { return r != 0 })
+	if n.refuse && onlyZeros {
 		return 0, errors.New("no zeros")
 	}
-	f.files.writes = append(f.files.writes, piece{offset, int64(len(p))})
+	if onlyZeros && len(n.writes) > 0 && offset == n.zerosEnd {
+		n.writes[len(n.writes)-1].length += int64(len(p))
+	} else {
+		n.writes = append(n.writes, piece{offset, int64(len(p))})
+	}
+	n.zerosEnd = 0
+	if onlyZeros {
+		n.zerosEnd, n.largestZeros = offset+int64(len(p)), max(n.largestZeros, len(p))
+	}
 	return f.WritableFile.WriteAt(p, offset)
 }
 
@@ -79,7 +92,7 @@ func TestLogIsFilledWithZerosAhead(t *testing.T) {
 		t.Fatal(err)
 	}
 	files.wantWrites(t, file, 100, 200, piece{300, zeroAhead - 300}, piece{100, 200})
-	want := append(append(append(bytes.Repeat([]byte{1}, 300), zeros[300:]...), 1), zeros[1:]...)
+	want := slices.Concat(bytes.Repeat([]byte{1}, 300), make([]byte, zeroAhead-300), []byte{1}, make([]byte, zeroAhead-1))
 	got, err := os.ReadFile(filepath.Join(dir, "a"))
 	if err != nil || !bytes.Equal(got[:len(want)], want) {
 		t.Errorf("the file holds something else: %v", err)
@@ -89,6 +102,9 @@ func TestLogIsFilledWithZerosAhead(t *testing.T) {
 	files.wantWrites(t, file, 2*zeroAhead-10, 20, piece{2*zeroAhead + 10, 90}, piece{2*zeroAhead - 10, 20})
 	files.wantWrites(t, file, 2*zeroAhead+10, 90, piece{2*zeroAhead + 10, 90})
 	files.wantWrites(t, file, size, 50, piece{size, 50})
+	if files.largestZeros != maxZeroWrite {
+		t.Errorf("the largest write of zeros had %d bytes; want %d", files.largestZeros, maxZeroWrite)
+	}
 	if err := file.Close(); err != nil {
 		t.Fatal(err)
 	}
