@@ -126,10 +126,6 @@ type Step = func(ctx context.Context, out []byte) ([]byte, Pending, error)
 // Begin executes the non-blocking part of a call that arrived on the stream conn, so that the
 // stream's reader can continue with the next call. If the call completes, Begin appends the
 // response to out. Otherwise it returns a Pending for the rest.
-//
-// If the call may wait in the queue and the Pending is not InOrder, the context for Finish must be
-// cancelled by Options.Stopping. A stream can share one such context among its calls; see
-// [WithStop].
 func (r *Runner) Begin(ctx context.Context, conn *Connection, body *wire.Request, out []byte) ([]byte, Pending, error) {
 	var pending Pending
 	if r.NonBlocking || startsWithoutBlocking(body) {
@@ -277,18 +273,17 @@ func (r *Runner) lockStep(call lockCall, next func(context.Context) (storeapi.Ca
 }
 
 // wait blocks until the queued lock request req is granted or fails. It returns early with an error
-// if the server stops. On a stream, ctx takes care of that; see Begin. For a plain HTTP request
-// (conn is nil), wait also gives up after Limits.Wait.
+// if the server stops. For a plain HTTP request (conn is nil), it also gives up after Limits.Wait.
 func (r *Runner) wait(
 	ctx context.Context, conn *Connection, req holdfast.LockRequest, wait func(context.Context) (holdfast.Grant, error),
 ) (holdfast.Grant, error) {
-	if conn != nil || req.Wait == 0 {
-		return wait(ctx)
+	if req.Wait > 0 {
+		until, release := WithStop(ctx, r.Stopping)
+		defer release()
+		ctx = until
 	}
-	ctx, release := WithStop(ctx, r.Stopping)
-	defer release()
 	limit := r.Limits.Wait
-	if limit == 0 || req.Wait <= limit {
+	if limit == 0 || conn != nil || req.Wait <= limit {
 		return wait(ctx)
 	}
 	limited, end := context.WithCancelCause(ctx)

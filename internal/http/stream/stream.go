@@ -97,7 +97,6 @@ type Stream struct {
 	id          string // request ID of the upgrade request, if any
 	socket      *websocket.Conn
 	ctx         context.Context // for lock requests; cancelled on disconnect
-	waitCtx     context.Context // for lock requests that may wait; like ctx, but also cancelled on shutdown
 	detachedCtx context.Context // for all calls except lock requests; not cancelled on disconnect
 	cancelCtx   context.CancelCauseFunc
 
@@ -172,9 +171,6 @@ func (s *Stream) run() {
 	s.heartbeat = time.AfterFunc(wire.HeartbeatInterval, s.checkAlive)
 	s.mu.Unlock()
 	defer s.heartbeat.Stop()
-	waitCtx, release := calls.WithStop(s.ctx, s.server.options.Calls.Stopping)
-	defer release()
-	s.waitCtx = waitCtx
 	defer context.AfterFunc(s.server.options.Calls.Stopping, s.shutDown)()
 	if err := s.read(); errors.Is(err, websocket.ErrReadLimit) {
 		s.drain()

@@ -60,10 +60,7 @@ func (s *Stream) dispatchAccepted() {
 func (s *Stream) dispatchAlone(j job) {
 	j.ctx = s.contextOf(&j.call)
 	if j.call.Op == wire.OpLock {
-		if j.call.Wait > 0 {
-			j.ctx = s.waitCtx
-		}
-		j.ctx, j.cancel = context.WithCancelCause(j.ctx)
+		j.ctx, j.cancel = context.WithCancelCause(s.ctx)
 	}
 	s.mu.Lock()
 	if j.cancel != nil && s.calls[j.call.ID] != nil {
