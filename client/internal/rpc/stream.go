@@ -61,12 +61,12 @@ type stream struct {
 	heartbeat  heartbeat
 	err        error // why the stream was closed; nil while it is open
 
-	// The woken field is the number of responses in the latest message. If there were several,
-	// their callers are likely to send their next calls at about the same time, so the calls can
-	// share a message. The writer then waits for them (see awaitBatch), and the shortcuts for a
-	// single caller are off (see canWriteDirectly and parkReader). Otherwise the first call would
-	// be sent alone, and would need a disk sync of its own on the server.
-	woken int
+	// The concurrent flag is true if the latest message contained responses for several callers.
+	// Those callers are likely to send their next calls at about the same time, so the calls can
+	// share a message. The flag turns off the shortcuts for a single caller (see canWriteDirectly
+	// and parkReader). Otherwise the first call would be sent alone, and would need a disk sync of
+	// its own on the server.
+	concurrent bool
 }
 
 // pendingCall is a call that is waiting for its response.

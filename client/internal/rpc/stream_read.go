@@ -45,7 +45,7 @@ func (s *stream) readInline() {
 // response is outstanding. Stopping lets the next call read its own response (see readInline). If
 // no call arrives soon, readIdle starts a background reader again. The caller must hold mu.
 func (s *stream) parkReader() bool {
-	s.reading = s.err == nil && (len(s.pending) > 0 || s.unclaimed > 0 || s.woken > 1)
+	s.reading = s.err == nil && (len(s.pending) > 0 || s.unclaimed > 0 || s.concurrent)
 	if s.reading {
 		return false
 	}
@@ -125,7 +125,7 @@ func (s *stream) deliver(responses []wire.Response) error {
 func (s *stream) takeCalls(responses []wire.Response, calls []*pendingCall) ([]*pendingCall, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.woken = len(responses)
+	s.concurrent = len(responses) > 1
 	for _, response := range responses {
 		if response.ID == 0 {
 			return calls, fmt.Errorf("the server did not understand a message: %w", wire.ReadError(response.Body))

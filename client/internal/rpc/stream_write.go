@@ -95,7 +95,7 @@ func (s *stream) withdraw(id uint64, grace time.Duration) {
 // it. If every earlier request has had its response, the socket buffer is empty. A small message is
 // then sure to fit.
 func (s *stream) canWriteDirectly() bool {
-	return s.woken <= 1 && !s.writing && s.outbox.count == 1 && len(s.pending) == 1 &&
+	return !s.concurrent && !s.writing && s.outbox.count == 1 && len(s.pending) == 1 &&
 		s.unclaimed == 0 && len(s.outbox.open) <= maxDirectWrite
 }
 
@@ -133,11 +133,8 @@ func (s *stream) awaitBatch() {
 		s.mu.Lock()
 		count, complete := s.outbox.count, len(s.outbox.complete) > 0
 		enough := max(batchCalls, len(s.pending)/batchShare)
-		// A caller that has just been woken may be running on another CPU, where it is about to add
-		// its call. A yield without a new call therefore does not end the wait for such callers.
-		idle := count == before && count >= s.woken
 		s.mu.Unlock()
-		if idle || count >= enough || complete {
+		if count == before || count >= enough || complete {
 			return
 		}
 		before = count
