@@ -17,9 +17,8 @@ import (
 // that hold. To prevent this, the lock request waits until the unlock has a response or is listed
 // in unansweredUnlocks.
 //
-// Every lock and unlock call uses this type, so the unlocks are sharded by uid. With a single
-// mutex, concurrent callers would contend for it three times per lock and unlock. The zero value is
-// ready to use.
+// Every lock and unlock call uses this type, so concurrent callers would contend for a single mutex.
+// The unlocks are therefore sharded by uid. The zero value is ready to use.
 type unlocksInFlight struct {
 	shards [128]unlockShard
 }

@@ -50,11 +50,12 @@ type heartbeat struct {
 func (s *stream) probeAfterStall() time.Time {
 	now := time.Now()
 	wall := now.UnixNano() // the wall clock keeps running while the machine is suspended
-	if last := s.lastProbe.Load(); last <= wall && wall-last < int64(s.interval) || !s.lastProbe.CompareAndSwap(last, wall) {
+	if last := s.lastProbe.Load(); last <= wall && wall-last < int64(s.interval) {
 		// Another call has checked recently, so the process cannot have been paused for long. Skip
 		// the full check, which would double the cost of a call.
 		return now
 	}
+	s.lastProbe.Store(wall)
 	s.probe()
 	return time.Now()
 }

@@ -23,8 +23,8 @@ const (
 // maxDirectWrite is the number of bytes that are sure to fit into an empty socket buffer.
 const maxDirectWrite = 4 << 10
 
-// send queues call for writing and registers it as pending. The call's timeout counts from the time
-// now. send fails with errEnded, errFull or errTooLarge.
+// send queues call for writing and registers it as pending. The now argument is the current time,
+// from which the call's timeout is measured. send fails with errEnded, errFull or errTooLarge.
 func (s *stream) send(call *Call, now time.Time) (*pendingCall, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
