@@ -3,7 +3,6 @@ package stream
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"holdfast"
 	"holdfast/internal/http/calls"
@@ -68,8 +67,6 @@ func (n withdrawableCall) run(ctx context.Context, out []byte, step calls.Step) 
 // call. A withdrawal uses that function to interrupt the wait; see [withdrawal.Registry.Promote].
 func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
 	if n.queued == nil && !pending.InOrder {
-		// From now on, withdrawals read the keys from other goroutines, so they need a private copy.
-		n.fast.Keys = slices.Clone(n.fast.Keys)
 		n.stream.mu.Lock()
 		if _, inFlight := n.stream.calls[n.callID]; !inFlight {
 			// A withdrawal can call Stream.cancel as soon as Promote runs. Add the call to
