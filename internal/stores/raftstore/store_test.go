@@ -225,9 +225,18 @@ func TestExtensionsWriteNoEntry(t *testing.T) {
 	s := open(t, t.TempDir())
 	req := holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("x"), Exp: time.Minute}
 	lock(t, s, req)
+	// A repeated lock request goes through the log if another goroutine is using the engine at that
+	// moment; see Engine.OnlyExtends. The lease clock does so briefly after the first grant.
+	const relocks = 100
 	before := s.raft.LastIndex()
-	for range 10 {
+	for range relocks {
 		lock(t, s, req)
+	}
+	if n := s.raft.LastIndex() - before; n > relocks/10 {
+		t.Fatalf("%d repeated lock requests wrote %d entries; want almost none", relocks, n)
+	}
+	before = s.raft.LastIndex()
+	for range 10 {
 		if e, err := s.Extend(t.Context(), holdfast.ExtendRequest{UID: "a", Exp: time.Second}); err != nil || e.Exp < 59*time.Second {
 			t.Fatal(e, err)
 		}
