@@ -120,6 +120,49 @@ held.wait()
     ),
 }
 
+# A prefix for a program. It delays the start of the client's threads, as a
+# busy machine does, and reports those that have not run when the last exit
+# function returns. Such a thread can crash the interpreter.
+LATE_THREADS = """
+import _thread, atexit, os, sys, threading, time
+late, start_new_thread = [], _thread.start_new_thread
+def start_late(function, arguments):
+    def run():
+        time.sleep(0.5)
+        late.pop()
+        function(*arguments)
+    if sys.is_finalizing():
+        os.write(2, b"a thread was created during finalization")
+    late.append(function)
+    try:
+        return start_new_thread(run, ())
+    except RuntimeError:  # Python 3.12 starts no thread in an exit function
+        late.pop()
+        raise
+_thread.start_new_thread = start_late
+atexit.register(lambda: late and os.write(2, b"a thread has not run yet"))
+"""
+
+# Programs whose destructors need a new thread while the interpreter finalizes.
+THREAD_IN_DESTRUCTOR = {
+    "a first call in a destructor": """
+from holdfast_lock import Client
+class Job:
+    def __init__(self):
+        self.locks, self.key = Client(url), key
+    def __del__(self):
+        self.locks.check(self.key)
+job = Job()
+""",
+    "an on_lost callback in a destructor": """
+from holdfast_lock._hold import _in_thread
+class Job:
+    def __del__(self):
+        _in_thread(lambda: None)
+job = Job()
+""",
+}
+
 
 class ExitTest(TestCase):
     def end(self, program, url, key):
@@ -147,6 +190,15 @@ class ExitTest(TestCase):
             eventually(lambda: not self.locks.check(name))
 
         self.do_at_once(check, [(n, *case) for n, case in PROGRAMS.items()])
+
+    def test_new_threads_run_before_the_interpreter_finalizes(self):
+        def check(name, program):
+            url, key = self.server.url, f"late threads: {name}"
+            _, errors = self.end(LATE_THREADS + program, url, key)
+            self.assertEqual(errors, "")
+
+        programs = {name: program for name, (program, _) in PROGRAMS.items()}
+        self.do_at_once(check, [*(programs | THREAD_IN_DESTRUCTOR).items()])
 
     def test_program_ends_soon_if_no_server_answers(self):
         def check(name, program, _):

@@ -1,0 +1,86 @@
+"""Starts the client's background threads.
+
+Python before 3.11.6, and 3.12.0, crash with a segmentation fault if a new
+thread is first scheduled after the interpreter has begun to finalize
+(https://github.com/python/cpython/issues/108987). That can happen to a short
+program on a busy machine. This module therefore delays the program's exit
+until each of its threads has begun to run. It does not wait for them to end.
+"""
+
+import _thread
+import atexit
+import functools
+import os
+import sys
+import threading
+import time
+from collections.abc import Callable
+
+# The longest time, in seconds, to wait for new threads at exit.
+_START_TIMEOUT = 2.0
+
+# One entry for each thread that was created but has not run yet. The value is
+# the process ID, because a forked child inherits the entries but no threads.
+_unstarted: dict[object, int] = {}
+
+_exit_has_begun = False
+
+
+def start_thread(function: Callable[..., object], *arguments: object) -> None:
+    """Calls `function` in a new daemon thread. Raises RuntimeError if no
+    thread can be started.
+
+    It uses `_thread` instead of threading.Thread. A signal handler that raises
+    an exception could leave Thread's internal mutex locked.
+    """
+    _start(
+        lambda run: _thread.start_new_thread(run, ()),
+        functools.partial(function, *arguments),
+    )
+
+
+def start_callback_thread(callback: Callable[[], object]) -> None:
+    """Like `start_thread`, but for a user's callback. It uses
+    threading.Thread, so that threading.excepthook sees its exceptions."""
+    _start(
+        lambda run: threading.Thread(target=run, daemon=True).start(), callback
+    )
+
+
+def _start(
+    create_thread: Callable[[Callable[[], None]], object],
+    function: Callable[[], object],
+) -> None:
+    if sys.is_finalizing():
+        # Python 3.11 would create a thread that can never run.
+        raise RuntimeError("the interpreter is shutting down")
+    entry = object()
+
+    def run() -> None:
+        _unstarted.pop(entry, None)
+        function()
+
+    try:
+        _unstarted[entry] = os.getpid()
+        create_thread(run)
+    except BaseException:
+        _unstarted.pop(entry, None)
+        raise
+    if _exit_has_begun:
+        # This module's exit function has already run, so wait here.
+        _wait_for_new_threads()
+
+
+def _wait_for_new_threads() -> None:
+    deadline = time.monotonic() + _START_TIMEOUT
+    while os.getpid() in _unstarted.copy().values():
+        if time.monotonic() > deadline:
+            return
+        time.sleep(0.001)
+
+
+@atexit.register
+def _wait_at_exit() -> None:
+    global _exit_has_begun
+    _exit_has_begun = True
+    _wait_for_new_threads()
