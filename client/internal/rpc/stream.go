@@ -67,6 +67,11 @@ type stream struct {
 	// and parkReader). Otherwise the first call would be sent alone, and would need a disk sync of
 	// its own on the server.
 	concurrent bool
+
+	// The writerPaused flag is true while deliver is waking several callers. The writer is not woken
+	// during that time, so that the next calls of those callers can share a message. Otherwise
+	// another thread could run the first caller and write its call before the second is awake.
+	writerPaused bool
 }
 
 // pendingCall is a call that is waiting for its response.

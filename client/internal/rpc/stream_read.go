@@ -111,6 +111,9 @@ func (s *stream) deliver(responses []wire.Response) error {
 			call.response <- responses[i] // buffered, so this does not block
 		}
 	}
+	if len(responses) > 1 {
+		s.resumeWriter()
+	}
 	clear(responses)
 	clear(calls)
 	s.responses, s.delivering = responses, calls
@@ -118,7 +121,8 @@ func (s *stream) deliver(responses []wire.Response) error {
 }
 
 // takeCalls removes the call of each response from s.pending, and appends it to calls. It appends
-// nil for a response that no caller is waiting for.
+// nil for a response that no caller is waiting for. If there are several responses, it pauses the
+// writer, and the caller must call resumeWriter.
 //
 // An error means that the stream must be closed, either because a response is invalid or because
 // the stream has finished draining. The returned calls must still receive their responses.
@@ -126,6 +130,7 @@ func (s *stream) takeCalls(responses []wire.Response, calls []*pendingCall) ([]*
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.concurrent = len(responses) > 1
+	s.writerPaused = s.concurrent
 	for _, response := range responses {
 		if response.ID == 0 {
 			return calls, fmt.Errorf("the server did not understand a message: %w", wire.ReadError(response.Body))

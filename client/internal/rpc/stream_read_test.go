@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorilla/websocket"
@@ -100,6 +101,30 @@ func TestCallerCanSendWhileOthersAreBeingWoken(t *testing.T) {
 	if id := (<-second.response).ID; id != 3 {
 		t.Errorf("the second caller got response %d; want 3", id)
 	}
+}
+
+func TestWriterStartsOnlyAfterAllCallersAreWoken(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := disconnected()
+		// The channels are unbuffered, so deliver blocks until the test receives each response.
+		first, second := &pendingCall{response: make(chan wire.Response)}, &pendingCall{response: make(chan wire.Response)}
+		s.pending, s.lastID = map[uint64]*pendingCall{1: first, 2: second}, 2
+		go s.deliver(responsesTo(1, 2))
+
+		<-first.response
+		if _, err := s.send(unlockCall(0), time.Now()); err != nil {
+			t.Errorf("the first caller's next call failed: %v", err)
+		}
+		if len(s.wakeWriter) != 0 {
+			t.Error("the writer was woken before the second caller; want it to be paused")
+		}
+
+		<-second.response
+		synctest.Wait()
+		if len(s.wakeWriter) != 1 {
+			t.Error("the writer was not woken after the last caller; want it to write the queued call")
+		}
+	})
 }
 
 // The response may already be in the WebSocket library's buffer, which readInline does not read.

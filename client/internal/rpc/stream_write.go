@@ -99,12 +99,22 @@ func (s *stream) canWriteDirectly() bool {
 		s.unclaimed == 0 && len(s.outbox.open) <= maxDirectWrite
 }
 
-// wake tells the writer goroutine to write the outbox. If a write is already in progress, wake does
-// nothing, because flush calls wake again after that write. The caller must hold mu.
+// wake tells the writer goroutine to write the outbox. It does nothing while a write is in progress
+// or the writer is paused, because flush or resumeWriter calls it again. The caller must hold mu.
 func (s *stream) wake() {
-	if !s.writing && s.err == nil {
+	if !s.writing && !s.writerPaused && s.err == nil {
 		s.writing = true
 		s.wakeWriter <- struct{}{} // does not block: the writing flag allows only one wake-up at a time
+	}
+}
+
+// resumeWriter clears s.writerPaused, and wakes the writer if calls were queued during the pause.
+func (s *stream) resumeWriter() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.writerPaused = false
+	if s.outbox.count > 0 {
+		s.wake()
 	}
 }
 
