@@ -5,6 +5,10 @@ thread is first scheduled after the interpreter has begun to finalize
 (https://github.com/python/cpython/issues/108987). That can happen to a short
 program on a busy machine. This module therefore delays the program's exit
 until each of its threads has begun to run. It does not wait for them to end.
+
+One case remains unprotected: a daemon thread that starts another thread just
+as the last exit function returns. Refusing to start that thread would be
+worse, because an exit function may still depend on renewals and notifications.
 """
 
 import _thread
@@ -17,7 +21,7 @@ import time
 from collections.abc import Callable
 
 # The longest time, in seconds, to wait for new threads at exit.
-_START_TIMEOUT = 2.0
+_START_TIMEOUT = 5.0
 
 # One entry for each thread that was created but has not run yet. The value is
 # the process ID, because a forked child inherits the entries but no threads.

@@ -120,15 +120,19 @@ held.wait()
     ),
 }
 
-# A prefix for a program. It delays the start of the client's threads, as a
-# busy machine does, and reports those that have not run when the last exit
-# function returns. Such a thread can crash the interpreter.
+# Code to run before a program. It delays the start of the client's threads, as
+# a busy machine does, and reports those that have not run when the last exit
+# function returns. Such a thread can crash the interpreter. The keeper may
+# start a helper thread at any moment, so those threads are not delayed.
 LATE_THREADS = """
-import _thread, atexit, os, sys, threading, time
-late, start_new_thread = [], _thread.start_new_thread
+import _thread, atexit, os, sys, time
+late, keepers, start_new_thread = [], set(), _thread.start_new_thread
 def start_late(function, arguments):
+    if _thread.get_ident() in keepers:
+        return start_new_thread(function, arguments)
     def run():
         time.sleep(0.5)
+        keepers.add(_thread.get_ident())
         late.pop()
         function(*arguments)
     if sys.is_finalizing():
@@ -144,24 +148,32 @@ atexit.register(lambda: late and os.write(2, b"a thread has not run yet"))
 """
 
 # Programs whose destructors need a new thread while the interpreter finalizes.
+# Each writes "done" to its error output when its call has succeeded.
 THREAD_IN_DESTRUCTOR = {
-    "a first call in a destructor": """
+    "a first call": """
+import os
 from holdfast_lock import Client
 class Job:
-    def __init__(self):
-        self.locks, self.key = Client(url), key
     def __del__(self):
-        self.locks.check(self.key)
-job = Job()
+        locks.check(key)
+        os.write(2, b"done")
+locks, job = Client(url), Job()
 """,
-    "an on_lost callback in a destructor": """
+    "an on_lost callback": """
+import os
 from holdfast_lock._hold import _in_thread
 class Job:
     def __del__(self):
-        _in_thread(lambda: None)
+        _in_thread(lambda: os.write(2, b"done"))
 job = Job()
 """,
 }
+
+
+def with_late_threads(program):
+    # LATE_THREADS gets its own namespace. Otherwise `_thread` would refer to
+    # the program's variables, and their destructors would run too late.
+    return f"exec({LATE_THREADS!r}, {{}})\n{program}"
 
 
 class ExitTest(TestCase):
@@ -176,6 +188,7 @@ class ExitTest(TestCase):
             stderr=subprocess.PIPE,
             text=True,
         )
+        self.addCleanup(process.kill)
         self.assertEqual(process.stdout.readline(), "end\n")
         began = time.monotonic()
         _, errors = process.communicate(timeout=30)
@@ -192,13 +205,20 @@ class ExitTest(TestCase):
         self.do_at_once(check, [(n, *case) for n, case in PROGRAMS.items()])
 
     def test_new_threads_run_before_the_interpreter_finalizes(self):
-        def check(name, program):
+        def check(name, program, _):
             url, key = self.server.url, f"late threads: {name}"
-            _, errors = self.end(LATE_THREADS + program, url, key)
+            _, errors = self.end(with_late_threads(program), url, key)
             self.assertEqual(errors, "")
 
-        programs = {name: program for name, (program, _) in PROGRAMS.items()}
-        self.do_at_once(check, [*(programs | THREAD_IN_DESTRUCTOR).items()])
+        self.do_at_once(check, [(n, *case) for n, case in PROGRAMS.items()])
+
+    def test_destructor_creates_no_new_threads(self):
+        def check(_, program):
+            url = self.server.url
+            _, errors = self.end(with_late_threads(program), url, "unused")
+            self.assertEqual(errors, "done")
+
+        self.do_at_once(check, THREAD_IN_DESTRUCTOR.items())
 
     def test_program_ends_soon_if_no_server_answers(self):
         def check(name, program, _):
