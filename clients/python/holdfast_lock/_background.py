@@ -6,9 +6,13 @@ thread is first scheduled after the interpreter has begun to finalize
 program on a busy machine. This module therefore delays the program's exit
 until each of its threads has begun to run. It does not wait for them to end.
 
-One case remains unprotected: a daemon thread that starts another thread just
-as the last exit function returns. Refusing to start that thread would be
-worse, because an exit function may still depend on renewals and notifications.
+Two cases remain unprotected:
+
+- A daemon thread starts another thread just as the last exit function returns.
+  Refusing to start that thread would be worse, because an exit function may
+  still depend on renewals and notifications.
+- The program first imports the client in an exit function. Python then does
+  not call this module's exit function.
 """
 
 import _thread

@@ -84,13 +84,18 @@ job = Job()
 import threading
 from holdfast_lock import Client
 locks = Client(url)
+received = threading.Event()
 def change():
-    locks.unlock(locks.lock(key))
-timer = threading.Timer(0.3, change)
-timer.start()
+    while not received.wait(0.3):
+        locks.unlock(locks.lock(key))
+changer = threading.Thread(target=change)
+changer.start()
 events = locks.events(key)
-next(events)
-timer.join()
+try:
+    next(events)
+finally:
+    received.set()
+changer.join()
 """,
         True,
     ),
@@ -126,6 +131,7 @@ held.wait()
 # start a helper thread at any moment, so those threads are not delayed.
 LATE_THREADS = """
 import _thread, atexit, os, sys, time
+import threading  # keeps the original function, for the program's own threads
 late, keepers, start_new_thread = [], set(), _thread.start_new_thread
 def start_late(function, arguments):
     if _thread.get_ident() in keepers:
