@@ -291,3 +291,36 @@ func TestPipelinesWaitInTheOrderOfArrival(t *testing.T) {
 		t.Error("the later connection does not wait for the earlier one")
 	}
 }
+
+// The first read of a connection uses the ticket from the accept queue, and so needs no poll to get
+// one. The kernel's event for that input must not determine the place of the next input.
+func TestInputDoesNotInheritThePlaceOfEarlierInput(t *testing.T) {
+	f := newFixture(t, Options{Span: 16, Ordered: true})
+	earlyClient, early := f.connect()
+	lateClient, late := f.dial(), f.accept()
+	f.send(lateClient, late, "x")
+	f.read(late, 8)
+	Of(late).MarkHandled()
+
+	f.send(earlyClient, early, "a")
+	f.send(lateClient, late, "b")
+	f.read(late, 8)
+	f.read(early, 8)
+	if first, second := Of(early).lastRead, Of(late).lastRead; first >= second {
+		t.Errorf("the earlier input has ticket %d and the later input has ticket %d; want the earlier to be lower", first, second)
+	}
+}
+
+func TestTicketForInputThatWasAlreadyReadIsDropped(t *testing.T) {
+	f := newFixture(t, Options{Span: 16, Ordered: true})
+	client, server := f.connect()
+	f.send(client, server, "x")
+	f.expect(true, "the input has arrived") // this poll issues a ticket, like one just before a read
+	if _, err := server.(*socket).TCPConn.Read(make([]byte, 8)); err != nil {
+		t.Fatal(err)
+	}
+	f.tracker.mu.Lock()
+	f.tracker.forgetConsumed(&Of(server).source)
+	f.tracker.mu.Unlock()
+	f.expect(false, "the input has been read")
+}

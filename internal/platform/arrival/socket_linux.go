@@ -98,6 +98,7 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 	if r.n > 0 {
 		c.lastRead = ticket
 		c.taken += r.n
+		t.forgetConsumed(&c.source)
 		return true
 	}
 	c.ended = c.ended || r.err != syscall.EAGAIN

@@ -26,7 +26,7 @@ type Options struct {
 	Span int
 
 	// Ordered makes the tracker issue tickets in the order in which the input arrived, as
-	// [Conn.WaitEarlier] requires. It costs up to two more system calls per read.
+	// [Conn.WaitEarlier] requires. It costs up to three more system calls per read.
 	Ordered bool
 }
 
@@ -154,6 +154,24 @@ func (t *Tracker) hold(s *source) {
 		s.readTicket = t.newTicket()
 	}
 	t.update(s)
+}
+
+// forgetConsumed must be called after each read that returned input from s. It makes sure that the
+// next input of s does not inherit the place of the input that was just read, which would let it
+// overtake earlier input on other sockets.
+//
+// Input that arrives between hold and the read can leave such a place in two ways. Its event may
+// still be queued in the kernel, and a poll discards that event now that the socket is empty. Or a
+// concurrent poll may have issued a ticket for it.
+func (t *Tracker) forgetConsumed(s *source) {
+	if !t.options.Ordered {
+		return
+	}
+	t.poll()
+	if s.unreadTicket != 0 && !hasInput(s.fd) {
+		s.unreadTicket = 0
+		t.update(s)
+	}
 }
 
 // release records that the input already read from s has been handled, so that other requests stop
