@@ -132,6 +132,7 @@ func TestRedisStalls(t *testing.T) {
 				ids = append(ids, strings.Fields(line)[0])
 			}
 		}
+		slices.Sort(ids) // Redis lists connections in no fixed order
 		return ids
 	}
 	before := connections()
