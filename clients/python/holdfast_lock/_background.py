@@ -17,6 +17,7 @@ Two cases remain unprotected:
 
 import _thread
 import atexit
+import contextlib
 import functools
 import os
 import sys
@@ -77,6 +78,23 @@ def _start(
     if _exit_has_begun:
         # This module's exit function has already run, so wait here.
         _wait_for_new_threads()
+
+
+def _load_libgcc() -> None:
+    """Loads the library that glibc needs to terminate a thread.
+
+    Python terminates a daemon thread that wakes up during finalization. glibc
+    would load the library only then, and abort the process if no file
+    descriptor is free.
+    """
+    with contextlib.suppress(ImportError, OSError):
+        import ctypes  # some builds of Python do not include it
+
+        ctypes.CDLL("libgcc_s.so.1")
+
+
+if sys.platform == "linux":
+    _load_libgcc()
 
 
 def _wait_for_new_threads() -> None:

@@ -70,6 +70,17 @@ except Unavailable as error:
 print("renewed or rejected")
 """
 
+# The keeper wakes up while the interpreter finalizes, so Python terminates it.
+AT_EXIT = """
+class Slow:
+    def __del__(self):
+        use_up_files()
+        time.sleep(1.5)
+        print("finalized", flush=True)
+locks.check(key)
+slow = Slow()
+"""
+
 
 class FileLimitTest(TestCase):
     def start(self, program, url, key):
@@ -116,3 +127,8 @@ class FileLimitTest(TestCase):
             ("before a block", NO_RESERVE, "renewed or rejected\n"),
         ]
         self.do_at_once(check, cases)
+
+    def test_program_without_free_files_exits_normally(self):
+        process = self.start(PRELUDE + AT_EXIT, self.server.url, "at exit")
+        output, _ = process.communicate(timeout=90)
+        self.assertEqual((output, process.returncode), ("finalized\n", 0))
