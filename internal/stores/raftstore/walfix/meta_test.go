@@ -53,22 +53,26 @@ func crashWithFullFile(t *testing.T) (dir string, last uint64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for segmentsIn(t, dir) < 2 {
-		last++
-		if err := log.StoreLog(&raft.Log{Index: last, Data: fmt.Append(nil, "entry ", last)}); err != nil {
+	for index := uint64(1); segmentsIn(t, dir) < 2; index++ {
+		if err := log.StoreLog(&raft.Log{Index: index, Data: fmt.Append(nil, "entry ", index)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	last-- // this one is in the second file
 	log.Close()
 	names, _ := filepath.Glob(filepath.Join(dir, "*.wal"))
+	// The second file is created in the background, so it may or may not contain the last entry. Its
+	// name starts with its first index.
+	var next uint64
+	if _, err := fmt.Sscanf(filepath.Base(names[1]), "%d-", &next); err != nil {
+		t.Fatal(err)
+	}
 	if err := os.Remove(names[1]); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, metadb.FileName), before, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return dir, last
+	return dir, next - 1
 }
 
 func segmentsIn(t *testing.T, dir string) int {
