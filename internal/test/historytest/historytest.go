@@ -239,6 +239,10 @@ func (h *hold) compare(c *Clock, p *holdfast.PastHold) string {
 
 // checkMoments queries the holders at sample points in time, and checks that the results agree with
 // the full history. The past argument is that history.
+//
+// The history may have grown since it was read: with Redis, an expired hold disappears before a
+// server records its end. A result may therefore name further holders, but only if the full history
+// now has them too.
 func checkMoments(t testing.TB, i int, s Service, past []holdfast.PastHold) {
 	t.Helper()
 	for n := range min(len(past), 20) {
@@ -246,10 +250,23 @@ func checkMoments(t testing.TB, i int, s Service, past []holdfast.PastHold) {
 		at := p.From.Add(p.Until.Sub(p.From) / 2).Truncate(time.Millisecond)
 		want := holdersAt(past, at)
 		got := holdersAt(read(t, s, holdfast.HistoryRequest{Prefix: "past/", From: at, Until: at}), at)
-		if !maps.Equal(got, want) {
-			t.Errorf("service %d names %v at %v, when %v had the keys", i, got, at, want)
+		if maps.Equal(got, want) {
+			continue
+		}
+		later := holdersAt(read(t, s, holdfast.HistoryRequest{Prefix: "past/"}), at)
+		if !isSubset(want, got) || !isSubset(got, later) {
+			t.Errorf("service %d names %v at %v; the full history named %v before that query and %v after it", i, got, at, want, later)
 		}
 	}
+}
+
+func isSubset(part, whole map[name]bool) bool {
+	for id := range part {
+		if !whole[id] {
+			return false
+		}
+	}
+	return true
 }
 
 func holdersAt(past []holdfast.PastHold, at time.Time) map[name]bool {
