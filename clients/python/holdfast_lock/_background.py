@@ -34,6 +34,15 @@ _unstarted: dict[object, int] = {}
 
 _exit_has_begun = False
 
+# Python terminates a daemon thread that wakes up during finalization, and
+# glibc needs libgcc_s for that. glibc would load the library only then, and
+# abort the process if no file descriptor is free. Load it in advance.
+if sys.platform == "linux":
+    with contextlib.suppress(ImportError, OSError):
+        import ctypes  # some builds of Python do not include it
+
+        ctypes.CDLL("libgcc_s.so.1")
+
 
 def start_thread(function: Callable[..., object], *arguments: object) -> None:
     """Calls `function` in a new daemon thread. Raises RuntimeError if no
@@ -78,23 +87,6 @@ def _start(
     if _exit_has_begun:
         # This module's exit function has already run, so wait here.
         _wait_for_new_threads()
-
-
-def _load_libgcc() -> None:
-    """Loads the library that glibc needs to terminate a thread.
-
-    Python terminates a daemon thread that wakes up during finalization. glibc
-    would load the library only then, and abort the process if no file
-    descriptor is free.
-    """
-    with contextlib.suppress(ImportError, OSError):
-        import ctypes  # some builds of Python do not include it
-
-        ctypes.CDLL("libgcc_s.so.1")
-
-
-if sys.platform == "linux":
-    _load_libgcc()
 
 
 def _wait_for_new_threads() -> None:
