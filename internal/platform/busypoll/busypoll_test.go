@@ -40,7 +40,9 @@ func TestOnlyTheSoleBusyConnectionPolls(t *testing.T) {
 	}
 	b.end(now, now.Add(1))
 	now = now.Add(1)
-	a.end(now, now.Add(1)) // the last one is a
+	a.markActive() // a takes over from b
+	a.markActive() // a is alone, so its next read is timed
+	a.end(now, now.Add(1))
 	if a.begin(now.Add(othersIdle)) || !a.begin(now.Add(othersIdle+1)) {
 		t.Error("the other connection does not count as busy for othersIdle")
 	}

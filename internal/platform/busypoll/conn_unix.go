@@ -51,6 +51,12 @@ func (c *pollingConn) NetConn() net.Conn { return c.tcpConn }
 func (c *pollingConn) Read(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if !c.policy.alone {
+		// This read cannot poll, so it does not need to be timed.
+		n, err := c.tcpConn.Read(p)
+		c.policy.markActive()
+		return n, err
+	}
 	began := monotonic.Now()
 	if c.policy.begin(began) {
 		c.poll(began)

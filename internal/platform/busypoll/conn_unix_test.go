@@ -36,9 +36,36 @@ func TestConnBehavesAsAConnection(t *testing.T) {
 		for _, c := range []net.Conn{near, far} {
 			c.(*pollingConn).policy.mustSleep = true // keeps fast as it is, so that the first reads poll
 			c.(*pollingConn).policy.fast = true
+			c.(*pollingConn).policy.alone = true
 		}
 		return near, far, func() { near.Close(); far.Close() }, nil
 	})
+}
+
+func TestReadsAreTimedOnlyOnTheSoleActiveConnection(t *testing.T) {
+	near, far := pair(t)
+	defer near.Close()
+	defer far.Close()
+	transfer := func(from, to net.Conn) (timed bool) {
+		t.Helper()
+		if _, err := from.Write([]byte("x")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := to.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+		return !to.(*pollingConn).policy.aloneSince.IsZero()
+	}
+	for range 3 {
+		if transfer(far, near) || transfer(near, far) {
+			t.Fatal("a read was timed while two connections took turns; want none")
+		}
+	}
+	transfer(far, near)
+	transfer(far, near)
+	if !transfer(far, near) {
+		t.Error("the third consecutive read on one connection was not timed; want it to be")
+	}
 }
 
 func TestDeadlineEndsAPoll(t *testing.T) {

@@ -24,15 +24,8 @@ const (
 	maxMisses = 9
 )
 
-// lastActive tracks whether a single connection has been receiving all data. The policy field
-// identifies the connection that received data most recently. The since field is the time at which
-// that connection took over from another one, in nanoseconds after the start of the process.
-var lastActive struct {
-	policy atomic.Pointer[pollPolicy]
-	since  atomic.Int64
-}
-
-var start = time.Now()
+// lastActive identifies the connection that received data most recently.
+var lastActive atomic.Pointer[pollPolicy]
 
 // Listener wraps l so that reads busy-poll while a client is sending in quick succession. Polling
 // avoids waking a sleeping CPU and goroutine, which takes about 50 µs on a virtual machine.
@@ -64,6 +57,12 @@ func (l pollingListener) Accept() (net.Conn, error) {
 type pollPolicy struct {
 	maxPoll time.Duration
 
+	// The alone flag is true if no other connection received data between this connection's last
+	// two reads. Reads are timed only while it is true. The aloneSince field is when the first of
+	// those timed reads ended, or zero if none has.
+	alone      bool
+	aloneSince time.Time
+
 	fast      bool // the last read completed within maxPoll
 	reads     int  // number of reads that were eligible for polling
 	mustSleep bool // the current read blocks so that other connections are served
@@ -77,7 +76,7 @@ type pollPolicy struct {
 
 // begin reports whether a read that starts at the given time should poll.
 func (p *pollPolicy) begin(now time.Time) bool {
-	if !p.fast || lastActive.policy.Load() != p || now.Sub(start)-time.Duration(lastActive.since.Load()) < othersIdle {
+	if !p.fast || lastActive.Load() != p || p.aloneSince.IsZero() || now.Sub(p.aloneSince) < othersIdle {
 		return false
 	}
 	if p.skip > 0 {
@@ -90,6 +89,7 @@ func (p *pollPolicy) begin(now time.Time) bool {
 	return p.polling
 }
 
+// end records the duration of a read for which begin was called.
 func (p *pollPolicy) end(began, now time.Time) {
 	// A read that was forced to block (see sleepEvery) is slow regardless of how fast the client
 	// sends, so its duration is ignored.
@@ -108,8 +108,17 @@ func (p *pollPolicy) end(began, now time.Time) {
 		p.skip = 1 << p.misses >> 3
 	}
 	p.mustSleep, p.polling = false, false
-	if lastActive.policy.Load() != p {
-		lastActive.policy.Store(p)
-		lastActive.since.Store(int64(now.Sub(start)))
+	p.markActive()
+	if p.alone && p.aloneSince.IsZero() {
+		p.aloneSince = now
+	}
+}
+
+// markActive records that a read on this connection has returned.
+func (p *pollPolicy) markActive() {
+	p.alone = lastActive.Load() == p
+	if !p.alone {
+		p.aloneSince = time.Time{}
+		lastActive.Store(p)
 	}
 }
