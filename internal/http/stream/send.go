@@ -9,7 +9,6 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/delivery"
-	"holdfast/internal/platform/hangup"
 	"holdfast/internal/wire"
 )
 
@@ -137,10 +136,9 @@ func (s *Stream) write() {
 		s.changed.Broadcast()
 		s.mu.Unlock()
 		message := sending.message()
-		conn := s.socket.NetConn()
 		// Compute the total number of bytes that the connection will have sent after this message.
 		// The result is slightly too low, because WebSocket framing and TLS add some bytes.
-		end := hangup.Sent(conn) + uint64(len(message))
+		end := s.counter.Sent() + uint64(len(message))
 		err := s.socket.WriteMessage(websocket.TextMessage, message)
 		s.mu.Lock()
 		if err != nil {
@@ -150,7 +148,7 @@ func (s *Stream) write() {
 			s.ledger.Add(end, sending.grants...)
 		}
 		if err == nil && !s.closed {
-			s.ledger.Prune(conn)
+			s.ledger.Prune(s.socket.NetConn())
 		}
 		if s.unsent.count == 0 && cap(sending.text) <= maxReusedBuffer {
 			s.unsent = responseBatch{text: sending.text[:0], grants: sending.grants[:0]} // reuse the buffers

@@ -22,6 +22,7 @@ import (
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/http/withdrawal"
 	"holdfast/internal/locks/delivery"
+	"holdfast/internal/platform/hangup"
 	"holdfast/internal/platform/monotonic"
 	"holdfast/internal/wire"
 )
@@ -96,6 +97,7 @@ type Stream struct {
 	server      *Server
 	id          string // request ID of the upgrade request, if any
 	socket      *websocket.Conn
+	counter     *hangup.Counter // counts the bytes written to socket; may be nil
 	ctx         context.Context // for lock requests; cancelled on disconnect
 	detachedCtx context.Context // for all calls except lock requests; not cancelled on disconnect
 	cancelCtx   context.CancelCauseFunc
@@ -154,7 +156,7 @@ func (srv *Server) Upgrade(w http.ResponseWriter, r *http.Request, header http.H
 		return nil, err
 	}
 	s := &Stream{
-		server: srv, id: requestID, socket: socket,
+		server: srv, id: requestID, socket: socket, counter: hangup.CounterOf(socket.NetConn()),
 		calls: map[uint64]context.CancelCauseFunc{}, jobs: make(chan *[]job),
 		keepPositions: srv.options.Requests != nil && WantsKeepPlace(r.Header), OnClose: func() {},
 	}

@@ -30,15 +30,18 @@ func (c *Counter) Record(written int, err error) {
 func (c *Counter) counter() *Counter { return c }
 
 // Sent returns the number of bytes written to the socket of c, or zero if c has no [Counter].
-func Sent(c net.Conn) uint64 {
-	if counter := counterOf(c); counter != nil {
-		return counter.sent.Load()
+func Sent(c net.Conn) uint64 { return CounterOf(c).Sent() }
+
+// Sent returns the number of bytes written to the socket, or zero if c is nil.
+func (c *Counter) Sent() uint64 {
+	if c == nil {
+		return 0
 	}
-	return 0
+	return c.sent.Load()
 }
 
-// counterOf returns the innermost counter of a connection, or nil.
-func counterOf(c net.Conn) (found *Counter) {
+// CounterOf returns the innermost Counter of a connection, or nil if it has none.
+func CounterOf(c net.Conn) (found *Counter) {
 	for {
 		if counting, ok := c.(interface{ counter() *Counter }); ok {
 			found = counting.counter()

@@ -46,7 +46,7 @@ func Received(c net.Conn) uint64 {
 }
 
 func received(ctx context.Context, c net.Conn) uint64 {
-	counter, s := counterOf(c), socketOf(c)
+	counter, s := CounterOf(c), socketOf(c)
 	if s == nil || counter == nil || counter.reset.Load() {
 		return Sent(c)
 	}
