@@ -54,7 +54,8 @@ type stream struct {
 	writtenID  uint64                  // ID of the newest call that has been or is being written
 	outbox     outbox                  // messages to be written
 	reading    bool                    // a goroutine is reading
-	idle       *time.Timer             // runs readIdle; nil until the reader first stops
+	idle       *time.Timer             // runs readIdle; nil if it is not scheduled
+	idleID     uint64                  // value of lastID when idle was scheduled
 	writing    bool                    // a goroutine is writing, or the writer has been woken
 	body       []byte                  // scratch buffer for encoding a request body
 	draining   bool                    // close the stream once no call is pending
@@ -81,6 +82,7 @@ type pendingCall struct {
 	// Status says why: it is zero if the stream was closed, and statusTimeout if the call timed
 	// out.
 	response chan wire.Response
+	sent     time.Time // when the call was queued
 	deadline time.Time // when the call times out
 	received uint64    // value of stream.received when the call was sent
 	reads    bool      // the caller reads the response itself; see readInline

@@ -15,7 +15,7 @@ import (
 // inlineReadTimeout limits how long readInline blocks. It is short, because the calling goroutine
 // cannot notice a canceled context during that time.
 //
-// It is also the delay before readIdle starts a background reader on a stream that has no reader.
+// It is also the interval at which readIdle checks a stream that has no reader.
 const inlineReadTimeout = 5 * time.Millisecond
 
 // readInline lets the goroutine that made a call read the response itself. This avoids a handoff
@@ -24,8 +24,9 @@ const inlineReadTimeout = 5 * time.Millisecond
 //
 // readInline handles only the simple case, in which one complete message arrives quickly. For
 // anything else, it starts a goroutine that runs s.read.
-func (s *stream) readInline() {
-	if responses, err := wire.ReadResponses(s.conn.tryReadMessage(inlineReadTimeout), s.responses[:0]); err == nil {
+func (s *stream) readInline(call *pendingCall) {
+	message := s.conn.tryReadMessage(call.sent.Add(inlineReadTimeout))
+	if responses, err := wire.ReadResponses(message, s.responses[:0]); err == nil {
 		s.conn.unread = nil
 		if err := s.deliver(responses); err != nil {
 			s.close(err)
@@ -50,21 +51,32 @@ func (s *stream) parkReader() bool {
 		return false
 	}
 	if s.idle == nil {
-		s.idle = time.AfterFunc(inlineReadTimeout, s.readIdle)
-	} else {
-		s.idle.Reset(inlineReadTimeout)
+		s.scheduleReadIdle()
 	}
 	return true
 }
 
-// readIdle starts a background reader, unless a goroutine is already reading.
+// scheduleReadIdle starts the timer that runs readIdle. The caller must hold mu.
+func (s *stream) scheduleReadIdle() {
+	s.idle, s.idleID = time.AfterFunc(inlineReadTimeout, s.readIdle), s.lastID
+}
+
+// readIdle starts a background reader, unless a goroutine is already reading. If a call has been
+// sent since readIdle was scheduled, the caller is probably still active, so readIdle checks again
+// later instead. That is cheaper than resetting the timer after every call.
 func (s *stream) readIdle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.reading && s.err == nil {
-		s.reading = true
-		s.goroutines.Go(s.read)
+	s.idle = nil
+	if s.reading || s.err != nil {
+		return
 	}
+	if s.lastID != s.idleID {
+		s.scheduleReadIdle()
+		return
+	}
+	s.reading = true
+	s.goroutines.Go(s.read)
 }
 
 // read delivers responses until the stream is closed or parkReader stops it.
@@ -156,10 +168,9 @@ func (s *stream) takeCalls(responses []wire.Response, calls []*pendingCall) ([]*
 // lock request and abandons any other call.
 func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([]byte, *failure) {
 	if pending.reads {
-		s.readInline()
+		s.readInline(pending)
 	}
-	select {
-	case response := <-pending.response:
+	if response, ok := pending.receive(ctx); ok {
 		if response.Status == statusTimeout {
 			if s.received.Load() == pending.received {
 				s.close(errSilent) // fail the other calls now too
@@ -168,17 +179,30 @@ func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([
 			}
 		}
 		return s.result(call, pending, response, context.DeadlineExceeded)
-	case <-ctx.Done():
-		if !call.isLock() {
-			if call.isRenewal() && ctx.Err() == context.DeadlineExceeded || context.Cause(ctx) == errHalfTime {
-				s.missedCall.Store(pending.received + 1)
-			}
-			return s.abandon(pending, ctx.Err())
+	}
+	if !call.isLock() {
+		if call.isRenewal() && ctx.Err() == context.DeadlineExceeded || context.Cause(ctx) == errHalfTime {
+			s.missedCall.Store(pending.received + 1)
 		}
-		// Wait for the response, which says whether the request was withdrawn or had just been
-		// granted.
-		s.withdraw(pending.id, s.endpoint.caller.grace(ctx))
-		return s.result(call, pending, <-pending.response, ctx.Err())
+		return s.abandon(pending, ctx.Err())
+	}
+	// Wait for the response, which says whether the request was withdrawn or had just been granted.
+	s.withdraw(pending.id, s.endpoint.caller.grace(ctx))
+	return s.result(call, pending, <-pending.response, ctx.Err())
+}
+
+// receive waits for the call's response. It returns false if ctx is done first.
+func (p *pendingCall) receive(ctx context.Context) (wire.Response, bool) {
+	if len(p.response) > 0 {
+		// This is the usual case after readInline. The select statement below would also lock the
+		// channel of ctx, which many callers may share.
+		return <-p.response, true
+	}
+	select {
+	case response := <-p.response:
+		return response, true
+	case <-ctx.Done():
+		return wire.Response{}, false
 	}
 }
 

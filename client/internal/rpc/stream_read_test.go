@@ -84,6 +84,78 @@ func TestReaderStopsOnlyForASingleCaller(t *testing.T) {
 	})
 }
 
+func TestBackgroundReaderDoesNotStartWhileACallerIsActive(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := disconnected()
+		s.mu.Lock()
+		s.parkReader()
+		s.mu.Unlock()
+		for range 3 {
+			s.mu.Lock()
+			s.lastID++ // as if a caller had sent a call and read the response inline
+			s.mu.Unlock()
+			time.Sleep(inlineReadTimeout)
+			synctest.Wait()
+			s.mu.Lock()
+			if s.reading || s.idle == nil {
+				t.Errorf("reading = %t, scheduled = %t; want no reader and another check", s.reading, s.idle != nil)
+			}
+			s.mu.Unlock()
+		}
+		s.idle.Stop()
+	})
+}
+
+// After the last caller has read its response inline, a background reader must take over. It must
+// not inherit the short deadline of the inline read, which would close the connection.
+func TestIdleStreamRespondsToPings(t *testing.T) {
+	const calls = 20 // the first call is read in the background, and most of the others inline
+	idle, pong := make(chan struct{}), make(chan error, 1)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		socket, err := new(websocket.Upgrader).Upgrade(w, r, nil)
+		if err != nil {
+			return
+		}
+		defer socket.Close()
+		for range calls {
+			_, message, err := socket.ReadMessage()
+			if err != nil {
+				pong <- err
+				return
+			}
+			received, _ := wire.DecodeCalls(message, nil)
+			socket.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `{"id":%d,"status":200,"unlocked":[]}`, received[0].ID))
+		}
+		select {
+		case <-idle:
+		case <-t.Context().Done():
+			return
+		}
+		errPong := errors.New("received a pong")
+		socket.SetPongHandler(func(string) error { return errPong })
+		socket.SetReadDeadline(time.Now().Add(30 * time.Second))
+		socket.WriteControl(websocket.PingMessage, nil, time.Time{})
+		if _, _, err = socket.ReadMessage(); err == errPong {
+			err = nil
+		}
+		pong <- err
+	}))
+	defer server.Close()
+	at, _ := url.Parse(server.URL + "/")
+	caller := New([]*url.URL{at}, Options{})
+	defer caller.Close()
+	for range calls {
+		if _, err := caller.Do(t.Context(), unlockCall(0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	time.Sleep(4 * inlineReadTimeout)
+	close(idle)
+	if err := <-pong; err != nil {
+		t.Errorf("the server's read failed with %v; want a pong", err)
+	}
+}
+
 func TestCallerCanSendWhileOthersAreBeingWoken(t *testing.T) {
 	s := disconnected()
 	// The channels are unbuffered, so deliver blocks until the test receives the second response.

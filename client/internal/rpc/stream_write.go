@@ -47,7 +47,8 @@ func (s *stream) send(call *Call, now time.Time) (*pendingCall, error) {
 	if !ok {
 		pending = &pendingCall{response: make(chan wire.Response, 1)}
 	}
-	pending.id, pending.deadline, pending.received = s.lastID, now.Add(responseTimeout+wait), s.received.Load()
+	pending.id, pending.received = s.lastID, s.received.Load()
+	pending.sent, pending.deadline = now, now.Add(responseTimeout+wait)
 	pending.reads, s.reading = !s.reading, true
 	s.pending[pending.id] = pending
 	s.scheduleExpiry(pending.deadline)

@@ -29,6 +29,8 @@ type upgradedConn struct {
 	raw      net.Conn      // the connection underlying conn; nil if the transport does not expose it
 	received [4 << 10]byte // read buffer for tryReadMessage
 	unread   []byte        // the part of received that Read has yet to return
+
+	hasDeadline bool // raw still has the read deadline that tryReadMessage set
 }
 
 func (u *upgradedConn) Write(p []byte) (int, error) {
@@ -96,21 +98,27 @@ func (u *upgradedConn) Read(p []byte) (int, error) {
 		u.unread = u.unread[n:]
 		return n, nil
 	}
+	if u.hasDeadline {
+		u.hasDeadline = false
+		u.raw.SetReadDeadline(time.Time{})
+	}
 	return u.conn.Read(p)
 }
 
-// tryReadMessage returns the next message if exactly one complete text frame arrives within
-// timeout. Otherwise it returns nil.
+// tryReadMessage returns the next message if exactly one complete text frame arrives before
+// deadline. Otherwise it returns nil.
 //
 // In both cases it keeps the bytes that it has read in u.unread, so that Read can still return
 // them. A caller that uses the message must clear u.unread, or the message would be read twice.
-func (u *upgradedConn) tryReadMessage(timeout time.Duration) []byte {
+func (u *upgradedConn) tryReadMessage(deadline time.Time) []byte {
 	if u.raw == nil || len(u.unread) > 0 {
 		return nil
 	}
-	u.raw.SetReadDeadline(time.Now().Add(timeout))
+	// The deadline stays set until Read needs to clear it. The next read is usually another
+	// tryReadMessage, and moving a deadline is cheaper than clearing it and setting it again.
+	u.raw.SetReadDeadline(deadline)
+	u.hasDeadline = true
 	n, _ := u.conn.Read(u.received[:]) // the next Read reports any error other than the timeout
-	u.raw.SetReadDeadline(time.Time{})
 	u.unread = u.received[:n]
 	const text, long = 0x81, 126 // frame header bytes (RFC 6455): final text frame, 16-bit length
 	switch frame := u.unread; {
