@@ -30,18 +30,8 @@ func pair(t testing.TB) (near, far net.Conn) {
 	return newPollingConn(dialled, maxPoll), newPollingConn(accepted, maxPoll)
 }
 
-func TestConnBehavesAsAConnection(t *testing.T) {
-	nettest.TestConn(t, func() (near, far net.Conn, stop func(), err error) {
-		near, far = pair(t)
-		for _, c := range []net.Conn{near, far} {
-			c.(*pollingConn).policy.mustSleep = true // keeps fast as it is, so that the first reads poll
-			c.(*pollingConn).policy.fast = true
-			c.(*pollingConn).policy.alone = true
-		}
-		return near, far, func() { near.Close(); far.Close() }, nil
-	})
-}
-
+// This test depends on lastActive, so it must precede TestConnBehavesAsAConnection, which may leave
+// a goroutine reading.
 func TestReadsAreTimedOnlyOnTheSoleActiveConnection(t *testing.T) {
 	near, far := pair(t)
 	defer near.Close()
@@ -61,11 +51,23 @@ func TestReadsAreTimedOnlyOnTheSoleActiveConnection(t *testing.T) {
 			t.Fatal("a read was timed while two connections took turns; want none")
 		}
 	}
-	transfer(far, near)
-	transfer(far, near)
+	if transfer(far, near) || transfer(far, near) {
+		t.Error("one of the first two consecutive reads on a connection was timed; want neither")
+	}
 	if !transfer(far, near) {
 		t.Error("the third consecutive read on one connection was not timed; want it to be")
 	}
+}
+
+func TestConnBehavesAsAConnection(t *testing.T) {
+	nettest.TestConn(t, func() (near, far net.Conn, stop func(), err error) {
+		near, far = pair(t)
+		// Make the first read of near poll.
+		policy := &near.(*pollingConn).policy
+		policy.fast, policy.alone, policy.aloneSince = true, true, time.Now().Add(-othersIdle)
+		lastActive.Store(policy)
+		return near, far, func() { near.Close(); far.Close() }, nil
+	})
 }
 
 func TestDeadlineEndsAPoll(t *testing.T) {

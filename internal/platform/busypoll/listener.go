@@ -58,12 +58,12 @@ type pollPolicy struct {
 	maxPoll time.Duration
 
 	// The alone flag is true if no other connection received data between this connection's last
-	// two reads. Reads are timed only while it is true. The aloneSince field is when the first of
-	// those timed reads ended, or zero if none has.
+	// two reads. Reads are timed only while it is true. The aloneSince field is when the first
+	// timed read ended after the flag became true, or zero if none has ended.
 	alone      bool
 	aloneSince time.Time
 
-	fast      bool // the last read completed within maxPoll
+	fast      bool // the last timed read completed within maxPoll
 	reads     int  // number of reads that were eligible for polling
 	mustSleep bool // the current read blocks so that other connections are served
 	polling   bool // the current read polls
