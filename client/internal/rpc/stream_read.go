@@ -12,10 +12,11 @@ import (
 	"holdfast/internal/wire"
 )
 
-// inlineReadTimeout limits how long readInline blocks. It is short, because the calling goroutine
-// cannot notice a canceled context during that time.
+// inlineReadTimeout limits how long readInline blocks, counted from when the call was queued. It is
+// short, because the calling goroutine cannot notice a canceled context during that time.
 //
-// It is also the interval at which readIdle checks a stream that has no reader.
+// It is also the interval at which readIdle checks a stream that has no reader. After the last call,
+// a stream is therefore without a reader for at most twice this time.
 const inlineReadTimeout = 5 * time.Millisecond
 
 // readInline lets the goroutine that made a call read the response itself. This avoids a handoff
@@ -191,11 +192,12 @@ func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([
 	return s.result(call, pending, <-pending.response, ctx.Err())
 }
 
-// receive waits for the call's response. It returns false if ctx is done first.
+// receive waits for the call's response. It returns false if ctx is done and no response has
+// arrived.
 func (p *pendingCall) receive(ctx context.Context) (wire.Response, bool) {
 	if len(p.response) > 0 {
 		// This is the usual case after readInline. The select statement below would also lock the
-		// channel of ctx, which many callers may share.
+		// ctx.Done channel, which many callers may share.
 		return <-p.response, true
 	}
 	select {

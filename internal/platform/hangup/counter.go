@@ -32,7 +32,7 @@ func (c *Counter) counter() *Counter { return c }
 // Sent returns the number of bytes written to the socket of c, or zero if c has no [Counter].
 func Sent(c net.Conn) uint64 { return CounterOf(c).Sent() }
 
-// Sent returns the number of bytes written to the socket, or zero if c is nil.
+// Sent returns the number of bytes written to the socket. A nil Counter returns zero.
 func (c *Counter) Sent() uint64 {
 	if c == nil {
 		return 0
