@@ -51,11 +51,10 @@ func TestReadsAreTimedOnlyOnTheSoleActiveConnection(t *testing.T) {
 			t.Fatal("a read was timed while two connections took turns; want none")
 		}
 	}
-	if transfer(far, near) || transfer(far, near) {
-		t.Error("one of the first two consecutive reads on a connection was timed; want neither")
-	}
-	if !transfer(far, near) {
-		t.Error("the third consecutive read on one connection was not timed; want it to be")
+	for i, want := range []bool{false, false, true} {
+		if timed := transfer(far, near); timed != want {
+			t.Errorf("consecutive read %d on one connection: timed = %t; want %t", i+1, timed, want)
+		}
 	}
 }
 
