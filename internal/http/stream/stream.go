@@ -4,7 +4,6 @@ package stream
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/fips140"
 	"errors"
@@ -330,9 +329,18 @@ func (s *Stream) begin(call *wire.Call, arrived time.Time) {
 	case full:
 		s.reject(call.ID, &call.Request, wire.OverLimit("too many requests are in flight on this connection"))
 	default:
-		if pending := s.respond(s.contextOf(&call.Request), arrived, &call.Request, calls.Pending{}, &s.batch); pending.Finish != nil {
-			s.finishLater(arrived, &call.Request, pending)
-		}
+		s.start(&call.Request, arrived)
+	}
+}
+
+// start runs the first step of a call, and hands any further steps to a worker.
+func (s *Stream) start(request *wire.Request, arrived time.Time) {
+	call := newCallInfo(request, arrived)
+	first := func(ctx context.Context, out []byte) ([]byte, calls.Pending, error) {
+		return s.beginCall(ctx, request, out)
+	}
+	if pending := s.respond(s.contextOf(&call), &call, first, &s.batch); pending.Finish != nil {
+		s.finishLater(&call, pending)
 	}
 }
 
@@ -359,85 +367,4 @@ func (s *Stream) cancel(id uint64) {
 		// call was cancelled.
 		s.calls[id] = func(error) {}
 	}
-}
-
-func (s *Stream) contextOf(call *wire.Request) context.Context {
-	if call.Op == wire.OpLock {
-		return s.ctx
-	}
-	return s.detachedCtx
-}
-
-// respond runs one step of a call. If previous.Finish is set, it continues the call; otherwise it
-// starts the call. If the call completes, respond adds the response to the batch and records the
-// metrics. If not, it returns the Pending for the next step.
-func (s *Stream) respond(ctx context.Context, began time.Time, call *wire.Request, previous calls.Pending, batch *responseBatch) (pending calls.Pending) {
-	batch.next()
-	begin := len(batch.text)
-	text, pending, err := s.do(ctx, call, previous, batch.text)
-	outcome := calls.OutcomeOK
-	switch {
-	case pending.Finish != nil:
-		batch.text = text[:begin] // keep the buffer if it has grown, or every call would grow it again
-		batch.undo()
-		return pending
-	case err == nil:
-		batch.text = text
-		if call.Op == wire.OpLock {
-			batch.grants = append(batch.grants, delivery.Grant{UID: call.UID, Request: call.RequestID, Tokens: pending.Granted})
-		}
-	default:
-		var e *holdfast.Error
-		e, outcome = s.errorResponse(ctx, call, err)
-		batch.text = wire.AppendErrorResponse(batch.text[:begin], call.ID, e)
-	}
-	s.server.options.Counters.Count(calls.Operation(call), outcome, time.Since(began))
-	return pending
-}
-
-// logID returns the ID under which a call is logged: its trace ID if it has one, and otherwise the
-// ID of the upgrade request.
-func (s *Stream) logID(call *wire.Request) string {
-	return cmp.Or(wire.TraceID(call.TraceParent), s.id)
-}
-
-// errorResponse converts the error of a call to the error for the client, and returns the outcome
-// label for the metrics.
-func (s *Stream) errorResponse(ctx context.Context, call *wire.Request, err error) (e *holdfast.Error, outcome string) {
-	e, ok := errors.AsType[*holdfast.Error](err)
-	switch {
-	case ok && context.Cause(ctx) != s.server.options.DisconnectCause:
-	case ctx.Err() != nil:
-		// The client has disconnected and never sees this error.
-		return holdfast.Unavailable(err, "the connection has ended"), calls.OutcomeDisconnected
-	default:
-		e = calls.LogFailure(s.server.options.Calls.Logger, s.logID(call), "stream", call.Op.String(), err)
-	}
-	return e, string(e.Code)
-}
-
-// do runs one step of a call, and appends the response to out if the call succeeds. If
-// previous.Finish is set, it continues the call; otherwise it starts the call. A panic in the call
-// is logged and returned as an error.
-func (s *Stream) do(ctx context.Context, call *wire.Request, previous calls.Pending, out []byte) (_ []byte, pending calls.Pending, err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			err = calls.LogPanic(s.server.options.Calls.Logger, s.logID(call), "stream", call.Op.String(), value)
-		}
-	}()
-	head := wire.Head{ID: call.ID, Status: http.StatusOK}
-	if call.Bind {
-		head.Grace = s.server.options.Calls.BindGrace
-	}
-	out = wire.AppendHead(out, head)
-	body := len(out)
-	if previous.Finish != nil {
-		out, pending, err = previous.Finish(ctx, out)
-	} else {
-		out, pending, err = s.beginCall(ctx, call, out)
-	}
-	if err == nil && pending.Finish == nil {
-		out[body] = ','
-	}
-	return out, pending, err
 }

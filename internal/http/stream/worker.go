@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"holdfast/internal/http/calls"
 	"holdfast/internal/http/withdrawal"
@@ -14,11 +13,10 @@ import (
 // job is a call that could not complete immediately. The goroutine that reads the stream has
 // started it, and a worker goroutine must finish it.
 type job struct {
-	ctx     context.Context         // nil for a call that the store has accepted; see Stream.finish
-	cancel  context.CancelCauseFunc // nil if the client cannot cancel the call
-	began   time.Time
-	call    wire.Request
-	pending calls.Pending
+	ctx    context.Context         // nil for a call that the store has accepted; see Stream.finish
+	cancel context.CancelCauseFunc // nil if the client cannot cancel the call
+	call   callInfo
+	next   calls.Step // the call's next step
 }
 
 // maxIdle is the maximum number of idle workers per connection.
@@ -32,18 +30,18 @@ var jobListPool = sync.Pool{New: func() any { return new([]job) }}
 // A call that the store has already accepted (pending.InOrder is true) finishes soon. All such
 // calls in one message share a worker, because waking a goroutine for each would cost more than the
 // calls themselves. Any other call may block for a long time, and gets its own worker.
-func (s *Stream) finishLater(began time.Time, call *wire.Request, pending calls.Pending) {
+func (s *Stream) finishLater(call *callInfo, pending calls.Pending) {
 	if !pending.InOrder {
-		s.dispatchAlone(job{began: began, call: *call, pending: pending})
+		s.dispatchAlone(job{call: *call, next: pending.Finish})
 		return
 	}
 	s.mu.Lock()
-	s.calls[call.ID] = nil
+	s.calls[call.id] = nil
 	s.mu.Unlock()
 	if s.accepted == nil {
 		s.accepted = jobListPool.Get().(*[]job)
 	}
-	*s.accepted = append(*s.accepted, job{began: began, call: *call, pending: pending})
+	*s.accepted = append(*s.accepted, job{call: *call, next: pending.Finish})
 }
 
 // dispatchAccepted hands the calls that finishLater has collected in s.accepted to a single worker.
@@ -59,14 +57,14 @@ func (s *Stream) dispatchAccepted() {
 // receives it with a cancelled context.
 func (s *Stream) dispatchAlone(j job) {
 	j.ctx = s.contextOf(&j.call)
-	if j.call.Op == wire.OpLock {
+	if j.call.op == wire.OpLock {
 		j.ctx, j.cancel = context.WithCancelCause(s.ctx)
 	}
 	s.mu.Lock()
-	if j.cancel != nil && s.calls[j.call.ID] != nil {
+	if j.cancel != nil && s.calls[j.call.id] != nil {
 		j.cancel(withdrawal.ErrWithdrawn)
 	}
-	s.calls[j.call.ID] = j.cancel
+	s.calls[j.call.id] = j.cancel
 	s.mu.Unlock()
 	s.dispatch(&[]job{j})
 }
@@ -114,7 +112,7 @@ func (s *Stream) work(jobs *[]job) {
 // finish completes the calls in jobs and sends their responses.
 func (s *Stream) finish(jobs *[]job) {
 	batch := batchPool.Get().(*responseBatch)
-	done := make([]uint64, 0, 16)
+	done := slices.Grow(make([]uint64, 0, 16), len(*jobs)) // a short list stays on the stack
 	accepted := &acceptedContext{Context: s.ctx, stream: s}
 	// The store completes these calls in the order in which it accepted them. Wait for the last
 	// call first: after that, the results of all the others are ready without blocking.
@@ -123,8 +121,8 @@ func (s *Stream) finish(jobs *[]job) {
 		ctx := j.ctx
 		switch {
 		case ctx != nil:
-		case j.call.Op == wire.OpLock:
-			accepted.id = j.call.ID
+		case j.call.op == wire.OpLock:
+			accepted.id = j.call.id
 			ctx = accepted
 		default:
 			ctx = s.detachedCtx // only lock requests can be cancelled
@@ -135,18 +133,18 @@ func (s *Stream) finish(jobs *[]job) {
 			s.dispatch(&[]job{*j})
 			continue
 		}
-		pending := s.respond(ctx, j.began, &j.call, j.pending, batch)
+		pending := s.respond(ctx, &j.call, j.next, batch)
 		for pending.Finish != nil && j.ctx != nil {
-			pending = s.respond(ctx, j.began, &j.call, pending, batch)
+			pending = s.respond(ctx, &j.call, pending.Finish, batch)
 		}
 		if pending.Finish != nil { // the lock request has to wait, possibly for a long time
-			s.dispatchAlone(job{began: j.began, call: j.call, pending: pending})
+			s.dispatchAlone(job{call: j.call, next: pending.Finish})
 			continue
 		}
 		if j.cancel != nil {
 			j.cancel(nil)
 		}
-		done = append(done, j.call.ID)
+		done = append(done, j.call.id)
 		if len(batch.text) > maxUnsent {
 			s.send(batch, done...)
 			done = done[:0]
