@@ -61,22 +61,25 @@ func (n withdrawableCall) run(ctx context.Context, out []byte, step calls.Step) 
 }
 
 // wrapNextStep wraps pending.Finish in n.run, so that the withdrawal registry learns the call's
-// final result.
-//
-// If the next step may wait in the queue, wrapNextStep also registers a function that cancels the
-// call. A withdrawal uses that function to interrupt the wait; see [withdrawal.Registry.Promote].
+// final result. If the next step may wait in the queue, the call leaves the fast path first.
 func (n withdrawableCall) wrapNextStep(pending calls.Pending) calls.Pending {
 	if n.queued == nil && !pending.InOrder {
-		n.stream.mu.Lock()
-		if _, inFlight := n.stream.calls[n.callID]; !inFlight {
-			// A withdrawal can call Stream.cancel as soon as Promote runs. Add the call to
-			// Stream.calls first, because Stream.cancel ignores calls that it does not find there.
-			n.stream.calls[n.callID] = nil
-		}
-		n.stream.mu.Unlock()
-		n.queued = n.stream.server.options.Requests.Promote(&n.fast, func() { n.stream.cancel(n.callID) })
+		n.queued = n.stream.promote(n.callID, n.fast)
 	}
 	next := pending.Finish
 	pending.Finish = func(ctx context.Context, out []byte) ([]byte, calls.Pending, error) { return n.run(ctx, out, next) }
 	return pending
+}
+
+// promote moves the call with the given ID off the registry's fast path, so that a withdrawal can
+// interrupt its wait; see [withdrawal.Registry.Promote].
+func (s *Stream) promote(id uint64, request withdrawal.FastRequest) *withdrawal.Request {
+	s.mu.Lock()
+	if _, inFlight := s.calls[id]; !inFlight {
+		// A withdrawal can call Stream.cancel as soon as Promote runs. Add the call to s.calls
+		// first, because Stream.cancel ignores calls that it does not find there.
+		s.calls[id] = nil
+	}
+	s.mu.Unlock()
+	return s.server.options.Requests.Promote(&request, func() { s.cancel(id) })
 }
