@@ -103,24 +103,23 @@ func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 	for _, p := range b.proposals {
 		p.cmd.Time, p.cmd.Process, p.cmd.ClockSteps = now, m.s.disk.Process, b.clockSet
 		if leads {
-			p.applied.result = m.s.engine.Apply(&p.cmd)
+			p.outcome.result = m.s.engine.Apply(&p.cmd)
 			continue
 		}
 		var grants []table.Grant
-		p.applied.result, grants = m.s.engine.ApplyAfterStepDown(&p.cmd)
+		p.outcome.result, grants = m.s.engine.ApplyAfterStepDown(&p.cmd)
 		if p.cmd.Op == table.Lock || p.cmd.Op == table.Extend || p.cmd.Op == table.Transact {
-			p.applied.err = errUnknown(nil, "this node is no longer the leader")
+			p.outcome.err = errUnknown(nil, "this node is no longer the leader")
 		}
 		undelivered = append(undelivered, grants...)
 	}
 	if m.appendedAsLeader(entry) {
 		m.s.revokeUnclaimed(entry.Term, undelivered)
 	}
-	reply := func() { m.s.completeEntry(b, func(p *proposal) outcome { return p.applied }) }
 	if len(b.proposals) < manyCommands {
-		reply()
+		m.s.completeEntry(b)
 	} else {
-		m.s.running.Go(reply)
+		m.s.running.Go(func() { m.s.completeEntry(b) })
 	}
 }
 

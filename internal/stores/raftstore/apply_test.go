@@ -77,7 +77,7 @@ func TestSnapshotThatCannotBeFinishedDoesNotCount(t *testing.T) {
 func TestEntryOfAnotherProcessIsDecoded(t *testing.T) {
 	asking := func(uid string) []*proposal {
 		cmd := table.Command{Op: table.Lock, UID: uid, Keys: holdfast.Keys("x"), Exp: time.Hour}
-		return []*proposal{{cmd: cmd, done: make(chan outcome, 1)}}
+		return []*proposal{{cmd: cmd, done: make(chan *outcome, 1)}}
 	}
 	s := &Store{engine: engine.New(0), disk: &disk.Disk{Process: 1}}
 	own := newPendingEntry(7, asking("own"), func() {})

@@ -42,7 +42,7 @@ func TestCommandInFlightAtCloseIsAnsweredAsUnknown(t *testing.T) {
 // Close does not wait forever for a command that Raft never completes.
 func TestStoreClosesWithoutAnswerFromRaft(t *testing.T) {
 	s := open(t, t.TempDir())
-	p := &proposal{cmd: table.Command{Op: table.Expire}, done: make(chan outcome, 1)}
+	p := &proposal{cmd: table.Command{Op: table.Expire}, done: make(chan *outcome, 1)}
 	b := newPendingEntry(1<<40, []*proposal{p}, func() {})
 	s.entries.Store(b.number, b)
 	s.running.Go(func() { s.result(p, <-p.done) })

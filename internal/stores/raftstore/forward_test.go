@@ -234,7 +234,7 @@ func TestFormerLeaderAnswersNoGrant(t *testing.T) {
 	b := newNode(t, "b", t.TempDir(), a)
 	b.start() // b cannot join, so it never becomes the leader
 	for op, certain := range map[table.Op]bool{table.Lock: false, table.Extend: false, table.Unlock: true} {
-		p := &proposal{cmd: table.Command{Op: op, UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour}, done: make(chan outcome, 1)}
+		p := &proposal{cmd: table.Command{Op: op, UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour}, done: make(chan *outcome, 1)}
 		entry := newPendingEntry(uint64(op)+1<<40, []*proposal{p}, func() {})
 		b.entries.Store(entry.number, entry)
 		stateMachine{b.Store}.Apply(&raft.Log{Data: b.encode(entry)})
@@ -259,7 +259,7 @@ func TestFormerLeaderDeliversNoGrantToWaiters(t *testing.T) {
 	b.start() // b cannot join, so it never becomes the leader
 	held := b.engine.Apply(&table.Command{Op: table.Lock, UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour})
 	b.engine.Apply(&table.Command{Op: table.Lock, UID: "v", Keys: holdfast.Keys("x"), Exp: time.Hour, Wait: true})
-	p := &proposal{cmd: table.Command{Op: table.Unlock, UID: "u", Tokens: held.Tokens}, done: make(chan outcome, 1)}
+	p := &proposal{cmd: table.Command{Op: table.Unlock, UID: "u", Tokens: held.Tokens}, done: make(chan *outcome, 1)}
 	entry := newPendingEntry(1<<40, []*proposal{p}, func() {})
 	b.entries.Store(entry.number, entry)
 	stateMachine{b.Store}.Apply(&raft.Log{Data: b.encode(entry)})

@@ -46,9 +46,9 @@ type proposal struct {
 	store   *Store
 	cmd     table.Command
 	state   atomic.Int32
-	done    chan outcome // buffered; receives exactly one outcome
-	applied outcome      // the state machine's result, set by applyOwn
-	tracked bool         // counted in Store.inFlight and Store.pendingReleases
+	done    chan *outcome // buffered; receives exactly one outcome
+	outcome outcome       // set before Store.deliver is called
+	tracked bool          // counted in Store.inFlight and Store.pendingReleases
 	// The late flag is set if the proposal's entry took so long that Store.timeOut may be running
 	// for it. A late proposal must not be returned to the pool, because timeOut may still access
 	// it.
@@ -205,7 +205,7 @@ func (p *proposal) Receive() (engine.Result, error) { return p.store.result(p, <
 func (s *Store) newProposal(cmd table.Command) *proposal {
 	p, ok := s.proposals.Get().(*proposal)
 	if !ok {
-		p = &proposal{store: s, done: make(chan outcome, 1)}
+		p = &proposal{store: s, done: make(chan *outcome, 1)}
 	}
 	p.cmd = cmd
 	p.state.Store(pending)
@@ -265,28 +265,32 @@ func (s *Store) rejectQueuedIfStopped() {
 	}
 }
 
-// result returns the result and the error in the outcome of p. It also puts p back into the pool if
-// no other goroutine can still refer to p.
-func (s *Store) result(p *proposal, out outcome) (engine.Result, error) {
+// result returns the result and the error in out, which was received from p.done. It also puts p
+// back into the pool if no other goroutine can still refer to p.
+func (s *Store) result(p *proposal, out *outcome) (engine.Result, error) {
+	result, err := out.result, out.err // copied first, because out may point into p
 	if p.state.Load() == completed && !p.late {
-		p.cmd, p.applied = table.Command{}, outcome{}
+		p.cmd, p.outcome = table.Command{}, outcome{}
 		s.proposals.Put(p)
 	}
-	return out.result, out.err
+	return result, err
 }
 
-// respond delivers the outcome to the caller that is waiting for p. If the caller has already timed
-// out, respond revokes the command's effects instead.
+// respond sets the outcome of p and delivers it.
 func (s *Store) respond(p *proposal, out outcome) {
+	p.outcome = out
+	s.deliver(p)
+}
+
+// deliver passes p.outcome to the caller that is waiting for p. If the caller has already timed
+// out, deliver revokes the command's effects instead.
+func (s *Store) deliver(p *proposal) {
 	p.untrack()
 	switch {
 	case p.state.CompareAndSwap(pending, completed):
-		p.done <- out
-	case out.err == nil:
-		// Copy the result. If the closure captured the variable out, that variable would move to
-		// the heap on every call.
-		result := out.result
-		s.running.Go(func() { s.local.Abandon(&p.cmd, result) })
+		p.done <- &p.outcome
+	case p.outcome.err == nil:
+		s.running.Go(func() { s.local.Abandon(&p.cmd, p.outcome.result) })
 	}
 }
 
@@ -330,7 +334,7 @@ func (s *Store) oldestUncommitted() int64 {
 func (s *Store) timeOut(b *pendingEntry) {
 	for _, p := range b.proposals {
 		if p.state.CompareAndSwap(pending, timedOut) {
-			p.done <- outcome{err: errUnknown(nil, "it was not written within %s", s.options.Timeout)}
+			p.done <- &outcome{err: errUnknown(nil, "it was not written within %s", s.options.Timeout)}
 		}
 	}
 }
@@ -479,16 +483,22 @@ func entryError(err error) error {
 
 // failEntry completes the proposals of b with err, unless another goroutine has claimed b.
 func (s *Store) failEntry(b *pendingEntry, err error) {
-	if b.claim() {
-		s.completeEntry(b, func(*proposal) outcome { return outcome{err: err} })
+	if !b.claim() {
+		return
 	}
+	for _, p := range b.proposals {
+		p.outcome = outcome{err: err}
+	}
+	s.completeEntry(b)
 }
 
-func (s *Store) completeEntry(b *pendingEntry, outcomeOf func(*proposal) outcome) {
+// completeEntry delivers the outcomes of the proposals of b. The caller must have claimed b and set
+// the outcomes.
+func (s *Store) completeEntry(b *pendingEntry) {
 	late := time.Since(b.startedAt) > s.options.Timeout/2
 	for _, p := range b.proposals {
 		p.late = late
-		s.respond(p, outcomeOf(p))
+		s.deliver(p)
 	}
 	b.onDone()
 }

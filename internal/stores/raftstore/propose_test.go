@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 
 	"holdfast"
-	"holdfast/internal/locks/engine"
 	"holdfast/internal/locks/table"
 	"holdfast/internal/stores/raftstore/disk"
 )
@@ -69,7 +68,7 @@ func TestProposalsOfLateEntryAreNotUsedAgain(t *testing.T) {
 		old := s.newProposal(table.Command{Op: table.Unlock, UID: "one"})
 		entry := newPendingEntry(1, []*proposal{old}, func() {})
 		entry.startedAt = time.Now().Add(-2 * s.options.Timeout)
-		s.completeEntry(entry, func(*proposal) outcome { return outcome{result: engine.Result{}} })
+		s.completeEntry(entry)
 		if _, err := old.Receive(); err != nil {
 			t.Fatal(err)
 		}
