@@ -155,7 +155,10 @@ func (s *Store) resumeLock(ctx context.Context, req holdfast.LockRequest, startT
 // StartLock implements [storeapi.Store]. The leader queues the command for its log immediately. If
 // it loses leadership before responding, the request is retried at the next leader.
 func (s *Store) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	began := monotonic.Now()
+	var began time.Time // needed only to resume the request at another leader
+	if s.peers != nil {
+		began = monotonic.Now()
+	}
 	var receive func(context.Context) (storeapi.Call[holdfast.Grant], error)
 	if !s.mustWait(latch.ForKeys(req.UID, req.Keys)) {
 		receive = engine.SendLock(s.local, replicatedLog{s}, req)
