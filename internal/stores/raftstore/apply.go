@@ -13,7 +13,11 @@ import (
 
 // encode serializes the commands of b as the data of one log entry.
 func (s *Store) encode(b *pendingEntry) []byte {
-	entry := disk.NewEntry(s.disk.Process, b.number, len(b.proposals))
+	size := 0
+	for _, p := range b.proposals {
+		size += disk.EstimateSize(&p.cmd)
+	}
+	entry := disk.NewEntry(s.disk.Process, b.number, size)
 	// To save space, only the entry's first command stores Time and ClockSteps. The other commands
 	// get the same values when the entry is applied.
 	at, set := b.startedAt.UnixMilli(), b.clockSet

@@ -28,10 +28,37 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // EntryWriter encodes one log entry. Create it with [NewEntry].
 type EntryWriter struct{ entry, message []byte }
 
-// NewEntry starts an entry with the given process ID and sequence number. numCommands is the
-// expected number of commands, which sizes the buffer.
-func NewEntry(process, number uint64, numCommands int) *EntryWriter {
-	entry := append(make([]byte, 0, 64+128*numCommands), EntryVersion)
+// These constants approximate the bytes that the encoding adds to the UIDs, keys and notes.
+const (
+	entryOverhead   = 64 // header, checksum, timestamp and a RaiseVersion command
+	commandOverhead = 32
+	keyOverhead     = 14
+)
+
+// EstimateSize returns roughly how many bytes cmd adds to an entry. If the estimate is too low, the
+// entry's buffer grows as needed.
+func EstimateSize(cmd *table.Command) int {
+	size := commandOverhead + len(cmd.UID) + len(cmd.Note)
+	for i := range cmd.Keys {
+		size += keyOverhead + len(cmd.Keys[i].Key)
+	}
+	for i := range cmd.Tokens {
+		size += keyOverhead + len(cmd.Tokens[i].Key)
+	}
+	for i := range cmd.Ended {
+		size += keyOverhead + len(cmd.Ended[i].UID) + len(cmd.Ended[i].Key)
+	}
+	for i := range cmd.Changes {
+		c := &cmd.Changes[i]
+		size += commandOverhead + len(c.UID) + len(c.Token.Key) + len(c.Note) + len(c.NewNote)
+	}
+	return size
+}
+
+// NewEntry starts an entry with the given process ID and sequence number. The size argument is
+// the expected total size of the commands in bytes; see [EstimateSize].
+func NewEntry(process, number uint64, size int) *EntryWriter {
+	entry := append(make([]byte, 0, entryOverhead+size), EntryVersion)
 	entry = binary.LittleEndian.AppendUint64(entry, process)
 	return &EntryWriter{entry: binary.AppendUvarint(entry, number)}
 }
