@@ -32,7 +32,7 @@ func TestRecentUnlocksAreKeptPerOwner(t *testing.T) {
 
 func TestRecentUnlocksKeepTheNewest(t *testing.T) {
 	var r recentUnlocks
-	const all, newest = 10 * len(r), 100
+	const all, newest = 10 * len(r.rows), 100
 	token := func(i int) []holdfast.Token { return []holdfast.Token{{Key: "a", Version: uint64(i)}} }
 	for i := range all {
 		r.add("u", token(i))
