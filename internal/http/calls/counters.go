@@ -24,8 +24,11 @@ var outcomes = []string{
 	string(holdfast.CodeUnavailable),
 }
 
-// Values of the operation label in metrics, in addition to the operationIds in openapi.yaml.
+// Values of the operation label in metrics. Every operationId in openapi.yaml is also a value.
 const (
+	operationLock   = "lock"
+	operationUnlock = "unlock"
+
 	// operationWait labels lock requests that may wait in the queue. They are counted separately,
 	// because their latency depends on how long other owners hold the keys.
 	operationWait = "lock_wait"
@@ -41,18 +44,42 @@ func Operation(body *wire.Request) string {
 }
 
 // Counters records request latencies by operation and outcome. It is safe for concurrent use.
-type Counters struct{ stats.Outcomes }
+type Counters struct {
+	stats.Outcomes
+
+	// These fields point to the most used histograms in Outcomes, to save two map lookups per call.
+	locked, lockedWithWait, unlocked *stats.Histogram
+}
 
 // NewCounters returns Counters for the given operations, plus operationWait and OperationNone.
 func NewCounters(operations ...string) *Counters {
-	return &Counters{stats.NewOutcomes(append(operations, operationWait, OperationNone), outcomes)}
+	all := stats.NewOutcomes(append(operations, operationWait, OperationNone), outcomes)
+	return &Counters{
+		Outcomes:       all,
+		locked:         all[operationLock][OutcomeOK],
+		lockedWithWait: all[operationWait][OutcomeOK],
+		unlocked:       all[operationUnlock][OutcomeOK],
+	}
 }
 
 // Count records a request and its latency. operation must be one that NewCounters registered.
 func (c *Counters) Count(operation, outcome string, took time.Duration) {
-	h, known := c.Outcomes[operation][outcome]
-	if !known {
-		h = c.Outcomes[operation][outcomeOther]
+	c.histogram(operation, outcome).Add(int64(took))
+}
+
+func (c *Counters) histogram(operation, outcome string) *stats.Histogram {
+	if outcome == OutcomeOK {
+		switch operation {
+		case operationLock:
+			return c.locked
+		case operationWait:
+			return c.lockedWithWait
+		case operationUnlock:
+			return c.unlocked
+		}
 	}
-	h.Add(int64(took))
+	if h, known := c.Outcomes[operation][outcome]; known {
+		return h
+	}
+	return c.Outcomes[operation][outcomeOther]
 }
