@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"holdfast/internal/platform/httpbody"
 )
 
 const (
@@ -196,7 +198,7 @@ func timeoutOr(ctx context.Context, err error) error {
 }
 
 func readBody(response *http.Response) ([]byte, error) {
-	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponseSize+1))
+	body, err := httpbody.Read(response.Body, response.ContentLength, maxResponseSize)
 	if err == nil && len(body) > maxResponseSize {
 		err = fmt.Errorf("the response is larger than %d bytes", maxResponseSize)
 	}

@@ -14,6 +14,7 @@ import (
 	"holdfast"
 	"holdfast/internal/http/calls"
 	"holdfast/internal/http/httpserver"
+	"holdfast/internal/platform/httpbody"
 )
 
 // MaxBody is the maximum size of a request body in bytes.
@@ -45,7 +46,7 @@ func (h *Handler) readBody(x *exchange) ([]byte, error) {
 	var body []byte
 	var err error
 	if x.request.ContentLength <= limit {
-		body, err = io.ReadAll(io.LimitReader(x.request.Body, limit+1))
+		body, err = httpbody.Read(x.request.Body, x.request.ContentLength, limit)
 	}
 	switch {
 	case max(x.request.ContentLength, int64(len(body))) > limit:
