@@ -172,7 +172,7 @@ type progressBody struct {
 
 func (b progressBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if n > 0 {
+	if n > 0 && err == nil { // after an error or EOF, there is nothing left to wait for
 		b.timer.Reset(responseTimeout)
 	}
 	return n, err
