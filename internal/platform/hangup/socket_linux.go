@@ -8,14 +8,15 @@ import (
 
 func ended(s syscall.RawConn) bool {
 	info, known := tcpInfo(s)
-	return known && info.State != unix.BPF_TCP_ESTABLISHED && info.State != unix.BPF_TCP_SYN_RECV
+	// The protocol is checked last, which saves a system call for a connection that is open.
+	return known && info.State != unix.BPF_TCP_ESTABLISHED && info.State != unix.BPF_TCP_SYN_RECV && isPlainTCP(s)
 }
 
 // deliveryOf reads the delivery state from TCP_INFO. It reports false if all counters are zero, as
 // they are on old kernels.
 func deliveryOf(s syscall.RawConn) (delivery, bool) {
 	info, known := tcpInfo(s)
-	if !known {
+	if !known || !isPlainTCP(s) {
 		return delivery{}, false
 	}
 	d := delivery{bytes: info.Bytes_acked}
@@ -34,17 +35,24 @@ func deliveryOf(s syscall.RawConn) (delivery, bool) {
 	return d, true
 }
 
-// tcpInfo returns the TCP_INFO of s, or false if s is not a plain TCP socket. Multipath TCP is
-// excluded, because it reports only one of its paths.
+// tcpInfo returns the TCP_INFO of s, or false if s has none. The result describes the whole
+// connection only if isPlainTCP is true.
 func tcpInfo(s syscall.RawConn) (*unix.TCPInfo, bool) {
 	var info *unix.TCPInfo
 	var err error
 	failed := s.Control(func(fd uintptr) {
-		var protocol int
-		protocol, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PROTOCOL)
-		if err == nil && protocol == unix.IPPROTO_TCP {
-			info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-		}
+		info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 	})
-	return info, failed == nil && err == nil && info != nil
+	return info, failed == nil && err == nil
+}
+
+// isPlainTCP reports whether s is a TCP socket. Multipath TCP does not count, because its TCP_INFO
+// describes only one of its paths.
+func isPlainTCP(s syscall.RawConn) bool {
+	var protocol int
+	var err error
+	failed := s.Control(func(fd uintptr) {
+		protocol, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PROTOCOL)
+	})
+	return failed == nil && err == nil && protocol == unix.IPPROTO_TCP
 }
