@@ -57,7 +57,7 @@ func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 		if body.RequestID, err = wire.ReadRequestID(headerRequest, ids[0]); err != nil {
 			return err
 		}
-		err = h.callWithID(ctx, x, body)
+		err = h.callWithID(x, body)
 	} else {
 		err = h.call(ctx, x, body)
 	}
@@ -70,22 +70,43 @@ func (h *Handler) run(x *exchange, body *wire.Request) (err error) {
 // call executes the decoded request in body and waits for its result. The caller must ensure that
 // ctx is cancelled when the client disconnects.
 func (h *Handler) call(ctx context.Context, x *exchange, body *wire.Request) error {
-	open := ctx
-	if x.request.ProtoMajor == 1 && h.options.FailureCause == nil {
-		// An HTTP/1 client that appears to have disconnected may have closed only its sending side,
-		// and may still read the response. The first step of the call therefore uses a context that
-		// ignores disconnects. Later steps use ctx, so a disconnect still interrupts a wait in the
-		// queue. If the client really has disconnected, revokeIfUndelivered revokes any grant
-		// later.
-		open = detachedContext{h.serving, ctx}
+	next, err := h.startCall(ctx, x, body)
+	if next == nil {
+		return err
 	}
-	out, pending, err := h.calls.Do(open, body, x.out)
-	for pending.Finish != nil {
-		x.waited = true
-		x.setWriteTimeout(0)
-		out, pending, err = pending.Finish(ctx, out)
+	return x.finishCall(ctx, next)
+}
+
+// startCall runs a call until it completes or may have to wait in the queue. In the second case,
+// startCall returns the next step, which the caller must pass to x.finishCall.
+func (h *Handler) startCall(ctx context.Context, x *exchange, body *wire.Request) (next calls.Step, err error) {
+	if h.startIgnoresDisconnect(x) {
+		ctx = detachedContext{h.serving, ctx}
 	}
+	out, pending, err := h.calls.Do(ctx, body, x.out)
 	x.out, x.granted = out, pending.Granted
+	return pending.Finish, err
+}
+
+// startIgnoresDisconnect reports whether h.startCall must continue even if the client appears to
+// have disconnected.
+//
+// An HTTP/1 client may have closed only its sending side, and may still read the response. If it
+// really has disconnected, revokeIfUndelivered revokes any grant later. A wait in the queue, which
+// runs in x.finishCall, does not ignore disconnects.
+func (h *Handler) startIgnoresDisconnect(x *exchange) bool {
+	return x.request.ProtoMajor == 1 && h.options.FailureCause == nil
+}
+
+// finishCall runs the remaining steps of a call that has to wait, starting with next.
+func (x *exchange) finishCall(ctx context.Context, next calls.Step) (err error) {
+	x.waited = true
+	x.setWriteTimeout(0)
+	pending := calls.Pending{Finish: next}
+	for pending.Finish != nil {
+		x.out, pending, err = pending.Finish(ctx, x.out)
+	}
+	x.granted = pending.Granted
 	return err
 }
 

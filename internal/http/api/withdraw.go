@@ -14,21 +14,10 @@ import (
 // request.
 const headerRequest = "Holdfast-Request"
 
-// callWithID is like h.call, for a lock request that has a withdrawal ID. The connCtx argument is
-// cancelled when the client disconnects.
-func (h *Handler) callWithID(connCtx context.Context, x *exchange, body *wire.Request) (err error) {
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(connCtx))
+// callWithID is like h.call, for a lock request that has a withdrawal ID.
+func (h *Handler) callWithID(x *exchange, body *wire.Request) (err error) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(x.request.Context()))
 	defer cancel(nil)
-	var grace time.Duration
-	if body.Wait > 0 && stream.WantsKeepPlace(x.request.Header) {
-		// The client has asked to keep its queue position if it disconnects, so cancel the request
-		// only after a grace period. If the request is granted while the client is disconnected,
-		// revokeIfUndelivered revokes the grant.
-		grace = h.options.GracePeriod
-	}
-	defer context.AfterFunc(connCtx, func() {
-		time.AfterFunc(grace, func() { cancel(withdrawal.ErrDisconnected) })
-	})()
 	withdraw := func() { cancel(withdrawal.ErrWithdrawn) }
 	// The keys are cloned because the call normalizes body.Keys in place.
 	request, err := h.requests.Begin(withdrawal.ID{UID: body.UID, Request: body.RequestID}, slices.Clone(body.Keys), withdraw)
@@ -41,7 +30,38 @@ func (h *Handler) callWithID(connCtx context.Context, x *exchange, body *wire.Re
 			err = context.Canceled // there is no client to respond to
 		}
 	}()
-	return h.call(ctx, x, body)
+	if !h.startIgnoresDisconnect(x) {
+		stop := h.cancelOnDisconnect(x, body, cancel)
+		defer stop()
+		return h.call(ctx, x, body)
+	}
+	next, err := h.startCall(ctx, x, body)
+	if next == nil {
+		return err
+	}
+	stop := h.cancelOnDisconnect(x, body, cancel)
+	defer stop()
+	return x.finishCall(ctx, next)
+}
+
+// cancelOnDisconnect arranges for cancel to be called with [withdrawal.ErrDisconnected] if the
+// client disconnects. An earlier disconnect is treated as if it had just happened. The caller must
+// call stop when the request completes.
+func (h *Handler) cancelOnDisconnect(x *exchange, body *wire.Request, cancel context.CancelCauseFunc) (stop func() bool) {
+	var grace time.Duration
+	if body.Wait > 0 && stream.WantsKeepPlace(x.request.Header) {
+		// The client has asked to keep its queue position if it disconnects, so cancel the request
+		// only after a grace period. If the request is granted while the client is disconnected,
+		// revokeIfUndelivered revokes the grant.
+		grace = h.options.GracePeriod
+	}
+	connCtx := x.request.Context()
+	if grace == 0 && connCtx.Err() != nil {
+		cancel(withdrawal.ErrDisconnected) // context.AfterFunc would cancel only after the wait has begun
+	}
+	return context.AfterFunc(connCtx, func() {
+		time.AfterFunc(grace, func() { cancel(withdrawal.ErrDisconnected) })
+	})
 }
 
 // withdraw handles POST /withdraw.

@@ -1,12 +1,17 @@
 package api
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
+	"holdfast"
 	"holdfast/internal/access/auth"
+	"holdfast/internal/http/withdrawal"
 	"holdfast/internal/test/apitest"
 )
 
@@ -14,6 +19,11 @@ import (
 var withID = []string{headerRequest, "a-random-request-id"}
 
 const withdrawal7 = `{"uid":"billing-7","request":"a-random-request-id"}`
+
+// rawLockWithID returns an HTTP/1 lock request with the given body and the header withID.
+func rawLockWithID(body string) string {
+	return fmt.Sprintf("POST /lock HTTP/1.1\r\nHost: localhost\r\n%s: %s\r\nContent-Length: %d\r\n\r\n%s", withID[0], withID[1], len(body), body)
+}
 
 func TestWaitingRequestIsWithdrawn(t *testing.T) {
 	s := open(t)
@@ -34,13 +44,63 @@ func TestWaitingRequestIsWithdrawn(t *testing.T) {
 func TestRequestOfAClientThatHasGoneIsWithdrawn(t *testing.T) {
 	s := open(t)
 	s.Lock("holder", "a")
-	body := `{"uid":"billing-7","keys":"a","wait":60000}`
 	conn := s.Dial()
-	conn.Send(fmt.Sprintf("POST /lock HTTP/1.1\r\nHost: localhost\r\n%s: %s\r\nContent-Length: %d\r\n\r\n%s", withID[0], withID[1], len(body), body))
+	conn.Send(rawLockWithID(`{"uid":"billing-7","keys":"a","wait":60000}`))
 	s.AwaitQueue("a", "billing-7")
 	conn.Conn.Close()
 	s.AwaitQueue("a")
 	s.Post("/withdraw", withdrawal7).WantStatus(200).WantBody(`{"withdrawn":true}`)
+}
+
+// A half-closed client receives a response to every request that does not have to wait. That
+// includes a rejection that the store returns after the server has read the client's EOF.
+func TestHalfClosedClientReceivesRejectionOfRequestWithID(t *testing.T) {
+	halfClosed := make(chan struct{})
+	s := openOver(t, &fakeService{fail: func(context.Context) error {
+		<-halfClosed
+		time.Sleep(50 * time.Millisecond) // lets the server read the EOF
+		return holdfast.Locked(nil)
+	}}, Options{})
+	conn := s.Dial()
+	conn.Send(rawLockWithID(`{"uid":"billing-7","keys":"a"}`))
+	err := conn.Conn.(*net.TCPConn).CloseWrite()
+	close(halfClosed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := conn.ReadAll(); !strings.HasPrefix(got, "HTTP/1.1 409 ") {
+		t.Errorf("got %q, want a response with status 409", got)
+	}
+}
+
+// Over HTTP/2, a request whose client has disconnected is cancelled even before it is queued.
+func TestHTTP2RequestWithIDIsCancelledBeforeItWaits(t *testing.T) {
+	started, causes := make(chan struct{}), make(chan error, 1)
+	s := openOver(t, &fakeService{fail: func(ctx context.Context) error {
+		close(started)
+		select {
+		case <-ctx.Done():
+		case <-t.Context().Done():
+		}
+		causes <- context.Cause(ctx)
+		return context.Cause(ctx)
+	}}, Options{})
+	transport := &http.Transport{Protocols: new(http.Protocols)}
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	defer transport.CloseIdleConnections()
+	ctx, disconnect := context.WithCancel(t.Context())
+	defer disconnect()
+	request, err := http.NewRequestWithContext(ctx, "POST", s.Scheme+s.Address+"/lock", strings.NewReader(`{"uid":"billing-7","keys":"a"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header.Set(withID[0], withID[1])
+	go transport.RoundTrip(request)
+	apitest.Receive(t, started)
+	disconnect()
+	if cause := apitest.Receive(t, causes); cause != error(withdrawal.ErrDisconnected) {
+		t.Errorf("the request was cancelled with %v, want %v", cause, withdrawal.ErrDisconnected)
+	}
 }
 
 func TestRequestIsWithdrawnBeforeItArrives(t *testing.T) {
