@@ -12,6 +12,7 @@ import (
 	"holdfast"
 	"holdfast/internal/access/auth"
 	"holdfast/internal/http/withdrawal"
+	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/test/apitest"
 )
 
@@ -48,6 +49,36 @@ func TestRequestOfAClientThatHasGoneIsWithdrawn(t *testing.T) {
 	conn.Send(rawLockWithID(`{"uid":"billing-7","keys":"a","wait":60000}`))
 	s.AwaitQueue("a", "billing-7")
 	conn.Conn.Close()
+	s.AwaitQueue("a")
+	s.Post("/withdraw", withdrawal7).WantStatus(200).WantBody(`{"withdrawn":true}`)
+}
+
+// slowStartStore is a store whose StartLock calls delay first, like a store that writes to disk.
+type slowStartStore struct {
+	storeapi.Store
+	delay func()
+}
+
+func (s slowStartStore) StartLock(ctx context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
+	s.delay()
+	return s.Store.StartLock(ctx, req)
+}
+
+func TestRequestWithIDLeavesTheQueueIfItsClientDisconnectedEarlier(t *testing.T) {
+	direct := open(t)
+	direct.Lock("holder", "a")
+	started, disconnected := make(chan struct{}), make(chan struct{})
+	s := openOver(t, slowStartStore{direct.Service, func() {
+		close(started)
+		<-disconnected
+		time.Sleep(50 * time.Millisecond) // lets the server read the EOF
+	}}, Options{})
+	conn := s.Dial()
+	conn.Send(rawLockWithID(`{"uid":"billing-7","keys":"a","wait":3600000}`))
+	apitest.Receive(t, started)
+	conn.Conn.Close()
+	close(disconnected)
+	s.awaitLocks(1)
 	s.AwaitQueue("a")
 	s.Post("/withdraw", withdrawal7).WantStatus(200).WantBody(`{"withdrawn":true}`)
 }
