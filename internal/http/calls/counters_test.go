@@ -36,3 +36,15 @@ func TestEveryCodeIsAnOutcome(t *testing.T) {
 		t.Errorf("an unknown code is counted %d times", got)
 	}
 }
+
+func TestEveryRequestIsCountedUnderItsOwnLabels(t *testing.T) {
+	counters := NewCounters("lock", "unlock", "extend")
+	for operation, byOutcome := range counters.Outcomes {
+		for outcome, histogram := range byOutcome {
+			counters.Count(operation, outcome, time.Second)
+			if got := histogram.Read().Count(); got != 1 {
+				t.Errorf("%s with the outcome %s was counted %d times, want 1", operation, outcome, got)
+			}
+		}
+	}
+}

@@ -3,6 +3,7 @@ package disk
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast"
 	"holdfast/internal/locks/table"
@@ -45,4 +46,23 @@ func FuzzEntry(f *testing.F) {
 		}
 		DecodeCommands(entry)
 	})
+}
+
+// An estimate that is too low makes the buffer grow, and one that is too high wastes memory in the
+// log cache.
+func TestEstimateSizeIsCloseToTheEncodedSize(t *testing.T) {
+	for _, text := range []string{"billing-7", strings.Repeat("x", 200)} {
+		token := holdfast.Token{Key: text, Version: 1 << 51}
+		for name, cmd := range map[string]*table.Command{
+			"lock":     {Op: table.Lock, UID: text, Keys: []holdfast.Ask{{Key: text}}, Exp: time.Minute, Note: text, Wait: true},
+			"unlock":   {Op: table.Unlock, UID: text, Tokens: []holdfast.Token{token, token}},
+			"expire":   {Op: table.Expire, Ended: []table.OwnedToken{{UID: text, Token: token}}, AsOf: 1 << 30},
+			"transact": {Op: table.Transact, Changes: []table.Change{{UID: text, Token: token, Note: text, NewNote: text}}},
+		} {
+			encoded := len(table.AppendCommand(nil, cmd))
+			if got := EstimateSize(cmd); got < encoded || got > 2*encoded {
+				t.Errorf("%s with %d-byte strings: the estimate is %d bytes, want %d to %d", name, len(text), got, encoded, 2*encoded)
+			}
+		}
+	}
 }
