@@ -361,7 +361,7 @@ func TestTermStaysClosedDuringReplay(t *testing.T) {
 	busy, idle := newReplayer(t, server, "busy"), newReplayer(t, server, "idle")
 	for name, progress := range map[string]func(){
 		"changes": func() { busy.step("more", replayed(granted, "k", holdfast.Hold{Exp: time.Minute})) },
-		"waiters": func() { must(t, busy.Store, busy.scripts.waitAgain, busy.name, busy.id) },
+		"waiters": func() { must(t, busy.Store, busy.scripts.waitAgain, busy.name, busy.id, "5000") },
 	} {
 		skipWaiting(server)
 		progress()

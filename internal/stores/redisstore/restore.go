@@ -222,8 +222,9 @@ func (q *waiters) restore(ctx context.Context, term string) error {
 		w := &missing[i]
 		args = append(args, w.position, w.ticket, w.uid, w.asks, millis(w.lastRequest.Exp), w.lastRequest.Note, millis(time.Since(w.since)), strings.Join(w.lastRequest.Within, "\x00"))
 	}
+	header := []string{term, q.store.id, millis(q.store.options.GracePeriod)}
 	for batch := range slices.Chunk(args, 8*replayBatch) {
-		if _, err := q.store.run(ctx, q.store.scripts.waitAgain, append([]string{term, q.store.id}, batch...)...); err != nil {
+		if _, err := q.store.run(ctx, q.store.scripts.waitAgain, slices.Concat(header, batch)...); err != nil {
 			return err
 		}
 	}

@@ -112,6 +112,29 @@ func TestWaiterOfDeadServerIsGrantedAfterFailover(t *testing.T) {
 	wantGrant(t, "the request is granted", reply)
 }
 
+// A server restores a waiter that the new primary lacks, and crashes during the pause that follows
+// the failover. The remaining server must remove that waiter. Otherwise Redis would later grant the
+// key to a request that no client is waiting for.
+func TestRestoredWaiterOfCrashedServerLeavesQueue(t *testing.T) {
+	t.Parallel()
+	primary := redistest.Start(t)
+	proxy := redistest.NewProxy(t, primary)
+	crashing, survivor := openKillable(t, proxy.URL()), openOver(t, proxy.URL())
+	lock(t, survivor, "first", "k", time.Hour)
+	replica := staleReplica(t, primary)
+	startWaiting(t, crashing, "second", "k")
+	proxy.To(replica)
+	proxy.Cut()
+	redistest.Eventually(t, "the server has restored its waiter", func() bool {
+		return replica.Do("EXISTS", "{holdfast}:s:"+crashing.id) == "1"
+	})
+	crashing.kill()
+	redistest.Eventually(t, "the waiter of the crashed server has left the queue", func() bool {
+		state, err := survivor.Get(t.Context(), "k")
+		return err == nil && len(state.Holders) == 1 && len(state.Waiters) == 0
+	})
+}
+
 // One of two servers reaches the new primary late. The other one waits for it.
 func TestFailoverWaitsForLateServer(t *testing.T) {
 	t.Parallel()
