@@ -21,8 +21,13 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// timeout bounds every wait for a server.
-const timeout = time.Minute
+// startTimeout limits the wait for a server to start.
+const startTimeout = time.Minute
+
+// eventuallyTimeout limits the wait in Eventually. It must be well below one minute, which is the TTL
+// that most tests use. Otherwise a test that waits for a lock to be released would also pass if the
+// lock merely expired.
+const eventuallyTimeout = 40 * time.Second
 
 // Server is one redis-server process that a test has started.
 type Server struct {
@@ -130,7 +135,7 @@ func (s *Server) Start() {
 		process.Wait()
 		close(exited)
 	}(s.process, s.exited)
-	for end := time.Now().Add(timeout); ; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(startTimeout); ; time.Sleep(5 * time.Millisecond) {
 		conn, err := net.Dial("tcp", s.Addr())
 		if err == nil {
 			conn.Close()
@@ -200,9 +205,9 @@ func (s *Server) TryAt(port string, args ...string) (string, error) {
 // given description.
 func Eventually(t testing.TB, description string, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(timeout); !condition(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(eventuallyTimeout); !condition(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", timeout, description)
+			t.Fatalf("not within %v: %s", eventuallyTimeout, description)
 		}
 	}
 }
