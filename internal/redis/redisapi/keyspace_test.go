@@ -88,6 +88,9 @@ func TestEventsOfEachCommandAreThoseOfRedis(t *testing.T) {
 	}
 	tested, exists := map[string]bool{}, map[string]bool{}
 	soon := fmt.Sprint(time.Now().Unix() + 1000)
+	// The test waits for keys with this TTL (in ms) to expire. It must be well above 1 ms: Redis reads
+	// its clock twice in PEXPIRE, and reports "del" instead of "expire" if the TTL passes in between.
+	const shortTTL = "200"
 	for line := range strings.Lines(`
 		SET k 1
 		SET k 1
@@ -106,7 +109,7 @@ func TestEventsOfEachCommandAreThoseOfRedis(t *testing.T) {
 		GETSET other 1
 		SETEX k 50 1
 		PSETEX k 50000 1
-		PSETEX k 1 1
+		PSETEX k SHORT 1
 		SETNX k 1
 		SETNX k 1
 		MSET k 1 m 2
@@ -119,7 +122,7 @@ func TestEventsOfEachCommandAreThoseOfRedis(t *testing.T) {
 		PEXPIRE k 90000
 		EXPIREAT k SOON
 		PEXPIREAT k 1
-		PEXPIRE n 1
+		PEXPIRE n SHORT
 		SET k 1
 		PERSIST k
 		GETDEL k
@@ -156,7 +159,8 @@ func TestEventsOfEachCommandAreThoseOfRedis(t *testing.T) {
 		UNLINK m
 		EVAL redis.call('hincrby',KEYS[1],'a',1)redis.call('pexpire',KEYS[1],50000) 1 h
 		EVAL redis.call('hincrby',KEYS[1],'a',1)redis.call('pexpire',KEYS[1],50000) 1 h`) {
-		line = strings.ReplaceAll(strings.TrimSpace(line), "SOON", soon)
+		expires := strings.Contains(line, "SHORT")
+		line = strings.NewReplacer("SOON", soon, "SHORT", shortTTL).Replace(strings.TrimSpace(line))
 		words := strings.Fields(line)
 		if line == "" {
 			continue
@@ -166,7 +170,7 @@ func TestEventsOfEachCommandAreThoseOfRedis(t *testing.T) {
 		for name, address := range addresses {
 			c := dial(t, address)
 			c.do(line)
-			for ends := line == "PEXPIRE n 1" || line == "PSETEX k 1 1"; ends && c.do("EXISTS "+words[1]) == "1"; {
+			for expires && c.do("EXISTS "+words[1]) == "1" {
 				time.Sleep(time.Millisecond)
 			}
 			c.expect("SETNX end 1", "1")
