@@ -375,6 +375,24 @@ func TestTermStaysClosedDuringReplay(t *testing.T) {
 	}
 }
 
+// No server can send a heartbeat while the term is closed, so none may be declared dead when it
+// opens. That must hold even if the new primary's clock makes the last heartbeat look recent.
+func TestNoServerIsDeclaredDeadWhenTermOpens(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	r := newReplayer(t, server, "first")
+	server.Do("ZADD", "{holdfast}:servers", "1", "second") // its deadline passed during the pause
+	server.Do("SET", "{holdfast}:alive", fmt.Sprint(time.Now().UnixMicro(), " ", time.Hour.Microseconds()))
+	skipWaiting(server)
+	if state := r.step("last").state; state != "open" {
+		t.Fatalf("the term is %s, want open", state)
+	}
+	must(t, r.Store, r.scripts.tick, r.id, "60000", "0", "0", "0", "200", "0")
+	if count := server.Do("ZCARD", "{holdfast}:servers"); count != "1" {
+		t.Errorf("%s servers are registered after the first heartbeat of the term, want 1", count)
+	}
+}
+
 // All servers wait for a replay, so a replay that was interrupted must not start over.
 func TestInterruptedReplayContinues(t *testing.T) {
 	t.Parallel()

@@ -265,6 +265,9 @@ if step == 'last' or step == 'new' then
     open = not awaited() and shortenHolds()
     if open then
       call('HSET', term, 'open', 1)
+      -- No server could send a heartbeat while the term was closed. Without this key, no server is
+      -- declared dead until the next tick has given each of them a new deadline; see tick.lua.
+      call('DEL', P .. 'alive')
       for _, id in ipairs(call('ZRANGE', present, 0, -1)) do -- the times are from another clock
         if call('HEXISTS', term, '@' .. id) == 1 then call('ZADD', present, now, id) else call('ZREM', present, id) end
       end
