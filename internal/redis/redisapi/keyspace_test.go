@@ -89,7 +89,8 @@ func TestEventsOfEachCommandAreThoseOfRedis(t *testing.T) {
 	tested, exists := map[string]bool{}, map[string]bool{}
 	soon := fmt.Sprint(time.Now().Unix() + 1000)
 	// The test waits for keys with this TTL (in ms) to expire. It must be well above 1 ms: Redis reads
-	// its clock twice in PEXPIRE, and reports "del" instead of "expire" if the TTL passes in between.
+	// its clock twice in PEXPIRE, and reports "del" instead of "expire" if the TTL elapses between the
+	// two reads.
 	const shortTTL = "200"
 	for line := range strings.Lines(`
 		SET k 1

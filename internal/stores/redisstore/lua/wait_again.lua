@@ -1,14 +1,14 @@
--- wait_again TERM SERVER SILENCE (POSITION TICKET UID ASKED EXP NOTE WAITED OUTER)…: corrects the
--- requests that wait at a server after a failover, before locks are granted; see term.lua. SILENCE
--- is the ms without a heartbeat after which the server counts as dead.
+-- wait_again TERM SERVER GRACE (POSITION TICKET UID ASKED EXP NOTE WAITED OUTER)…: corrects the
+-- requests that wait at a server after a failover, before locks are granted; see term.lua. The
+-- server is declared dead if it sends no heartbeat for GRACE milliseconds.
 --
--- If UID is empty, the request has left its position, and ASKED is "claimed" if the server has
--- claimed its grant. Otherwise Redis may have lost the request, which was queued WAITED ms ago.
--- OUTER are the owners that the request names in LockRequest.Within.
+-- If UID is empty, the request is no longer waiting. ASKED is then "claimed" if the server has
+-- claimed the request's grant. If UID is set, Redis may have lost the request, which was queued
+-- WAITED ms ago. OUTER lists the owners that the request names in LockRequest.Within.
 
 call('DEL', P .. 'probe') -- as in extend.lua
 local name, server = ARGV[1], ARGV[2]
-local silence = tonumber(ARGV[3])
+local grace = tonumber(ARGV[3])
 if (call('GET', P .. 'lease') or ''):sub(-#name) ~= name then return {'other'} end
 local current, before = unpack(call('HMGET', P .. 'term', 'name', 'before'))
 if current ~= name then return {'other'} end
@@ -38,11 +38,12 @@ for i = 4, #ARGV, 8 do
   end
 end
 
--- A server that attends to a waiter must be in `servers`, because sweep looks only there for dead
--- servers. The failover may have lost this server's entry, and the server may stop before its next
--- heartbeat. Its waiters would then stay queued, and be granted locks that no client receives.
+-- Every server with waiters must be in the sorted set `servers`, because sweep finds dead servers
+-- only through that set. The failover may have lost this server's entry, and the server may stop
+-- before its next heartbeat. Its waiters would then stay queued, and be granted locks that no
+-- client receives.
 if call('EXISTS', P .. 's:' .. server) == 1 then
-  call('ZADD', P .. 'servers', 'GT', now + silence * 1000, server)
+  call('ZADD', P .. 'servers', 'GT', now + grace * 1000, server)
 end
 finish()
 return {'done'}
