@@ -393,6 +393,32 @@ func TestNoServerIsDeclaredDeadWhenTermOpens(t *testing.T) {
 	}
 }
 
+// A second failover interrupts the replay, and promotes the former primary again. That process still
+// knows the lease script of its old term, but its data is stale. The server must start a new term,
+// because it would replay nothing if it resumed the old one.
+func TestTermIsNotResumedAfterInterruptedReplay(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	r := newReplayer(t, server, "server")
+	readTerm := func() string {
+		if err := r.advanceLease(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return r.lease.script
+	}
+	staleLease := server.Do("GET", "{holdfast}:lease")
+	if _, err := r.evalNewLease(t.Context(), r.name, "0"); err != nil { // the first failover
+		t.Fatal(err)
+	}
+	if readTerm() == r.name {
+		t.Fatal("the server has not noticed the first failover")
+	}
+	server.Do("SET", "{holdfast}:lease", staleLease) // the second failover
+	if readTerm() == r.name {
+		t.Error("the server has resumed the term from before both failovers, want a new term")
+	}
+}
+
 // All servers wait for a replay, so a replay that was interrupted must not start over.
 func TestInterruptedReplayContinues(t *testing.T) {
 	t.Parallel()

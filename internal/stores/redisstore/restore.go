@@ -22,7 +22,7 @@ import (
 // restoration is the state of the transition from one term to the next. Only maintain uses it.
 type restoration struct {
 	next      *term           // the latest term into which this server has replayed its changes
-	pastTerms map[string]bool // names of earlier terms
+	pastTerms map[string]bool // names of the terms that this server has seen replaced
 	lost      []change
 	// The reached field is this server's estimate of the lease clock, in µs. The estimate is taken
 	// when the server finds that the lease script has been replaced.
@@ -91,7 +91,6 @@ func (s *Store) restore(ctx context.Context, name string) (open bool, err error)
 		if done, err := s.replayChanges(ctx, name); !done {
 			return false, err
 		}
-		r.pastTerms[r.next.name] = true
 	}
 	if r.next == nil || r.next.name != name {
 		r.next = s.newTerm(name)
