@@ -55,6 +55,7 @@ type failovers struct {
 	primary, replica *redistest.Server
 	proxies          []*redistest.Proxy
 	work             sections
+	pastTerms        map[string]bool // the names of the terms that a failover has ended
 
 	mu      sync.Mutex
 	servers []*calledStore
@@ -133,6 +134,7 @@ func (f *failovers) lockOnce(uid string) {
 
 // failOver promotes the replica. What the old primary accepts afterwards is lost.
 func (f *failovers) failOver() {
+	f.pastTerms[f.primary.Do("HGET", "{holdfast}:term", "name")] = true
 	f.replica.Do("REPLICAOF", "NO", "ONE")
 	time.Sleep(time.Duration(rand.IntN(100)) * time.Millisecond)
 	follow := func() { f.primary.Do("REPLICAOF", f.replica.Host, fmt.Sprint(f.replica.Port)) }
@@ -156,6 +158,26 @@ func (f *failovers) failOver() {
 		info, err := f.replica.Try("INFO", "replication")
 		return err == nil && strings.Contains(info, "master_link_status:up")
 	})
+	// The manual promises nothing if a server stops, or Redis fails over again, before the server has
+	// reached the new primary. Wait for the replays, but not for the end of the pause.
+	redistest.Eventually(f.t, "all servers have replayed their changes", f.allReplayed)
+}
+
+// allReplayed reports whether every server has finished its replay to the current primary.
+func (f *failovers) allReplayed() bool {
+	const term = "{holdfast}:term"
+	if f.pastTerms[f.primary.Do("HGET", term, "name")] {
+		return false
+	}
+	if f.primary.Do("HEXISTS", term, "open") == "1" {
+		return true
+	}
+	for _, s := range f.servers {
+		if f.primary.Do("HEXISTS", term, "@"+s.id) != "1" {
+			return false
+		}
+	}
+	return true
 }
 
 // replaceServer stops a server once its calls have returned, and starts a new one, which must
@@ -181,6 +203,7 @@ func TestFailoversUnderLoad(t *testing.T) {
 	duration, _ := time.ParseDuration(os.Getenv("FAILOVERS"))
 	end := time.Now().Add(max(duration, 8*time.Second))
 	f := &failovers{t: t, work: sections{owners: map[string]map[string]bool{}, newest: map[string]uint64{}}}
+	f.pastTerms = map[string]bool{}
 	f.primary = redistest.Start(t)
 	f.replica = redistest.StartReplica(t, f.primary, 3*time.Second) // with another clock
 	for i := range 3 {
