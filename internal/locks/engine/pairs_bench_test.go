@@ -11,10 +11,13 @@ import (
 
 // BenchmarkPair locks and unlocks 256 keys in turn, with a history and without.
 func BenchmarkPair(b *testing.B) {
-	for name, limit := range map[string]int{"history": 0, "without": -1} {
-		b.Run(name, func(b *testing.B) {
+	for _, c := range []struct {
+		name  string
+		limit int
+	}{{"history", 0}, {"without", -1}} {
+		b.Run(c.name, func(b *testing.B) {
 			e := New(0)
-			e.SetHistoryLimit(limit)
+			e.SetHistoryLimit(c.limit)
 			e.StartClock()
 			uids, keys := make([]string, 256), make([][]holdfast.Ask, 256)
 			for i := range uids {

@@ -329,10 +329,13 @@ func TestManyPrefixesKeepTheLongestWaits(t *testing.T) {
 
 // BenchmarkAdd records the end of one hold.
 func BenchmarkAdd(b *testing.B) {
-	for name, keys := range map[string]int{"keys=1": 1, "keys=64": 64, "keys=10000": 10_000, "new": 1 << 60} {
-		b.Run(name, func(b *testing.B) {
+	for _, c := range []struct {
+		name string
+		keys int
+	}{{"keys=1", 1}, {"keys=64", 64}, {"keys=10000", 10_000}, {"new", 1 << 60}} {
+		b.Run(c.name, func(b *testing.B) {
 			r := newRecorder(b, 0)
-			names := make([]string, min(keys, 1<<20))
+			names := make([]string, min(c.keys, 1<<20))
 			for i := range names {
 				names[i] = fmt.Sprintf("job/%d", i)
 			}

@@ -42,12 +42,12 @@ func TestExpiredRunIsCountedAsLostUnlessItSucceeded(t *testing.T) {
 
 // BenchmarkJobs lists the jobs after 100,000 successful runs whose done marks are still locked.
 func BenchmarkJobs(b *testing.B) {
-	for name, format := range map[string]string{"one job": "event/%d", "a job for each run": "event/%d/handle"} {
-		b.Run(name, func(b *testing.B) {
+	for _, c := range []struct{ name, format string }{{"one job", "event/%d"}, {"a job for each run", "event/%d/handle"}} {
+		b.Run(c.name, func(b *testing.B) {
 			s := memory.New()
 			defer s.Close()
 			for i := range 100_000 {
-				key := fmt.Sprintf(format, i)
+				key := fmt.Sprintf(c.format, i)
 				tokens := lockAsRun(b, s, key, time.Hour)
 				lockAsRun(b, s, key+"/done", time.Hour)
 				if _, err := s.Unlock(b.Context(), holdfast.UnlockRequest{UID: runUID, Tokens: tokens}); err != nil {
