@@ -160,10 +160,12 @@ suite("fenced on PostgreSQL", { timeout: 120_000, skip }, () => {
     const client = await connect(t);
     const other = await connect(t);
     await reset(other);
+    // The connection can end before `other` receives its response, so listen first.
+    const ended = new Promise((resolve) => client.once("end", resolve));
     const broken = fenced(client, token(17), async () => {
       const { rows } = await client.query("SELECT pg_backend_pid() AS pid");
       await other.query("SELECT pg_terminate_backend($1)", [rows[0].pid]);
-      await new Promise((resolve) => client.once("end", resolve));
+      await ended;
     });
     await assert.rejects(broken, { name: "FenceError", code: "rolled_back" });
   });
