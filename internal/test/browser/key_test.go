@@ -35,6 +35,7 @@ func TestPageOfAKey(t *testing.T) {
 	// A search finds the last waiter, with its position.
 	p.slash()
 	p.press("LAST")
+	p.want(`location.hash`, `"#search=LAST"`)
 	p.wantText(`[...document.querySelectorAll("#rows .line li")].at(-1)?.querySelector(".uid").textContent`, "last")
 	p.want(`[...document.querySelectorAll("#rows .line li")].at(-1).dataset.position`, `"31"`)
 	p.want(`[...document.querySelectorAll("#rows .line li")].at(-1).checkVisibility()`, "true") // the row has expanded by itself

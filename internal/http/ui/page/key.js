@@ -46,6 +46,10 @@ export function start({ onTrouble, onForce, onCopied }) {
 /** Shows the key of an address. */
 export function show(next) {
   const other = next.key !== at.key;
+  if (other) { // what the user has just typed was meant for the previous key
+    clearTimeout(typing);
+    typing = 0;
+  }
   at = next.key ? { key: next.key, uid: next.uid, at: next.at } : next;
   if (!at.key) {
     if (at.view) say($("key-name"), "All keys");

@@ -81,14 +81,25 @@ export function show({ search, prefix, uid, sort, waited }) {
   const next = { search, prefix, uid, sort, waited: waited === "true" ? waited : "" };
   if (JSON.stringify(next) === JSON.stringify(filter)) return refresh(); // back from a key to the same page
   filter = next;
-  if (!typing) { // otherwise the fields are newer than the address
-    if ($("search").value !== search) $("search").value = search;
-    $("sort").value = sort;
-    if ($("sort").selectedIndex < 0) $("sort").value = "";
-    $("waited").checked = filter.waited !== "";
-  }
+  if (!typing) fillFields(); // otherwise the fields are newer than the address
   drawOnly();
   turn([""]);
+}
+
+/** Discards input that is not in the address yet. Applying it later would take the user back to the list. */
+export function leave() {
+  if (!typing) return;
+  clearTimeout(typing);
+  typing = 0;
+  fillFields();
+}
+
+/** Sets the filter fields to the current filter. */
+function fillFields() {
+  if ($("search").value !== filter.search) $("search").value = filter.search;
+  $("sort").value = filter.sort;
+  if ($("sort").selectedIndex < 0) $("sort").value = "";
+  $("waited").checked = filter.waited !== "";
 }
 
 /** Shows the parts of the filter that have no field, each as a link that removes it. */

@@ -60,6 +60,7 @@ function route() {
   key.show({ ...shown, view: view() === "past" ? "history" : "", at: isDetail() ? shown.at : "" });
   jobs.show(view() === "jobs", shown.prefix);
   if (view() !== "list") {
+    locks.leave();
     if (view() !== previous) scrollTo(0, 0);
     return;
   }
