@@ -31,7 +31,7 @@ func TestPictures(t *testing.T) {
 		"page-phone.png": s.browse(screen{width: 390, height: 844}),
 	}
 	jobs := s.browse(screen{width: 1360, height: 860, hash: "#view=jobs"})
-	of := s.browse(screen{width: 1360, height: 640, hash: "#key=deploy/web"})
+	of := s.browse(screen{width: 1360, height: 640, hash: "#key=deploy/web"}).waitLive()
 	defer traffic(s)()
 	pause(45 * time.Second)
 	jobScene(s)

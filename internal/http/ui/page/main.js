@@ -142,6 +142,7 @@ function caughtUp() {
 
 const on = {
   live(resumed) {
+    mark($("state"), "events", "answered");
     if (lost) header.refresh();
     lost = undefined;
     watching = true;
@@ -152,6 +153,7 @@ const on = {
     missed = resumed ? setTimeout(caughtUp, MISSED) : 0;
   },
   forbidden() {
+    mark($("state"), "events", "answered");
     watching = false;
   },
   lost(error) {
