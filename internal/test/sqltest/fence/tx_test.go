@@ -84,6 +84,9 @@ func TestCommitWithoutAnAnswerIsInDoubt(t *testing.T) {
 		eventually(t, "the setting is read", func() bool {
 			return number(t, db, `SELECT count(*) FROM pg_settings WHERE name = 'synchronous_standby_names' AND setting = $1`, names) == 1
 		})
+		// Commits wait for a replica only after the checkpointer has read the setting, too. It does
+		// so before it serves this request.
+		run(t, db, `CHECKPOINT`)
 	}
 	t.Cleanup(func() { replicas("") })
 	replicas("away")
@@ -106,6 +109,8 @@ func TestCommitWithoutAnAnswerIsInDoubt(t *testing.T) {
 
 	run(t, db, `SELECT pg_terminate_backend(pid) `+commits)
 	waiting(0)
+	// The session stops waiting a moment before its commit becomes visible.
+	eventually(t, "the commit is visible", func() bool { return number(t, db, `SELECT count(*) FROM invoice`) == 1 })
 	wantTotal(t, db, 50)
 
 	go func() { told <- put(t.Context(), db, nil, 60, token("b", 6)) }()
