@@ -46,10 +46,11 @@ func connect(t *testing.T) (a, b *redis.Client) {
 
 func TestRedsync(t *testing.T) {
 	a, b := connect(t)
-	mutex := func(client *redis.Client, expiry time.Duration) *redsync.Mutex {
-		return redsync.New(goredis.NewPool(client)).NewMutex("go", redsync.WithExpiry(expiry), redsync.WithTries(1))
+	mutex := func(client *redis.Client) *redsync.Mutex {
+		// Redsync gives each attempt only a twentieth of the TTL, so the TTL must be long.
+		return redsync.New(goredis.NewPool(client)).NewMutex("go", redsync.WithExpiry(5*time.Minute), redsync.WithTries(1))
 	}
-	mine, other := mutex(a, 5*time.Second), mutex(b, 5*time.Second)
+	mine, other := mutex(a), mutex(b)
 	if err := mine.Lock(); err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +66,10 @@ func TestRedsync(t *testing.T) {
 	if released, err := mine.Unlock(); released || !errors.Is(err, redsync.ErrLockAlreadyExpired) {
 		t.Fatal(released, err)
 	}
-	if err := mutex(a, 300*time.Millisecond).Lock(); err != nil {
+	if err := mine.Lock(); err != nil {
+		t.Fatal(err)
+	}
+	if err := a.PExpire(t.Context(), "go", 300*time.Millisecond).Err(); err != nil {
 		t.Fatal(err)
 	}
 	for other.Lock() != nil { // until it has expired
@@ -75,7 +79,9 @@ func TestRedsync(t *testing.T) {
 
 func TestRedislock(t *testing.T) {
 	a, b := connect(t)
-	ctx := t.Context()
+	// Without a deadline, Obtain uses the lock's TTL as its timeout.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
 	mine, err := redislock.New(a).Obtain(ctx, "go", 5*time.Second, &redislock.Options{Metadata: "a host"})
 	if err != nil {
 		t.Fatal(err)

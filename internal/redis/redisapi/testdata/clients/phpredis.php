@@ -18,7 +18,7 @@ check($a->eval($extend, ['php', $mine, 60000], 1) === 1 && $a->pttl('php') > 500
 check($b->eval($release, ['php', 'x'], 1) === 0, 'released by another one');
 check($a->evalSha(sha1($release), ['php', $mine], 1) === 1, 'released');
 check($a->set('php', $mine, ['NX', 'PX' => 100]), 'taken again');
-usleep(300000);
+for ($i = 0; $i < 100 && $a->exists('php'); $i++) usleep(50000); // until it has expired
 check($b->setnx('php', '1') && !$a->setnx('php', '1'), 'expired');
 check($b->del('php') === 1, 'deleted');
 

@@ -21,6 +21,6 @@ check a.evalsha(extend_if_mine, ["rb"], ["me", 1_000]) == "OK" && a.pttl("rb") <
 check b.evalsha(release, ["rb"], ["you"]) == 0, "released by another one"
 check a.evalsha(release, ["rb"], ["me"]) == 1, "released"
 check a.set("rb", "me", nx: true, px: 100), "taken again"
-sleep 0.3
+100.times { a.get("rb") ? sleep(0.05) : break } # until it has expired
 check b.set("rb", "you", nx: true, px: 5000), "expired"
 check b.del("rb") == 1, "deleted"

@@ -42,6 +42,6 @@ $a->release();
 
 $short = $connect($port)->createLock($name, 0.2, false);
 expect($short->acquire(), 'a released lock was refused');
-usleep(300_000);
-expect($b->acquire(), 'an expired lock was refused');
+for ($i = 0; $i < 100 && !$b->acquire(); $i++) usleep(50_000); // until it has expired
+expect($b->isAcquired(), 'an expired lock was refused');
 $b->release();

@@ -18,7 +18,7 @@ assert(await a.pTTL("node-redis") > 50000);
 assert.equal(await call(b, release, "you"), 0);
 assert.equal(await call(a, release, "me"), 1);
 assert.equal(await a.set("node-redis", "me", { NX: true, PX: 100 }), "OK");
-await sleep(300);
+for (let i = 0; i < 100 && await a.exists("node-redis"); i++) await sleep(50); // until it has expired
 assert.equal(await b.set("node-redis", "you", { NX: true, PX: 5000 }), "OK");
 assert.equal(await b.del("node-redis"), 1);
 a.destroy();

@@ -15,10 +15,12 @@ for (const keys of [["node"], ["node", "js", "ts"]]) {
   lock = await lock.extend(60000);
   assert(await a.pttl(keys[0]) > 50000);
   await lock.release();
-  lock = await other.acquire(keys, 300);
+  lock = await other.acquire(keys, 5000);
   await assert.rejects(mine.acquire(keys, 5000));
+  await lock.release();
+  const expiring = await other.acquire(keys, 300);
   await sleep(500);
-  await assert.rejects(lock.extend(5000));
+  await assert.rejects(expiring.extend(5000));
   lock = await patient.acquire(keys, 5000);
   await lock.release();
   assert.equal(await b.exists(...keys), 0);
