@@ -212,9 +212,12 @@ func TestManyExpiriesLetOthersThrough(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e.Type == holdfast.EventExpired && began == 0 {
+		// If this goroutine runs late, the first expiries have already left the event buffer, and a
+		// gap event takes their place.
+		if began == 0 && (e.Type == holdfast.EventExpired || e.Type == holdfast.EventGap) {
 			began = e.ID
 			lock(t, s, holdfast.LockRequest{UID: "b", Keys: holdfast.Keys("bystander"), Exp: time.Minute})
+			continue
 		}
 		if e.Type == holdfast.EventGranted || e.Type == holdfast.EventGap {
 			answered = e.ID
